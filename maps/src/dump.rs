@@ -13,7 +13,7 @@ use std::fmt::Write;
 use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PoolId, UTime};
 
 /// In the order in which Ceph lists them.
-const FLAG_NAMES: [(u32, &str); 21] = [
+const FLAG_NAMES: [(u32, &str); 22] = [
     (map_flags::PAUSERD, "pauserd"),
     (map_flags::PAUSEWR, "pausewr"),
     (map_flags::PAUSEREC, "pauserec"),
@@ -28,6 +28,7 @@ const FLAG_NAMES: [(u32, &str); 21] = [
     (map_flags::NODEEP_SCRUB, "nodeep-scrub"),
     (map_flags::NOTIERAGENT, "notieragent"),
     (map_flags::NOSNAPTRIM, "nosnaptrim"),
+    (map_flags::NOASIDE, "noaside"),
     (map_flags::SORTBITWISE, "sortbitwise"),
     (map_flags::REQUIRE_JEWEL, "require_jewel_osds"),
     (map_flags::REQUIRE_KRAKEN, "require_kraken_osds"),
@@ -70,7 +71,11 @@ pub fn flag_by_name(name: &str) -> Option<u32> {
 /// Names of [`osd_map::osd_state`] bits, sorted.
 pub fn state_names(state: u32) -> BTreeSet<&'static str> {
     let bits = (0..32).filter(|bit| state & (1 << bit) != 0);
-    bits.map(|bit: usize| STATE_NAMES.get(bit).copied().unwrap_or("???")).collect()
+    let name = |bit: usize| match 1 << bit {
+        crate::osd_state::ASIDE => "aside",
+        _ => STATE_NAMES.get(bit).copied().unwrap_or("???"),
+    };
+    bits.map(name).collect()
 }
 
 /// Addresses as Ceph's JSON has them.

@@ -56,6 +56,8 @@ pub mod map_flags {
     pub const REQUIRE_0_3: u32 = 1 << 30;
     /// The same for Kermes 0.4.0.
     pub const REQUIRE_0_4: u32 = 1 << 29;
+    /// Not of Ceph: no OSD is set aside for being slow, stuck or cut off from a peer.
+    pub const NOASIDE: u32 = 1 << 28;
     pub const PAUSE: u32 = PAUSERD | PAUSEWR;
     /// Older ways to say [`super::OsdMap::require_osd_release`].
     pub const LEGACY_REQUIRE: u32 = REQUIRE_JEWEL | REQUIRE_KRAKEN | REQUIRE_LUMINOUS;
@@ -81,6 +83,8 @@ pub mod osd_state {
     pub const NOIN: u32 = 1 << 10;
     pub const NOOUT: u32 = 1 << 11;
     pub const STOP: u32 = 1 << 12;
+    /// Not of Ceph: the process at the map's addresses is sick. It has itself marked down, and does not boot again.
+    pub const ASIDE: u32 = 1 << 30;
 }
 
 /// Where one OSD answers. Empty vectors while it has never been up.
@@ -339,6 +343,9 @@ impl OsdMap {
     /// 0 for an id that is out of range.
     pub fn weight_of(&self, osd: OsdId) -> u32 {
         self.weight.get(osd.0 as usize).copied().unwrap_or(WEIGHT_OUT)
+    }
+    pub fn is_aside(&self, osd: OsdId) -> bool {
+        self.state.get(osd.0 as usize).is_some_and(|state| state & osd_state::ASIDE != 0)
     }
     pub fn affinity_of(&self, osd: OsdId) -> u32 {
         self.primary_affinity.get(osd.0 as usize).copied().unwrap_or(AFFINITY_DEFAULT)

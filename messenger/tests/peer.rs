@@ -11,6 +11,7 @@ use messenger::messages::internal::kind;
 use messenger::messages::peer::{
     Body, Change, Chunk, Heartbeat, OsdCores, PeerMessage, RepAck, RepOp,
 };
+use messenger::messages::sickness::{Condition, Finding, Findings, Symptom};
 use proptest::prelude::*;
 use schema::Builder;
 use types::enc::DecodeError;
@@ -53,7 +54,17 @@ fn travels<T: TypedMessage + PartialEq + std::fmt::Debug + Clone>(sent: T) {
 
 #[test]
 fn what_is_about_osds_round_trips() {
-    travels(Heartbeat { reply: true, epoch: Epoch(7), stamp: 99 });
+    let [device, probe] = [900, 80].map(std::time::Duration::from_micros);
+    let condition = Condition { device, probe, cpu_permille: 70, is_link_busy: true };
+    travels(Heartbeat { reply: true, epoch: Epoch(7), stamp: 99, wants_probe: true, condition });
+    let (osd, symptom) = (OsdId(3), Symptom::SlowDevice);
+    travels(Findings(vec![Finding {
+        osd,
+        symptom,
+        time: device,
+        usual: probe,
+        delays_writes: true,
+    }]));
     travels(bodies::osd_cores());
     travels(OsdCores { addrs: Vec::new(), ..bodies::osd_cores() });
 }

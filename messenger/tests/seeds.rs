@@ -178,7 +178,7 @@ fn peers() {
         let name = format!("{n:02}-{:x}", encoded.kind);
         assert_eq!(PeerMessage::decode(&recorded(&encoded, &name)), Ok(message), "{name}");
     }
-    let beat = Heartbeat { reply: true, epoch: Epoch(7), stamp: 99 };
+    let beat = Heartbeat { reply: true, epoch: Epoch(7), stamp: 99, ..Heartbeat::default() };
     let seed = recorded(&beat.into_message(0), "heartbeat");
     assert_eq!(Heartbeat::from_message(&seed), Ok(beat));
     let cores = bodies::osd_cores();

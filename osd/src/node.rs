@@ -10,6 +10,7 @@ mod admin;
 mod clients;
 mod control;
 mod core;
+mod device;
 mod fetch;
 mod intake;
 pub mod leader;
@@ -17,6 +18,7 @@ mod log_queue;
 mod map_requests;
 mod peers;
 mod placed;
+mod pulse;
 mod receipts;
 mod route;
 mod shares;
@@ -180,6 +182,16 @@ pub enum OsdHop {
     MapRequests(MapRequests),
     /// To core 0: the sender serves nothing until the OSD has booted in this epoch or a later one.
     BootAgain(Epoch),
+    /// From core 0: serve nothing more of the boot in this epoch. Answered with the next one.
+    Withdraw(Epoch),
+    Withdrawn(Epoch),
+    /// To core 0.
+    Pulse(Box<pulse::Pulse>),
+    /// From core 0: issue no device request during the probe with this number. Answered with the next one.
+    HoldDevice(u64),
+    DeviceDrained(device::Drained),
+    /// From core 0: the probe is over.
+    ReleaseDevice,
     /// The process stops: no reads any more. Answered with the next one.
     EndReads,
     ReadsEnded,
@@ -241,6 +253,8 @@ pub struct OsdNode {
     /// The OSD counts as booted only if it came up in this epoch or later: after skipped epochs, and after a reload.
     boot_from: Epoch,
     shards: Vec<Shard>,
+    device: device::Device,
+    pulse: pulse::PulseMeter,
     /// On core 0: moves free segments between the store shards of all cores.
     broker: Option<Broker>,
     scheduler: Scheduler<Work>,
@@ -310,6 +324,8 @@ impl OsdNode {
             gap_next: false,
             boot_from: Epoch(0),
             shards,
+            device: Default::default(),
+            pulse: Default::default(),
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
             ended: shares::Ended::default(),
@@ -397,7 +413,7 @@ impl OsdNode {
                 break;
             }
             match out {
-                Out::Store(effect) => fx.push(effect.into_effect(slot)),
+                Out::Store(effect) => self.device.submit(now.mono, effect.into_effect(slot), fx),
                 Out::Reply { origin, reply } => {
                     if let Some(ticket) = origin.ticket {
                         let bytes = reply.outcomes.iter().map(|o| o.output.len() as u64).sum();
@@ -569,6 +585,27 @@ impl OsdNode {
             }
             OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
             OsdHop::BootAgain(epoch) => self.boot_again(now, epoch, fx),
+            OsdHop::Withdraw(up_from) => {
+                self.boot_again(now, up_from.next(), fx);
+                fx.push(Effect::Hop { to: from, msg: OsdHop::Withdrawn(up_from) });
+            }
+            OsdHop::Withdrawn(up_from) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.sickness.on_withdrawn(now.mono, up_from);
+                }
+            }
+            OsdHop::Pulse(pulse) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.on_pulse(&self.core, now, from, *pulse, fx);
+                }
+            }
+            OsdHop::HoldDevice(probe) => self.device.hold(now.mono, probe),
+            OsdHop::DeviceDrained(drained) => {
+                if let Some(leader) = &mut self.leader {
+                    leader.sickness.probe.on_drained(drained);
+                }
+            }
+            OsdHop::ReleaseDevice => self.device.release(now.mono, fx),
             OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
             OsdHop::Maps(message, answered) => {
                 self.answered = *answered;
@@ -754,6 +791,26 @@ impl Node for OsdNode {
     }
 
     fn handle(&mut self, now: Now, input: Input<OsdHop>, fx: &mut Fx) {
+        match &input {
+            Input::Received { buf, .. } => self.pulse.network_bytes += buf.len() as u64,
+            Input::Sent { bytes, .. } => self.pulse.network_bytes += *bytes as u64,
+            Input::ReadDone { io, .. }
+            | Input::WriteDone { io, .. }
+            | Input::FlushDone { io, .. }
+            | Input::ZoneDone { io, .. } => {
+                self.device.on_completed(now.mono, *io);
+                if let Some(leader) = self.leader.as_mut().filter(|_| !self.core.device_failed) {
+                    leader.sickness.probe.on_completed(
+                        &self.core,
+                        now.mono,
+                        *io,
+                        &mut self.device,
+                        fx,
+                    );
+                }
+            }
+            _ => {}
+        }
         let mut events = std::mem::take(&mut self.events);
         let input = self.core.messenger.handle(now, input, &mut self.core.auth, &mut events, fx);
         for event in events.drain(..) {
@@ -784,6 +841,10 @@ impl Node for OsdNode {
         self.run_stalled(now, fx);
         self.send_closed(now, fx);
         self.run_scheduled(now, fx);
+        if let Some(leader) = &mut self.leader {
+            let (device, shard) = (&mut self.device, &mut self.shards[0]);
+            leader.sickness.probe.begin_if_due(&self.core, now.mono, device, shard, fx);
+        }
         let view = self.core.view.clone();
         loop {
             for slot in 0..self.shards.len() {
@@ -793,6 +854,10 @@ impl Node for OsdNode {
             if !self.send_to_broker(now, fx) {
                 break;
             }
+        }
+        if !self.core.device_failed {
+            self.watch_device(now, fx);
+            self.review_sickness(now, fx);
         }
         self.peers.send_backlogs(&mut self.core, now, fx);
         self.scheduler.end_of_turn(now);
@@ -806,18 +871,20 @@ impl Node for OsdNode {
 
     fn on_turn_measured(&mut self, cpu: Duration) {
         self.turns.add(cpu);
+        self.pulse.cpu += cpu;
     }
 
     fn next_deadline(&self) -> Instant {
         let leader = self.leader.as_ref().map_or(Instant::NEVER, |leader| {
             leader.mon.next_deadline().min(leader.heartbeats.next_deadline())
         });
-        let scheduler =
-            if self.core.device_failed { Instant::NEVER } else { self.scheduler.next_deadline() };
+        let sickness = self.leader.as_ref().map_or(Instant::NEVER, |l| l.sickness.next_deadline());
+        let device = self.device.next_deadline().min(self.pulse.next_deadline(&self.device));
+        let work = self.scheduler.next_deadline().min(sickness).min(device);
         self.core
             .messenger
             .next_deadline()
-            .min(scheduler)
+            .min(if self.core.device_failed { Instant::NEVER } else { work })
             .min(self.log_queue.next_deadline())
             .min(self.intake.next_deadline())
             .min(leader)

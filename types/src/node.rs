@@ -260,7 +260,7 @@ pub trait Node {
     /// The driver has no further input at hand: the moment to write a batch and to send what waits.
     fn end_of_turn(&mut self, now: Now, effects: &mut Vec<Effect<Self::Hop>>);
 
-    /// The CPU time of the turn whose effects have just been performed. It is only for statistics, and a simulator does not report it.
+    /// The CPU time of the turn whose effects have just been performed. A simulator reports it only if it models a CPU.
     fn on_turn_measured(&mut self, _cpu: Duration) {}
 
     /// When the node wants an [`Input::Tick`]; [`Instant::NEVER`] for not at all.

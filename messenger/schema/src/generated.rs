@@ -16473,12 +16473,31 @@ mod root {
             pub epoch: u32,
             /// The field `stamp` in the table `Heartbeat`
             pub stamp: u64,
+            /// The field `wants_probe` in the table `Heartbeat`
+            pub wants_probe: bool,
+            /// The field `device_us` in the table `Heartbeat`
+            pub device_us: u32,
+            /// The field `probe_us` in the table `Heartbeat`
+            pub probe_us: u32,
+            /// The field `cpu_permille` in the table `Heartbeat`
+            pub cpu_permille: u16,
+            /// The field `is_link_busy` in the table `Heartbeat`
+            pub is_link_busy: bool,
         }
 
         #[allow(clippy::derivable_impls)]
         impl ::core::default::Default for Heartbeat {
             fn default() -> Self {
-                Self { reply: false, epoch: 0, stamp: 0 }
+                Self {
+                    reply: false,
+                    epoch: 0,
+                    stamp: 0,
+                    wants_probe: false,
+                    device_us: 0,
+                    probe_us: 0,
+                    cpu_permille: 0,
+                    is_link_busy: false,
+                }
             }
         }
 
@@ -16495,12 +16514,22 @@ mod root {
                 field_reply: impl ::planus::WriteAsDefault<bool, bool>,
                 field_epoch: impl ::planus::WriteAsDefault<u32, u32>,
                 field_stamp: impl ::planus::WriteAsDefault<u64, u64>,
+                field_wants_probe: impl ::planus::WriteAsDefault<bool, bool>,
+                field_device_us: impl ::planus::WriteAsDefault<u32, u32>,
+                field_probe_us: impl ::planus::WriteAsDefault<u32, u32>,
+                field_cpu_permille: impl ::planus::WriteAsDefault<u16, u16>,
+                field_is_link_busy: impl ::planus::WriteAsDefault<bool, bool>,
             ) -> ::planus::Offset<Self> {
                 let prepared_reply = field_reply.prepare(builder, &false);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
                 let prepared_stamp = field_stamp.prepare(builder, &0);
+                let prepared_wants_probe = field_wants_probe.prepare(builder, &false);
+                let prepared_device_us = field_device_us.prepare(builder, &0);
+                let prepared_probe_us = field_probe_us.prepare(builder, &0);
+                let prepared_cpu_permille = field_cpu_permille.prepare(builder, &0);
+                let prepared_is_link_busy = field_is_link_busy.prepare(builder, &false);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<10> =
+                let mut table_writer: ::planus::table_writer::TableWriter<20> =
                     ::core::default::Default::default();
                 if prepared_stamp.is_some() {
                     table_writer.write_entry::<u64>(2);
@@ -16508,8 +16537,23 @@ mod root {
                 if prepared_epoch.is_some() {
                     table_writer.write_entry::<u32>(1);
                 }
+                if prepared_device_us.is_some() {
+                    table_writer.write_entry::<u32>(4);
+                }
+                if prepared_probe_us.is_some() {
+                    table_writer.write_entry::<u32>(5);
+                }
+                if prepared_cpu_permille.is_some() {
+                    table_writer.write_entry::<u16>(6);
+                }
                 if prepared_reply.is_some() {
                     table_writer.write_entry::<bool>(0);
+                }
+                if prepared_wants_probe.is_some() {
+                    table_writer.write_entry::<bool>(3);
+                }
+                if prepared_is_link_busy.is_some() {
+                    table_writer.write_entry::<bool>(7);
                 }
 
                 unsafe {
@@ -16520,8 +16564,30 @@ mod root {
                         if let ::core::option::Option::Some(prepared_epoch) = prepared_epoch {
                             object_writer.write::<_, _, 4>(&prepared_epoch);
                         }
+                        if let ::core::option::Option::Some(prepared_device_us) = prepared_device_us
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_device_us);
+                        }
+                        if let ::core::option::Option::Some(prepared_probe_us) = prepared_probe_us {
+                            object_writer.write::<_, _, 4>(&prepared_probe_us);
+                        }
+                        if let ::core::option::Option::Some(prepared_cpu_permille) =
+                            prepared_cpu_permille
+                        {
+                            object_writer.write::<_, _, 2>(&prepared_cpu_permille);
+                        }
                         if let ::core::option::Option::Some(prepared_reply) = prepared_reply {
                             object_writer.write::<_, _, 1>(&prepared_reply);
+                        }
+                        if let ::core::option::Option::Some(prepared_wants_probe) =
+                            prepared_wants_probe
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_wants_probe);
+                        }
+                        if let ::core::option::Option::Some(prepared_is_link_busy) =
+                            prepared_is_link_busy
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_is_link_busy);
                         }
                     });
                 }
@@ -16553,7 +16619,17 @@ mod root {
         impl ::planus::WriteAsOffset<Heartbeat> for Heartbeat {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat> {
-                Heartbeat::create(builder, self.reply, self.epoch, self.stamp)
+                Heartbeat::create(
+                    builder,
+                    self.reply,
+                    self.epoch,
+                    self.stamp,
+                    self.wants_probe,
+                    self.device_us,
+                    self.probe_us,
+                    self.cpu_permille,
+                    self.is_link_busy,
+                )
             }
         }
 
@@ -16624,6 +16700,123 @@ mod root {
         }
 
         impl<T0, T1, T2> HeartbeatBuilder<(T0, T1, T2)> {
+            /// Setter for the [`wants_probe` field](Heartbeat#structfield.wants_probe).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn wants_probe<T3>(self, value: T3) -> HeartbeatBuilder<(T0, T1, T2, T3)>
+            where
+                T3: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2) = self.0;
+                HeartbeatBuilder((v0, v1, v2, value))
+            }
+
+            /// Sets the [`wants_probe` field](Heartbeat#structfield.wants_probe) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn wants_probe_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, ::planus::DefaultValue)> {
+                self.wants_probe(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3> HeartbeatBuilder<(T0, T1, T2, T3)> {
+            /// Setter for the [`device_us` field](Heartbeat#structfield.device_us).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn device_us<T4>(self, value: T4) -> HeartbeatBuilder<(T0, T1, T2, T3, T4)>
+            where
+                T4: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, value))
+            }
+
+            /// Sets the [`device_us` field](Heartbeat#structfield.device_us) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn device_us_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, ::planus::DefaultValue)> {
+                self.device_us(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4> HeartbeatBuilder<(T0, T1, T2, T3, T4)> {
+            /// Setter for the [`probe_us` field](Heartbeat#structfield.probe_us).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn probe_us<T5>(self, value: T5) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5)>
+            where
+                T5: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, v4, value))
+            }
+
+            /// Sets the [`probe_us` field](Heartbeat#structfield.probe_us) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn probe_us_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, ::planus::DefaultValue)> {
+                self.probe_us(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5)> {
+            /// Setter for the [`cpu_permille` field](Heartbeat#structfield.cpu_permille).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn cpu_permille<T6>(
+                self,
+                value: T6,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            where
+                T6: ::planus::WriteAsDefault<u16, u16>,
+            {
+                let (v0, v1, v2, v3, v4, v5) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, v4, v5, value))
+            }
+
+            /// Sets the [`cpu_permille` field](Heartbeat#structfield.cpu_permille) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn cpu_permille_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, ::planus::DefaultValue)> {
+                self.cpu_permille(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6)> {
+            /// Setter for the [`is_link_busy` field](Heartbeat#structfield.is_link_busy).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn is_link_busy<T7>(
+                self,
+                value: T7,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            where
+                T7: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, v4, v5, v6, value))
+            }
+
+            /// Sets the [`is_link_busy` field](Heartbeat#structfield.is_link_busy) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn is_link_busy_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, ::planus::DefaultValue)>
+            {
+                self.is_link_busy(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [Heartbeat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat>
@@ -16638,7 +16831,13 @@ mod root {
             T0: ::planus::WriteAsDefault<bool, bool>,
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsDefault<u64, u64>,
-        > ::planus::WriteAs<::planus::Offset<Heartbeat>> for HeartbeatBuilder<(T0, T1, T2)>
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<Heartbeat>>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16652,8 +16851,13 @@ mod root {
             T0: ::planus::WriteAsDefault<bool, bool>,
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsDefault<u64, u64>,
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAsOptional<::planus::Offset<Heartbeat>>
-            for HeartbeatBuilder<(T0, T1, T2)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16670,12 +16874,18 @@ mod root {
             T0: ::planus::WriteAsDefault<bool, bool>,
             T1: ::planus::WriteAsDefault<u32, u32>,
             T2: ::planus::WriteAsDefault<u64, u64>,
-        > ::planus::WriteAsOffset<Heartbeat> for HeartbeatBuilder<(T0, T1, T2)>
+            T3: ::planus::WriteAsDefault<bool, bool>,
+            T4: ::planus::WriteAsDefault<u32, u32>,
+            T5: ::planus::WriteAsDefault<u32, u32>,
+            T6: ::planus::WriteAsDefault<u16, u16>,
+            T7: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<Heartbeat>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat> {
-                let (v0, v1, v2) = &self.0;
-                Heartbeat::create(builder, v0, v1, v2)
+                let (v0, v1, v2, v3, v4, v5, v6, v7) = &self.0;
+                Heartbeat::create(builder, v0, v1, v2, v3, v4, v5, v6, v7)
             }
         }
 
@@ -16701,6 +16911,42 @@ mod root {
             pub fn stamp(&self) -> ::planus::Result<u64> {
                 ::core::result::Result::Ok(self.0.access(2, "Heartbeat", "stamp")?.unwrap_or(0))
             }
+
+            /// Getter for the [`wants_probe` field](Heartbeat#structfield.wants_probe).
+            #[inline]
+            pub fn wants_probe(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(3, "Heartbeat", "wants_probe")?.unwrap_or(false),
+                )
+            }
+
+            /// Getter for the [`device_us` field](Heartbeat#structfield.device_us).
+            #[inline]
+            pub fn device_us(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(4, "Heartbeat", "device_us")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`probe_us` field](Heartbeat#structfield.probe_us).
+            #[inline]
+            pub fn probe_us(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(5, "Heartbeat", "probe_us")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`cpu_permille` field](Heartbeat#structfield.cpu_permille).
+            #[inline]
+            pub fn cpu_permille(&self) -> ::planus::Result<u16> {
+                ::core::result::Result::Ok(
+                    self.0.access(6, "Heartbeat", "cpu_permille")?.unwrap_or(0),
+                )
+            }
+
+            /// Getter for the [`is_link_busy` field](Heartbeat#structfield.is_link_busy).
+            #[inline]
+            pub fn is_link_busy(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(7, "Heartbeat", "is_link_busy")?.unwrap_or(false),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for HeartbeatRef<'a> {
@@ -16709,6 +16955,11 @@ mod root {
                 f.field("reply", &self.reply());
                 f.field("epoch", &self.epoch());
                 f.field("stamp", &self.stamp());
+                f.field("wants_probe", &self.wants_probe());
+                f.field("device_us", &self.device_us());
+                f.field("probe_us", &self.probe_us());
+                f.field("cpu_permille", &self.cpu_permille());
+                f.field("is_link_busy", &self.is_link_busy());
                 f.finish()
             }
         }
@@ -16722,6 +16973,11 @@ mod root {
                     reply: ::core::convert::TryInto::try_into(value.reply()?)?,
                     epoch: ::core::convert::TryInto::try_into(value.epoch()?)?,
                     stamp: ::core::convert::TryInto::try_into(value.stamp()?)?,
+                    wants_probe: ::core::convert::TryInto::try_into(value.wants_probe()?)?,
+                    device_us: ::core::convert::TryInto::try_into(value.device_us()?)?,
+                    probe_us: ::core::convert::TryInto::try_into(value.probe_us()?)?,
+                    cpu_permille: ::core::convert::TryInto::try_into(value.cpu_permille()?)?,
+                    is_link_busy: ::core::convert::TryInto::try_into(value.is_link_busy()?)?,
                 })
             }
         }
@@ -16796,10 +17052,718 @@ mod root {
             }
         }
 
+        /// The table `Findings` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:211`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct Findings {
+            /// The field `findings` in the table `Findings`
+            pub findings: ::core::option::Option<::planus::alloc::vec::Vec<self::Finding>>,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for Findings {
+            fn default() -> Self {
+                Self { findings: ::core::default::Default::default() }
+            }
+        }
+
+        impl Findings {
+            /// Creates a [FindingsBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> FindingsBuilder<()> {
+                FindingsBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_findings: impl ::planus::WriteAsOptional<
+                    ::planus::Offset<[::planus::Offset<self::Finding>]>,
+                >,
+            ) -> ::planus::Offset<Self> {
+                let prepared_findings = field_findings.prepare(builder);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<6> =
+                    ::core::default::Default::default();
+                if prepared_findings.is_some() {
+                    table_writer
+                        .write_entry::<::planus::Offset<[::planus::Offset<self::Finding>]>>(0);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_findings) = prepared_findings {
+                            object_writer.write::<_, _, 4>(&prepared_findings);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<Findings>> for Findings {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Findings> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<Findings>> for Findings {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<Findings>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<Findings> for Findings {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Findings> {
+                Findings::create(builder, &self.findings)
+            }
+        }
+
+        /// Builder for serializing an instance of the [Findings] type.
+        ///
+        /// Can be created using the [Findings::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct FindingsBuilder<State>(State);
+
+        impl FindingsBuilder<()> {
+            /// Setter for the [`findings` field](Findings#structfield.findings).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn findings<T0>(self, value: T0) -> FindingsBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Finding>]>>,
+            {
+                FindingsBuilder((value,))
+            }
+
+            /// Sets the [`findings` field](Findings#structfield.findings) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn findings_as_null(self) -> FindingsBuilder<((),)> {
+                self.findings(())
+            }
+        }
+
+        impl<T0> FindingsBuilder<(T0,)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [Findings].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<Findings>
+            where
+                Self: ::planus::WriteAsOffset<Findings>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Finding>]>>>
+            ::planus::WriteAs<::planus::Offset<Findings>> for FindingsBuilder<(T0,)>
+        {
+            type Prepared = ::planus::Offset<Findings>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Findings> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Finding>]>>>
+            ::planus::WriteAsOptional<::planus::Offset<Findings>> for FindingsBuilder<(T0,)>
+        {
+            type Prepared = ::planus::Offset<Findings>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<Findings>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<T0: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::Finding>]>>>
+            ::planus::WriteAsOffset<Findings> for FindingsBuilder<(T0,)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Findings> {
+                let (v0,) = &self.0;
+                Findings::create(builder, v0)
+            }
+        }
+
+        /// Reference to a deserialized [Findings].
+        #[derive(Copy, Clone)]
+        pub struct FindingsRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> FindingsRef<'a> {
+            /// Getter for the [`findings` field](Findings#structfield.findings).
+            #[inline]
+            pub fn findings(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<self::FindingRef<'a>>>,
+                >,
+            > {
+                self.0.access(0, "Findings", "findings")
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for FindingsRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("FindingsRef");
+                if let ::core::option::Option::Some(field_findings) = self.findings().transpose() {
+                    f.field("findings", &field_findings);
+                }
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<FindingsRef<'a>> for Findings {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: FindingsRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    findings: if let ::core::option::Option::Some(findings) = value.findings()? {
+                        ::core::option::Option::Some(findings.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for FindingsRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for FindingsRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location("[FindingsRef]", "get", buffer.offset_from_start)
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<Findings>> for Findings {
+            type Value = ::planus::Offset<Findings>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<Findings>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for FindingsRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[FindingsRef]", "read_as_root", 0)
+                })
+            }
+        }
+
+        /// The table `Finding` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:212`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct Finding {
+            /// The field `osd` in the table `Finding`
+            pub osd: u32,
+            /// The field `symptom` in the table `Finding`
+            pub symptom: u8,
+            /// The field `time_us` in the table `Finding`
+            pub time_us: u32,
+            /// The field `usual_us` in the table `Finding`
+            pub usual_us: u32,
+            /// The field `delays_writes` in the table `Finding`
+            pub delays_writes: bool,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for Finding {
+            fn default() -> Self {
+                Self { osd: 0, symptom: 0, time_us: 0, usual_us: 0, delays_writes: false }
+            }
+        }
+
+        impl Finding {
+            /// Creates a [FindingBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> FindingBuilder<()> {
+                FindingBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_osd: impl ::planus::WriteAsDefault<u32, u32>,
+                field_symptom: impl ::planus::WriteAsDefault<u8, u8>,
+                field_time_us: impl ::planus::WriteAsDefault<u32, u32>,
+                field_usual_us: impl ::planus::WriteAsDefault<u32, u32>,
+                field_delays_writes: impl ::planus::WriteAsDefault<bool, bool>,
+            ) -> ::planus::Offset<Self> {
+                let prepared_osd = field_osd.prepare(builder, &0);
+                let prepared_symptom = field_symptom.prepare(builder, &0);
+                let prepared_time_us = field_time_us.prepare(builder, &0);
+                let prepared_usual_us = field_usual_us.prepare(builder, &0);
+                let prepared_delays_writes = field_delays_writes.prepare(builder, &false);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<14> =
+                    ::core::default::Default::default();
+                if prepared_osd.is_some() {
+                    table_writer.write_entry::<u32>(0);
+                }
+                if prepared_time_us.is_some() {
+                    table_writer.write_entry::<u32>(2);
+                }
+                if prepared_usual_us.is_some() {
+                    table_writer.write_entry::<u32>(3);
+                }
+                if prepared_symptom.is_some() {
+                    table_writer.write_entry::<u8>(1);
+                }
+                if prepared_delays_writes.is_some() {
+                    table_writer.write_entry::<bool>(4);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_osd) = prepared_osd {
+                            object_writer.write::<_, _, 4>(&prepared_osd);
+                        }
+                        if let ::core::option::Option::Some(prepared_time_us) = prepared_time_us {
+                            object_writer.write::<_, _, 4>(&prepared_time_us);
+                        }
+                        if let ::core::option::Option::Some(prepared_usual_us) = prepared_usual_us {
+                            object_writer.write::<_, _, 4>(&prepared_usual_us);
+                        }
+                        if let ::core::option::Option::Some(prepared_symptom) = prepared_symptom {
+                            object_writer.write::<_, _, 1>(&prepared_symptom);
+                        }
+                        if let ::core::option::Option::Some(prepared_delays_writes) =
+                            prepared_delays_writes
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_delays_writes);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<Finding>> for Finding {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Finding> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<Finding>> for Finding {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<Finding>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<Finding> for Finding {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Finding> {
+                Finding::create(
+                    builder,
+                    self.osd,
+                    self.symptom,
+                    self.time_us,
+                    self.usual_us,
+                    self.delays_writes,
+                )
+            }
+        }
+
+        /// Builder for serializing an instance of the [Finding] type.
+        ///
+        /// Can be created using the [Finding::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct FindingBuilder<State>(State);
+
+        impl FindingBuilder<()> {
+            /// Setter for the [`osd` field](Finding#structfield.osd).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn osd<T0>(self, value: T0) -> FindingBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsDefault<u32, u32>,
+            {
+                FindingBuilder((value,))
+            }
+
+            /// Sets the [`osd` field](Finding#structfield.osd) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn osd_as_default(self) -> FindingBuilder<(::planus::DefaultValue,)> {
+                self.osd(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0> FindingBuilder<(T0,)> {
+            /// Setter for the [`symptom` field](Finding#structfield.symptom).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn symptom<T1>(self, value: T1) -> FindingBuilder<(T0, T1)>
+            where
+                T1: ::planus::WriteAsDefault<u8, u8>,
+            {
+                let (v0,) = self.0;
+                FindingBuilder((v0, value))
+            }
+
+            /// Sets the [`symptom` field](Finding#structfield.symptom) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn symptom_as_default(self) -> FindingBuilder<(T0, ::planus::DefaultValue)> {
+                self.symptom(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1> FindingBuilder<(T0, T1)> {
+            /// Setter for the [`time_us` field](Finding#structfield.time_us).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn time_us<T2>(self, value: T2) -> FindingBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1) = self.0;
+                FindingBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`time_us` field](Finding#structfield.time_us) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn time_us_as_default(self) -> FindingBuilder<(T0, T1, ::planus::DefaultValue)> {
+                self.time_us(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2> FindingBuilder<(T0, T1, T2)> {
+            /// Setter for the [`usual_us` field](Finding#structfield.usual_us).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn usual_us<T3>(self, value: T3) -> FindingBuilder<(T0, T1, T2, T3)>
+            where
+                T3: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2) = self.0;
+                FindingBuilder((v0, v1, v2, value))
+            }
+
+            /// Sets the [`usual_us` field](Finding#structfield.usual_us) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn usual_us_as_default(
+                self,
+            ) -> FindingBuilder<(T0, T1, T2, ::planus::DefaultValue)> {
+                self.usual_us(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3> FindingBuilder<(T0, T1, T2, T3)> {
+            /// Setter for the [`delays_writes` field](Finding#structfield.delays_writes).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn delays_writes<T4>(self, value: T4) -> FindingBuilder<(T0, T1, T2, T3, T4)>
+            where
+                T4: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2, v3) = self.0;
+                FindingBuilder((v0, v1, v2, v3, value))
+            }
+
+            /// Sets the [`delays_writes` field](Finding#structfield.delays_writes) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn delays_writes_as_default(
+                self,
+            ) -> FindingBuilder<(T0, T1, T2, T3, ::planus::DefaultValue)> {
+                self.delays_writes(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4> FindingBuilder<(T0, T1, T2, T3, T4)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [Finding].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<Finding>
+            where
+                Self: ::planus::WriteAsOffset<Finding>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u8, u8>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<Finding>> for FindingBuilder<(T0, T1, T2, T3, T4)>
+        {
+            type Prepared = ::planus::Offset<Finding>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Finding> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u8, u8>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<Finding>>
+            for FindingBuilder<(T0, T1, T2, T3, T4)>
+        {
+            type Prepared = ::planus::Offset<Finding>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<Finding>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<u32, u32>,
+            T1: ::planus::WriteAsDefault<u8, u8>,
+            T2: ::planus::WriteAsDefault<u32, u32>,
+            T3: ::planus::WriteAsDefault<u32, u32>,
+            T4: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<Finding> for FindingBuilder<(T0, T1, T2, T3, T4)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Finding> {
+                let (v0, v1, v2, v3, v4) = &self.0;
+                Finding::create(builder, v0, v1, v2, v3, v4)
+            }
+        }
+
+        /// Reference to a deserialized [Finding].
+        #[derive(Copy, Clone)]
+        pub struct FindingRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> FindingRef<'a> {
+            /// Getter for the [`osd` field](Finding#structfield.osd).
+            #[inline]
+            pub fn osd(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(0, "Finding", "osd")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`symptom` field](Finding#structfield.symptom).
+            #[inline]
+            pub fn symptom(&self) -> ::planus::Result<u8> {
+                ::core::result::Result::Ok(self.0.access(1, "Finding", "symptom")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`time_us` field](Finding#structfield.time_us).
+            #[inline]
+            pub fn time_us(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(2, "Finding", "time_us")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`usual_us` field](Finding#structfield.usual_us).
+            #[inline]
+            pub fn usual_us(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(self.0.access(3, "Finding", "usual_us")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`delays_writes` field](Finding#structfield.delays_writes).
+            #[inline]
+            pub fn delays_writes(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(4, "Finding", "delays_writes")?.unwrap_or(false),
+                )
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for FindingRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("FindingRef");
+                f.field("osd", &self.osd());
+                f.field("symptom", &self.symptom());
+                f.field("time_us", &self.time_us());
+                f.field("usual_us", &self.usual_us());
+                f.field("delays_writes", &self.delays_writes());
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<FindingRef<'a>> for Finding {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: FindingRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    osd: ::core::convert::TryInto::try_into(value.osd()?)?,
+                    symptom: ::core::convert::TryInto::try_into(value.symptom()?)?,
+                    time_us: ::core::convert::TryInto::try_into(value.time_us()?)?,
+                    usual_us: ::core::convert::TryInto::try_into(value.usual_us()?)?,
+                    delays_writes: ::core::convert::TryInto::try_into(value.delays_writes()?)?,
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for FindingRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for FindingRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location("[FindingRef]", "get", buffer.offset_from_start)
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<Finding>> for Finding {
+            type Value = ::planus::Offset<Finding>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<Finding>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for FindingRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[FindingRef]", "read_as_root", 0)
+                })
+            }
+        }
+
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:204`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:222`
         #[derive(
             Clone,
             Debug,
@@ -17115,7 +18079,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:211`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:229`
         #[derive(
             Copy,
             Clone,
@@ -17338,7 +18302,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:217`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:235`
         #[derive(
             Copy,
             Clone,
@@ -17543,7 +18507,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:220`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:238`
         #[derive(
             Copy,
             Clone,
@@ -17716,7 +18680,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:222`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:240`
         #[derive(
             Clone,
             Debug,
@@ -18203,7 +19167,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:232`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:250`
         #[derive(
             Clone,
             Debug,
@@ -18664,7 +19628,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:235`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:253`
         #[derive(
             Clone,
             Debug,
@@ -18919,7 +19883,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:236`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:254`
         #[derive(
             Clone,
             Debug,
@@ -19225,7 +20189,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:239`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:257`
         #[derive(
             Clone,
             Debug,
@@ -19473,7 +20437,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:241`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:259`
         #[derive(
             Clone,
             Debug,
@@ -19755,7 +20719,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:243`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:261`
         #[derive(
             Clone,
             Debug,
@@ -20184,7 +21148,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:254`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:272`
         #[derive(
             Clone,
             Debug,
@@ -20483,7 +21447,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:255`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:273`
         #[derive(
             Clone,
             Debug,
@@ -20873,7 +21837,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:262`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:280`
         #[derive(
             Clone,
             Debug,
@@ -21265,7 +22229,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:264`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:282`
         #[derive(
             Clone,
             Debug,
@@ -22619,7 +23583,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:295`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:313`
         #[derive(
             Clone,
             Debug,
@@ -22978,7 +23942,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:296`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:314`
         #[derive(
             Clone,
             Debug,
@@ -23368,7 +24332,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:297`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:315`
         #[derive(
             Clone,
             Debug,
@@ -23751,7 +24715,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:301`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:319`
         #[derive(
             Clone,
             Debug,
@@ -24318,7 +25282,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:313`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:331`
         #[derive(
             Clone,
             Debug,
@@ -24760,7 +25724,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:314`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:332`
         #[derive(
             Clone,
             Debug,
@@ -25306,7 +26270,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:326`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:344`
         #[derive(
             Clone,
             Debug,
@@ -25603,7 +26567,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:353`
         #[derive(
             Clone,
             Debug,
@@ -25948,7 +26912,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:338`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:356`
         #[derive(
             Clone,
             Debug,
@@ -27062,7 +28026,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:361`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:379`
         #[derive(
             Clone,
             Debug,
@@ -27770,7 +28734,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:363`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:381`
         #[derive(
             Clone,
             Debug,
@@ -28047,7 +29011,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:365`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:383`
         #[derive(
             Clone,
             Debug,
@@ -28486,7 +29450,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:367`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:385`
         #[derive(
             Clone,
             Debug,
@@ -28885,7 +29849,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:370`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:388`
         #[derive(
             Clone,
             Debug,
@@ -29833,7 +30797,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:387`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:405`
         #[derive(
             Clone,
             Debug,
@@ -30511,7 +31475,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:402`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:420`
         #[derive(
             Clone,
             Debug,

@@ -30,6 +30,7 @@ pub mod kind {
     pub const PG_TEMP: u16 = 0x6b09;
     pub const SCRUB_ORDER: u16 = 0x6b0a;
     pub const FORCE_ORDER: u16 = 0x6b0b;
+    pub const FINDINGS: u16 = 0x6b0c;
     pub const REP_OP: u16 = 0x6b10;
     pub const REP_ACK: u16 = 0x6b11;
     pub const PG_CHUNKS: u16 = 0x6b1f;

@@ -22,6 +22,7 @@ pub mod qos;
 pub mod quorum;
 mod replication;
 pub mod scrub;
+pub mod sickness;
 
 pub use command::{Command, CommandReply, MonCommand, MonCommandAck};
 pub use mon::{

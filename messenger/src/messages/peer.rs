@@ -10,6 +10,7 @@ pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};
+use super::sickness::{Condition, from_micros, micros};
 use super::{TypedMessage, replication};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
@@ -19,24 +20,55 @@ use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EVersion, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
 /// Are you there? And the answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Heartbeat {
     pub reply: bool,
     /// Newest map of the sender.
     pub epoch: Epoch,
     /// The asker's clock, repeated by the answer.
     pub stamp: u64,
+    /// In a request: the receiver is to measure [`Condition::probe`] for the next seconds.
+    pub wants_probe: bool,
+    /// In a reply: that of the sender.
+    pub condition: Condition,
+}
+impl Heartbeat {
+    /// The most padding that a heartbeat can have.
+    pub const PADDING_MAX: usize = 64 << 10;
+
+    /// The message with `bytes` zeros as its data, so that its arrival proves that large packets pass.
+    pub fn padded(self, bytes: usize) -> Message {
+        static ZEROS: [u8; Heartbeat::PADDING_MAX] = [0; Heartbeat::PADDING_MAX];
+        let data = Bytes::from_static(&ZEROS[..bytes.min(ZEROS.len())]).into();
+        Message { data, ..self.into_message(0) }
+    }
 }
 impl TypedMessage for Heartbeat {
     const KIND: u16 = kind::HEARTBEAT;
     const PRIORITY: u16 = priority::HIGHEST;
     fn encode_front(&self, out: &mut Vec<u8>) {
-        let table = schema::Heartbeat { reply: self.reply, epoch: self.epoch.0, stamp: self.stamp };
+        let table = schema::Heartbeat {
+            reply: self.reply,
+            epoch: self.epoch.0,
+            stamp: self.stamp,
+            wants_probe: self.wants_probe,
+            device_us: micros(self.condition.device),
+            probe_us: micros(self.condition.probe),
+            cpu_permille: self.condition.cpu_permille,
+            is_link_busy: self.condition.is_link_busy,
+        };
         out.extend_from_slice(Builder::new().finish(&table, None));
     }
     fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
         let t: schema::Heartbeat = flat::<schema::HeartbeatRef<'_>, _>(r.rest(), "heartbeat")?;
-        Ok(Self { reply: t.reply, epoch: Epoch(t.epoch), stamp: t.stamp })
+        let condition = Condition {
+            device: from_micros(t.device_us),
+            probe: from_micros(t.probe_us),
+            cpu_permille: t.cpu_permille,
+            is_link_busy: t.is_link_busy,
+        };
+        let (reply, stamp, wants_probe) = (t.reply, t.stamp, t.wants_probe);
+        Ok(Self { reply, epoch: Epoch(t.epoch), stamp, wants_probe, condition })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The control plane of a core: new maps, and on core 0 the events of the monitor and the replies to heartbeats.
 
+use super::leader::Leader;
 use super::leader::boot::{leave, pg_nums};
 use super::{Fx, OsdHop, OsdNode, log};
 use crate::map::{Next, Step, View, last_boot, shows_up};
@@ -186,6 +187,42 @@ impl OsdNode {
         match &mut self.leader {
             Some(leader) => leader.boot_again(&mut self.core, now, fx),
             None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::BootAgain(epoch) }),
+        }
+    }
+
+    /// On core 0: has all cores stop serving if the OSD is unfit, and reports sick parts.
+    pub(super) fn review_sickness(&mut self, now: Now, fx: &mut Fx) {
+        let Some(leader) = &mut self.leader else { return };
+        if let Some(up_from) = leader.sickness.withdraw_if_unfit(&self.core, now.mono) {
+            leader.sickness.on_withdrawn(now.mono, up_from);
+            self.core.to_others(fx, || OsdHop::Withdraw(up_from));
+            log(fx, LogLevel::Warn, format!("osd.{} has itself marked down", self.core.me));
+            self.boot_again(now, up_from.next(), fx);
+        }
+        if let Some(Leader { sickness, heartbeats, mon, .. }) = self.leader.as_deref_mut() {
+            sickness.report(&mut self.core, now, (heartbeats, mon), fx);
+        }
+    }
+
+    /// Passes this core's pulse and the progress of a probe to core 0, and ends a hold that has lasted too long.
+    pub(super) fn watch_device(&mut self, now: Now, fx: &mut Fx) {
+        let pulse = self.pulse.take_due(now.mono, &mut self.device, &mut self.shards);
+        let drained = self.device.take_drained(now.mono);
+        match &mut self.leader {
+            Some(leader) => {
+                pulse.into_iter().for_each(|p| leader.on_pulse(&self.core, now, CoreId(0), p, fx));
+                drained.into_iter().for_each(|drained| leader.sickness.probe.on_drained(drained));
+                leader.sickness.probe.advance(&self.core, now.mono, &mut self.device, fx);
+            }
+            None => {
+                let pulse = pulse.map(|pulse| OsdHop::Pulse(Box::new(pulse)));
+                for msg in pulse.into_iter().chain(drained.map(OsdHop::DeviceDrained)) {
+                    fx.push(Effect::Hop { to: CoreId(0), msg });
+                }
+            }
+        }
+        if now.mono >= self.device.next_deadline() {
+            self.device.release(now.mono, fx);
         }
     }
 
@@ -451,11 +488,18 @@ impl OsdNode {
         }
         // Another core may have begun an interval with a map that this one has not applied yet.
         let epoch = self.core.history.epoch().max(self.intake.received());
-        Heartbeat { reply: true, epoch, ..beat }
+        let condition = self.leader.as_mut().map_or_else(Default::default, |leader| {
+            if beat.wants_probe {
+                leader.sickness.probe.want(now.mono);
+            }
+            leader.sickness.condition(now.mono)
+        });
+        Heartbeat { reply: true, epoch, stamp: beat.stamp, wants_probe: false, condition }
     }
 
     pub(super) fn answer(&mut self, now: Now, conn: ConnId, beat: Heartbeat, fx: &mut Fx) {
-        self.core.messenger.send(now, conn, beat.into_message(0), fx);
+        let message = beat.padded(super::leader::heartbeat::padding(&self.core));
+        self.core.messenger.send(now, conn, message, fx);
     }
 
     pub(super) fn on_lease(&mut self, now: Now, until: BTreeMap<OsdId, Instant>, fx: &mut Fx) {

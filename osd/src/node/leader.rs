@@ -1,11 +1,17 @@
 //! What core 0 does for the whole OSD: the session with the monitor and the start ([`boot`]), watch over other
-//! OSDs ([`heartbeat`]), maps from them ([`relay`]), and statistics.
+//! OSDs ([`heartbeat`]), maps from them ([`relay`]), sick parts ([`sickness`]), and statistics.
 
 pub mod boot;
 pub mod heartbeat;
+pub mod probe;
 pub mod relay;
+pub mod sickness;
 mod stats;
+pub mod suspects;
+pub mod vitals;
+pub mod withdrawal;
 
+use super::pulse::Pulse;
 use super::{Core, Fx, MapRequests, OsdConfig, Peers};
 use crate::core_stats::CoreStats;
 use crate::pg::MapView;
@@ -37,6 +43,7 @@ pub(crate) struct Leader {
     pub mon: MonClient,
     boot: Boot,
     pub heartbeats: Heartbeats,
+    pub sickness: sickness::Sickness,
     pub lag: relay::Lag,
     pub scrub_slots: Slots,
     cores_mounted: u16,
@@ -63,6 +70,7 @@ impl Leader {
             ),
             boot: Boot::default(),
             heartbeats: Heartbeats::default(),
+            sickness: Default::default(),
             lag: Default::default(),
             scrub_slots: Slots::default(),
             cores_mounted: 0,
@@ -74,6 +82,12 @@ impl Leader {
     /// The heartbeats, and the sessions that they use.
     pub fn watch<'a>(&'a mut self, peers: &'a mut Peers) -> (&'a mut Heartbeats, Links<'a>) {
         (&mut self.heartbeats, Links { peers, mon: &mut self.mon })
+    }
+
+    pub fn on_pulse(&mut self, core: &Core, now: Now, from: CoreId, pulse: Pulse, fx: &mut Fx) {
+        self.heartbeats.suspects.on_ack_times(now.mono, &pulse.ack_times);
+        self.sickness.vitals.on_pulse(from, pulse);
+        self.sickness.check_vitals(core, fx);
     }
 
     /// Sends the monitor the map requests of one core.

@@ -396,9 +396,10 @@ impl Peers {
         self.send_to_osd(core, now, to, message, fx);
     }
 
-    /// Whether there are sessions with an OSD that is up, the first one dialled if need be.
+    /// Whether there are sessions with an OSD that is up or set aside, the first one dialled if need be.
     fn reach(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
-        let addrs = core.view.as_ref().and_then(|view| view.map.cluster_addrs(osd));
+        let view = core.view.as_ref().filter(|view| view.map.is_up(osd) || view.map.is_aside(osd));
+        let addrs = view.and_then(|view| view.map.addrs_of(osd)).map(|addrs| &addrs.cluster);
         let Some(addrs) = addrs else { return false };
         if let Some(peer) = self.by_osd.get_mut(&osd) {
             peer.used_at = now.mono;

@@ -140,7 +140,7 @@ impl OsdNode {
         } else if let Some(osd) = self.peers.osd_of(conn) {
             self.on_heartbeat_reply(now, osd, beat, fx);
         } else if let Some(leader) = &mut self.leader {
-            leader.heartbeats.on_front_reply(now, conn);
+            leader.heartbeats.on_front_reply(&self.core, now, conn, beat);
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod neighbours;
 mod new_maps;
+mod stuck;
 
 use super::*;
 use crate::client_op::Origin;
@@ -98,6 +99,10 @@ struct World {
     /// What the cores do with their connections to other OSDs.
     network: VecDeque<(usize, Effect<OsdHop>)>,
     hops_delivered: usize,
+    /// The device completes nothing.
+    is_device_hung: bool,
+    /// This core gets no turn.
+    stuck_core: Option<usize>,
     fault: Option<Fault>,
     errors: Vec<String>,
     exits: Vec<(usize, i32)>,
@@ -197,6 +202,8 @@ impl World {
             hops: VecDeque::new(),
             network: VecDeque::new(),
             hops_delivered: 0,
+            is_device_hung: false,
+            stuck_core: None,
             fault: None,
             errors: Vec::new(),
             exits: Vec::new(),
@@ -357,8 +364,10 @@ impl World {
 
     /// Until nothing happens without time.
     fn settle(&mut self) {
+        let stuck = self.stuck_core;
+        let runs = |core: &usize| Some(*core) != stuck;
         for _ in 0..100_000 {
-            for core in 0..self.nodes.len() {
+            for core in (0..self.nodes.len()).filter(runs) {
                 let mut fx = Vec::new();
                 self.nodes[core].end_of_turn(self.now, &mut fx);
                 self.perform(core, fx);
@@ -368,14 +377,15 @@ impl World {
                 let [local, peer] = ["10.0.0.1:6800", "10.0.0.1:3300"].map(|a| a.parse().unwrap());
                 self.mon_input(Input::Accepted { conn: WIRE, local: peer, peer: local });
                 self.input(0, Input::Connected { conn, local, peer });
-            } else if let Some((from, to, msg)) = self.hops.pop_front() {
+            } else if let Some(at) = self.hops.iter().position(|(_, to, _)| runs(&to.0.into())) {
+                let (from, to, msg) = self.hops.remove(at).unwrap();
                 self.hops_delivered += 1;
                 self.input(to.0 as usize, Input::Hop { from, msg });
             } else if let Some((conn, buf)) = self.received(0) {
                 self.input(0, Input::Received { conn, buf });
             } else if let Some((conn, buf)) = self.received(1) {
                 self.mon_input(Input::Received { conn, buf });
-            } else if let Some((core, effect)) = self.ios.pop_front() {
+            } else if let Some((core, effect)) = self.ios.pop_front_if(|_| !self.is_device_hung) {
                 self.device(core, effect);
             } else {
                 return;

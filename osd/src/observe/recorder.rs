@@ -202,6 +202,8 @@ pub struct Recorder {
     pub shard: u16,
     pub probes: Option<Rc<dyn StageProbes>>,
     pub tracking: Tracking,
+    /// Since the core has last passed them on.
+    pub ack_times: crate::context::AckTimesByOsd,
     stats: Stats,
     /// As the input at hand came: what happens in a turn happens then.
     pub now: Now,

@@ -120,7 +120,7 @@ impl Requests {
                 return cx.pass_on(op, Next::Trim);
             }
             snaps::set_context(&cx.view.map, &mut op);
-        } else if !cx.lease.holds(cx.now.mono, cx.me, cx.pg) {
+        } else if !has_lease(cx) {
             return cx.pg.await_lease(op);
         }
         if let Some(op) = snaps::resolve(cx, op)
@@ -374,6 +374,11 @@ fn is_readable_beside_unfound(cx: &PgContext<'_>, op: &ClientOp) -> bool {
         && !cx.pg.blocked().any(is_before)
 }
 
+/// An OSD that does not count as booted may have told the monitors that no other needs to wait for its leases.
+fn has_lease(cx: &PgContext<'_>) -> bool {
+    cx.view.booted && cx.lease.holds(cx.now.mono, cx.me, cx.pg)
+}
+
 fn may_read_at_replica(cx: &PgContext<'_>, op: &ClientOp) -> bool {
     op.is_for_any_replica()
         && op.request.snap == SnapId::HEAD
@@ -381,7 +386,7 @@ fn may_read_at_replica(cx: &PgContext<'_>, op: &ClientOp) -> bool {
         && cx.pg.is_everywhere(&op.request.object)
         && !cx.pg.is_being_copied()
         && !cx.pg.log().marks().blocks(op.hash)
-        && cx.lease.holds(cx.now.mono, cx.me, cx.pg)
+        && has_lease(cx)
         && cx.store.is_current()
         && cx.view.map.pg_holds(op.pg, op.hash)
 }

@@ -12,7 +12,7 @@ use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
     Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all,
 };
-use crate::pg::{Effect as PgEffect, Input as PgInput};
+use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
 use crate::recovery::{Pushes, Rebuild, Receiver, scan};
 use crate::request::Requests;
 use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
@@ -299,6 +299,9 @@ impl Parts {
 
     fn on_pg_message(&mut self, cx: &mut PgContext<'_>, (from, epoch): (OsdId, Epoch), body: Body) {
         let pg = cx.pg.id();
+        if let Body::RepAck(ack) = &body {
+            cx.time_write(from, ack.version);
+        }
         match &body {
             Body::RepOp(op) => cx.recorder.on_subop(op.data_bytes()),
             // The state machine ignores the messages of an earlier interval too.
@@ -347,7 +350,12 @@ impl Parts {
                 OnDurable::Nothing | OnDurable::Optional => {}
                 OnDurable::Pg { pg, token: of, write_id, since } => {
                     self.requests.writes.on_durable(cx.recorder, token, write_id, since);
-                    cx.with_pg(pg, |cx| cx.input(PgInput::Durable(of)))
+                    cx.with_pg(pg, |cx| {
+                        if let Token::Entry(version) = of {
+                            cx.time_write(cx.me, version);
+                        }
+                        cx.input(PgInput::Durable(of))
+                    })
                 }
                 OnDurable::Wiped(pg) => cx.with_pg(pg, scan::on_wipe_step),
                 OnDurable::SurplusRemoved(page) => {

@@ -118,6 +118,12 @@ impl Shard {
         self.shared.store.submit(txn, OnDurable::Nothing);
     }
 
+    /// Makes the store write a journal record that changes nothing.
+    pub fn touch_journal(&mut self) {
+        let touch = seastore::TxnOp::Touch { o: osd_object().into() };
+        self.shared.store.submit(vec![touch].into(), OnDurable::Optional);
+    }
+
     pub fn on_client_op(&mut self, now: Now, view: &View, op: Box<ClientOp>, out: &mut Vec<Out>) {
         self.with(now, view, out, |parts, cx| parts.on_request(cx, op, Next::Admit));
     }

@@ -94,8 +94,20 @@ impl PgContext<'_> {
     pub fn submit(&mut self, mut write: NewWrite) {
         write.totals = self.pg.inventory.exact().map(|usage| usage.to_totals(self.pg.bits()));
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
+        self.pg.interval.timed_write.on_sent(self.now.mono, write.version.version);
         self.pg.submit(write, &mut fx);
         self.perform(fx, write_id);
+    }
+
+    /// Notes for the comparison of replicas that `osd` has all writes up to `version` durably.
+    pub fn time_write(&mut self, osd: OsdId, version: u64) {
+        let (slot, sums) = (&mut *self.pg, &mut self.recorder.ack_times);
+        slot.interval.timed_write.on_durable(
+            self.now.mono,
+            (osd, version),
+            slot.pg.mapping(),
+            sums,
+        );
     }
 
     /// Calls a method of the state machine that has effects.

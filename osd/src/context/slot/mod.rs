@@ -1,8 +1,9 @@
 //! The slot of a PG: its state machine, and the state that several parts of a shard need of that PG.
 //!
-//! `effects.rs` performs the state machine's effects, `acks.rs` sends a replica's acknowledgements, and `index.rs`
-//! adds to the clone index.
+//! `effects.rs` performs the state machine's effects, `acks.rs` sends a replica's acknowledgements, `ack_times.rs`
+//! compares them at the primary, and `index.rs` adds to the clone index.
 
+pub mod ack_times;
 mod acks;
 mod effects;
 mod index;
@@ -69,6 +70,7 @@ struct IntervalState {
     refusal_logged: bool,
     list_failure_logged: bool,
     chores: Chores,
+    timed_write: ack_times::TimedWrite,
 }
 
 /// The background tasks that a PG has in one interval, and how far trimming has come.

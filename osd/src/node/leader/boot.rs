@@ -116,7 +116,8 @@ impl Leader {
     }
 
     pub fn on_down_acked(&mut self, core: &mut Core, now: Now, shards: &[Shard], fx: &mut Fx) {
-        self.boot.down_acked = true;
+        // A withdrawal is acknowledged in the same way, long before the process stops.
+        self.boot.down_acked = self.boot.stop_at.is_some();
         self.try_exit(core, now, shards, fx);
     }
 
@@ -214,7 +215,7 @@ impl Leader {
         if !boot.configured || !self.heartbeats.is_heard(now.mono) {
             return;
         }
-        if !core.auth.has_keys() || !self.mon.is_ready() {
+        if !core.auth.has_keys() || !self.mon.is_ready() || self.sickness.is_unfit(core) {
             return;
         }
         boot.sent_at = Some(now.mono);

@@ -3,12 +3,15 @@
 //! map no newer than ours confirms that no newer interval has begun with it.
 //!
 //! An OSD with a cluster network is asked at its address for clients too, its *front*, and is silent if either is.
+//! The replies also go to [`Suspects`], which finds slow peers. A peer that is set aside is asked although it is down.
 
+use super::suspects::{Network, Suspects};
 use crate::node::{Core, Fx, Peers};
 use crate::pg::LEASE;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::OsdFailure;
 use messenger::messages::peer::Heartbeat;
+use messenger::messages::sickness::{Condition, Finding};
 use messenger::mon_client::MonClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +27,8 @@ const LATE_TIMES: u32 = 4;
 /// Upper bound of that sum, in graces.
 const PATIENCE_TIMES: u32 = 3;
 const REPORT_AGAIN: Duration = Duration::from_secs(5);
+/// The padding of heartbeats for an OSD that is set aside. Its link has no other load, and a narrow one would seem healthy.
+const ASIDE_PADDING: usize = 16 << 10;
 
 #[derive(Debug)]
 struct Peer {
@@ -37,6 +42,8 @@ struct Peer {
     reported: bool,
     /// The end of the lease that it has confirmed last.
     lease: Instant,
+    /// For how long it has been silent, if that is too long.
+    silence: Option<Duration>,
 }
 
 /// The way to a peer's address for clients, where that is not the one for OSDs.
@@ -81,6 +88,14 @@ pub struct Heartbeats {
     look_at: Instant,
     /// The extensions of leases that the cores do not have yet, and when they are to get them.
     leases: Option<(Instant, BTreeMap<OsdId, Instant>)>,
+    pub suspects: Suspects,
+    /// The peers have been looked at since the last [`Self::take_findings`].
+    has_looked: bool,
+}
+
+/// The padding that `osd_heartbeat_min_size` asks for.
+pub(crate) fn padding(core: &Core) -> usize {
+    core.settings.number("osd_heartbeat_min_size") as usize
 }
 
 impl Heartbeats {
@@ -94,11 +109,11 @@ impl Heartbeats {
         let answers = |peer: &&Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
         3 * self.peers.values().filter(answers).count() >= self.peers.len()
     }
-    fn front_of(&mut self, conn: ConnId) -> Option<&mut Front> {
+    fn front_of(&mut self, conn: ConnId) -> Option<(OsdId, &mut Front)> {
         self.peers
-            .values_mut()
-            .filter_map(|peer| peer.front.as_mut())
-            .find(|front| front.conn == Some(conn))
+            .iter_mut()
+            .filter_map(|(osd, peer)| Some((*osd, peer.front.as_mut()?)))
+            .find(|(_, front)| front.conn == Some(conn))
     }
     pub fn next_deadline(&self) -> Instant {
         if self.peers.is_empty() { Instant::NEVER } else { self.look_at }
@@ -113,16 +128,38 @@ impl Heartbeats {
         self.neighbours.insert(core, osds);
     }
 
-    pub fn on_front_reply(&mut self, now: Now, conn: ConnId) {
-        if let Some(front) = self.front_of(conn) {
+    pub(crate) fn on_front_reply(&mut self, core: &Core, now: Now, conn: ConnId, beat: Heartbeat) {
+        if let Some((osd, front)) = self.front_of(conn) {
             front.last_answer = now.mono;
+            self.compare(core, now, (osd, Network::Front), beat);
+        }
+    }
+
+    fn compare(&mut self, core: &Core, now: Now, from: (OsdId, Network), beat: Heartbeat) {
+        if let Some(view) = &core.view {
+            let round_trip = now.mono.since(Instant(beat.stamp));
+            self.suspects.on_reply(&view.map, from, round_trip, beat.condition);
         }
     }
 
     pub fn on_closed(&mut self, conn: ConnId) {
-        if let Some(front) = self.front_of(conn) {
+        if let Some((_, front)) = self.front_of(conn) {
             front.conn = None;
         }
+    }
+
+    /// Returns the findings about peers after each look at them, and whether the device of any is a suspect.
+    pub(crate) fn take_findings(
+        &mut self,
+        core: &Core,
+        now: Instant,
+        own: impl FnOnce() -> Condition,
+    ) -> Option<(Vec<Finding>, bool)> {
+        let view = core.view.as_ref().filter(|_| std::mem::take(&mut self.has_looked))?;
+        let peers = self.peers.iter().filter(|_| view.booted);
+        let silences = peers.map(|(osd, peer)| (*osd, peer.silence)).collect();
+        let findings = self.suspects.review(now, &view.map, (core.me, own()), &silences);
+        Some((findings, silences.keys().any(|osd| self.suspects.is_device_suspect(*osd))))
     }
 
     pub(crate) fn on_tick(
@@ -143,20 +180,22 @@ impl Heartbeats {
         // Who was late itself cannot tell whether others are.
         let late =
             if self.peers.is_empty() { Duration::ZERO } else { now.mono.since(self.look_at) };
-        self.look_at = now.mono + LOOK;
+        let is_look_due = now.mono >= self.look_at;
+        (self.look_at, self.has_looked) = (now.mono + LOOK, true);
         let grace = Duration::from_secs(core.settings.number("osd_heartbeat_grace").max(1));
         let asks = now.mono >= self.next;
         if asks {
             self.next = now.mono + INTERVAL;
         }
+        let aside = self.peers.keys().filter(|osd| view.map.is_aside(**osd));
+        let is_asked = |osd: OsdId| view.map.is_up(osd) || view.map.is_aside(osd);
         let wanted: BTreeSet<OsdId> = match view.booted {
-            true => self.neighbours.values().flatten().copied().collect(),
+            true => self.neighbours.values().flatten().chain(aside).copied().collect(),
             false => self.peers.keys().copied().collect(),
         };
         let up_from = |osd: OsdId| view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
         self.peers.retain(|osd, peer| {
-            let stays =
-                wanted.contains(osd) && view.map.is_up(*osd) && peer.up_from == up_from(*osd);
+            let stays = wanted.contains(osd) && is_asked(*osd) && peer.up_from == up_from(*osd);
             if !stays && let Some(Front { conn: Some(conn), .. }) = peer.front {
                 core.messenger.close(conn, fx);
             }
@@ -164,9 +203,10 @@ impl Heartbeats {
         });
         let mut reports = Vec::new();
         let mut ask = Vec::new();
-        for osd in wanted.into_iter().filter(|o| view.map.is_up(*o)) {
+        for osd in wanted.into_iter().filter(|osd| is_asked(*osd)) {
             let up_from = up_from(osd);
-            let has_front = view.map.client_addrs(osd) != view.map.cluster_addrs(osd);
+            let has_front =
+                view.map.addrs_of(osd).is_some_and(|addrs| addrs.client != addrs.cluster);
             let fresh = || Peer {
                 up_from,
                 first_asked: now.mono,
@@ -176,6 +216,7 @@ impl Heartbeats {
                 reported_at: Instant::ZERO,
                 reported: false,
                 lease: Instant::ZERO,
+                silence: None,
             };
             let peer = self.peers.entry(osd).or_insert_with(fresh);
             if !view.booted {
@@ -185,12 +226,14 @@ impl Heartbeats {
                 peer.first_asked = (peer.heard_at().max(peer.first_asked) + late).min(now.mono);
             }
             let silent = now.mono.since(peer.heard_at().max(peer.first_asked));
-            if silent > peer.patience(grace) && now.mono.since(peer.reported_at) >= REPORT_AGAIN {
+            peer.silence = Some(silent).filter(|silent| *silent > peer.patience(grace));
+            let is_up = view.map.is_up(osd);
+            if peer.silence.is_some() && is_up && now.mono.since(peer.reported_at) >= REPORT_AGAIN {
                 peer.reported = true;
                 peer.reported_at = now.mono;
                 reports.push((osd, up_from, silent));
             }
-            if asks {
+            if asks || is_look_due && is_up && self.suspects.is_link_suspect(osd) {
                 ask.push(osd);
             }
         }
@@ -203,10 +246,13 @@ impl Heartbeats {
     }
 
     fn ask(&mut self, core: &mut Core, links: &mut Links<'_>, now: Now, osd: OsdId, fx: &mut Fx) {
-        let beat = Heartbeat { reply: false, epoch: core.history.epoch(), stamp: now.mono.0 };
-        links.peers.send_heartbeat(core, now, osd, beat.into_message(0), fx);
+        let (epoch, wants_probe) = (core.history.epoch(), self.suspects.is_device_suspect(osd));
+        let beat = Heartbeat { epoch, stamp: now.mono.0, wants_probe, ..Heartbeat::default() };
+        let is_aside = core.view.as_ref().is_some_and(|view| view.map.is_aside(osd));
+        let message = beat.padded(padding(core).max(if is_aside { ASIDE_PADDING } else { 0 }));
+        links.peers.send_heartbeat(core, now, osd, message.clone(), fx);
         if let Some(conn) = self.reach_front(core, links, now, osd, fx) {
-            core.messenger.send(now, conn, beat.into_message(0), fx);
+            core.messenger.send(now, conn, message, fx);
         }
     }
 
@@ -224,7 +270,7 @@ impl Heartbeats {
         fx: &mut Fx,
     ) -> Option<ConnId> {
         if self.front(osd)?.conn.is_none() {
-            let addrs = core.view.as_ref()?.map.client_addrs(osd)?.clone();
+            let addrs = core.view.as_ref()?.map.addrs_of(osd)?.client.clone();
             self.front(osd)?.conn = links.peers.dial(core, now, &addrs, fx);
         }
         self.front(osd)?.conn
@@ -279,7 +325,7 @@ impl Heartbeats {
         fx: &mut Fx,
     ) {
         let epoch = core.history.epoch();
-
+        self.compare(core, now, (osd, Network::Back), beat);
         let Some(peer) = self.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
         peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
@@ -287,7 +333,8 @@ impl Heartbeats {
         let up_from = peer.up_from;
         let until = Instant(beat.stamp) + LEASE;
         // A newer map there may have begun an interval of which we do not know.
-        if beat.epoch <= epoch && until > peer.lease {
+        let is_up = core.view.as_ref().is_some_and(|view| view.map.is_up(osd));
+        if beat.epoch <= epoch && until > peer.lease && is_up {
             // Extensions are passed on together, because that wakes every core. A lease that is about to end cannot wait.
             let is_urgent = std::mem::replace(&mut peer.lease, until) < now.mono + INTERVAL;
             let (due, leases) = self.leases.get_or_insert((self.look_at, BTreeMap::new()));

@@ -57,6 +57,9 @@ impl Leader {
         let all = self.all_stats();
         let space = all.judged_space(&ratios(core.view.as_ref()));
         self.stats_sequence += 1;
+        // A write that does not complete is in no average.
+        let stuck_us = self.sickness.vitals.device_stuck_for().as_micros();
+        let latency_us = all.commit_latency_us().max(u32::try_from(stuck_us).unwrap_or(u32::MAX));
         let stats = OsdStats {
             osd: core.me,
             epoch: core.history.epoch(),
@@ -64,8 +67,8 @@ impl Leader {
             sequence: self.stats_sequence,
             space,
             // What is applied is durable, as with BlueStore.
-            commit_latency_us: all.commit_latency_us(),
-            apply_latency_us: all.commit_latency_us(),
+            commit_latency_us: latency_us,
+            apply_latency_us: latency_us,
             pgs,
             slow: all.slow,
             done: all.done,

@@ -210,7 +210,7 @@ fn heartbeats_wake_the_other_cores_as_often_with_many_peers_as_with_few() {
         for _ in 0..5 {
             for osd in 1..=osds {
                 let (beat, mut fx) =
-                    (Heartbeat { reply: false, epoch: Epoch(1), stamp: 0 }, vec![]);
+                    (Heartbeat { epoch: Epoch(1), ..Heartbeat::default() }, vec![]);
                 c.w.nodes[0].on_asked(c.w.now, ConnId(999), OsdId(osd.into()), beat, &mut fx);
                 c.w.perform(0, fx);
             }
@@ -225,7 +225,7 @@ fn heartbeats_wake_the_other_cores_as_often_with_many_peers_as_with_few() {
 #[test]
 fn every_core_gets_a_map_together_with_the_leases_that_were_confirmed_before() {
     let mut c = Cluster::new(2, 1, true);
-    c.w.nodes[0].confirm(c.w.now, OsdId(1), Heartbeat { reply: false, epoch: Epoch(1), stamp: 0 });
+    c.w.nodes[0].confirm(c.w.now, OsdId(1), Heartbeat { epoch: Epoch(1), ..Heartbeat::default() });
     publish(&mut c.w, |_| {});
     for node in &c.w.nodes {
         assert_eq!(node.core.view.as_ref().unwrap().answered_at(OsdId(1)), c.w.now.mono);

@@ -97,7 +97,7 @@ fn no_lease_is_granted_or_used_across_a_map_that_waits() {
     let (mut w, peer) = (World::new(2), OsdId(1));
     create_pool(&mut w, 4);
     assert!(w.nodes.iter().all(|node| node.epoch() < w.map.epoch));
-    let beat = Heartbeat { reply: false, epoch: w.nodes[0].epoch(), stamp: 0 };
+    let beat = Heartbeat { epoch: w.nodes[0].epoch(), ..Heartbeat::default() };
     assert_eq!(w.nodes[0].confirm(w.now, peer, beat).epoch, w.map.epoch);
     let msg = OsdHop::Lease([(peer, Instant::NEVER)].into());
     w.input(1, Input::Hop { from: CoreId(0), msg });
