@@ -22,6 +22,20 @@ tests:
       - {eval_time: 80m, alertname: KermesMonitorOut}
       - {eval_time: 80m, alertname: KermesClockSkew}
 
+  - name: an OSD whose device turns slow
+    interval: 1m
+    input_series:
+      - {series: 'kermes_osd_sick{ceph_daemon="osd.2",check="OSD_SLOW_DEVICE"}', values: _x5 0 1 2x20}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: KermesOsdSick}
+      - eval_time: 8m
+        alertname: KermesOsdSick
+        exp_alerts:
+          - exp_labels: {severity: warning, ceph_daemon: osd.2, check: OSD_SLOW_DEVICE}
+            exp_annotations:
+              summary: osd.2 has a slow or stuck part (OSD_SLOW_DEVICE)
+              description: "`ceph health detail` names the disk or the link, and says what was done."
+
   - name: an OSD that goes down
     interval: 1m
     input_series:

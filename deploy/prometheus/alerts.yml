@@ -35,6 +35,14 @@ groups:
           summary: "{{ $labels.ceph_daemon }} on {{ $labels.hostname }} is down"
           description: Its data is served from other replicas. Check its log and its disk, and start it again.
 
+      - alert: KermesOsdSick
+        expr: max by (ceph_daemon, check) (kermes_osd_sick)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.ceph_daemon }} has a slow or stuck part ({{ $labels.check }})"
+          description: "`ceph health detail` names the disk or the link, and says what was done."
+
       - alert: KermesOsdNearFull
         expr: ceph_osd_stat_bytes_used / ceph_osd_stat_bytes > 0.85
         for: 5m

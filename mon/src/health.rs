@@ -29,6 +29,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     disks(s, &mut out);
     osds(s, map, &mut out);
     slow_ops(s, map, &mut out);
+    crate::sick::health::checks(&s.sick, map, &mut out);
     crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();
@@ -70,7 +71,7 @@ fn push(
 }
 
 /// Flags that an operator sets and may forget.
-const WARN_FLAGS: [(u32, &str); 15] = [
+const WARN_FLAGS: [(u32, &str); 16] = [
     (map_flags::FULL, "full"),
     (map_flags::PAUSERD, "pauserd"),
     (map_flags::PAUSEWR, "pausewr"),
@@ -86,6 +87,7 @@ const WARN_FLAGS: [(u32, &str); 15] = [
     (map_flags::NOTIERAGENT, "notieragent"),
     (map_flags::NOSNAPTRIM, "nosnaptrim"),
     (map_flags::NOREBALANCE, "norebalance"),
+    (map_flags::NOASIDE, "noaside"),
 ];
 
 /// Names of the flags above that are set, joined by commas.

@@ -51,6 +51,7 @@ pub mod scrub_orders;
 pub mod service_map;
 pub mod services;
 mod session;
+pub mod sick;
 pub mod snap_purge;
 pub mod text;
 

@@ -708,6 +708,7 @@ fn tick_services(cx: &mut Context) {
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     let mut lines = s.osd.on_tick(now);
+    lines.extend(s.sick.on_tick(now, &mut s.osd, &s.stats, s.config.flag("kermes_set_aside")));
     s.budget.renew();
     s.snap_purge.on_tick(now.mono, &s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);

@@ -22,6 +22,7 @@ use crate::quorum::catch_up::CatchUp;
 use crate::rbd_tasks;
 use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
+use crate::sick::SickOsds;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
@@ -45,6 +46,7 @@ pub struct Services {
     pub health_log: HealthLog,
     pub mutes: Mutes,
     pub crashes: Crashes,
+    pub sick: SickOsds,
     pub clock: ClockJumps,
     /// Soft state.
     pub stats: PgStats,
@@ -83,6 +85,7 @@ impl Services {
             || self.health_log.has_staged()
             || self.mutes.has_staged()
             || self.crashes.has_staged()
+            || self.sick.has_staged()
             || self.stats.has_staged()
             || self.autoscaler.has_staged()
             || self.clock.has_staged()
@@ -112,6 +115,7 @@ impl Services {
         self.health_log.stage(&mut changes);
         self.mutes.stage(&mut changes);
         self.crashes.stage(&mut changes);
+        self.sick.stage(&mut changes);
         self.stats.stage(&mut changes);
         self.autoscaler.stage(&mut changes);
         self.clock.stage(&self.mon.name, &mut changes);
@@ -176,6 +180,7 @@ impl Services {
             self.log.apply(key, value);
             self.mutes.apply(key, value);
             self.crashes.apply(key, value);
+            self.sick.apply(key, value);
             self.autoscaler.apply(key, value);
             self.clock.apply(key, value)?;
         }

@@ -79,6 +79,7 @@ impl Session {
             internal::OSD_STATS | internal::TENANT_STATS | internal::TOKEN_REQUEST => ("pg", "w"),
             internal::OSD_BOOT
             | internal::OSD_FAILURE
+            | internal::FINDINGS
             | internal::MARK_DOWN
             | internal::ALIVE_REQUEST
             | internal::PG_TEMP => ("osd", "x"),

@@ -8,7 +8,7 @@ use maps::{Release, map_flags};
 pub const COMMANDS: &[Spec] = &[
     cmd(
         "osd set",
-        "key:Choices,strings=full|pause|noup|nodown|noout|noin|nobackfill|norebalance|norecover|noscrub|nodeep-scrub|notieragent|nosnaptrim|pglog_hardlimit yes_i_really_mean_it:Bool,req=false",
+        "key:Choices,strings=full|pause|noup|nodown|noout|noin|nobackfill|norebalance|norecover|noscrub|nodeep-scrub|notieragent|nosnaptrim|pglog_hardlimit|noaside yes_i_really_mean_it:Bool,req=false",
         "osd",
         "rw",
         "set a flag of the cluster",
@@ -16,7 +16,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "osd unset",
-        "key:Choices,strings=full|pause|noup|nodown|noout|noin|nobackfill|norebalance|norecover|noscrub|nodeep-scrub|notieragent|nosnaptrim",
+        "key:Choices,strings=full|pause|noup|nodown|noout|noin|nobackfill|norebalance|norecover|noscrub|nodeep-scrub|notieragent|nosnaptrim|noaside",
         "osd",
         "rw",
         "clear a flag of the cluster",
@@ -74,7 +74,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("osd unpause", "", "osd", "rw", "resume client I/O", pause),
 ];
 
-const SETTABLE: [(&str, u32); 12] = [
+const SETTABLE: [(&str, u32); 13] = [
     ("pause", map_flags::PAUSE),
     ("noup", map_flags::NOUP),
     ("nodown", map_flags::NODOWN),
@@ -87,6 +87,7 @@ const SETTABLE: [(&str, u32); 12] = [
     ("nodeep-scrub", map_flags::NODEEP_SCRUB),
     ("notieragent", map_flags::NOTIERAGENT),
     ("nosnaptrim", map_flags::NOSNAPTRIM),
+    ("noaside", map_flags::NOASIDE),
 ];
 
 fn flag(args: &Args) -> Result<(u32, String), Failure> {

@@ -29,6 +29,7 @@ pub fn metrics(s: &Services) -> String {
         super::tenants::metrics(s, &mut out);
         super::files::metrics(&s.fs, &mut out);
         super::nvmeof::metrics(&s.nvmeof, &mut out);
+        super::sick::metrics(&s.sick, &mut out);
     }
     out.into_text()
 }

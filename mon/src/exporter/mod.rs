@@ -7,6 +7,7 @@ mod files;
 pub mod known;
 mod metrics;
 mod nvmeof;
+mod sick;
 mod snapshot;
 mod tenants;
 

@@ -15,8 +15,8 @@ const PGS_PER_SECOND: u32 = 200_000;
 pub struct HealthReporter {
     /// When the statistics were last empty.
     started_at: Instant,
-    /// The versions that were evaluated last: OSDMap, statistics, configuration, file systems, NVMe-oF.
-    evaluated: (Epoch, u64, u64, u64, u64),
+    /// The versions that were evaluated last: OSDMap, statistics, configuration, file systems, NVMe-oF, sick OSDs.
+    evaluated: (Epoch, u64, u64, u64, u64, u64),
     not_before: Instant,
 }
 
@@ -34,8 +34,14 @@ impl HealthReporter {
         let (now, s) = (cx.now, &mut cx.services);
         let age = now.mono.since(self.started_at);
         let is_informed = age >= DELAY_MAX || age >= DELAY_MIN && s.stats.is_complete(s.osd.map());
-        let versions =
-            (s.osd.epoch(), s.stats.version, s.config.version, s.fs.version(), s.nvmeof.version());
+        let versions = (
+            s.osd.epoch(),
+            s.stats.version,
+            s.config.version,
+            s.fs.version(),
+            s.nvmeof.version(),
+            s.sick.version,
+        );
         let has_changed = self.evaluated != versions || s.mutes.is_due(now.wall);
         if !is_informed || !has_changed || now.mono < self.not_before {
             return;

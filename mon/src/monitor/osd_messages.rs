@@ -58,6 +58,9 @@ pub fn on_message(
                 on_stats(cx, publisher, conn, stats);
             }
         }
+        kind::FINDINGS => {
+            cx.services.sick.on_findings(cx.now.mono, sender, TypedMessage::from_message(msg)?)
+        }
         kind::TENANT_STATS => {
             cx.services.qos.on_report(cx.now.mono, sender, TenantStats::from_message(msg)?)
         }
@@ -194,8 +197,8 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         Ok(()) => {
             cx.note(priority::INFO, format!("osd.{osd} {} boot", boot.addrs.client));
         }
-        // A remark in the cluster log reports how long it is held down.
-        Err(BootRefused::Flaps) => {}
+        // The cluster log reports why it is held down.
+        Err(BootRefused::Flaps | BootRefused::Aside) => {}
         Err(refused) => {
             let text = format!("boot of osd.{osd} refused: {refused:?}");
             cx.log_line(LogLevel::Warn, text);

@@ -92,6 +92,7 @@ pub fn load_services(
         health_log: HealthLog::load(store),
         mutes: Mutes::load(store),
         crashes: Crashes::load(store),
+        sick: crate::sick::SickOsds::load(store),
         stats: PgStats::load(store),
         qos: Default::default(),
         service_map: Default::default(),

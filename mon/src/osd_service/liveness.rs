@@ -81,6 +81,8 @@ pub enum BootRefused {
     NoAddress,
     /// It was marked down again and again, and is kept down for a while.
     Flaps,
+    /// This process is set aside.
+    Aside,
 }
 
 /// Times of what was last heard.
@@ -149,6 +151,9 @@ impl OsdService {
         if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {
             return Err(BootRefused::NoAddress);
         }
+        if map.is_aside(id) && map.addrs[i] == boot.addrs {
+            return Err(BootRefused::Aside);
+        }
         if !map.is_up(id) && now.mono < self.liveness.kept_down_until(now, id.0) {
             return Err(BootRefused::Flaps);
         }
@@ -173,7 +178,7 @@ impl OsdService {
         self.liveness.down_since.remove(&id.0);
         self.set_metadata(id.0, Some(boot.metadata.clone()));
         let map = self.edit();
-        map.state[i] |= osd_state::UP;
+        map.state[i] = map.state[i] & !osd_state::ASIDE | osd_state::UP;
         map.addrs[i] = boot.addrs.clone();
         map.uuid[i] = boot.uuid;
         map.xinfo[i].features = boot.features;

@@ -41,6 +41,7 @@ use types::node::KvChange;
 use types::{DecodeError, Epoch, OsdId, PgId, UTime};
 
 pub use draft::Draft;
+pub(crate) use group_flags::{Transition, is_forbidden};
 pub use liveness::{Boot, BootRefused, Liveness};
 
 /// Maps in one message.
@@ -463,4 +464,4 @@ fn advance(map: &mut OsdMap, incremental: &[u8]) -> Result<(), OsdStoreError> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

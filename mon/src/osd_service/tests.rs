@@ -7,7 +7,7 @@ use std::time::Duration;
 use types::time::Now;
 use types::{AddrKind, EntityAddr, EntityAddrVec, Fsid, Instant, OsdId};
 
-pub(super) fn at(seconds: u64) -> Now {
+pub(crate) fn at(seconds: u64) -> Now {
     let wall = UTime { sec: 1_000_000 + seconds as u32, nsec: 0 };
     Now { mono: Instant(seconds * 1_000_000_000), wall }
 }
@@ -45,7 +45,7 @@ fn write(store: &mut KvMap, changes: &[KvChange]) {
 }
 
 /// A service over a store, with entries that commit at once.
-pub(super) struct World {
+pub(crate) struct World {
     pub store: KvMap,
     pub osd: OsdService,
 }
