@@ -236,6 +236,10 @@ impl Node for Cores {
         }
     }
 
+    fn on_turn_measured(&mut self, cpu: std::time::Duration) {
+        self.nodes.iter_mut().for_each(|node| node.on_turn_measured(cpu));
+    }
+
     fn next_deadline(&self) -> Instant {
         self.nodes.iter().map(Node::next_deadline).min().unwrap_or(Instant::NEVER)
     }

@@ -68,6 +68,14 @@ impl Plan {
             Fault::LinksBreak => c.world.break_all_links(),
             Fault::LinksHalfOpen => c.world.half_open_links(),
             Fault::SlowDisk => c.world.host(daemon).slowness = *c.world.chance.pick(&[1, 10, 50]),
+            Fault::HungDisk => {
+                let hang = Duration::from_millis(c.world.chance.within(1_000..20_000));
+                c.world.note(daemon, LogLevel::Info, &format!("its disk hangs for {hang:?}"));
+                let until = c.world.now() + hang;
+                c.world.host(daemon).disk_hung_until =
+                    until.max(c.world.host(daemon).disk_hung_until);
+            }
+            Fault::SlowLink => c.world.host(osd).link_slowness = *c.world.chance.pick(&[1, 20]),
             Fault::ClockJumps => jump_clocks(c),
             Fault::Change => self.change(c, report),
             Fault::DiskDies => c.lose_disk(),

@@ -5,7 +5,7 @@
 //! and [`linear`] have the invariants. In [`hostile`] worlds a [`stranger`] sends mutated requests. A [`large`] world has
 //! hundreds of OSDs, [`papers`] measures such clusters, and [`scale`] has real monitors with models of 10,000 OSDs. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
-//! image to NVMe hosts. [`shares`] worlds measure weights and limits.
+//! image to NVMe hosts. [`shares`] worlds measure weights and limits, and [`sick`] ones what clients notice of slow and stuck parts.
 
 pub mod chance;
 pub mod check;
@@ -29,6 +29,7 @@ pub mod replication;
 pub mod scale;
 pub mod scenario;
 pub mod shares;
+pub mod sick;
 pub mod stranger;
 pub mod unfound;
 pub mod workload;

@@ -59,6 +59,12 @@ struct Args {
     /// Run worlds that measure the scheduler with many images; `--seeds 60` covers all mixes, and `--log short` prints the figures.
     #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares"])]
     fleet: bool,
+    /// Run worlds in which one disk, link or host turns slow or stuck; `--log short` prints what clients notice.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares", "fleet"])]
+    sick: bool,
+    /// Run worlds with uneven loads and no fault, in which no OSD may be set aside.
+    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares", "fleet", "sick"])]
+    healthy: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
     coverage: bool,
@@ -134,6 +140,8 @@ fn main() -> ExitCode {
         Args { nvmeof: true, .. } => sim::gateways::run,
         Args { shares: true, .. } => sim::shares::run,
         Args { fleet: true, .. } => sim::shares::fleet::run,
+        Args { sick: true, .. } => sim::sick::stories::run,
+        Args { healthy: true, .. } => sim::sick::healthy::run,
         _ => run,
     };
     let begin = Instant::now();
@@ -178,7 +186,13 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_story = args.unfound || args.sole_replica || args.nvmeof || args.drain || args.shares;
+    let is_story = args.sick
+        || args.healthy
+        || args.unfound
+        || args.sole_replica
+        || args.nvmeof
+        || args.drain
+        || args.shares;
     let is_ordinary = !(args.full || args.pg_num || args.erasure || args.misdirect || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));

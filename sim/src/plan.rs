@@ -36,6 +36,9 @@ pub enum Fault {
     LinksBreak,
     LinksHalfOpen,
     SlowDisk,
+    /// A disk completes nothing for a while, often for longer than its daemon waits.
+    HungDisk,
+    SlowLink,
     /// Wall clocks of daemons and clients jump ahead or back, by seconds or decades, or are corrected.
     ClockJumps,
     /// The operator takes OSDs out and in, or changes the pool.
@@ -143,6 +146,9 @@ impl Plan {
             if chance.once_in(2) && is_survived {
                 faults.extend(std::iter::repeat_n(fault, times));
             }
+        }
+        if faults.contains(&Fault::SlowDisk) {
+            faults.extend([Fault::HungDisk, Fault::SlowLink]);
         }
         if full {
             // Restarts, and recovery and backfill into devices that are nearly full.

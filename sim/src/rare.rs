@@ -22,7 +22,10 @@ pub enum Rare {
 const PG_STATES: [&str; 7] =
     ["down", "peered", "recovering", "backfilling", "remapped", "inconsistent", "toofull"];
 
-const LOGGED: [&str; 7] = [
+const LOGGED: [&str; 10] = [
+    " is stuck: ",
+    " is set aside",
+    "because PGs need it",
     "reloads its PGs",
     "loses its disk",
     "loses its store",

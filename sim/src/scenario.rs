@@ -165,7 +165,7 @@ pub(crate) fn heal(
 ) -> bool {
     cluster.world.cut.clear();
     cluster.away.clear();
-    cluster.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
+    cluster.world.mend_slow_parts();
     cluster.replace(report, 1);
     cluster.world.weather = Weather::calm();
     cluster.restart_some(1);

@@ -53,6 +53,14 @@ pub struct Host {
     pub skew_ms: i64,
     /// Its disk takes this many times as long as the weather says.
     pub slowness: u32,
+    /// Its disk completes nothing before this.
+    pub disk_hung_until: Instant,
+    /// All that it sends or receives takes this many times as long as the weather says.
+    pub link_slowness: u32,
+    /// It sends packets above 1500 bytes to other hosts that do.
+    pub has_jumbo_frames: bool,
+    /// Its switch port drops packets above 1500 bytes.
+    pub has_small_mtu: bool,
     /// If set, its disk also transfers data at this rate, one request after the other.
     pub disk_bytes_per_second: Option<u64>,
     disk_busy_until: Instant,
@@ -62,6 +70,8 @@ pub struct Host {
     pub cpu: Option<Cpu>,
     /// The time for each receive from the backlog of an accepted connection, as on a core that has many others.
     pub read_delay: Duration,
+    /// The further delay of all that arrives on the connections which it has dialled.
+    pub reply_delay: Duration,
     pub exit: Option<i32>,
     /// The bytes that its processes have sent.
     pub sent_bytes: u64,
@@ -274,11 +284,16 @@ impl World {
             fx: Vec::new(),
             skew_ms,
             slowness: 1,
+            disk_hung_until: Instant::ZERO,
+            link_slowness: 1,
+            has_jumbo_frames: false,
+            has_small_mtu: false,
             disk_bytes_per_second: None,
             disk_busy_until: Instant::ZERO,
             flash: None,
             cpu: None,
             read_delay: Duration::ZERO,
+            reply_delay: Duration::ZERO,
             exit: None,
             sent_bytes: 0,
         });
@@ -383,15 +398,30 @@ impl World {
         self.host(id).paused_until = until.max(self.host(id).paused_until);
     }
 
+    /// Ends every slowness of disks and links. A disk that hangs does so until its time.
+    pub fn mend_slow_parts(&mut self) {
+        for host in &mut self.hosts {
+            (host.slowness, host.link_slowness, host.has_small_mtu) = (1, 1, false);
+        }
+    }
+
+    /// What the disk of this host makes of a request that a healthy one completes after `delay`.
+    fn sicken(&self, id: ProcessId, delay: Duration) -> Duration {
+        let host = &self.hosts[id.0 as usize];
+        host.disk_hung_until.since(self.now) + delay * host.slowness
+    }
+
     fn disk_delay(&mut self, id: ProcessId) -> Duration {
-        let bound = (self.weather.disk_delay * self.host(id).slowness).as_nanos() as u64;
-        Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)))
+        let bound = self.weather.disk_delay.as_nanos() as u64;
+        let delay = Duration::from_nanos(self.chance.within(20_000..bound.max(20_001)));
+        self.sicken(id, delay)
     }
 
     /// The time until the disk has read or written `bytes`.
     fn transfer_delay(&mut self, id: ProcessId, bytes: usize) -> Duration {
         if let Some(flash) = &mut self.hosts[id.0 as usize].flash {
-            return flash.serve(self.now, bytes, &mut self.chance);
+            let delay = flash.serve(self.now, bytes, &mut self.chance);
+            return self.sicken(id, delay);
         }
         let (now, delay, host) = (self.now, self.disk_delay(id), self.host(id));
         let Some(rate) = host.disk_bytes_per_second else { return delay };
@@ -612,6 +642,7 @@ impl World {
         let effects = std::mem::take(&mut host.fx);
         match host.cpu.as_mut().map(|cpu| cpu.end_turn(&effects)) {
             Some(takes) => {
+                host.process.iter_mut().for_each(|process| process.on_turn_measured(takes));
                 self.pause_at_least(id, takes);
                 self.schedule(id, takes, Happening::Perform(effects));
             }

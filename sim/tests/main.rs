@@ -9,5 +9,6 @@ mod gateways;
 mod large;
 mod scale;
 mod shares;
+mod sick;
 mod strangers;
 mod unfound;

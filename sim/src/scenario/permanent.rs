@@ -23,6 +23,8 @@ enum Condition {
     Deaf,
     /// It receives, and nothing that it sends arrives.
     Mute,
+    /// It runs, and its disk completes nothing.
+    HungDisk,
 }
 
 /// Heals all but a minority of the monitors and one OSD, and demands that the rest serves every object.
@@ -45,9 +47,15 @@ pub(super) fn demand_progress(
 
     c.world.cut.clear();
     c.away.clear();
-    c.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
+    c.world.mend_slow_parts();
     c.world.weather = Weather::calm();
-    let conditions = [Condition::Down, Condition::Isolated, Condition::Deaf, Condition::Mute];
+    let conditions = [
+        Condition::Down,
+        Condition::Isolated,
+        Condition::Deaf,
+        Condition::Mute,
+        Condition::HungDisk,
+    ];
     victims.iter().for_each(|victim| afflict(c, *victim, *chance.pick(&conditions)));
     plan.restore(report);
     let mark = |prefix, id: u32| json!({ "prefix": prefix, "ids": [id.to_string()] });
@@ -82,6 +90,13 @@ pub(super) fn demand_progress(
         }
     };
     report.borrow_mut().orders.extend(osd.map(|(id, _)| mark("osd in", id)));
+    for victim in victims {
+        // Only a power cycle ends a request that hangs for ever.
+        if c.world.now() + HEAL_PATIENCE < c.world.host(victim).disk_hung_until {
+            c.crash(victim);
+            c.world.host(victim).disk_hung_until = Instant::ZERO;
+        }
+    }
     result
 }
 
@@ -102,6 +117,10 @@ fn afflict(c: &mut Cluster, victim: ProcessId, condition: Condition) {
         Condition::Down => {
             c.crash(victim);
             c.away.insert(victim, Instant::NEVER);
+        }
+        Condition::HungDisk => {
+            let until = c.world.now() + 100 * HEAL_PATIENCE;
+            c.world.host(victim).disk_hung_until = until;
         }
         Condition::Isolated => c.world.cut.extend(others.flat_map(|o| [(o, victim), (victim, o)])),
         Condition::Deaf => c.world.cut.extend(others.map(|other| (other, victim))),

@@ -8,7 +8,7 @@
 //!    with requests of different sizes divide their pool's bytes by their weights instead.
 
 pub mod fleet;
-mod streams;
+pub(crate) mod streams;
 
 use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL};
 use crate::faults::pool_set;
@@ -30,16 +30,16 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Disks are slow, so that few requests saturate them.
 const DISK_BYTES_PER_SECOND: u64 = 4 << 20;
 
-type Checked<T = ()> = Result<T, String>;
+pub(crate) type Checked<T = ()> = Result<T, String>;
 
-struct Shares {
-    cluster: Cluster,
-    report: SharedReport,
+pub(crate) struct Shares {
+    pub cluster: Cluster,
+    pub report: SharedReport,
     seed: u64,
-    probe: Probe,
-    streams: Streams,
+    pub probe: Probe,
+    pub streams: Streams,
     /// What precedes each figure in the log.
-    subject: String,
+    pub subject: String,
     /// The figures that are outside their ranges.
     failures: Vec<String>,
 }
@@ -75,7 +75,7 @@ impl std::fmt::Display for Rate {
 }
 
 /// The plan of a world without faults.
-fn plan(seed: u64) -> Plan {
+pub(crate) fn plan(seed: u64) -> Plan {
     let mut plan = Plan { faults: Vec::new(), scrubs: false, trims: false, ..plan_of(seed) };
     (plan.habits.full, plan.miss_one_in, plan.cache_bytes) = (false, 0, 64 << 20);
     (plan.disk_bytes, plan.zoned_one_in, plan.shards) = (256 << 20, u64::MAX, 2);
@@ -96,7 +96,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
     run_story(seed, log, &plan, story)
 }
 
-fn run_story(
+pub(crate) fn run_story(
     seed: u64,
     log: LogLevel,
     plan: &Plan,
@@ -263,7 +263,7 @@ impl Shares {
     }
 
     /// Makes the images, and keeps their streams for [`Self::connect`].
-    fn start(&mut self, streams: Vec<Stream>) -> Checked {
+    pub fn start(&mut self, streams: Vec<Stream>) -> Checked {
         let entry = |stream: &Stream| {
             (Bytes::from(format!("id_{}", stream.image)), Bytes::from(stream.image.to_vec()))
         };
@@ -277,7 +277,7 @@ impl Shares {
     }
 
     /// Starts a client for each of `sizes`, which serves that many of the streams.
-    fn connect(&mut self, sizes: &[usize]) {
+    pub fn connect(&mut self, sizes: &[usize]) {
         let mut first = 0;
         for size in sizes {
             streams::start(&mut self.cluster, self.probe.pool, &self.streams, first..first + size);
@@ -292,7 +292,7 @@ impl Shares {
         self.cluster.world.run_for(warm_up);
     }
 
-    fn order(&mut self, order: Value) -> Checked<Value> {
+    pub fn order(&mut self, order: Value) -> Checked<Value> {
         let (report, what) = (self.report.clone(), order.to_string());
         let count = report.borrow().done.len();
         report.borrow_mut().orders.push_back(order);
@@ -350,7 +350,7 @@ impl Shares {
         text
     }
 
-    fn expect(&mut self, what: &str, found: f64, range: RangeInclusive<f64>) {
+    pub fn expect(&mut self, what: &str, found: f64, range: RangeInclusive<f64>) {
         let text = self.note(&format!("{what} is {found:.3}"));
         if !range.contains(&found) {
             self.failures.push(format!("{text}, and not within {range:?}"));

@@ -52,6 +52,16 @@ impl Cpu {
         Self { turn: us(8), event: us(1), kib: us(2) / 5, used: Duration::ZERO }
     }
 
+    /// The same CPU, on which everything takes `factor` times as long.
+    pub fn slower(self, factor: u32) -> Self {
+        Self {
+            turn: self.turn * factor,
+            event: self.event * factor,
+            kib: self.kib * factor,
+            ..self
+        }
+    }
+
     fn charge(&mut self, bytes: usize) {
         self.used += self.event + self.kib * bytes as u32 / 1024;
     }

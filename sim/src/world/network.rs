@@ -14,6 +14,9 @@ const RECEIVE_BYTES: usize = 4096;
 /// The same on a host whose turns take time, where it is what the real driver has.
 const RECEIVE_BYTES_MEASURED: usize = 128 << 10;
 
+/// The largest send that passes a switch port without jumbo frames.
+const SMALL_MTU: usize = 1500;
+
 /// One direction of a connection.
 #[derive(Default)]
 struct Stream {
@@ -186,9 +189,15 @@ impl World {
         }
         let target = self.links[&number].ends[1 - side].process;
         self.wiretap.iter_mut().for_each(|tap| tap.on_send((number, side), [id, target], &bytes));
+        let hosts = [id, target].map(|end| &self.hosts[end.0 as usize]);
+        let slowness = hosts[0].link_slowness.max(hosts[1].link_slowness);
+        let reply_delay = if conn.is_accepted() { hosts[1].reply_delay } else { Duration::ZERO };
+        let is_too_large = total > SMALL_MTU
+            && hosts.iter().all(|host| host.has_jumbo_frames)
+            && hosts.iter().any(|host| host.has_small_mtu);
         let link = self.links.get_mut(&number).expect("by_end points to links");
         let was_dead = link.dead;
-        link.dead |= self.cut.contains(&(id, target));
+        link.dead |= is_too_large || self.cut.contains(&(id, target));
         let cut = link.dead;
         if cut && !was_dead {
             // TCP would try for minutes; the worlds are shorter.
@@ -206,7 +215,7 @@ impl World {
                 _ => rest.len(),
             };
             let bytes = rest.split_to(piece);
-            let delay = self.net_delay();
+            let delay = self.net_delay() * slowness + reply_delay;
             let arrival = self.departure(id, target) + delay;
             let link = self.links.get_mut(&number).expect("looked up above");
             let stream = &mut link.streams[1 - side];

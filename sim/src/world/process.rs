@@ -1,6 +1,7 @@
 //! A process of a world: any [`Node`], without the type of its hops.
 
 use std::any::Any;
+use std::time::Duration;
 use types::node::{ConnId, CoreId, Effect, Input, Node};
 use types::time::{Instant, Now};
 
@@ -9,6 +10,7 @@ pub(super) trait Process {
     fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Vec<Effect<()>>);
     fn on_hang_up(&mut self, conn: ConnId);
     fn end_of_turn(&mut self, now: Now, fx: &mut Vec<Effect<()>>);
+    fn on_turn_measured(&mut self, cpu: Duration);
     fn next_deadline(&self) -> Instant;
     /// The node itself, for tests that look into it.
     fn node(&self) -> &dyn Any;
@@ -30,6 +32,9 @@ impl<N: Node + 'static> Process for Wrap<N> {
     fn end_of_turn(&mut self, now: Now, fx: &mut Vec<Effect<()>>) {
         self.node.end_of_turn(now, &mut self.fx);
         fx.extend(self.fx.drain(..).map(effect_without_hops));
+    }
+    fn on_turn_measured(&mut self, cpu: Duration) {
+        self.node.on_turn_measured(cpu);
     }
     fn next_deadline(&self) -> Instant {
         self.node.next_deadline()

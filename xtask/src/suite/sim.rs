@@ -16,6 +16,8 @@ const CAMPAIGN: &[(&str, u32)] = &[
     ("--drain", 700),
     ("--misdirect", 700),
     ("--sole-replica", 1500),
+    ("--healthy", 1000),
+    ("--sick", 390),
     ("--fleet", 60),
     ("--shares", 100),
     ("--nvmeof", 1500),
