@@ -176,7 +176,14 @@ impl Target {
             Hop::Report(_) => {}
             Hop::Join { conn, controller, queue, identity } => {
                 let verdict = match self.controllers.get_mut(&controller) {
-                    Some(controller) => controller.join(from, queue, &identity),
+                    Some(controller) => {
+                        let now = self.pulse.now();
+                        let verdict = controller.join(now, from, queue, &identity, &mut self.hops);
+                        if let Some(admin) = self.queues.get(&controller.admin_queue) {
+                            admin.presence.expire_at(controller.expires_at());
+                        }
+                        verdict
+                    }
                     None => Err((Status::INVALID_CONNECT_PARAMETER, Connect::BAD_CONTROLLER)),
                 };
                 self.hops.push((from, Hop::Joined { conn, verdict }));

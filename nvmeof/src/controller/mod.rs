@@ -22,8 +22,9 @@ use types::node::{ConnId, CoreId};
 
 /// A discovery controller without keep-alive ends this long after it was made.
 const DISCOVERY_LIFETIME: Duration = Duration::from_secs(120);
-/// A host sends no keep-alives while it authenticates, so a controller that is not enabled waits at least this long.
-const DISABLED_PATIENCE: Duration = Duration::from_secs(30);
+/// A host sends no keep-alives while it authenticates, and Linux before 6.7 none until all of its queues are connected. So
+/// a controller waits at least this long until it has an I/O queue, before which no write can be outstanding.
+const SETUP_PATIENCE: Duration = Duration::from_secs(30);
 const ENABLE: u32 = 1;
 const SHUT_DOWN: u32 = 3 << 14;
 /// The flag of Set Features.
@@ -46,6 +47,8 @@ pub struct Controller {
     features: Features,
     events: Events,
     expires_at: Instant,
+    /// The host has sent no Keep Alive since it created or reset the controller.
+    is_starting: bool,
     changed_namespaces: BTreeSet<u32>,
     path_changes: u64,
     notices: NoticeLog,
@@ -66,6 +69,7 @@ impl Controller {
             features: Features::new(connect.keep_alive_ms),
             events: Events::default(),
             expires_at: Instant::NEVER,
+            is_starting: true,
             changed_namespaces: BTreeSet::new(),
             path_changes: 0,
             notices: NoticeLog::default(),
@@ -93,12 +97,15 @@ impl Controller {
         self.configuration & (ENABLE | SHUT_DOWN) == ENABLE
     }
 
-    /// Decides whether an I/O queue on `core` may connect, as [`Hop::Joined`] reports it.
+    /// Decides whether an I/O queue on `core` may connect, as [`Hop::Joined`] reports it. Until the host's first Keep
+    /// Alive, each queue that joins counts as one.
     pub fn join(
         &mut self,
+        now: Instant,
         core: CoreId,
         queue: u16,
         identity: &Identity,
+        hops: &mut Vec<(CoreId, Hop)>,
     ) -> Result<Instant, (Status, u64)> {
         if *identity != self.identity {
             return Err((Status::INVALID_CONNECT_PARAMETER, Connect::BAD_CONTROLLER));
@@ -110,6 +117,9 @@ impl Controller {
             return Err((Status::SEQUENCE_ERROR, 0));
         }
         self.cores.insert(core);
+        if self.is_starting && now < self.expires_at {
+            self.keep_alive(now, hops);
+        }
         Ok(self.expires_at)
     }
 
@@ -138,6 +148,7 @@ impl Controller {
             (_, Some(fabrics::PROPERTY_SET)) => return Err(Status::INVALID_FIELD),
             (_, Some(_)) => return Err(Status::INVALID_OPCODE),
             (admin::KEEP_ALIVE, _) => {
+                self.is_starting = false;
                 self.keep_alive(now, hops);
                 Reply::DONE
             }
@@ -227,7 +238,8 @@ impl Controller {
     fn keep_alive(&mut self, now: Instant, hops: &mut Vec<(CoreId, Hop)>) {
         let patience =
             self.features.patience().or(self.is_discovery().then_some(DISCOVERY_LIFETIME));
-        let least = if self.is_ready() { Duration::ZERO } else { DISABLED_PATIENCE };
+        let awaits_queues = self.is_starting && self.cores.is_empty() && !self.is_discovery();
+        let least = if !self.is_ready() || awaits_queues { SETUP_PATIENCE } else { Duration::ZERO };
         self.expires_at = patience.map_or(Instant::NEVER, |patience| now + patience.max(least));
         let alive =
             || Hop::Alive { controller: self.id, heard_at: now, expires_at: self.expires_at };
@@ -251,6 +263,7 @@ impl Controller {
         self.configuration = value;
         if was_ready && !self.is_ready() {
             self.end_io_queues(hops);
+            self.is_starting = true;
             // The host has forgotten these requests, and may use their IDs for other commands.
             self.aborted.extend(self.events.take_requests().into_iter().map(|it| (it, None)));
             (self.events, self.features) =

@@ -191,6 +191,20 @@ fn all_queues_end_before_a_silent_host_would_give_them_up() {
 }
 
 #[test]
+fn a_host_may_take_longer_than_its_keep_alive_timeout_to_connect_its_queues() {
+    // Over RDMA, Linux creates all queue pairs before it connects the first queue.
+    let mut world = World::new(&served());
+    world.connect_delays = [0, 20, 3, 3, 3].into();
+    world.connect(Options { io_queues: 4, ..options() }).unwrap();
+    world.host = None;
+    world.wait(4, true);
+    assert!(world.sockets.values().all(|socket| !socket.is_closed));
+    // With I/O queues the usual timeout holds, although the host has never sent a Keep Alive.
+    world.wait(1, true);
+    assert!(world.sockets.values().all(|socket| socket.is_closed));
+}
+
+#[test]
 fn invalid_io_commands_get_their_statuses() {
     let (mut world, blocks) = (connected(), (1 << 30) / 512);
     let read = |namespace, first, len| {

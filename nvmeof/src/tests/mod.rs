@@ -83,6 +83,8 @@ struct World {
     host: Option<Initiator>,
     /// Whether raw hosts read what they are sent.
     is_read: bool,
+    /// The seconds for which the host is silent before each of its next connections.
+    connect_delays: VecDeque<u64>,
 }
 
 impl World {
@@ -98,9 +100,16 @@ impl World {
         };
         let cores =
             [0, 1].map(|core| Gateway::new(CoreId(core), 2, config.clone(), [core as u8; 32]));
-        let (inputs, sockets) = Default::default();
-        let mut world =
-            Self { now: Now::default(), cores, inputs, sockets, host: None, is_read: true };
+        let (inputs, sockets, connect_delays) = Default::default();
+        let mut world = Self {
+            now: Now::default(),
+            cores,
+            inputs,
+            sockets,
+            host: None,
+            is_read: true,
+            connect_delays,
+        };
         world.configure(served);
         world
     }
@@ -183,6 +192,10 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Connect { conn, .. } => {
+                    if let Some(seconds) = self.connect_delays.pop_front() {
+                        self.settle();
+                        self.wait(seconds, true);
+                    }
                     self.accept(conn.0);
                     self.tell_host(Input::Connected { conn, local: ADDRESS, peer: ADDRESS });
                 }
