@@ -224,6 +224,17 @@ mod tests {
     }
 
     #[test]
+    fn the_dscp_option_also_takes_the_traffic_classes_of_ceph() {
+        let class = |value: &str| {
+            let args = RdmaArgs { rdma_device: Some("mlx5_0".into()), ..Default::default() };
+            let setting = |name: &str| (name == "ms_async_rdma_dscp").then(|| value.to_owned());
+            args.or_settings(setting).ok()?.rdma_traffic_class
+        };
+        let classes = ["24", "63", "96", "106", "256"].map(class);
+        assert_eq!(classes, [Some(96), Some(252), Some(96), Some(106), None]);
+    }
+
+    #[test]
     fn what_cannot_be_is_refused() {
         let device = || RdmaArgs { rdma_device: Some("rxe0".into()), ..Default::default() };
         assert!(RdmaArgs { rdma_mtu: Some(1500), ..device() }.config().is_err());

@@ -41,7 +41,7 @@ impl Settings {
         Ok(Self {
             port: number("ms_async_rdma_port_num", u8::MAX, "0 to 255")?,
             gid_index: number("ms_async_rdma_gid_idx", u8::MAX, "0 to 255")?,
-            traffic_class: number("ms_async_rdma_dscp", 63, "0 to 63")?.map(|dscp| dscp << 2),
+            traffic_class: number("ms_async_rdma_dscp", u8::MAX, "0 to 255")?.map(traffic_class),
             way: flag("ms_async_rdma_cm")?.map(|is_cm| if is_cm { Way::Cm } else { Way::Tcp }),
         })
     }
@@ -57,6 +57,12 @@ impl Settings {
             ..default
         }
     }
+}
+
+/// Converts `ms_async_rdma_dscp`. Despite its name, Ceph sends the value as the whole traffic class, and its users write
+/// 96 or 106. Those cannot be a DSCP, which has six bits, so both readings fit in one option.
+fn traffic_class(value: u8) -> u8 {
+    if value < 64 { value << 2 } else { value }
 }
 
 fn parsed<T>(
