@@ -70,7 +70,8 @@ impl Pages {
             };
             (start != libc::MAP_FAILED).then(|| NonNull::new(start.cast::<u8>())).flatten()
         };
-        if let Some(start) = map(len, libc::MAP_HUGETLB) {
+        // Without a size, the kernel would take a whole page of the host's default size, which may be 1 GiB.
+        if let Some(start) = map(len, libc::MAP_HUGETLB | libc::MAP_HUGE_2MB) {
             return Ok(Self { start, len, returned });
         }
         let start = map(len, 0).ok_or_else(io::Error::last_os_error)?;
