@@ -20,6 +20,7 @@ enum Memory {
 }
 
 pub struct Room {
+    memory: Memory,
     /// What came before the buffer was lent, and what has come since. While parts are out it has no room
     /// of its own.
     buf: BytesMut,
@@ -28,7 +29,6 @@ pub struct Room {
     out: u32,
     /// Bytes that have come since it was lent, or are under way.
     taken: usize,
-    memory: Memory,
 }
 
 impl Room {
