@@ -37,7 +37,7 @@ pub struct RdmaArgs {
     /// Traffic class of the packets: four times the DSCP [default: 0]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_traffic_class: Option<u8>,
-    /// Path MTU in bytes: 256, 512, 1024, 2048 or 4096; by default the port's
+    /// Path MTU in bytes: 256, 512, 1024, 2048 or 4096; by default the port's. The smaller of both ends is used
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_mtu: Option<u32>,
     /// Receive buffers of 8 KiB per connection: 4 to 1024 [default: 16]

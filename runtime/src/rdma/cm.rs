@@ -250,7 +250,7 @@ impl CmId {
             flow_control: 1,
             retry_count: RETRIES,
             rnr_retry_count: RNR_RETRIES,
-            srq: 1,
+            srq: route.shares_receives.into(),
             qp_num: queue_pair,
         }
     }
@@ -267,14 +267,24 @@ impl CmId {
         done(unsafe { (self.channel.lib.rdma_accept)(self.raw, &mut param) })
     }
 
-    /// Accepts with the peer's timeouts, and with a queue pair that starts `reads` RDMA READs and allows no remote access.
-    pub fn accept_as_reader(&self, pair: &QueuePair, data: &[u8], reads: u8) -> io::Result<()> {
+    /// Returns the path MTU in the peer's request, in the numbering of verbs. For RoCE it is that of the peer's interface.
+    pub fn requested_mtu(&self) -> io::Result<u8> {
+        Ok(self.attributes(sys::QPS_RTR)?.0.path_mtu.clamp(1, 5) as u8)
+    }
+
+    /// Readies a queue pair with the peer's timeouts. It starts `reads` RDMA READs at a time, and allows no remote access.
+    pub fn ready_as_reader(&self, pair: &QueuePair, reads: u8) -> io::Result<()> {
         for state in [sys::QPS_INIT, sys::QPS_RTR, sys::QPS_RTS] {
             let (mut attr, bits) = self.attributes(state)?;
             (attr.qp_access_flags, attr.max_dest_rd_atomic) = (0, 0);
             (attr.max_rd_atomic, attr.min_rnr_timer) = (reads, RNR_TIMER);
             pair.modify(&mut attr, bits)?;
         }
+        Ok(())
+    }
+
+    /// Accepts the peer's request after [`CmId::ready_as_reader`].
+    pub fn accept_as_reader(&self, pair: &QueuePair, data: &[u8], reads: u8) -> io::Result<()> {
         let mut param = sys::rdma_conn_param {
             private_data: data.as_ptr().cast(),
             private_data_len: data.len() as u8,
@@ -283,7 +293,7 @@ impl CmId {
             flow_control: 1,
             retry_count: 0,
             rnr_retry_count: FOREVER,
-            srq: 1,
+            srq: pair.shares_receives().into(),
             qp_num: pair.number,
         };
         // SAFETY: the private data live until the call returns, which copies them.

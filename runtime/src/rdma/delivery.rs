@@ -194,7 +194,7 @@ impl Rdma {
     fn release(&mut self, key: Key, freed: Vec<Freed>) {
         for freed in freed {
             match freed {
-                Freed::Buffer(piece) => self.repost(piece),
+                Freed::Buffer(piece) => self.repost(Some(key), piece),
                 Freed::Read(id) => {
                     let link = self.links[key as usize].as_mut();
                     if let Some(Landing::Piece(piece)) =

@@ -119,7 +119,7 @@ impl Rdma {
     pub(super) fn end_drain(&mut self, key: Key) {
         if let Some(link) = self.links[key as usize].as_ref()
             && link.state == State::Draining
-            && link.is_drained
+            && self.receives.is_drained(link)
             && link.works.is_empty()
         {
             self.remove(key);
@@ -173,12 +173,10 @@ impl Rdma {
         pieces.for_each(|offered| self.lends.give(offered.token));
         for freed in freed {
             if let Freed::Buffer(piece) = freed {
-                self.repost(piece);
+                self.repost(None, piece);
             }
         }
-        if link.has_buffers {
-            self.reserved -= self.config.buffers as u32;
-        }
+        self.receives.release(&mut link);
         if link.is_dirty {
             self.dirty.retain(|dirty| *dirty != key);
         }

@@ -6,6 +6,7 @@ use super::gid::Gid;
 use super::handout::Seat;
 use super::link::{HELD, Held, Key, Link, Opening, State, Wire, Work, id};
 use super::memory::Pool;
+use super::receives::{self, Receives};
 use super::stream::{Kept, Lent, Offered};
 use super::sys;
 use super::verbs::{AsyncEvent, Context, OpenError, PortState, Queues, Registered, Route};
@@ -28,9 +29,6 @@ const BATCH: usize = 32;
 /// Pieces that a core's connections share; beyond these each has one of its own.
 const SENDS_SHARED: usize = 256;
 pub(super) const PIECES_SHARED: usize = 64;
-/// Receive buffers beyond those that peers have credits for: a connection that just ended may have
-/// some under way.
-const RECEIVES_SPARE: u32 = 64;
 
 /// What [`Watch`]es are for.
 pub(super) const COMPLETIONS: u64 = 0;
@@ -66,7 +64,7 @@ pub struct Rdma {
     /// Where the first core hands requests of rdma_cm to this one.
     pub(super) seat: Option<Seat>,
     pub(super) queues: Rc<Queues>,
-    pub(super) receives: Pool,
+    pub(super) receives: Receives,
     pub(super) sends: Pool,
     pub(super) lends: Pool,
     pub(super) lands: Pool,
@@ -80,10 +78,6 @@ pub struct Rdma {
     pub(super) port: PortState,
     /// The network interface under a RoCE port.
     pub(super) interface: Option<String>,
-    /// Receive buffers that peers have credits for, and that are under way.
-    pub(super) reserved: u32,
-    posted: u32,
-    pub(super) connections_max: u32,
     pub(super) events: VecDeque<Event>,
     pub(super) dirty: Vec<Key>,
     /// Wait for memory.
@@ -129,17 +123,22 @@ impl Rdma {
             mtu: mtu.min(port.mtu),
             reads: config.reads.clamp(1, limits.reads_served.min(limits.reads_begun)),
             timeout: config.timeout,
+            shares_receives: limits.shared_receives.is_some(),
         };
         let credits = config.buffers as u32;
         // A connection's receives, as many sends, and its reads.
         let entries = 2 * credits + 2 + route.reads as u32;
+        let receives_max = limits.shared_receives.unwrap_or(u32::MAX);
         let connections_max = config
             .connections_max
-            .min(limits.receives.saturating_sub(RECEIVES_SPARE) / credits)
-            .min(limits.completions.saturating_sub(RECEIVES_SPARE) / entries);
-        let receives_max = connections_max * credits + RECEIVES_SPARE;
-        let completions = connections_max * entries + RECEIVES_SPARE;
-        let queues = Queues::new(&context, completions, receives_max)?;
+            .min(receives_max.saturating_sub(receives::SPARE) / credits)
+            .min(limits.completions.saturating_sub(receives::SPARE) / entries);
+        let completions = connections_max * entries + receives::SPARE;
+        let queues =
+            Queues::new(&context, completions, Receives::capacity(connections_max, credits))?;
+        let mut receives =
+            Receives::new(&context, &queues, config.buffer_bytes, credits, connections_max);
+        receives.withholds = config.fault == Some(Fault::NoReceives);
         let local = sys::ACCESS_LOCAL_WRITE;
         let (bytes, piece) = (config.buffer_bytes as usize, config.piece_bytes as usize);
         let each = connections_max as usize;
@@ -152,7 +151,7 @@ impl Rdma {
             listeners: Vec::new(),
             parked: Vec::new(),
             seat: None,
-            receives: pool(local, bytes, receives_max as usize),
+            receives,
             sends: pool(0, bytes, SENDS_SHARED + each),
             lends: pool(sys::ACCESS_REMOTE_READ, piece, PIECES_SHARED + each),
             lands: pool(local, piece, PIECES_SHARED + each),
@@ -163,9 +162,6 @@ impl Rdma {
             gids,
             port,
             interface: context.interface(),
-            reserved: 0,
-            posted: 0,
-            connections_max,
             events: VecDeque::new(),
             dirty: Vec::new(),
             starved: Vec::new(),
@@ -453,20 +449,20 @@ impl Rdma {
 
     fn received(&mut self, wc: &sys::ibv_wc, piece: u32) {
         let key = self.by_pair.get(&wc.qp_num).copied();
-        let link = key.and_then(|key| self.links[key as usize].as_mut());
-        let (Some(key), Some(link), sys::WC_SUCCESS) = (key, link, wc.status) else {
-            self.repost(piece);
-            if let Some(key) = key
-                && wc.status != sys::WC_SUCCESS
-            {
-                self.failed(key, wc.status);
-            }
+        let mut link = key.and_then(|key| self.links[key as usize].as_mut());
+        if !self.receives.complete(link.as_deref_mut(), piece) {
             return;
-        };
+        }
+        let (Some(key), Some(link)) = (key, link) else { return self.repost(None, piece) };
+        if wc.status != sys::WC_SUCCESS || link.state == State::Draining {
+            self.failed(key, wc.status);
+            self.repost(Some(key), piece);
+            return self.end_drain(key);
+        }
         if let (State::Opening(Opening::CmConfirm), Wire::Cm(id)) = (&link.state, &link.wire) {
             id.confirm();
         }
-        let Some(stream) = &mut link.stream else { return self.repost(piece) };
+        let Some(stream) = &mut link.stream else { return self.repost(Some(key), piece) };
         // SAFETY: the buffer's receive has completed, and it is not posted again before the end of
         // this use.
         let message = unsafe { self.receives.bytes(piece) };
@@ -487,9 +483,9 @@ impl Rdma {
         }
         match kept {
             Ok(Kept::Held) => {}
-            Ok(Kept::Free) => self.repost(piece),
+            Ok(Kept::Free) => self.repost(Some(key), piece),
             Err(why) => {
-                self.repost(piece);
+                self.repost(Some(key), piece);
                 if is_open {
                     counters::MALFORMED.add(1);
                 }
@@ -502,37 +498,17 @@ impl Rdma {
         self.touch(key);
     }
 
-    /// Gives a receive buffer back.
-    pub(super) fn repost(&mut self, piece: u32) {
-        let (at, lkey) = (self.receives.address(piece), self.receives.lkey(piece));
-        let bytes = self.config.buffer_bytes;
-        // SAFETY: the piece is registered with this key for local writes; it is taken, and no code
-        // looks at it while it is posted.
-        let result =
-            unsafe { self.queues.post_receive(id::pack(id::RECEIVE, 0, piece), at, bytes, lkey) };
-        if result.is_err() && !self.is_dead {
-            // As many as ever are posted fit into the queue: only a failed device refuses.
-            self.on_device(AsyncEvent::Fatal { event: sys::event::SRQ_ERR });
+    /// Posts a receive buffer again, after the connection `key` has consumed its message.
+    pub(super) fn repost(&mut self, key: Option<Key>, piece: u32) {
+        let link = key.and_then(|key| self.links[key as usize].as_mut());
+        if self.receives.repost(link, piece).is_ok() {
+            return;
         }
-    }
-
-    /// Keeps receive buffers for one more peer. `false`: there is no room, or no memory.
-    pub(super) fn reserve(&mut self) -> bool {
-        let credits = self.config.buffers as u32;
-        if self.reserved + credits > self.connections_max * credits {
-            return false;
+        // A queue has room for all of its buffers, so only one that has failed refuses.
+        match key {
+            Some(key) if !self.queues.shares_receives() => self.broke(key, libc::ECONNABORTED),
+            _ => self.on_device(AsyncEvent::Fatal { event: sys::event::SRQ_ERR }),
         }
-        let wanted = match self.config.fault {
-            Some(Fault::NoReceives) => 0,
-            _ => self.reserved + credits + RECEIVES_SPARE,
-        };
-        while self.posted < wanted {
-            let Some(piece) = self.receives.take() else { return false };
-            self.posted += 1;
-            self.repost(piece);
-        }
-        self.reserved += credits;
-        true
     }
 
     /// Memory is free again: who waited for it tries.
@@ -581,7 +557,7 @@ impl Rdma {
 
     /// Posts a first message: the connection is open when it has arrived, and goes over TCP if it
     /// does not. What finds the peer may take another way than what is sent to it.
-    pub(super) fn probe(&mut self, key: Key) -> io::Result<()> {
+    pub(super) fn probe(&mut self, key: Key, padding: usize) -> io::Result<()> {
         let Self { links, sends, .. } = self;
         let Some(Link { stream: Some(stream), pair: Some(pair), sends: under_way, works, .. }) =
             &mut links[key as usize]
@@ -590,7 +566,7 @@ impl Rdma {
         };
         let piece = sends.take().ok_or(io::Error::from_raw_os_error(libc::ENOBUFS))?;
         // SAFETY: the piece was just taken, so nothing from it is under way.
-        let message = stream.probe(unsafe { sends.bytes_mut(piece) });
+        let message = stream.probe(unsafe { sends.bytes_mut(piece) }, padding);
         let id = id::pack(id::SEND, key, piece);
         let (at, lkey) = (sends.address(piece), sends.lkey(piece));
         // SAFETY: the piece is registered with this key, holds the message, and is not given back

@@ -1,30 +1,35 @@
-//! What two ends tell each other when a connection is made.
+//! The greeting that both ends of a connection exchange before any message.
 //!
-//! With rdma_cm it is the private data of request and answer: [`Hello`]. Over TCP it is followed by
-//! what rdma_cm finds out by itself: [`Place`]. Little endian:
+//! With rdma_cm, a [`Hello`] is the private data of the request and of the reply. Over TCP it also has a [`Place`], which
+//! rdma_cm would exchange by itself. Integers are little endian.
 //!
 //! ```text
-//! | offset | size | field                                                   |
-//! |      0 |    8 | magic                                                   |
-//! |      8 |    2 | version, 2                                              |
-//! |     10 |    2 | credits: buffers kept for the other end's messages      |
-//! |     12 |    4 | bytes of such a buffer                                  |
-//! |     16 |    4 | the longest part that is read at once, bytes            |
-//! |     20 |    4 | reads that may be under way at once                     |
-//! |     24 |    4 | number of the queue pair                                |
-//! |     28 |    4 | number of the first packet                              |
-//! |     32 |   16 | GID                                                     |
-//! |     48 |    2 | LID                                                     |
-//! |     50 |    1 | path MTU, as verbs number them                          |
-//! |     51 |    1 | 0                                                       |
+//! | rdma_cm | TCP | size | field                                                   |
+//! |       0 |   0 |    8 | magic                                                   |
+//! |       8 |   8 |    2 | version, 2                                              |
+//! |      10 |  10 |    2 | credits: receive buffers reserved for the other end     |
+//! |      12 |  12 |    4 | size of a receive buffer, bytes                         |
+//! |      16 |  16 |    4 | longest RDMA READ, bytes                                |
+//! |      20 |  20 |    4 | most RDMA READs in flight                               |
+//! |         |  24 |    4 | queue pair number                                       |
+//! |         |  28 |    4 | first packet sequence number                            |
+//! |         |  32 |   16 | GID                                                     |
+//! |         |  48 |    2 | LID                                                     |
+//! |      24 |  50 |    1 | largest path MTU: 1 is 256 bytes, 5 is 4096; 0: unknown |
+//! |      25 |  51 |    1 | flags: 1 if a padded probe is accepted                  |
 //! ```
+//!
+//! Release 0.3.0 ignores the flags and sends 0 there. With rdma_cm it also has no MTU, and the kernel pads its private data
+//! with zeros.
 
 use super::stream::{CREDITS_MAX, CREDITS_MIN, HEADER_BYTES, OFFER_BYTES, Terms};
 
 /// Different from the banner of msgr2 in its first byte.
 pub const MAGIC: [u8; 8] = *b"\xF5krmsRC\n";
 const VERSION: u16 = 2;
-pub const HELLO_BYTES: usize = 24;
+/// The fields that both forms begin with.
+const HEAD_BYTES: usize = 24;
+pub const HELLO_BYTES: usize = 26;
 pub const PLACED_BYTES: usize = 52;
 /// The initiator's last word over TCP: its queue pair receives.
 pub const READY: u8 = 0x52;
@@ -32,6 +37,8 @@ pub const READY: u8 = 0x52;
 const MESSAGE_BYTES: std::ops::RangeInclusive<u32> = 256..=1 << 20;
 const PIECE_BYTES: std::ops::RangeInclusive<u32> = 4096..=16 << 20;
 const READS_MAX: u32 = 255;
+const MTU_MAX: u8 = 5;
+const TAKES_PADDING: u8 = 1;
 const _: () = assert!(*MESSAGE_BYTES.start() as usize >= HEADER_BYTES + OFFER_BYTES);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +47,10 @@ pub struct Hello {
     pub message_bytes: u32,
     pub piece_bytes: u32,
     pub reads: u32,
+    /// The largest path MTU of this end, in the numbering of verbs.
+    pub mtu: Option<u8>,
+    /// Whether this end accepts a probe with a body.
+    pub takes_padding: bool,
 }
 
 /// Where a queue pair is.
@@ -49,7 +60,6 @@ pub struct Place {
     pub packet: u32,
     pub gid: [u8; 16],
     pub lid: u16,
-    pub mtu: u8,
 }
 
 impl Hello {
@@ -61,12 +71,14 @@ impl Hello {
         out[12..16].copy_from_slice(&self.message_bytes.to_le_bytes());
         out[16..20].copy_from_slice(&self.piece_bytes.to_le_bytes());
         out[20..24].copy_from_slice(&self.reads.to_le_bytes());
+        out[24] = self.mtu.unwrap_or(0);
+        out[25] = if self.takes_padding { TAKES_PADDING } else { 0 };
         out
     }
 
     /// `None`: not a hello, of another version, or out of all bounds. Longer data are fine.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let bytes = bytes.get(..HELLO_BYTES)?;
+        let (bytes, tail) = bytes.split_at_checked(HEAD_BYTES)?;
         let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
         let half = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
         let hello = Self {
@@ -74,24 +86,27 @@ impl Hello {
             message_bytes: word(12),
             piece_bytes: word(16),
             reads: word(20),
+            mtu: tail.first().copied().filter(|mtu| *mtu != 0),
+            takes_padding: tail.get(1).is_some_and(|flags| flags & TAKES_PADDING != 0),
         };
         let sound = bytes[..8] == MAGIC
             && half(8) == VERSION
             && (CREDITS_MIN..=CREDITS_MAX).contains(&hello.credits)
             && MESSAGE_BYTES.contains(&hello.message_bytes)
             && PIECE_BYTES.contains(&hello.piece_bytes)
-            && (1..=READS_MAX).contains(&hello.reads);
+            && (1..=READS_MAX).contains(&hello.reads)
+            && hello.mtu.is_none_or(|mtu| mtu <= MTU_MAX);
         sound.then_some(hello)
     }
 
     pub fn encode_placed(&self, place: &Place) -> [u8; PLACED_BYTES] {
-        let mut out = [0; PLACED_BYTES];
-        out[..HELLO_BYTES].copy_from_slice(&self.encode());
+        let (mut out, hello) = ([0; PLACED_BYTES], self.encode());
+        out[..HEAD_BYTES].copy_from_slice(&hello[..HEAD_BYTES]);
         out[24..28].copy_from_slice(&place.queue_pair.to_le_bytes());
         out[28..32].copy_from_slice(&place.packet.to_le_bytes());
         out[32..48].copy_from_slice(&place.gid);
         out[48..50].copy_from_slice(&place.lid.to_le_bytes());
-        out[50] = place.mtu;
+        out[50..].copy_from_slice(&hello[HEAD_BYTES..]);
         out
     }
 
@@ -102,11 +117,10 @@ impl Hello {
             packet: word(28),
             gid: bytes[32..48].try_into().expect("16 bytes"),
             lid: u16::from_le_bytes([bytes[48], bytes[49]]),
-            mtu: bytes[50],
         };
-        let sound =
-            place.queue_pair < 1 << 24 && place.packet < 1 << 24 && (1..=5).contains(&place.mtu);
-        sound.then_some((Self::decode(bytes)?, place))
+        let hello = Self::decode(&[&bytes[..HEAD_BYTES], &bytes[50..]].concat())?;
+        let sound = place.queue_pair < 1 << 24 && place.packet < 1 << 24 && hello.mtu.is_some();
+        sound.then_some((hello, place))
     }
 
     /// What holds for a connection between us and the end that says `peer`.
@@ -127,15 +141,32 @@ impl Hello {
 mod tests {
     use super::*;
 
-    const HELLO: Hello = Hello { credits: 16, message_bytes: 8192, piece_bytes: 65536, reads: 4 };
+    const HELLO: Hello = Hello {
+        credits: 16,
+        message_bytes: 8192,
+        piece_bytes: 65536,
+        reads: 4,
+        mtu: Some(3),
+        takes_padding: true,
+    };
 
     #[test]
     fn what_is_said_is_heard() {
-        let place = Place { queue_pair: 17, packet: 0xabcdef, gid: [9; 16], lid: 3, mtu: 3 };
+        let place = Place { queue_pair: 17, packet: 0xabcdef, gid: [9; 16], lid: 3 };
         let bytes = HELLO.encode_placed(&place);
         assert_eq!(Hello::decode_placed(&bytes), Some((HELLO, place)));
         assert_eq!(Hello::decode(&[&HELLO.encode()[..], &[0; 32]].concat()), Some(HELLO));
         assert_ne!(MAGIC[0], b'c', "the first byte of msgr2's banner");
+    }
+
+    #[test]
+    fn the_hellos_of_release_0_3_are_understood() {
+        let head = b"\xF5krmsRC\n\x02\0\x10\0\0\x20\0\0\0\0\x01\0\x04\0\0\0";
+        assert_eq!(HELLO.encode()[..HEAD_BYTES], head[..]);
+        let old = Hello { mtu: None, takes_padding: false, ..HELLO };
+        assert_eq!(Hello::decode(&[&head[..], &[0; 32]].concat()), Some(old));
+        let placed = [&head[..], &[0; 26], &[3, 0]].concat().try_into().unwrap();
+        assert_eq!(Hello::decode_placed(&placed).unwrap().0, Hello { mtu: Some(3), ..old });
     }
 
     #[test]
@@ -146,13 +177,14 @@ mod tests {
         refused(Hello { message_bytes: 255, ..HELLO });
         refused(Hello { piece_bytes: 17 << 20, ..HELLO });
         refused(Hello { reads: 0, ..HELLO });
+        refused(Hello { mtu: Some(6), ..HELLO });
         assert_eq!(Hello::decode(&HELLO.encode()[..23]), None);
         for at in 0..10 {
             let mut bytes = HELLO.encode();
             bytes[at] ^= 1;
             assert_eq!(Hello::decode(&bytes), None, "byte {at}");
         }
-        let place = Place { queue_pair: 1 << 24, packet: 0, gid: [0; 16], lid: 0, mtu: 3 };
+        let place = Place { queue_pair: 1 << 24, packet: 0, gid: [0; 16], lid: 0 };
         assert_eq!(Hello::decode_placed(&HELLO.encode_placed(&place)), None);
     }
 }

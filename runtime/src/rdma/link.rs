@@ -5,7 +5,7 @@ use super::room::Room;
 use super::stream::Stream;
 use super::verbs::{QueuePair, Registered};
 use bytes::{Bytes, BytesMut};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::rc::Rc;
 use types::node::ConnId;
@@ -124,6 +124,8 @@ pub struct Link {
     pub is_dirty: bool,
     /// It has its share of the receive buffers.
     pub has_buffers: bool,
+    /// The buffers in the queue pair's own receive queue. It is empty where the core has a shared one.
+    pub posted: BTreeSet<u32>,
     /// Number of its first packet.
     pub packet: u32,
     /// Index of its GID, where it is made without rdma_cm.
@@ -155,6 +157,7 @@ impl Link {
             is_drained: false,
             is_dirty: false,
             has_buffers: false,
+            posted: BTreeSet::new(),
             packet: 0,
             gid: 0,
         }

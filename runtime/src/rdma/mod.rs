@@ -24,6 +24,7 @@ pub mod hello;
 mod link;
 mod memory;
 pub mod reach;
+mod receives;
 mod room;
 pub mod server;
 mod settings;

@@ -7,7 +7,7 @@ use super::hello::{HELLO_BYTES, Hello, MAGIC, PLACED_BYTES, Place, READY};
 use super::link::{Key, Link, Opening, State, Wire};
 use super::reach::Tried;
 use super::sys::{self, cm_event};
-use super::verbs::{AsyncEvent, QueuePair};
+use super::verbs::{AsyncEvent, QueuePair, Route, mtu_bytes};
 use super::{Event, Fault, RdmaConfig, Way, counters, gid};
 use crate::socket::{self, SHARED_LISTENER};
 use std::io::{self, Read, Write};
@@ -107,7 +107,14 @@ impl Rdma {
             message_bytes: self.config.buffer_bytes,
             piece_bytes: self.config.piece_bytes,
             reads: self.route.reads as u32,
+            mtu: Some(self.route.mtu),
+            takes_padding: true,
         }
+    }
+
+    /// Returns the route to a peer. Both ends must use the same path MTU, or a message of several packets is an error.
+    fn route_to(&self, peer: &Hello) -> Route {
+        Route { mtu: self.route.mtu.min(peer.mtu.unwrap_or(u8::MAX)), ..self.route }
     }
 
     /// Whether accepted TCP connections are to be shown to [`Rdma::accepted`].
@@ -209,14 +216,18 @@ impl Rdma {
 
     /// The queue pair of a connection that is being made.
     fn make_pair(&mut self, key: Key) -> io::Result<()> {
-        if !self.reserve() {
+        if !self.receives.has_room() {
             return Err(io::Error::from_raw_os_error(libc::ENOBUFS));
         }
         let link = self.links[key as usize].as_mut().expect("the caller's");
-        link.has_buffers = true;
         // The rest of the queue is for reads. Until the peer's terms are known no message is sent.
-        let sends = self.config.buffers as u32 + 2;
-        let pair = QueuePair::new(&self.queues, sends + self.route.reads as u32)?;
+        let credits = u32::from(self.config.buffers);
+        let sends = credits + 2;
+        let pair = QueuePair::new(&self.queues, sends + self.route.reads as u32, credits)?;
+        match &link.wire {
+            Wire::Cm(id) => id.init(&pair, self.route)?,
+            Wire::Tcp(_) | Wire::None => pair.init()?,
+        }
         link.sends_max = sends;
         self.by_pair.insert(pair.number, key);
         link.pair = Some(pair);
@@ -224,7 +235,7 @@ impl Rdma {
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
         link.packet = (self.random >> 24) as u32 & 0xff_ffff;
-        Ok(())
+        self.receives.reserve(link)
     }
 
     fn agree(&mut self, key: Key, peer: &Hello) {
@@ -289,8 +300,7 @@ impl Rdma {
         let link = self.links[key as usize].as_ref().expect("the caller's");
         let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { unreachable!("made so") };
         id.set_tag(key as u64 + 1);
-        id.init(pair, self.route)?;
-        id.ready(pair, self.route)?;
+        id.ready(pair, self.route_to(hello))?;
         id.accept(told(pair.number, self.config.fault), &data, self.route)
     }
 
@@ -310,7 +320,6 @@ impl Rdma {
                 let data = self.hello().encode();
                 let link = self.links[key as usize].as_mut().expect("as above");
                 let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { return Ok(()) };
-                id.init(pair, self.route)?;
                 id.connect(told(pair.number, self.config.fault), &data, self.route)?;
                 link.state = State::Opening(Opening::CmAnswer);
             }
@@ -320,8 +329,8 @@ impl Rdma {
                 self.agree(key, &hello);
                 let link = self.links[key as usize].as_ref().expect("as above");
                 let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { return Ok(()) };
-                id.ready(pair, self.route)?;
-                self.begin_probe(key, Opening::CmProbe)?;
+                id.ready(pair, self.route_to(&hello))?;
+                self.begin_probe(key, Opening::CmProbe, &hello)?;
             }
             (cm_event::ESTABLISHED, State::Opening(Opening::CmConfirm)) => {
                 let addrs = id.addrs();
@@ -348,12 +357,14 @@ impl Rdma {
         Ok(())
     }
 
-    fn begin_probe(&mut self, key: Key, opening: Opening) -> io::Result<()> {
+    fn begin_probe(&mut self, key: Key, opening: Opening, peer: &Hello) -> io::Result<()> {
+        // With its header the probe exceeds one full packet, so it fails if a switch has a smaller MTU than both ends.
+        let padding = if peer.takes_padding { mtu_bytes(self.route_to(peer).mtu) } else { 0 };
         let link = self.links[key as usize].as_mut().expect("the caller's");
         link.state = State::Opening(opening);
         match self.config.fault {
             Some(Fault::Absent) => self.finish_probe(key),
-            _ => self.probe(key),
+            _ => self.probe(key, padding),
         }
     }
 
@@ -455,7 +466,7 @@ impl Rdma {
                 let (hello, place) =
                     Hello::decode_placed(&bytes).ok_or(io::ErrorKind::InvalidData)?;
                 self.join(key, &hello, &place)?;
-                self.begin_probe(key, Opening::TcpProbe)?;
+                self.begin_probe(key, Opening::TcpProbe, &hello)?;
                 Ok(true)
             }
             State::Opening(Opening::TcpPeek) => {
@@ -524,13 +535,11 @@ impl Rdma {
         };
         let gid = gid.ok_or(io::Error::from_raw_os_error(libc::EADDRNOTAVAIL))?;
         link.gid = gid.index;
-        pair.init()?;
         let place = Place {
             queue_pair: told(pair.number, self.config.fault),
             packet: link.packet,
             gid: gid.bytes,
             lid: port.lid,
-            mtu: self.route.mtu,
         };
         // The first bytes on a new connection: they fit into its buffer.
         stream.write_all(&hello.encode_placed(&place))
@@ -540,7 +549,7 @@ impl Rdma {
         self.agree(key, hello);
         let link = self.links[key as usize].as_ref().expect("the caller's");
         let pair = link.pair.as_ref().expect("made before");
-        pair.connect(place, link.packet, link.gid, self.route)
+        pair.connect(place, link.packet, link.gid, self.route_to(hello))
     }
 }
 

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! | offset | size | field                                                             |
-//! |      0 |    1 | kind: 1 data, 2 offer, 3 control (no body), 4 end (no body)       |
+//! |      0 |    1 | kind: 1 data, 2 offer, 3 control (no body), 4 end (no body),      |
+//! |        |      | 5 padding (a control message whose body is ignored)               |
 //! |      1 |    1 | 0                                                                 |
 //! |      2 |    2 | credits: messages of the receiver's that have left a buffer       |
 //! |      4 |    2 | reads: offers of the receiver's that were read, oldest first      |
@@ -46,6 +47,7 @@ const DATA: u8 = 1;
 const OFFER: u8 = 2;
 const CONTROL: u8 = 3;
 const END: u8 = 4;
+const PADDING: u8 = 5;
 
 /// What both ends of a connection have agreed on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -314,12 +316,13 @@ impl Stream {
         Some(Message { bytes: HEADER_BYTES + bytes, carried })
     }
 
-    /// Writes a message that carries nothing, as the first one: whether it arrives shows whether the
-    /// way to the peer is open.
-    pub fn probe(&mut self, slot: &mut [u8]) -> Message {
+    /// Writes the first message, which tests the path and carries no data. Its body is `padding` zeros, as far as they fit.
+    pub fn probe(&mut self, slot: &mut [u8], padding: usize) -> Message {
         debug_assert!(self.credits == self.terms.credits_out, "the first message");
-        self.write_head(slot, CONTROL, 0);
-        Message { bytes: HEADER_BYTES, carried: 0 }
+        let bytes = (HEADER_BYTES + padding).min(slot.len()).min(self.terms.message_bytes);
+        slot[HEADER_BYTES..bytes].fill(0);
+        self.write_head(slot, if padding == 0 { CONTROL } else { PADDING }, bytes - HEADER_BYTES);
+        Message { bytes, carried: 0 }
     }
 
     fn write_head(&mut self, slot: &mut [u8], kind: u8, bytes: usize) {
@@ -428,7 +431,7 @@ impl Stream {
                 self.inbound.push_back(Inbound::Read { read, state, at: 0 });
                 Ok(Kept::Free)
             }
-            CONTROL if body.is_empty() => {
+            kind @ (CONTROL | PADDING) if body.is_empty() == (kind == CONTROL) => {
                 self.owed += 1;
                 Ok(Kept::Free)
             }
@@ -437,7 +440,7 @@ impl Stream {
                 self.inbound.push_back(Inbound::End);
                 Ok(Kept::Free)
             }
-            DATA | OFFER | CONTROL | END => Err(Broke::Length { said, came: body.len() }),
+            DATA | OFFER | CONTROL | END | PADDING => Err(Broke::Length { said, came: body.len() }),
             kind => Err(Broke::Kind(kind)),
         }
     }

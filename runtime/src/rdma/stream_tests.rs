@@ -520,10 +520,21 @@ fn an_idle_connection_says_nothing() {
 }
 
 #[test]
+fn a_padded_probe_is_zeros_and_delivers_nothing() {
+    for (padding, bytes) in [(20, HEADER_BYTES + 20), (1 << 20, MESSAGE)] {
+        let (mut ours, mut peer, mut slot) = (stream(), stream(), [7; 2 * MESSAGE]);
+        assert_eq!(ours.probe(&mut slot, padding), Message { bytes, carried: 0 });
+        assert!(slot[HEADER_BYTES..bytes].iter().all(|byte| *byte == 0));
+        assert_eq!(peer.on_message(1, &slot[..bytes], &mut Vec::new()), Ok(Kept::Free));
+        assert_eq!((peer.front(), peer.owed), (None, 1));
+    }
+}
+
+#[test]
 fn a_first_message_costs_a_credit_that_comes_back() {
     let (mut ours, mut peer) = (stream(), stream());
     let mut slot = [0; 256];
-    let probe = ours.probe(&mut slot);
+    let probe = ours.probe(&mut slot, 0);
     assert_eq!((probe.bytes, probe.carried), (HEADER_BYTES, 0));
     let kept = peer.on_message(1, &slot[..probe.bytes], &mut Vec::new());
     assert_eq!(kept, Ok(Kept::Free));

@@ -30,6 +30,8 @@ pub type PollCq = unsafe extern "C" fn(*mut ibv_cq, c_int, *mut ibv_wc) -> c_int
 pub type ReqNotifyCq = unsafe extern "C" fn(*mut ibv_cq, c_int) -> c_int;
 pub type PostSrqRecv =
     unsafe extern "C" fn(*mut ibv_srq, *mut ibv_recv_wr, *mut *mut ibv_recv_wr) -> c_int;
+pub type PostRecv =
+    unsafe extern "C" fn(*mut ibv_qp, *mut ibv_recv_wr, *mut *mut ibv_recv_wr) -> c_int;
 pub type PostSend =
     unsafe extern "C" fn(*mut ibv_qp, *mut ibv_send_wr, *mut *mut ibv_send_wr) -> c_int;
 
@@ -43,7 +45,8 @@ pub struct ibv_context_ops {
     pub post_srq_recv: PostSrqRecv,
     _before_send: [*mut c_void; 4],
     pub post_send: PostSend,
-    _after_send: [*mut c_void; 6],
+    pub post_recv: PostRecv,
+    _after_recv: [*mut c_void; 5],
 }
 
 #[repr(C)]
@@ -238,7 +241,9 @@ pub struct ibv_async_event {
 
 #[repr(C, align(8))]
 pub struct ibv_device_attr {
-    _before: [u8; 108],
+    _before: [u8; 96],
+    pub vendor_id: u32,
+    _part: [u8; 8],
     pub max_qp: c_int,
     pub max_qp_wr: c_int,
     pub device_cap_flags: u32,
@@ -248,7 +253,8 @@ pub struct ibv_device_attr {
     pub max_qp_rd_atom: c_int,
     _ee: [u8; 8],
     pub max_qp_init_rd_atom: c_int,
-    _between: [u8; 56],
+    _between: [u8; 52],
+    pub max_srq: c_int,
     pub max_srq_wr: c_int,
     _after: [u8; 12],
 }
@@ -315,6 +321,7 @@ const _: () = {
     assert!(offset_of!(ibv_context_ops, req_notify_cq) == 96);
     assert!(offset_of!(ibv_context_ops, post_srq_recv) == 160);
     assert!(offset_of!(ibv_context_ops, post_send) == 200);
+    assert!(offset_of!(ibv_context_ops, post_recv) == 208);
     assert!(size_of::<ibv_context_ops>() == 256);
     assert!(offset_of!(ibv_context, cmd_fd) == 264 && offset_of!(ibv_context, async_fd) == 268);
     assert!(size_of::<ibv_wc>() == 48 && offset_of!(ibv_wc, qp_num) == 28);
@@ -357,6 +364,8 @@ pub const ACCESS_LOCAL_WRITE: c_int = 1;
 pub const ACCESS_REMOTE_READ: c_int = 4;
 
 pub const DEVICE_MEM_MGT_EXTENSIONS: u32 = 1 << 21;
+pub const VENDOR_MELLANOX: u32 = 0x02c9;
+pub const VENDOR_SOFT_ROCE: u32 = 0xff_ffff;
 pub const TRANSPORT_IWARP: c_int = 1;
 
 pub const QPT_RC: c_int = 2;

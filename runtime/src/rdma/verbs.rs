@@ -10,12 +10,17 @@ use std::io;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 
+/// The vendors whose providers are known to post a SEND with invalidate. The device's capability flag is not enough,
+/// because it describes the kernel's driver: Broadcom's sets it, and its provider refuses the opcode.
+const INVALIDATING_VENDORS: [u32; 2] = [sys::VENDOR_MELLANOX, sys::VENDOR_SOFT_ROCE];
+
 /// Why there is no RDMA on this machine.
 #[derive(Debug)]
 pub enum OpenError {
     NoLibrary,
     /// With the names of those that are there.
     NoDevice(Vec<String>),
+    Iwarp,
     NoPort(u8),
     /// No GID of that index.
     NoGid(u8),
@@ -29,6 +34,11 @@ impl std::fmt::Display for OpenError {
             Self::NoDevice(names) => {
                 write!(f, "no such RDMA device, there is {}", names.join(", "))
             }
+            Self::Iwarp => write!(
+                f,
+                "the device uses iWARP, but only RoCE and InfiniBand are supported (an Intel E810 is \
+                 switched with `devlink dev param set`: enable_iwarp false, then enable_roce true)"
+            ),
             Self::NoPort(port) => write!(f, "the device has no port {port}"),
             Self::NoGid(index) => write!(f, "the port has no GID {index}"),
             Self::Refused(what, e) => write!(f, "{what}: {e}"),
@@ -51,7 +61,8 @@ fn set_nonblocking(fd: RawFd) -> Result<(), OpenError> {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     pub completions: u32,
-    pub receives: u32,
+    /// The capacity of a shared receive queue. It is `None` for a device without any, such as Intel's E810.
+    pub shared_receives: Option<u32>,
     /// Reads under way on one queue pair: those that we serve, and those that we begin.
     pub reads_served: u8,
     pub reads_begun: u8,
@@ -135,11 +146,16 @@ impl Context {
         }
         context.limits = Limits {
             completions: attr.max_cqe.max(1) as u32,
-            receives: attr.max_srq_wr.max(1) as u32,
+            shared_receives: (attr.max_srq > 0).then_some(attr.max_srq_wr.max(1) as u32),
             reads_served: attr.max_qp_rd_atom.clamp(1, 255) as u8,
             reads_begun: attr.max_qp_init_rd_atom.clamp(1, 255) as u8,
-            can_invalidate: attr.device_cap_flags & sys::DEVICE_MEM_MGT_EXTENSIONS != 0,
+            can_invalidate: attr.device_cap_flags & sys::DEVICE_MEM_MGT_EXTENSIONS != 0
+                && INVALIDATING_VENDORS.contains(&attr.vendor_id),
         };
+        // SAFETY: an open context points to its device, which libibverbs keeps until the context is closed.
+        if unsafe { (*(*raw).device).transport_type } == sys::TRANSPORT_IWARP {
+            return Err(OpenError::Iwarp);
+        }
         context.port_state().ok_or(OpenError::NoPort(port))?;
         set_nonblocking(context.async_fd())?;
         Ok(Rc::new(context))
@@ -335,6 +351,7 @@ pub struct Queues {
 }
 
 impl Queues {
+    /// Creates the queues. The shared receive queue holds `receives` buffers, and is left out if the device has none.
     pub fn new(
         context: &Rc<Context>,
         completions: u32,
@@ -356,9 +373,14 @@ impl Queues {
             }
             set_nonblocking((*queues.channel).fd)?;
             let entries = completions as c_int;
-            queues.cq = (lib.ibv_create_cq)(context.raw, entries, none, queues.channel, 0);
+            // A vector is an interrupt of the card. The thread's ID spreads the cores of all daemons over them.
+            let vector = libc::gettid() % (*context.raw).num_comp_vectors.max(1);
+            queues.cq = (lib.ibv_create_cq)(context.raw, entries, none, queues.channel, vector);
             if queues.cq.is_null() {
                 return Err(refused("ibv_create_cq"));
+            }
+            if context.limits.shared_receives.is_none() {
+                return Ok(Rc::new(queues));
             }
             let mut attr = sys::ibv_srq_init_attr {
                 srq_context: none,
@@ -406,25 +428,27 @@ impl Queues {
         usize::try_from(count).map_err(drop)
     }
 
-    /// Gives a buffer to receive into.
+    /// Whether the queue pairs share a receive queue. Otherwise each has its own.
+    pub fn shares_receives(&self) -> bool {
+        !self.srq.is_null()
+    }
+
+    /// Adds a buffer to the shared receive queue.
     ///
     /// # Safety
-    /// The memory is registered with `lkey`, and is not used until its completion.
-    pub unsafe fn post_receive(&self, id: u64, at: u64, len: u32, lkey: u32) -> io::Result<()> {
-        let mut part = sys::ibv_sge { addr: at, length: len, lkey };
-        let mut request = sys::ibv_recv_wr {
-            wr_id: id,
-            next: std::ptr::null_mut(),
-            sg_list: &mut part,
-            num_sge: 1,
-        };
-        let mut bad = std::ptr::null_mut();
-        // SAFETY: the request and its part live until the call returns; the memory is the caller's
-        // promise.
-        let result =
-            unsafe { ((*self.context.raw).ops.post_srq_recv)(self.srq, &mut request, &mut bad) };
-        posted(result)
+    /// `span` is registered for local writes. Nothing accesses or frees it until its completion, or until this value is
+    /// dropped.
+    pub unsafe fn post_receive(&self, id: u64, mut span: sys::ibv_sge) -> io::Result<()> {
+        assert!(self.shares_receives(), "the device has no shared receive queue");
+        let (mut request, mut bad) = (receive(id, &mut span), std::ptr::null_mut());
+        // SAFETY: `self` keeps the context and the queue alive, and the provider copies the request and its span before
+        // it returns. The caller guarantees the buffer.
+        posted(unsafe { ((*self.context.raw).ops.post_srq_recv)(self.srq, &mut request, &mut bad) })
     }
+}
+
+fn receive(id: u64, span: &mut sys::ibv_sge) -> sys::ibv_recv_wr {
+    sys::ibv_recv_wr { wr_id: id, next: std::ptr::null_mut(), sg_list: span, num_sge: 1 }
 }
 
 impl Drop for Queues {
@@ -458,6 +482,13 @@ pub struct Route {
     pub reads: u8,
     /// An acknowledgement is waited for 4.096 us * 2^timeout.
     pub timeout: u8,
+    /// Whether this end receives from a shared queue, which rdma_cm reports to the peer.
+    pub shares_receives: bool,
+}
+
+/// Converts an MTU from the numbering of verbs, 1 to 5, to bytes.
+pub fn mtu_bytes(mtu: u8) -> usize {
+    128 << mtu
 }
 
 /// How often a packet is sent again before the connection breaks: with the usual 67 ms each an
@@ -476,8 +507,11 @@ pub struct QueuePair {
 }
 
 impl QueuePair {
-    pub fn new(queues: &Rc<Queues>, sends: u32) -> io::Result<Self> {
+    /// Creates a queue pair for `sends` work requests. Without a shared receive queue, its own holds `receives` buffers.
+    pub fn new(queues: &Rc<Queues>, sends: u32, receives: u32) -> io::Result<Self> {
         let context = &queues.context;
+        let (max_recv_wr, max_recv_sge) =
+            if queues.shares_receives() { (0, 0) } else { (receives, 1) };
         let make = |inline: u32| {
             let mut attr = sys::ibv_qp_init_attr {
                 qp_context: std::ptr::null_mut(),
@@ -486,9 +520,9 @@ impl QueuePair {
                 srq: queues.srq,
                 cap: sys::ibv_qp_cap {
                     max_send_wr: sends,
-                    max_recv_wr: 0,
+                    max_recv_wr,
                     max_send_sge: 1,
-                    max_recv_sge: 0,
+                    max_recv_sge,
                     max_inline_data: inline,
                 },
                 qp_type: sys::QPT_RC,
@@ -508,6 +542,11 @@ impl QueuePair {
             }
         }
         Err(io::Error::last_os_error())
+    }
+
+    /// Whether it receives from the shared queue of its core.
+    pub fn shares_receives(&self) -> bool {
+        self.queues.shares_receives()
     }
 
     pub fn modify(&self, attr: &mut sys::ibv_qp_attr, mask: c_int) -> io::Result<()> {
@@ -544,7 +583,7 @@ impl QueuePair {
         };
         let mut attr = sys::ibv_qp_attr {
             qp_state: sys::QPS_RTR,
-            path_mtu: route.mtu.min(peer.mtu) as c_int,
+            path_mtu: route.mtu as c_int,
             dest_qp_num: peer.queue_pair,
             rq_psn: peer.packet,
             max_dest_rd_atomic: route.reads,
@@ -594,6 +633,21 @@ impl QueuePair {
         let mut attr = sys::ibv_qp_attr { qp_state: sys::QPS_ERR, ..Default::default() };
         // One that fails already is in that state, or its device is gone.
         let _ = self.modify(&mut attr, mask::STATE);
+    }
+
+    /// Adds a buffer to the queue pair's own receive queue, which takes it from the state INIT on.
+    ///
+    /// # Safety
+    /// `span` is registered for local writes. Nothing accesses or frees it until its completion, or until the queue pair
+    /// is dropped.
+    pub unsafe fn post_receive(&self, id: u64, mut span: sys::ibv_sge) -> io::Result<()> {
+        assert!(!self.shares_receives(), "the queue pair has no receive queue of its own");
+        let (mut request, mut bad) = (receive(id, &mut span), std::ptr::null_mut());
+        // SAFETY: `self` keeps the context and the queue pair alive, and the provider copies the request and its span
+        // before it returns. The caller guarantees the buffer.
+        posted(unsafe {
+            ((*self.queues.context.raw).ops.post_recv)(self.raw, &mut request, &mut bad)
+        })
     }
 
     /// Whether a message of `len` bytes is copied when it is posted, and so needs no registered memory.

@@ -44,15 +44,26 @@ pub struct Buffers {
 }
 
 impl Buffers {
-    pub fn new(context: &Rc<Context>, piece_bytes: usize, slabs: &Rc<Slabs<Keys>>) -> Self {
-        let pool =
-            Pool::new(context, sys::ACCESS_LOCAL_WRITE, piece_bytes, POOL_BYTES_MAX / piece_bytes);
+    /// The pool may grow by `more_pieces` beyond its usual size.
+    pub fn new(
+        context: &Rc<Context>,
+        piece_bytes: usize,
+        more_pieces: usize,
+        slabs: &Rc<Slabs<Keys>>,
+    ) -> Self {
+        let pieces_max = POOL_BYTES_MAX / piece_bytes + more_pieces;
+        let pool = Pool::new(context, sys::ACCESS_LOCAL_WRITE, piece_bytes, pieces_max);
         Self { pool, piece_bytes, slabs: slabs.clone(), context: context.clone() }
     }
 
     /// A piece to receive a message into.
     pub fn take_piece(&mut self) -> Option<u32> {
         self.pool.take()
+    }
+
+    /// Frees a piece that is not posted.
+    pub fn give_piece(&mut self, piece: u32) {
+        self.pool.give(piece);
     }
 
     pub fn span_of_piece(&self, piece: u32) -> ibv_sge {

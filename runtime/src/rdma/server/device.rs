@@ -1,4 +1,4 @@
-//! The queue pairs of one core at one port. They share a completion queue and a receive queue.
+//! The queue pairs of one core at one port. They share a completion queue, and a receive queue if the device has one.
 //!
 //! A receive buffer is replaced as soon as its message is reported, so no peer can keep buffers from another. If the
 //! peers send more at once than are posted, their devices retry.
@@ -7,11 +7,11 @@ use super::buffers::{Buffer, Buffers, Keys};
 use super::{Error, Event, Remote, Sizes};
 use crate::rdma::cm::CmId;
 use crate::rdma::sys::{self, ibv_wc};
-use crate::rdma::verbs::{AsyncEvent, Context, QueuePair, Queues};
+use crate::rdma::verbs::{AsyncEvent, Context, QueuePair, Queues, mtu_bytes};
 use crate::slabs::Slabs;
 use crate::sockets::Poller;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::os::fd::RawFd;
 use std::rc::Rc;
@@ -23,6 +23,9 @@ use types::time::Instant;
 /// The most receive buffers that are posted, and the most entries of the completion queue.
 const RECEIVES_MAX: u32 = 1024;
 const COMPLETIONS_MAX: u32 = (1 << 16) - 1;
+/// The most buffers in a queue pair's own receive queue. One for each message that a peer may have in flight would lock
+/// several MiB for an idle connection.
+const OWN_RECEIVES_MAX: u32 = 32;
 /// The completions of one turn.
 const BATCH: usize = 64;
 /// How long a closed connection may take to send what was posted, and then to report its last receive.
@@ -56,6 +59,8 @@ struct Link {
     pair: QueuePair,
     id: CmId,
     works: VecDeque<Work>,
+    /// The pieces in the queue pair's own receive queue. It is empty where the core has a shared one.
+    posted: BTreeSet<u32>,
     state: State,
     messages: u32,
     is_confirmed: bool,
@@ -85,18 +90,24 @@ impl Device {
         poller: &Rc<Poller>,
     ) -> Result<Self, Error> {
         let context = Context::open(name, port)?;
-        let receives_max = RECEIVES_MAX.min(context.limits.receives);
+        let (receives_max, own_receives) = match context.limits.shared_receives {
+            Some(capacity) => (RECEIVES_MAX.min(capacity), 0),
+            None => (0, OWN_RECEIVES_MAX),
+        };
         let completions = COMPLETIONS_MAX.min(context.limits.completions);
+        let links_max = (completions.saturating_sub(receives_max)
+            / (sizes.work_requests + own_receives)) as usize;
+        let own_pieces = links_max * own_receives as usize;
         let device = Self {
             links: FixedMap::default(),
             by_pair: FixedMap::default(),
             deadlines: BTreeMap::new(),
             queues: Queues::new(&context, completions, receives_max)?,
-            buffers: Buffers::new(&context, sizes.message_bytes, slabs),
+            buffers: Buffers::new(&context, sizes.message_bytes, own_pieces, slabs),
             context,
             poller: poller.clone(),
             sizes,
-            links_max: (completions.saturating_sub(receives_max) / sizes.work_requests) as usize,
+            links_max,
             receives: 0,
             receives_max,
             is_armed: false,
@@ -138,29 +149,71 @@ impl Device {
         if self.links.len() >= self.links_max {
             return Err(Error::Full(self.links_max));
         }
-        let wanted = self.links.values().map(|link| link.messages).sum::<u32>() + messages;
-        while self.receives < wanted.min(self.receives_max) {
+        // The peer has fixed the path MTU, and this port would drop its full packets.
+        let peer = id.requested_mtu().map_err(Error::Setup)?;
+        let own = self.context.port_state().ok_or(Error::Device)?.mtu;
+        if peer > own {
+            return Err(Error::Mtu { peer: mtu_bytes(peer), own: mtu_bytes(own) });
+        }
+        let pair = QueuePair::new(&self.queues, self.sizes.work_requests, OWN_RECEIVES_MAX)
+            .map_err(Error::Setup)?;
+        let reads = reads.min(self.context.limits.reads_begun);
+        id.ready_as_reader(&pair, reads).map_err(Error::Setup)?;
+        self.by_pair.insert(pair.number, conn);
+        let (works, posted, state) = (VecDeque::new(), BTreeSet::new(), State::Open);
+        let link = Link { pair, id, works, posted, state, messages, is_confirmed: false };
+        self.links.insert(conn, link);
+        let accepted = self.post_first_receives(conn, messages).and_then(|()| {
+            let Link { pair, id, .. } = &self.links[&conn];
+            id.accept_as_reader(pair, private_data, reads).map_err(Error::Setup)
+        });
+        accepted.inspect_err(|_| self.destroy(conn))
+    }
+
+    /// Posts buffers for a new link whose peer has at most `messages` in flight. Where memory is short, fewer will do.
+    fn post_first_receives(&mut self, conn: ConnId, messages: u32) -> Result<(), Error> {
+        let is_shared = self.queues.shares_receives();
+        let (posted, wanted) = if is_shared {
+            let all = self.links.values().map(|link| link.messages).sum::<u32>();
+            (self.receives, all.min(self.receives_max))
+        } else {
+            (0, messages.min(OWN_RECEIVES_MAX))
+        };
+        for count in posted..wanted {
             match self.buffers.take_piece() {
-                Some(piece) => self.post_receive(piece).map_err(Error::Post)?,
-                None if self.receives > 0 => break,
+                Some(piece) => self.post_receive(Some(conn), piece).map_err(Error::Post)?,
+                None if count > 0 => break,
                 None => return Err(Error::Memory(io::ErrorKind::OutOfMemory.into())),
             }
-            self.receives += 1;
+            self.receives += u32::from(is_shared);
         }
-        let pair = QueuePair::new(&self.queues, self.sizes.work_requests).map_err(Error::Setup)?;
-        let reads = reads.min(self.context.limits.reads_begun);
-        id.accept_as_reader(&pair, private_data, reads).map_err(Error::Setup)?;
-        self.by_pair.insert(pair.number, conn);
-        let (works, state) = (VecDeque::new(), State::Open);
-        self.links.insert(conn, Link { pair, id, works, state, messages, is_confirmed: false });
         Ok(())
     }
 
+    /// Posts a piece to the shared receive queue, or else to that of `conn`. It is freed if that link has ended, or if the
+    /// device refuses it.
+    ///
     /// The ID of a receive is its piece, and that of any other work request is its connection, which has the top bit set.
-    fn post_receive(&self, piece: u32) -> io::Result<()> {
+    fn post_receive(&mut self, conn: Option<ConnId>, piece: u32) -> io::Result<()> {
         let span = self.buffers.span_of_piece(piece);
-        // SAFETY: the piece is taken and registered with this key, and nothing looks at it until its completion.
-        unsafe { self.queues.post_receive(piece.into(), span.addr, span.length, span.lkey) }
+        let link = conn.and_then(|conn| self.links.get_mut(&conn));
+        let result = match link.filter(|link| link.state != State::Draining) {
+            // SAFETY: the piece is taken and registered for local writes, and is read only after its completion. The
+            // shared queue is destroyed before the pool.
+            _ if self.queues.shares_receives() => unsafe {
+                self.queues.post_receive(piece.into(), span)
+            },
+            Some(Link { pair, posted, .. }) => {
+                // SAFETY: the piece is taken and registered for local writes. `posted` keeps it out of the pool until
+                // its completion, or until `destroy` has ended the queue pair.
+                unsafe { pair.post_receive(piece.into(), span) }.map(|()| _ = posted.insert(piece))
+            }
+            None => {
+                self.buffers.give_piece(piece);
+                return Ok(());
+            }
+        };
+        result.inspect_err(|_| self.buffers.give_piece(piece))
     }
 
     pub fn read(&mut self, conn: ConnId, from: Remote, len: usize) -> Result<(), Error> {
@@ -298,10 +351,16 @@ impl Device {
                 break;
             }
         }
+        self.destroy(conn);
+    }
+
+    /// Destroys the queue pair of a link, and then frees the memory that the device was using for it.
+    fn destroy(&mut self, conn: ConnId) {
         self.deadlines.remove(&conn);
-        let Some(Link { pair, works, .. }) = self.links.remove(&conn) else { return };
+        let Some(Link { pair, works, posted, .. }) = self.links.remove(&conn) else { return };
         self.by_pair.remove(&pair.number);
         drop(pair);
+        posted.into_iter().for_each(|piece| self.buffers.give_piece(piece));
         works.into_iter().for_each(|work| self.free(work));
     }
 
@@ -352,6 +411,19 @@ impl Device {
         events: &mut Events,
     ) {
         let mut piece = completion.wr_id as u32;
+        if !self.queues.shares_receives() {
+            // The pieces of a destroyed queue pair are free already, so its late completions are ignored.
+            let Some((conn, link)) = conn.and_then(|c| Some((c, self.links.get_mut(&c)?))) else {
+                return;
+            };
+            if !link.posted.remove(&piece) {
+                return;
+            }
+            // An own receive queue raises no event for its last buffer.
+            if link.state == State::Draining && link.posted.is_empty() {
+                self.deadlines.insert(conn, now);
+            }
+        }
         if let Some(conn) = conn
             && let Some(link) = open(&mut self.links, conn)
         {
@@ -364,9 +436,13 @@ impl Device {
             events.push_back(Event::Received { conn, message });
             piece = next;
         }
-        // The receive queue has room for all that are posted, so only a failed device refuses.
-        if self.post_receive(piece).is_err() {
-            self.fail(now, events);
+        // A receive queue has room for all of its buffers, so only one that has failed refuses.
+        match (self.post_receive(conn, piece), conn) {
+            (Ok(()), _) => {}
+            (Err(error), Some(conn)) if !self.queues.shares_receives() => {
+                self.abort(now, conn, Some(Error::Post(error)), events)
+            }
+            (Err(_), _) => self.fail(now, events),
         }
     }
 

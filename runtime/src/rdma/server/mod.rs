@@ -83,6 +83,10 @@ pub enum Error {
         "cannot register memory with the RDMA device: {0} (see `ulimit -l`, or LimitMEMLOCK= of the systemd unit)"
     )]
     Memory(io::Error),
+    #[error(
+        "the peer's RDMA MTU is {peer} bytes and this port's is {own}: give both interfaces the same MTU"
+    )]
+    Mtu { peer: usize, own: usize },
     #[error("cannot set up the queue pair: {0}")]
     Setup(io::Error),
     #[error("cannot post a work request: {0}")]
