@@ -26,10 +26,10 @@ const COPIED_BYTES_MAX: usize = 8 << 10;
 const GIVEN_MAX: usize = 32;
 /// Room for a connection that finds no buffer offered.
 pub const OWN_BYTES: usize = 16 << 10;
-/// The kernel wants the ring to begin on a page.
-const PAGE: usize = 4096;
+/// The smallest page of any kernel.
+const PAGE_BYTES_MIN: usize = 4096;
 const _: () = assert!(BUFFERS.is_power_of_two());
-const _: () = assert!(BUFFERS as usize * size_of::<BufRingEntry>() <= PAGE);
+const _: () = assert!(BUFFERS as usize * size_of::<BufRingEntry>() <= PAGE_BYTES_MIN);
 
 /// The ring, and the buffers in it. Never freed, as the kernel may write into them for some time after
 /// the descriptor of the io_uring is closed; a core has one until its process ends.
@@ -51,7 +51,15 @@ unsafe impl Send for Lent {}
 impl Lent {
     /// Registers a ring with `uring`.
     pub fn new(uring: &IoUring) -> io::Result<Self> {
-        let layout = Layout::from_size_align(PAGE, PAGE).expect("a page");
+        // SAFETY: sysconf takes an integer, and the page size is always defined.
+        let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+        Self::in_page(uring, page_bytes as usize)
+    }
+
+    /// The kernel refuses a ring that does not begin on one of its pages, which have 64 KiB on some ARM servers.
+    fn in_page(uring: &IoUring, page_bytes: usize) -> io::Result<Self> {
+        assert!(page_bytes >= PAGE_BYTES_MIN, "a page of {page_bytes} bytes");
+        let layout = Layout::from_size_align(page_bytes, page_bytes).expect("a power of two");
         // SAFETY: the layout's size is not 0.
         let page = NonNull::new(unsafe { alloc_zeroed(layout) });
         let page = page.unwrap_or_else(|| handle_alloc_error(layout));
@@ -133,6 +141,15 @@ impl Lent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_ring_begins_on_a_large_page_too() {
+        // One allocation may be aligned by chance.
+        for _ in 0..4 {
+            let lent = Lent::in_page(&IoUring::new(8).unwrap(), 64 << 10).unwrap();
+            assert_eq!(lent.ring.as_ptr() as usize % (64 << 10), 0);
+        }
+    }
 
     #[test]
     fn a_buffer_is_offered_again_once_nobody_holds_a_part_of_it() {

@@ -32,6 +32,8 @@ pub enum Refused {
     Forbidden,
     /// By the setting kernel.io_uring_disabled, which has this value.
     Disabled(String),
+    /// By a security module.
+    Denied,
     Absent,
     /// The kernel's release.
     Old(String),
@@ -51,7 +53,11 @@ impl fmt::Display for Refused {
             Self::Disabled(value) => write!(
                 f,
                 "io_uring is switched off on this machine: `sysctl kernel.io_uring_disabled=0` \
-                 allows it (it is {value})"
+                 allows it (it is {value}), and that setting in /etc/sysctl.d/ keeps it so after a reboot"
+            ),
+            Self::Denied => write!(
+                f,
+                "a security policy denies io_uring: with SELinux, `ausearch -m avc` shows the rule that is missing"
             ),
             Self::Absent => write!(
                 f,
@@ -87,13 +93,23 @@ impl From<io::Error> for Refused {
             let text = std::fs::read_to_string(format!("/proc/sys/kernel/{name}"));
             text.unwrap_or_default().trim().to_owned()
         };
+        Self::explain(error, kernel)
+    }
+}
+
+impl Refused {
+    /// Finds the cause of an error. `kernel` returns the contents of a file in /proc/sys/kernel.
+    fn explain(error: io::Error, kernel: impl Fn(&str) -> String) -> Self {
+        let release = kernel("osrelease");
+        let version: Vec<u32> = release.split(['.', '-']).map_while(|n| n.parse().ok()).collect();
         match error.raw_os_error() {
             Some(libc::EPERM) => match kernel("io_uring_disabled") {
                 value if ["1", "2"].contains(&value.as_str()) => Self::Disabled(value),
                 _ => Self::Forbidden,
             },
             Some(libc::ENOSYS) => Self::Absent,
-            Some(libc::EINVAL) => Self::Old(kernel("osrelease")),
+            Some(libc::EACCES) => Self::Denied,
+            Some(libc::EINVAL) if version[..] < [6, 1][..] => Self::Old(release),
             Some(libc::ENOMEM) => Self::Memory(limits::locked_bytes_max()),
             _ => Self::Other(error),
         }
@@ -161,5 +177,26 @@ impl Ring {
             SMALL.0,
             bytes >> 10
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_names_its_cause_and_the_remedy() {
+        let rhel = "5.14.0-503.11.1.el9_5.x86_64";
+        for (errno, release, disabled, expected) in [
+            (libc::EPERM, rhel, "2", "`sysctl kernel.io_uring_disabled=0` allows it (it is 2)"),
+            (libc::EPERM, rhel, "0", "seccomp"),
+            (libc::EACCES, rhel, "0", "SELinux"),
+            (libc::EINVAL, "5.15.0-91-generic", "", "5.15.0-91-generic is too old"),
+            (libc::EINVAL, "6.1.0-28-arm64", "", "the kernel refuses io_uring: Invalid argument"),
+        ] {
+            let kernel = |name: &str| if name == "osrelease" { release } else { disabled }.into();
+            let text = Refused::explain(io::Error::from_raw_os_error(errno), kernel).to_string();
+            assert!(text.contains(expected), "{text}");
+        }
     }
 }
