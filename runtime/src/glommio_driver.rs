@@ -433,9 +433,10 @@ impl<H: Send + 'static> Driver<H> {
                 glommio::spawn_local(flush).detach();
             }
             Effect::Discard { io, offset, len } => {
-                let file = self.device();
+                let device = self.handle();
                 let discard = async move {
-                    let result = file.deallocate(offset, len).await.map_err(io_error);
+                    let blocking = move || device.discard(offset, len);
+                    let result = glommio::executor().spawn_blocking(blocking).await;
                     report(&reports, Report::DiscardDone { io, result });
                 };
                 glommio::spawn_local(discard).detach();

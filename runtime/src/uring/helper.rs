@@ -1,4 +1,6 @@
-//! A thread that does what blocks and what the ring has no command for: requests about zones.
+//! A thread for the device requests that exist only as blocking calls: discards, and requests about zones.
+//!
+//! io_uring can discard only from Linux 6.12 on. Its other way, punching a hole, writes zeros to a block device.
 
 use crate::device::Device;
 use crate::hop::Alarm;
@@ -9,11 +11,13 @@ use types::zone::{Zone, ZoneOp};
 
 /// One request, answered in its turn.
 pub enum Request {
+    Discard { io: IoId, offset: u64, len: u64 },
     Zone { io: IoId, offset: u64, len: u64, op: ZoneOp },
     ReportZones { io: IoId, offset: u64, len: u64 },
 }
 
 enum Answer {
+    Discard { io: IoId, result: Result<(), IoError> },
     Zone { io: IoId, result: Result<(), IoError> },
     Zones { io: IoId, result: Result<Vec<Zone>, IoError> },
 }
@@ -32,6 +36,9 @@ impl Helper {
         std::thread::spawn(move || {
             for request in queue {
                 let answer = match request {
+                    Request::Discard { io, offset, len } => {
+                        Answer::Discard { io, result: device.discard(offset, len) }
+                    }
                     Request::Zone { io, offset, len, op } => {
                         Answer::Zone { io, result: device.zone_op(offset, len, op) }
                     }
@@ -55,6 +62,7 @@ impl Helper {
 
     pub fn answer<H>(&self) -> Option<Input<H>> {
         Some(match self.answers.try_recv().ok()? {
+            Answer::Discard { io, result } => Input::DiscardDone { io, result },
             Answer::Zone { io, result } => Input::ZoneDone { io, result },
             Answer::Zones { io, result } => Input::Zones { io, result },
         })

@@ -48,7 +48,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use timer::Timer;
-use types::node::{Effect, Input, IoError, LogLevel, Node};
+use types::node::{Effect, Input, IoError, IoId, LogLevel, Node};
 use types::time::Instant;
 
 /// Messages from other cores handled in one turn.
@@ -202,7 +202,6 @@ struct Core<H> {
     records: Option<Rc<Pool>>,
     /// For large reads and large frames.
     slabs: Rc<Slabs>,
-    is_block: bool,
     port: Port<H>,
     cpu_latency: Watch,
     busy_poll: BusyPoll,
@@ -251,7 +250,6 @@ impl<H> Core<H> {
             rdma: None,
             device_of_rdma: None,
             durability: resources.device.as_ref().map_or(Durability::Dsync, Device::durability),
-            is_block: resources.device.as_ref().is_some_and(Device::is_block),
             device: resources.device.map(Arc::new),
             helper: None,
             pool,
@@ -354,15 +352,10 @@ impl<H> Core<H> {
                 self.read(Op::Read { io, offset, buf, len })
             }
             Effect::Write { io, offset, buf, durable } => {
-                self.write(Op::Write { io, offset, buf, durable })
+                self.write(Op::Write { io, offset, buf, durable }, squeue::Flags::empty())
             }
-            Effect::Flush { io } => {
-                let entry = opcode::Fsync::new(DEVICE).flags(ring::FsyncFlags::DATASYNC).build();
-                self.submit(Op::Flush { io }, entry);
-            }
-            Effect::Discard { io, offset, len } => {
-                self.discard(Op::Discard { io, offset, len, by_hole: !self.is_block })
-            }
+            Effect::Flush { io } => self.flush(io, squeue::Flags::empty()),
+            Effect::Discard { io, offset, len } => self.help(Request::Discard { io, offset, len }),
             Effect::Zone { io, offset, len, op } => {
                 self.help(Request::Zone { io, offset, len, op })
             }
@@ -400,7 +393,7 @@ impl<H> Core<H> {
         }
     }
 
-    fn write(&mut self, op: Op) {
+    fn write(&mut self, op: Op, how: squeue::Flags) {
         let Op::Write { offset, buf, durable, .. } = &op else { unreachable!("called with Write") };
         let (at, len) = (buf.as_ptr(), buf.len() as u32);
         let flags = self.durability.write_flags(*durable);
@@ -411,7 +404,12 @@ impl<H> Core<H> {
                 .build(),
             None => opcode::Write::new(DEVICE, at, len).offset(*offset).rw_flags(flags).build(),
         };
-        self.submit(op, entry);
+        self.submit(op, entry.flags(how));
+    }
+
+    fn flush(&mut self, io: IoId, how: squeue::Flags) {
+        let entry = opcode::Fsync::new(DEVICE).flags(ring::FsyncFlags::DATASYNC).build();
+        self.submit(Op::Flush { io }, entry.flags(how));
     }
 
     /// Which of the registered buffers `bytes` lies in. What was read may be written as it is.
@@ -419,25 +417,6 @@ impl<H> Core<H> {
         let is_in = |pool: Option<&Pool>| pool.is_some_and(|pool| pool.holds(bytes));
         let writes = is_in(self.records.as_deref()).then_some(WRITES);
         writes.or_else(|| is_in(self.pool.as_ref()).then_some(READS))
-    }
-
-    /// A block device discards by a command of its own, since Linux 6.12. A hole, which is what a
-    /// file gets, makes earlier kernels write zeros by a command that may release blocks too. Both
-    /// go on in the kernel's threads where they would block.
-    fn discard(&mut self, op: Op) {
-        let Op::Discard { offset, len, by_hole, .. } = op else {
-            unreachable!("called with Discard")
-        };
-        let entry = if by_hole {
-            let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
-            opcode::Fallocate::new(DEVICE, len).offset(offset).mode(mode).build()
-        } else {
-            // The length lies in the field `addr3`, where other commands have their own bytes.
-            let mut cmd = [0; 16];
-            cmd[..8].copy_from_slice(&len.to_ne_bytes());
-            opcode::UringCmd16::new(DEVICE, BLOCK_DISCARD).addr(Some(offset)).cmd(cmd).build()
-        };
-        self.submit(op, entry);
     }
 
     /// Enters the kernel: submits, and waits for a completion, a message or `deadline`.
@@ -536,24 +515,26 @@ impl<H> Core<H> {
             Op::RecvLent { conn } => self.received_lent(conn, result, cqueue::buffer_select(flags)),
             Op::Send { conn, batch } => self.sent(conn, batch, result),
             Op::Read { io, offset, buf, len } => self.read_done(io, offset, buf, len, result),
+            // The device's queue was full, which is no failure. A worker of the kernel can wait for it.
+            op @ Op::Write { .. } if is_retryable(result) => {
+                self.write(op, squeue::Flags::ASYNC);
+                None
+            }
+            Op::Flush { io } if is_retryable(result) => {
+                self.flush(io, squeue::Flags::ASYNC);
+                None
+            }
             Op::Write { io, offset, mut buf, durable } => {
                 let done = result.max(0) as usize;
                 if result > 0 && done < buf.len() {
                     bytes::Buf::advance(&mut buf, done);
-                    self.write(Op::Write { io, offset: offset + done as u64, buf, durable });
+                    let rest = Op::Write { io, offset: offset + done as u64, buf, durable };
+                    self.write(rest, squeue::Flags::empty());
                     return None;
                 }
                 Some(Input::WriteDone { io, result: write_result(result, buf.len()) })
             }
             Op::Flush { io } => Some(Input::FlushDone { io, result: write_result(result, 0) }),
-            Op::Discard { io, offset, len, by_hole } => {
-                let unknown = [libc::EOPNOTSUPP, libc::EINVAL, libc::ENOTTY].contains(&-result);
-                if unknown && !by_hole {
-                    self.discard(Op::Discard { io, offset, len, by_hole: true });
-                    return None;
-                }
-                Some(Input::DiscardDone { io, result: write_result(result, 0) })
-            }
             Op::Wake => {
                 self.wake_armed = false;
                 self.port.waker().clear();
@@ -574,14 +555,14 @@ impl<H> Core<H> {
 
     fn read_done(
         &mut self,
-        io: types::node::IoId,
+        io: IoId,
         offset: u64,
         mut buf: ReadBuf,
         len: usize,
         result: i32,
     ) -> Option<Input<H>> {
         if result < 0 {
-            if result == -libc::EINTR || result == -libc::EAGAIN {
+            if is_retryable(result) {
                 self.read(Op::Read { io, offset, buf, len });
                 return None;
             }
@@ -656,8 +637,10 @@ impl<H> Drop for Core<H> {
     }
 }
 
-/// BLOCK_URING_CMD_DISCARD of linux/blkdev.h, _IO(0x12, 0).
-const BLOCK_DISCARD: u32 = 0x1200;
+/// Whether the result of a device request asks for the same request again.
+fn is_retryable(result: i32) -> bool {
+    result == -libc::EAGAIN || result == -libc::EINTR
+}
 
 fn is_transient(e: &io::Error) -> bool {
     matches!(e.raw_os_error(), Some(libc::ETIME | libc::EINTR | libc::EBUSY | libc::EAGAIN))

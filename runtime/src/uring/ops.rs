@@ -43,13 +43,6 @@ pub enum Op {
     Flush {
         io: IoId,
     },
-    /// `by_hole` after the kernel has refused the block device's own command.
-    Discard {
-        io: IoId,
-        offset: u64,
-        len: u64,
-        by_hole: bool,
-    },
     Wake,
     /// A poll of the companion's descriptor.
     Companion,

@@ -254,6 +254,36 @@ fn discard_one_block(name: &str, run: Run<Discarder>) {
     std::fs::remove_file(&path).unwrap();
 }
 
+#[test]
+fn a_write_or_flush_that_the_kernel_hands_back_is_submitted_again() {
+    let path = std::env::temp_dir().join(format!("kermes-again-{}", std::process::id()));
+    std::fs::write(&path, vec![0; BLOCK_SIZE]).unwrap();
+    let (resources, hang_ups) = (with_device(Device::open(&path).unwrap()), HangUps::new(false));
+    let mut core = Core::new(Ring::open().unwrap(), resources, hang_ups.unwrap()).unwrap();
+    let io = IoId(1);
+    let write = |byte| {
+        let buf = types::node::Heap.join(&[&[byte; BLOCK_SIZE]]);
+        Op::Write { io, offset: 0, buf, durable: true }
+    };
+    let mut repeat = |op, errno: i32| {
+        assert!(core.completed(op, -errno, 0).is_none(), "errno {errno} reaches the node");
+        core.uring.submit_and_wait(1).unwrap();
+        let done = core.uring.completion().next().unwrap();
+        let op = core.slab.remove(done.user_data());
+        core.completed(op, done.result(), 0)
+    };
+    for errno in [libc::EAGAIN, libc::EINTR] {
+        let written = repeat(write(errno as u8), errno);
+        assert!(matches!(written, Some(Input::WriteDone { result: Ok(()), .. })));
+        assert_eq!(std::fs::read(&path).unwrap(), [errno as u8; BLOCK_SIZE]);
+        let flushed = repeat(Op::Flush { io }, errno);
+        assert!(matches!(flushed, Some(Input::FlushDone { result: Ok(()), .. })));
+    }
+    let failed = core.completed(write(0), -libc::EIO, 0);
+    assert!(matches!(failed, Some(Input::WriteDone { result: Err(IoError::Os(libc::EIO)), .. })));
+    std::fs::remove_file(&path).unwrap();
+}
+
 fn with_device(device: Device) -> Resources<usize> {
     Resources {
         listeners: vec![],
@@ -314,8 +344,15 @@ fn discard_on_a_loop_device(name: &str, run: Run<Discarder>) {
     assert_eq!(allocated(), 8 * BLOCK_SIZE as u64);
     let device = Device::open(&it.device).unwrap();
     assert!(device.can_discard(), "the file system under {} has no holes", it.file.display());
+    // Writing zeros would make a hole too, so the kernel's count of discards decides.
+    let stat = PathBuf::from("/sys/block").join(it.device.file_name().unwrap()).join("stat");
+    let discards = || -> u64 {
+        let text = std::fs::read_to_string(&stat).unwrap();
+        text.split_whitespace().nth(11).unwrap().parse().unwrap()
+    };
+    let before = discards();
     assert_eq!(run(Discarder, with_device(device)).unwrap(), 0b101);
-    assert_eq!(allocated(), 7 * BLOCK_SIZE as u64);
+    assert_eq!((allocated(), discards() - before), (7 * BLOCK_SIZE as u64, 1));
 }
 
 /// Writes what it has joined in the memory that it was lent, then reads it.
