@@ -354,6 +354,7 @@ mod tests {
             logical_block_bytes: 4096,
             rotates: false,
             active_zones_max: 14,
+            coarse_unit_bytes: None,
         };
         assert!(!has_zones(&traits(Zoned::No)) && !has_zones(&traits(Zoned::HostAware)));
         // The kernel says of what it opened that it has no zones.
@@ -375,6 +376,7 @@ mod tests {
                 logical_block_bytes: 512,
                 rotates: false,
                 active_zones_max: 0,
+                coarse_unit_bytes: None,
             };
             Durability::of(is_block, is_direct, Some(&traits))
         };

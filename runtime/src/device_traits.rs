@@ -1,5 +1,6 @@
 //! What the kernel says of a disk: when a write is durable, and what else it can do. From sysfs.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,7 @@ pub enum Zoned {
 /// One disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Traits {
-    /// The kernel's name of it, `nvme0n1`.
+    /// The kernel's name of it, `nvme0n1`. A mapped device also names the disks below it: `dm-1 over nvme0n1`.
     pub disk: String,
     pub cache: WriteCache,
     pub zoned: Zoned,
@@ -35,6 +36,9 @@ pub struct Traits {
     pub rotates: bool,
     /// Zones that may be begun and not full at once; 0 without a bound, and without zones.
     pub active_zones_max: u32,
+    /// The indirection unit in bytes, if the flash maps more than 4 KiB at a time, as large QLC drives do. The drive
+    /// rewrites a whole unit for each smaller write.
+    pub coarse_unit_bytes: Option<u64>,
 }
 
 impl std::fmt::Display for Traits {
@@ -48,6 +52,9 @@ impl std::fmt::Display for Traits {
         match self.discard_bytes {
             0 => write!(f, ", no discard")?,
             bytes => write!(f, ", discards {bytes} bytes and up")?,
+        }
+        if let Some(bytes) = self.coarse_unit_bytes {
+            write!(f, ", indirection unit of {bytes} bytes")?;
         }
         if self.rotates {
             write!(f, ", rotational")?;
@@ -75,6 +82,31 @@ pub(crate) fn disk_folder(sys: &Path, major: u32, minor: u32) -> Option<PathBuf>
     device.ancestors().take(2).find(|d| d.join("queue").is_dir()).map(Path::to_path_buf)
 }
 
+/// Returns the directories in sysfs of the physical disks that hold a block device, given its own directory. It follows
+/// partitions, dm-crypt, LVM and md to any depth. A whole disk is its own result.
+pub fn disks_below(device: &Path) -> BTreeSet<PathBuf> {
+    let is_partition = device.join("partition").exists();
+    let disk = device.parent().filter(|_| is_partition).unwrap_or(device);
+    let slaves = std::fs::read_dir(disk.join("slaves")).into_iter().flatten().flatten();
+    let slaves = slaves.filter_map(|entry| entry.path().canonicalize().ok());
+    let below: BTreeSet<PathBuf> = slaves.flat_map(|slave| disks_below(&slave)).collect();
+    if below.is_empty() { [disk.to_owned()].into() } else { below }
+}
+
+/// Whether this is the directory of an NVMe namespace.
+pub fn is_nvme(disk: &Path) -> bool {
+    disk.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"nvme"))
+}
+
+/// Returns the indirection unit of a physical disk, if it is coarse.
+///
+/// Linux shows an NVMe drive's preferred write granularity as its minimum I/O size. Coarse drives have 16 to 64 KiB. Larger
+/// values, and the optimal I/O size, are hints that drives with a unit of 4 KiB give too.
+pub fn coarse_unit_bytes(disk: &Path) -> Option<u64> {
+    let text = std::fs::read_to_string(disk.join("queue/minimum_io_size")).ok()?;
+    text.trim().parse().ok().filter(|bytes| is_nvme(disk) && (16 << 10..=64 << 10).contains(bytes))
+}
+
 impl Traits {
     /// `None` unless it says how writes are cached. What else is missing is taken as plain: older
     /// kernels do not have all of it.
@@ -96,14 +128,24 @@ impl Traits {
         };
         // A disk without discard may still name a granularity.
         let discards = number("discard_max_bytes").is_none_or(|max| max > 0);
+        // The queue of a mapped device combines the limits of those below, and has the cache and the discards that it
+        // really passes on. Its minimum I/O size may be a RAID's chunk, so the unit comes from the disks.
+        let below = disks_below(disk);
+        let name_of = |disk: &Path| Some(disk.file_name()?.to_string_lossy().into_owned());
+        let mut name = name_of(disk)?;
+        if !below.contains(disk) {
+            let names: Vec<String> = below.iter().filter_map(|disk| name_of(disk)).collect();
+            name = format!("{name} over {}", names.join(" and "));
+        }
         Some(Self {
-            disk: disk.file_name()?.to_string_lossy().into_owned(),
+            disk: name,
             cache,
             zoned,
             discard_bytes: number("discard_granularity").filter(|_| discards).unwrap_or(0),
             logical_block_bytes: number("logical_block_size").unwrap_or(512),
             rotates: number("rotational") == Some(1),
             active_zones_max: number("max_active_zones").unwrap_or(0) as u32,
+            coarse_unit_bytes: below.iter().filter_map(|disk| coarse_unit_bytes(disk)).max(),
         })
     }
 }
@@ -159,6 +201,7 @@ mod tests {
             logical_block_bytes: 512,
             rotates: true,
             active_zones_max: 0,
+            coarse_unit_bytes: None,
         };
         assert_eq!(traits, expected);
         assert_eq!(
@@ -194,6 +237,39 @@ mod tests {
     }
 
     #[test]
+    fn only_the_write_granularity_of_coarse_flash_is_an_indirection_unit() {
+        let unit = |name, bytes| {
+            let queue = [("write_cache", "write through"), ("minimum_io_size", bytes)];
+            read(name, &queue).unwrap().coarse_unit_bytes
+        };
+        let units = ["4096", "16384", "65536", "262144"].map(|bytes| unit("nvme7n1", bytes));
+        assert_eq!(units, [None, Some(16384), Some(65536), None]);
+        assert_eq!(unit("sdz", "65536"), None, "the stripe of a RAID controller");
+    }
+
+    #[test]
+    fn an_encrypted_volume_has_its_own_queue_and_the_unit_of_its_disk() {
+        let sys = recorded("nvme8n1", &[("minimum_io_size", "16384")]);
+        let partition = sys.join("dev/block/8:1").canonicalize().unwrap();
+        write(partition.join("partition"), "1\n").unwrap();
+        let [volume, encrypted] =
+            ["dm-0", "dm-1"].map(|name| sys.join("devices/virtual").join(name));
+        for (upper, lower) in [(&volume, &partition), (&encrypted, &volume)] {
+            create_dir_all(upper.join("slaves")).unwrap();
+            create_dir_all(upper.join("queue")).unwrap();
+            write(upper.join("queue/write_cache"), "write back\n").unwrap();
+            symlink(lower, upper.join("slaves/lower")).unwrap();
+        }
+        let text = Traits::read(&encrypted).unwrap().to_string();
+        remove_dir_all(&sys).unwrap();
+        assert_eq!(
+            text,
+            "dm-1 over nvme8n1: volatile cache without FUA, blocks of 512 bytes, no discard, \
+             indirection unit of 16384 bytes"
+        );
+    }
+
+    #[test]
     fn zones_and_missing_discard_are_told() {
         let queue = [
             ("write_cache", "write back"),
@@ -224,6 +300,7 @@ mod tests {
             logical_block_bytes: 512,
             rotates: false,
             active_zones_max: 0,
+            coarse_unit_bytes: None,
         };
         assert_eq!(traits, expected);
         assert_eq!(read("odd", &[]), None);

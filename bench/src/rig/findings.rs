@@ -93,6 +93,9 @@ pub fn of(host: &Host, latency_limit_us: Option<u32>) -> Vec<Finding> {
     for disk in &host.disks {
         add("write cache", Some(&disk.device), Some(write_cache(disk)));
     }
+    for disk in &host.disks {
+        add("flash", Some(&disk.device), disk.coarse_unit_bytes.map(coarse_unit));
+    }
     findings
 }
 
@@ -260,6 +263,13 @@ fn governors(host: &Host) -> Option<Verdict> {
         ["performance"] => Some(ok(text)),
         _ => Some(warning(text, "Run `cpupower frequency-set -g performance`.")),
     }
+}
+
+fn coarse_unit(bytes: u64) -> Verdict {
+    warning(
+        format!("an indirection unit of {} KiB, which every smaller write rewrites", bytes >> 10),
+        "Use it for large objects, and leave `seastore_rewrite_in_place` at its default, which is `never` there.",
+    )
 }
 
 fn write_cache(disk: &Disk) -> Verdict {

@@ -41,6 +41,8 @@ pub struct Disk {
     pub device: Device,
     pub is_write_through: bool,
     pub has_fua: bool,
+    /// The indirection unit of its flash in bytes, if that is coarse.
+    pub coarse_unit_bytes: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -140,6 +142,7 @@ fn disk(directory: &Path, proc: &Path) -> Option<Disk> {
         device: device(directory, proc)?,
         is_write_through: text(&directory.join("queue/write_cache")) == "write through",
         has_fua: text(&directory.join("queue/fua")) == "1",
+        coarse_unit_bytes: runtime::device_traits::coarse_unit_bytes(directory),
     })
 }
 

@@ -142,6 +142,7 @@ fn each_wrong_setting_makes_one_warning() {
     for (directory, file, text, expected) in [
         ("proc", "sys/kernel/numa_balancing", "1", "2 nodes, with automatic balancing"),
         ("proc", "812/comm", "irqbalance", "irqbalance runs"),
+        (disk, "minimum_io_size", "65536", "nvme0n1: an indirection unit of 64 KiB"),
         (NVME, "numa_node", "-1", "nvme0n1: the firmware reports no node"),
         (NVME, "numa_node", "1", "nvme0n1: on node 1, but every network card is in another socket"),
         (
