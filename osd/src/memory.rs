@@ -17,14 +17,17 @@ const SEGMENT_ENTRY_BYTES: u64 = 24;
 /// With a smaller cache, a shard would do little else than write checkpoints.
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
-/// Returns the cache size of each store shard for an OSD that is to stay within `target_bytes`.
-pub fn shard_cache_bytes(target_bytes: u64, superblock: &Superblock, cores: u16) -> usize {
-    let shards = u64::from(superblock.shards);
-    let segments = superblock.group_segments();
-    let fixed = PROCESS_BYTES
+/// Returns the memory that an OSD with a full device needs beside its caches.
+pub fn fixed_bytes(superblock: &Superblock, cores: u16) -> u64 {
+    PROCESS_BYTES
         + CORE_BYTES * u64::from(cores)
         + superblock.segments_bytes() / DEVICE_BYTES_PER_RESIDENT_BYTE
-        + shards * segments * SEGMENT_ENTRY_BYTES;
+        + u64::from(superblock.shards) * superblock.group_segments() * SEGMENT_ENTRY_BYTES
+}
+
+/// Returns the cache size of each store shard for an OSD that is to stay within `target_bytes`.
+pub fn shard_cache_bytes(target_bytes: u64, superblock: &Superblock, cores: u16) -> usize {
+    let (shards, fixed) = (u64::from(superblock.shards), fixed_bytes(superblock, cores));
     // A quarter is left for the allocator's free blocks and for the pages that a checkpoint is writing.
     let caches = target_bytes.saturating_sub(fixed) / 4 * 3;
     usize::try_from((caches / shards).max(CACHE_BYTES_MIN)).unwrap_or(usize::MAX)

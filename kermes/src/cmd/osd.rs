@@ -51,6 +51,7 @@ use types::node::{CoreId, LogLevel};
 /// directly.
 ///
 /// osd_memory_target = 4G: the memory that the OSD aims to stay within, at most 80% of its cgroup's limit.
+/// The default is the disk's equal share of half the host's memory, and at least 4G.
 ///
 /// osd_numa_node = N: run on this NUMA node's CPUs, instead of those of the device's node.
 ///
@@ -193,8 +194,9 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     if args.cpu_first.is_none() {
         resources::choose_numa_node((&conf, &entity), &host, path, cores, &mut log)?;
     }
+    let defaults = resources::defaults(&host, path, &mut log);
     let cache_limit =
-        resources::cache_limit((&conf, &entity), &host, &superblock, cores, &mut log)?;
+        resources::cache_limit((&conf, &entity), (&host, &defaults), &superblock, cores, &mut log)?;
     let protected =
         args.power_loss_protected || switch(&conf, &entity, PROTECTED)?.unwrap_or(false);
     if protected && !device.set_power_loss_protected() {
@@ -265,5 +267,6 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let _file = served.file();
     let mut metadata = crate::host::metadata();
     metadata.extend(metadata::describe(path, listen.ip(), back.unwrap_or(listen).ip()));
-    run_cores(args, configs, listeners, (&device, &metadata), rdma, (cpu_latency, polling), served)
+    let hardware = (&device, &metadata, &defaults);
+    run_cores(args, configs, listeners, hardware, rdma, (cpu_latency, polling), served)
 }

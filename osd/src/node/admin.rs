@@ -45,6 +45,12 @@ pub(super) struct Benching {
 }
 
 impl OsdNode {
+    /// Replaces the defaults of some options with those that suit the host and the device.
+    pub fn use_defaults(&mut self, defaults: &BTreeMap<String, String>) {
+        self.core.settings.use_defaults(defaults);
+        self.follow_settings();
+    }
+
     /// Parts follow the settings as they are now.
     pub(super) fn follow_settings(&mut self) {
         let (limits, tracking) =

@@ -243,7 +243,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "high_client_ops", OSD, AnyTime,
         "priority of recovery against clients; custom is the same as high_client_ops"),
     option("osd_memory_target", Kind::Size, "939524096..", "4294967296", OSD, AnyTime,
-        "memory that an OSD aims to stay within, by sizing its caches (bytes)"),
+        "memory that an OSD aims to stay within, by sizing its caches; on a disk the default is its share of the host, if that is more (bytes)"),
     option("osd_memory_target_cgroup_limit_ratio", Kind::Float, "0..1", "0.800000", OSD, File,
         "part of its cgroup's memory limit that an OSD uses at most; 0: the limit is ignored (ratio)"),
     option("osd_numa_auto_affinity", Kind::Bool, "", "true", OSD, File,
@@ -314,7 +314,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("seastore_max_cache_size", Kind::Size, "", "0", OSD, AnyTime,
         "caps the cache of each store shard below what osd_memory_target allows, for tests; 0: no cap (bytes)"),
     option("seastore_rewrite_in_place", Kind::Text, "idle|always|never", "idle", OSD, AnyTime,
-        "when small overwrites are copied to their place in the object, which keeps large reads fast"),
+        "when small overwrites are copied to their place in the object, which keeps large reads fast; the default is never on flash with a coarse indirection unit"),
     option("target_max_misplaced_ratio", Kind::Float, "0..1", "0.050000", MON, AnyTime,
         "share of misplaced objects above which the balancer waits (ratio)"),
 ];

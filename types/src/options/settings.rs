@@ -83,6 +83,8 @@ impl std::error::Error for OverrideError {}
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     who: By,
+    /// The defaults that depend on this daemon's hardware.
+    defaults: Values,
     central: Values,
     file: Values,
     set: Values,
@@ -100,7 +102,13 @@ fn readable(options: &Values) -> Values {
 impl Settings {
     /// Of a daemon that is one of `who`. `file`: what ceph.conf, the environment and the command line say.
     pub fn new(who: By, file: &Values) -> Self {
-        Self { who, file: readable(file), central: Values::new(), set: Values::new() }
+        let (defaults, central, set) = Default::default();
+        Self { who, defaults, central, file: readable(file), set }
+    }
+
+    /// Replaces the defaults of some options with those that suit this daemon's hardware.
+    pub fn use_defaults(&mut self, defaults: &Values) {
+        self.defaults = readable(defaults);
     }
 
     /// What the central configuration says from now on.
@@ -141,6 +149,7 @@ impl Settings {
     /// The value that counts. `None` if this daemon neither follows the option nor was given it.
     pub fn get(&self, name: &str) -> Option<&str> {
         let given = self.given(name).next().map(|(_, text)| text);
+        let given = given.or_else(|| self.defaults.get(name).map(String::as_str));
         given.or_else(|| Some(self.followed(name)?.default))
     }
 
@@ -187,6 +196,15 @@ mod tests {
         assert_eq!((settings.get(name), settings.get("other")), (Some("5"), Some("x")));
         assert_eq!((settings.get("nowhere"), settings.get("osd_pool_default_size")), (None, None));
         assert!(settings.names().is_sorted() && settings.names().contains(&"other"));
+    }
+
+    #[test]
+    fn a_default_of_the_hardware_yields_to_the_central_configuration() {
+        let (name, mut settings) = ("osd_memory_target", Settings::new(By::OSD, &Values::new()));
+        settings.use_defaults(&options(&[(name, "16G")]));
+        assert_eq!((settings.number(name), settings.given(name).count()), (16 << 30, 0));
+        settings.follow(&options(&[(name, "2G")]));
+        assert_eq!(settings.number(name), 2 << 30);
     }
 
     #[test]

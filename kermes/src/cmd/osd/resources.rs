@@ -2,17 +2,21 @@
 
 use crate::{daemon, notify};
 use anyhow::{Context, ensure};
+use cli::connect::human_bytes;
 use client::conf::{Conf, Entity};
 use runtime::LogSink;
 use runtime::device::Device;
 use seastore::Superblock;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use storetool::Host;
 use types::node::LogLevel;
+use types::options::{By, Settings};
 
 /// How often the progress of resharding is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+const MEMORY_TARGET: &str = "osd_memory_target";
 
 fn info(log: &mut LogSink, text: &str) {
     log(runtime::clock::Clock::new().now(), LogLevel::Info, text);
@@ -80,11 +84,32 @@ pub fn choose_numa_node(
     Ok(())
 }
 
+/// Returns the defaults of the options that depend on the host and the device. Every configured value overrides them.
+pub fn defaults(host: &Host, path: &Path, log: &mut LogSink) -> BTreeMap<String, String> {
+    let mut defaults = BTreeMap::new();
+    let least = Settings::new(By::OSD, &defaults).number(MEMORY_TARGET);
+    if let Some(share) = host.memory_share(path).filter(|share| *share > least) {
+        let bytes = human_bytes(share);
+        info(log, &format!("{MEMORY_TARGET} defaults to {bytes}, this disk's share of the host"));
+        defaults.insert(MEMORY_TARGET.to_owned(), share.to_string());
+    }
+    // A rewrite in place is a random write of 4 KiB, for which such flash rewrites a whole unit.
+    if let Some(unit) = runtime::device_traits::of_path(path).and_then(|t| t.coarse_unit_bytes) {
+        let (name, unit) = ("seastore_rewrite_in_place", human_bytes(unit));
+        info(
+            log,
+            &format!("{name} defaults to never, because the flash writes in units of {unit}"),
+        );
+        defaults.insert(name.to_owned(), "never".to_owned());
+    }
+    defaults
+}
+
 /// Returns the largest cache that a store shard may have within the cgroup's limit. Below that, the OSD follows
-/// `osd_memory_target`.
+/// `osd_memory_target`. Warns if the target at the start leaves little for the cache.
 pub fn cache_limit(
     (conf, entity): (&Conf, &Entity),
-    host: &Host,
+    (host, defaults): (&Host, &BTreeMap<String, String>),
     superblock: &Superblock,
     cores: u16,
     log: &mut LogSink,
@@ -93,17 +118,61 @@ pub fn cache_limit(
     let ratio: f64 = ratio.map_or(Ok(0.8), |text| text.parse())?;
     // The first version of cgroups reports a huge number where there is no limit.
     let limit = host.memory_limit().filter(|limit| ratio > 0.0 && *limit < 1 << 60);
-    let Some(limit) = limit.map(|limit| (limit as f64 * ratio) as u64) else {
-        return Ok(usize::MAX);
-    };
-    let bytes = cli::connect::human_bytes(limit);
-    info(log, &format!("the cgroup's memory limit caps osd_memory_target at {bytes}"));
-    Ok(osd::memory::shard_cache_bytes(limit, superblock, cores))
+    let limit = limit.map(|limit| (limit as f64 * ratio) as u64);
+    if let Some(bytes) = limit.map(human_bytes) {
+        info(log, &format!("the cgroup's memory limit caps osd_memory_target at {bytes}"));
+    }
+    let mut settings = Settings::new(By::OSD, &conf.options(entity));
+    settings.use_defaults(defaults);
+    let target = settings.number(MEMORY_TARGET).min(limit.unwrap_or(u64::MAX));
+    if let Some(text) = memory_shortage(target, superblock, cores) {
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
+    }
+    Ok(limit.map_or(usize::MAX, |limit| osd::memory::shard_cache_bytes(limit, superblock, cores)))
+}
+
+/// Returns a warning if the parts of a fixed size take more than half of the target.
+fn memory_shortage(target: u64, superblock: &Superblock, cores: u16) -> Option<String> {
+    let wanted = 2 * osd::memory::fixed_bytes(superblock, cores);
+    let cache = osd::memory::shard_cache_bytes(target, superblock, cores) as u64;
+    (target < wanted).then(|| {
+        format!(
+            "a memory target of {} leaves a metadata cache of only {} with this device and {cores} cores: \
+             allow the OSD at least {}, unless the central configuration raises {MEMORY_TARGET} already",
+            human_bytes(target),
+            human_bytes(cache * u64::from(superblock.shards)),
+            human_bytes(wanted)
+        )
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_very_large_drive_with_a_small_target_gets_a_warning() {
+        let shortage = |terabytes: u64, target_gib: u64| {
+            let id = types::Fsid([1; 16]);
+            let params = seastore::MkfsParams {
+                cluster: id,
+                osd: types::OsdId(0),
+                osd_uuid: id,
+                store_uuid: id,
+                device_bytes: terabytes * 1_000_000_000_000,
+                shards: 8,
+                zones: None,
+            };
+            memory_shortage(
+                target_gib << 30,
+                &seastore::format::superblock_for(&params).unwrap(),
+                8,
+            )
+        };
+        assert_eq!((shortage(15, 4), shortage(122, 16)), (None, None));
+        let text = shortage(122, 4).unwrap();
+        assert!(text.contains(&format!("cache of only {}", human_bytes(128 << 20))), "{text}");
+    }
 
     #[test]
     fn only_the_option_reshards_a_store() {

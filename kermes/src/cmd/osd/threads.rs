@@ -105,7 +105,7 @@ pub fn run_cores(
     args: &RunArgs,
     mut configs: Vec<OsdConfig>,
     networks: Vec<Listeners>,
-    (device, metadata): (&Device, &BTreeMap<String, String>),
+    (device, metadata, defaults): (&Device, &BTreeMap<String, String>, &BTreeMap<String, String>),
     rdma: Option<RdmaConfig>,
     (cpu_latency, polling): (Option<CpuLatency>, Polling),
     served: Served,
@@ -137,6 +137,7 @@ pub fn run_cores(
         let (log, reactor, ended) = (args.log.into(), args.reactor, ended_tx.clone());
         let ring = rings.next().map(|ring| ring.with_polling(polling));
         let (rdma, cpu_latency, metadata) = (rdma.clone(), cpu_latency.clone(), metadata.clone());
+        let defaults = defaults.clone();
         let body = move || {
             let resources = Resources {
                 listeners,
@@ -149,6 +150,7 @@ pub fn run_cores(
             };
             let mut node = OsdNode::new(config);
             node.describe_host(metadata);
+            node.use_defaults(&defaults);
             let result = match (ring, reactor) {
                 (Some(ring), _) => ring.run(node, resources),
                 #[cfg(feature = "glommio")]
