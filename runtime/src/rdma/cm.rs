@@ -1,4 +1,8 @@
-//! rdma_cm: finds the way to an address and carries the first exchange.
+//! Safe wrappers of librdmacm, the RDMA connection manager (rdma_cm).
+//!
+//! rdma_cm resolves an IP address to a device and a path, and carries the request and the reply that connect two queue
+//! pairs. It reports its progress as events on a [`Channel`]. Our queue pairs are created outside it, so this module
+//! also takes them through their states.
 
 use super::sys::{self, Cm, mask};
 use super::verbs::{Context, QueuePair, RETRIES, RNR_RETRIES, RNR_TIMER, Route};
@@ -9,44 +13,45 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 
-/// Connection requests that may wait.
+/// The most connection requests that wait at a listener.
 const BACKLOG: i32 = 128;
 const RESOLVE_MS: i32 = 1000;
 /// The number of RNR retries that means no limit.
 const FOREVER: u8 = 7;
 
-/// Where events arrive.
+/// An event channel, with a descriptor that does not block. Each of its IDs keeps it alive.
 pub struct Channel {
     lib: &'static Cm,
     raw: *mut sys::rdma_event_channel,
 }
 
-/// One end of a connection, or what listens.
+/// An rdma_cm ID, the counterpart of a socket: one end of a connection, or a listener.
 pub struct CmId {
     channel: Arc<Channel>,
     raw: *mut sys::rdma_cm_id,
 }
 
-// SAFETY: librdmacm locks what its ids and channels share. A channel's fields do not change, its
-// events are taken under a lock of the kernel's, and it is freed by the last who has it.
+// SAFETY: a channel is a descriptor that belongs to no thread, and it is destroyed once, by the last owner of its
+// `Arc`.
 unsafe impl Send for Channel {}
-// SAFETY: as above.
+// SAFETY: the fields of a channel never change, and librdmacm allows several threads to create IDs and to take events
+// at once.
 unsafe impl Sync for Channel {}
-// SAFETY: as above; one thread at a time has the id, and `migrate` waits for events of it that
-// another is still looking at.
+// SAFETY: an ID belongs to no thread. It is not `Sync`, so only its owner calls the library with it. The thread of its
+// old channel may still read its tag for an event, but `migrate` and `drop` wait until that event is acknowledged.
 unsafe impl Send for CmId {}
 
-/// What an event is about.
+/// A copy of an event of rdma_cm. The original has been acknowledged.
 pub struct CmEvent {
-    /// The tag of the id that it came to; of the listening one for a request.
+    /// The tag of the ID that the event concerns. For a connection request it is the listener's.
     pub tag: u64,
     pub kind: i32,
     pub status: i32,
-    /// Of the peer's request or answer.
+    /// The private data of the peer's request or reply.
     pub private_data: Vec<u8>,
     /// The RDMA READs that the peer serves at a time.
     pub reads: u8,
-    /// The new id of a request.
+    /// The new ID, if the event is a connection request.
     pub request: Option<CmId>,
 }
 
@@ -55,35 +60,36 @@ fn done(result: i32) -> io::Result<()> {
 }
 
 impl Channel {
-    /// `None`: librdmacm is not there.
+    /// Creates a channel. Returns `None` if librdmacm is not installed.
     pub fn new() -> Option<io::Result<Arc<Self>>> {
         let lib = Cm::get()?;
-        // SAFETY: no arguments.
+        // SAFETY: the function has no arguments, and returns a new channel or null.
         let raw = unsafe { (lib.rdma_create_event_channel)() };
         if raw.is_null() {
             return Some(Err(io::Error::last_os_error()));
         }
         let channel = Arc::new(Self { lib, raw });
-        // SAFETY: fcntl with integers on an open descriptor.
+        // SAFETY: `channel` keeps the descriptor open, and F_SETFL takes only an integer.
         let result = unsafe { libc::fcntl(channel.fd(), libc::F_SETFL, libc::O_NONBLOCK) };
         Some(done(result.min(0)).map(|()| channel))
     }
 
     pub fn fd(&self) -> RawFd {
-        // SAFETY: the channel is there as long as this value.
+        // SAFETY: `raw` is not null, and is destroyed only when `self` is dropped.
         unsafe { (*self.raw).fd }
     }
 
-    /// The next event; `None`: there is none.
+    /// Returns the next event, if one is waiting.
     pub fn event(self: &Arc<Self>) -> Option<CmEvent> {
         let mut raw = std::ptr::null_mut();
-        // SAFETY: the channel is there and does not block.
+        // SAFETY: `self` keeps the channel alive, and the library writes one pointer to `raw`.
         if unsafe { (self.lib.rdma_get_cm_event)(self.raw, &mut raw) } != 0 {
             return None;
         }
-        // SAFETY: an event that the library has just returned is whole until it is acknowledged. Its
-        // id is one of ours, or new; its private data are as long as it says, if there are any, and
-        // all of its kinds begin with them.
+        // SAFETY: the event and its private data are valid until the acknowledgement, which comes last. So are the IDs
+        // that it names, because destroying an ID waits for the acknowledgement of its events. Both members of the
+        // event's union begin with the private data and their length. The ID of a request is new, so the result is its
+        // only owner.
         unsafe {
             let event = &*raw;
             let is_request = event.event == sys::cm_event::CONNECT_REQUEST;
@@ -117,16 +123,17 @@ impl AsRawFd for Channel {
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        // SAFETY: made and not freed; ids hold this value, so none is left.
+        // SAFETY: the channel is destroyed only here. Every ID holds a reference to it, so none is left.
         unsafe { (self.lib.rdma_destroy_event_channel)(self.raw) }
     }
 }
 
 impl CmId {
-    /// `tag` comes with each of its events.
+    /// Creates an ID whose events carry `tag`.
     pub fn new(channel: &Arc<Channel>, tag: u64, traffic_class: u8) -> io::Result<Self> {
         let mut raw = std::ptr::null_mut();
-        // SAFETY: the tag is not a pointer for the library, which only hands it back.
+        // SAFETY: `channel` is alive, and the library writes one pointer to `raw`. It stores the tag and never
+        // dereferences it.
         done(unsafe {
             let tag = tag as usize as *mut c_void;
             (channel.lib.rdma_create_id)(channel.raw, &mut raw, tag, sys::RDMA_PS_TCP)
@@ -134,7 +141,7 @@ impl CmId {
         let id = Self { channel: channel.clone(), raw };
         if traffic_class != 0 {
             let mut tos = traffic_class;
-            // SAFETY: the option is one byte.
+            // SAFETY: the ID has just been created, and the library reads the one byte of `tos` during the call.
             done(unsafe {
                 (channel.lib.rdma_set_option)(
                     id.raw,
@@ -148,23 +155,24 @@ impl CmId {
         Ok(id)
     }
 
-    /// Its events come to `channel` from now on.
+    /// Moves the ID, with its pending events, to another channel.
     pub fn migrate(&mut self, channel: &Arc<Channel>) -> io::Result<()> {
-        // SAFETY: the id is there as long as this value, its old channel too until the end of this
-        // function, and `channel` is there. No event of either is held by this thread.
+        // SAFETY: `self` keeps the ID and its old channel alive, and `channel` the new one. The call waits for
+        // unacknowledged events of the ID, and this thread holds none.
         done(unsafe { (self.channel.lib.rdma_migrate_id)(self.raw, channel.raw) })?;
         self.channel = channel.clone();
         Ok(())
     }
 
     pub fn set_tag(&self, tag: u64) {
-        // SAFETY: the id is there as long as this value; the field is ours.
+        // SAFETY: `self` keeps the ID alive, and the library leaves this field to its user. The only reader is
+        // `Channel::event`, and callers set a tag only on the thread that takes the events of the ID's channel.
         unsafe { (*self.raw).context = tag as usize as *mut c_void };
     }
 
     pub fn listen(&self, addr: SocketAddr) -> io::Result<()> {
         let (mut storage, _) = crate::socket::sockaddr(addr);
-        // SAFETY: the address is whole and of a family that the library knows.
+        // SAFETY: `self` keeps the ID alive, and `storage` is an IPv4 or IPv6 address that the library copies.
         unsafe {
             done((self.channel.lib.rdma_bind_addr)(self.raw, (&raw mut storage).cast()))?;
             done((self.channel.lib.rdma_listen)(self.raw, BACKLOG))
@@ -174,20 +182,22 @@ impl CmId {
     pub fn resolve_addr(&self, addr: SocketAddr) -> io::Result<()> {
         let (mut storage, _) = crate::socket::sockaddr(addr);
         let to = (&raw mut storage).cast();
-        // SAFETY: as above; the library chooses the source.
+        // SAFETY: `self` keeps the ID alive, and `storage` is an IPv4 or IPv6 address that the library copies. A null
+        // source lets it choose one.
         done(unsafe {
             (self.channel.lib.rdma_resolve_addr)(self.raw, std::ptr::null_mut(), to, RESOLVE_MS)
         })
     }
 
     pub fn resolve_route(&self) -> io::Result<()> {
-        // SAFETY: the id is there as long as this value; so in the functions below.
+        // SAFETY: `self` keeps the ID alive.
         done(unsafe { (self.channel.lib.rdma_resolve_route)(self.raw, RESOLVE_MS) })
     }
 
-    /// Whether its way begins at the device and port of `context`.
+    /// Whether the ID is bound to the device and the port of `context`.
     pub fn is_on(&self, context: &Context) -> bool {
-        // SAFETY: once the address is resolved, `verbs` is an open device of the library's.
+        // SAFETY: `self` keeps the ID alive. `verbs` is null until the ID is bound, and then an open context that the
+        // library keeps as long as the ID.
         unsafe {
             let id = &*self.raw;
             !id.verbs.is_null() && context.is_device_of(id.verbs) && id.port_num == context.port
@@ -202,7 +212,7 @@ impl CmId {
     /// The name of its device and the number of its port, if it is bound to one.
     pub fn port(&self) -> Option<(String, u8)> {
         let device = self.device()?;
-        // SAFETY: a device's name ends with a zero, and the ID is there as long as this value.
+        // SAFETY: a device's name ends with a zero byte, and `self` keeps the ID alive.
         let (name, port) = unsafe { (CStr::from_ptr(device.name.as_ptr()), (*self.raw).port_num) };
         Some((name.to_string_lossy().into_owned(), port))
     }
@@ -215,7 +225,7 @@ impl CmId {
     fn attributes(&self, state: i32) -> io::Result<(sys::ibv_qp_attr, i32)> {
         let mut attr = sys::ibv_qp_attr { qp_state: state, ..Default::default() };
         let mut bits = 0;
-        // SAFETY: the library fills in the attributes of that state, and which they are.
+        // SAFETY: `self` keeps the ID alive, and the library writes only to `attr` and `bits`, which have its layouts.
         done(unsafe { (self.channel.lib.rdma_init_qp_attr)(self.raw, &mut attr, &mut bits) })?;
         Ok((attr, bits))
     }
@@ -231,11 +241,12 @@ impl CmId {
         pair.modify(&mut attr, bits)
     }
 
+    /// Takes a new queue pair to the state INIT.
     pub fn init(&self, pair: &QueuePair, route: Route) -> io::Result<()> {
         self.step(pair, sys::QPS_INIT, route)
     }
 
-    /// Ready to receive and to send: when the peer's queue pair is known.
+    /// Makes a queue pair ready to receive and to send. The peer's request or reply must have arrived.
     pub fn ready(&self, pair: &QueuePair, route: Route) -> io::Result<()> {
         self.step(pair, sys::QPS_RTR, route)?;
         self.step(pair, sys::QPS_RTS, route)
@@ -257,13 +268,13 @@ impl CmId {
 
     pub fn connect(&self, queue_pair: u32, data: &[u8], route: Route) -> io::Result<()> {
         let mut param = Self::param(queue_pair, data, route);
-        // SAFETY: the private data live until the call returns, which copies them.
+        // SAFETY: `self` keeps the ID alive. `param` points to `data`, which the library copies during the call.
         done(unsafe { (self.channel.lib.rdma_connect)(self.raw, &mut param) })
     }
 
     pub fn accept(&self, queue_pair: u32, data: &[u8], route: Route) -> io::Result<()> {
         let mut param = Self::param(queue_pair, data, route);
-        // SAFETY: as above.
+        // SAFETY: `self` keeps the ID alive. `param` points to `data`, which the library copies during the call.
         done(unsafe { (self.channel.lib.rdma_accept)(self.raw, &mut param) })
     }
 
@@ -296,18 +307,20 @@ impl CmId {
             srq: pair.shares_receives().into(),
             qp_num: pair.number,
         };
-        // SAFETY: the private data live until the call returns, which copies them.
+        // SAFETY: `self` keeps the ID alive. `param` points to `data`, which the library copies during the call.
         done(unsafe { (self.channel.lib.rdma_accept)(self.raw, &mut param) })
     }
 
+    /// Sends the confirmation that ends the handshake on the connecting side.
     pub fn establish(&self) -> io::Result<()> {
-        // SAFETY: see `resolve_route`.
+        // SAFETY: `self` keeps the ID alive.
         done(unsafe { (self.channel.lib.rdma_establish)(self.raw) })
     }
 
-    /// A message has come from the peer: it is connected, whether or not its confirmation arrives.
+    /// Tells rdma_cm that a message has arrived from the peer. That establishes the connection even if the peer's
+    /// confirmation, a datagram, was lost.
     pub fn confirm(&self) {
-        // SAFETY: see `resolve_route`. It fails where the confirmation was first.
+        // SAFETY: `self` keeps the ID alive. The call fails harmlessly if the confirmation came first.
         unsafe { (self.channel.lib.rdma_notify)(self.raw, sys::event::COMM_EST) };
     }
 
@@ -316,26 +329,28 @@ impl CmId {
     }
 
     pub fn reject_with(&self, data: &[u8]) {
-        // SAFETY: see `resolve_route`; the call copies the data. One that fails is rejected when the id goes.
+        // SAFETY: `self` keeps the ID alive, and the library copies `data` during the call. If that fails, destroying
+        // the ID rejects the peer.
         unsafe { (self.channel.lib.rdma_reject)(self.raw, data.as_ptr().cast(), data.len() as u8) };
     }
 
     pub fn disconnect(&self) {
-        // SAFETY: see `resolve_route`. It fails where the peer was first.
+        // SAFETY: `self` keeps the ID alive. The call fails harmlessly if the peer has disconnected first.
         unsafe { (self.channel.lib.rdma_disconnect)(self.raw) };
     }
 
-    /// Own address and the peer's.
+    /// Returns the local address and the peer's.
     pub fn addrs(&self) -> (SocketAddr, SocketAddr) {
-        // SAFETY: the id is there, and both are addresses that the library has filled in, or zero.
+        // SAFETY: `self` keeps the ID alive. Both fields are initialised: they are zero until the library fills them
+        // in.
         unsafe { (address(&(*self.raw).src_addr), address(&(*self.raw).dst_addr)) }
     }
 }
 
 fn address(storage: &libc::sockaddr_storage) -> SocketAddr {
     let at = &raw const *storage;
-    // SAFETY: sockaddr_storage is large enough and aligned for both, which are plain data, and the
-    // family says which it is.
+    // SAFETY: `sockaddr_storage` has the size and the alignment of every kind of address, and any bytes are a valid
+    // value of either structure.
     unsafe {
         match i32::from(storage.ss_family) {
             libc::AF_INET => {
@@ -355,7 +370,8 @@ fn address(storage: &libc::sockaddr_storage) -> SocketAddr {
 
 impl Drop for CmId {
     fn drop(&mut self) {
-        // SAFETY: made and not freed. All its events are acknowledged, as each is when it is taken.
+        // SAFETY: the ID is destroyed only here. The call waits for its unacknowledged events, and `Channel::event`
+        // acknowledges each before it returns.
         unsafe { (self.channel.lib.rdma_destroy_id)(self.raw) };
     }
 }

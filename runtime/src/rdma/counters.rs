@@ -1,8 +1,8 @@
-//! What this process holds of RDMA devices, over all its cores, so that leaks show.
+//! The RDMA counters of the whole process, which the metrics `kermes_rdma_*` report. Tests find leaks with them.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// A count that goes up and down.
+/// A counter that all cores share. It may also decrease.
 pub struct Gauge(AtomicI64);
 
 impl Gauge {
@@ -19,15 +19,14 @@ impl Gauge {
 
 pub static QUEUE_PAIRS: Gauge = Gauge::new();
 pub static REGISTERED_BYTES: Gauge = Gauge::new();
-/// Connections that were made over RDMA, and those that fell back to TCP, since the start.
+/// The connections that were made over RDMA, and those that fell back to TCP.
 pub static CONNECTIONS: Gauge = Gauge::new();
 pub static FALLBACKS: Gauge = Gauge::new();
-/// Connections that were closed because a message was not what the other end can have sent.
+/// The connections that were closed because a message was truncated, duplicated or corrupt.
 pub static MALFORMED: Gauge = Gauge::new();
-/// Bytes that the device has brought straight into the buffers of nodes, and those that were copied there
-/// out of memory of ours, since the start.
+/// The bytes that the device has read directly into a node's buffers, and those that were copied there.
 pub static DIRECT_BYTES: Gauge = Gauge::new();
 pub static COPIED_BYTES: Gauge = Gauge::new();
-/// Bytes that peers were offered where they lay, and those that were copied first.
+/// The bytes that were offered to peers in place, and those that were copied to be offered.
 pub static OFFERED_DIRECT_BYTES: Gauge = Gauge::new();
 pub static OFFERED_COPIED_BYTES: Gauge = Gauge::new();

@@ -1,5 +1,9 @@
-//! How what comes gets to the node: offers are fetched, into the node's buffer where that is possible,
-//! and all that is there is put into it in order.
+//! The receiving half of a core's RDMA connections: how incoming bytes reach the node.
+//!
+//! The node lends a buffer for each receive. Small payloads arrive in receive buffers and are copied into it. Large
+//! ones are only *offered* by the peer, and are fetched by RDMA READ: directly into the node's buffer if that is
+//! registered and large enough, and otherwise into a piece of a pool, from which they are copied. The connection's
+//! `Stream` decides the order.
 
 use super::engine::{PIECES_SHARED, Rdma};
 use super::link::{InBuffer, Key, Landing, Link, State, Work, id};
@@ -12,19 +16,19 @@ use bytes::BytesMut;
 use std::rc::Rc;
 use types::node::{CloseReason, ConnId};
 
-/// The most that a node is given at once where it leaves that to us, bytes.
+/// The largest buffer that is allocated for a node which has lent an empty one.
 const ROOM_MAX: usize = 128 << 10;
 
-/// Makes a piece of the node's memory known to the device.
+/// Registers a slab of the node's memory as a target of RDMA READs.
 fn register(context: &Rc<Context>, start: *mut u8, len: usize) -> Option<Registered> {
-    // SAFETY: the holder of the answer has a part of the piece too, which is not freed or moved while
-    // any part is held: `Slabs` drops it before its own handle, and [`InBuffer`] before its bytes. The device
-    // writes only where a part was cut off for it.
+    // SAFETY: the slab stays allocated while any part of it is held. Everything that keeps the registration also holds
+    // a part, and drops the registration first: `Slabs`, `Room` and `InBuffer`. Peers have no access, so the device
+    // writes only where `fetch` directs it.
     unsafe { context.register(start, len, sys::ACCESS_LOCAL_WRITE) }.ok()
 }
 
 impl Rdma {
-    /// The node lends a buffer.
+    /// Takes the buffer that the node lends for its next receive.
     pub fn recv(&mut self, conn: ConnId, buf: BytesMut) {
         let Some(key) = self.by_conn.get(&conn).copied() else { return };
         if let Some(link) = self.links[key as usize].as_mut()
@@ -37,7 +41,7 @@ impl Rdma {
         }
     }
 
-    /// Begins the reads that the stream wants now.
+    /// Posts the RDMA READs that the connection's stream wants now.
     pub(super) fn fetch(&mut self, key: Key) {
         let Self { links, lands, starved, route, slabs, context, .. } = self;
         let Some(Link {
@@ -88,10 +92,9 @@ impl Rdma {
                 ),
             };
             let from = (read.address, read.key);
-            // SAFETY: a piece is registered with this key for local writes, was just taken, and the
-            // stream's part is at most a piece long; a part is as long as the read, and lies in memory
-            // that is registered so for as long as it is kept. Either is kept, and not looked at,
-            // until the read is done or the queue pair is destroyed.
+            // SAFETY: the target is registered with `lkey` for local writes, and holds the read: the stream refuses
+            // offers longer than a piece, and a part is cut to the read's length. `works` owns the target, untouched,
+            // until the completion or the end of the queue pair.
             if unsafe { pair.read(id, at, read.bytes as u32, lkey, from) }.is_err() {
                 if let Landing::Piece(piece) = landing {
                     lands.give(piece);
@@ -112,7 +115,7 @@ impl Rdma {
         }
     }
 
-    /// A read has completed, with `status`.
+    /// Handles the completion of an RDMA READ.
     pub(super) fn read_ended(&mut self, key: Key, id: u64, mut landing: Landing, status: i32) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         link.reads -= 1;
@@ -123,14 +126,15 @@ impl Rdma {
             return;
         }
         if let Landing::InBuffer(InBuffer { bytes, .. }) = &mut landing {
-            // SAFETY: the read was as long as the part, and has brought all of it.
+            // SAFETY: the capacity of the part is the length of the read, and the device has reported the read as
+            // complete.
             unsafe { bytes.set_len(bytes.capacity()) };
         }
         link.landed.insert(id, landing);
         link.stream.as_mut().expect("reads are a stream's").read_done(id);
     }
 
-    /// Gives the node what has come, if it has lent a buffer.
+    /// Fills the node's buffer with the bytes that have arrived, and returns it if it has gained any.
     pub(super) fn deliver(&mut self, key: Key) {
         let Some(Link { stream: Some(stream), recv, landed, conn, .. }) =
             &mut self.links[key as usize]
@@ -140,7 +144,7 @@ impl Rdma {
         let Some(room) = recv else { return };
         let ready = stream.ready_bytes();
         let is_end = ready == 0 && stream.front() == Some(Front::End);
-        // One that holds nothing leaves it to us where to.
+        // A node may lend an empty buffer, and the driver then allocates one that fits.
         if room.is_left_to_us(ready.min(ROOM_MAX)) {
             *room = Room::new(BytesMut::with_capacity(ready.min(ROOM_MAX)));
         }
@@ -148,15 +152,15 @@ impl Rdma {
         while let Some(front) = stream.front() {
             let n = match front {
                 Front::Data { buffer, at, bytes } => {
-                    // SAFETY: the receive into the buffer has completed, and it is ours until it is
-                    // given back below.
+                    // SAFETY: the receive has completed, and the buffer is posted again only after the stream has freed
+                    // it.
                     room.copy(&unsafe { self.receives.bytes(buffer) }[at..at + bytes])
                 }
                 Front::Landed { id, at, bytes } => {
                     let Some(Landing::Piece(piece)) = landed.get(&id) else {
                         unreachable!("it went to a piece")
                     };
-                    // SAFETY: the read into the piece has completed, and the same.
+                    // SAFETY: the read has completed, and the piece stays in `landed` until the stream has freed it.
                     room.copy(&unsafe { self.lands.bytes(*piece) }[at..at + bytes])
                 }
                 Front::Placed { id, bytes } => {
@@ -187,10 +191,11 @@ impl Rdma {
             self.drain(key);
         }
         self.release(key, freed);
-        // A read may begin in the memory of another.
+        // The pieces that were just freed may let another read start.
         self.fetch(key);
     }
 
+    /// Recycles the receive buffers and pieces that the stream has consumed.
     fn release(&mut self, key: Key, freed: Vec<Freed>) {
         for freed in freed {
             match freed {
@@ -208,6 +213,7 @@ impl Rdma {
         }
     }
 
+    /// Drops what arrives on a connection that the node has closed, so that the peer gets its credits back.
     pub(super) fn discard(&mut self, key: Key) {
         let Some(Link { stream: Some(stream), .. }) = &mut self.links[key as usize] else { return };
         let mut freed = Vec::new();

@@ -1,4 +1,8 @@
-//! How connections end: what was sent is still sent, the queue pair is drained, all is given back.
+//! The end of an RDMA connection.
+//!
+//! A connection that the node closes first *lingers*, to send what is queued. Then, or at once after an error, it
+//! *drains*: its queue pair is put into the error state, which completes every work request. Only when the queue pair
+//! is destroyed may the memory of those requests be used again.
 
 use super::Event;
 use super::engine::Rdma;
@@ -10,7 +14,7 @@ use types::time::Instant;
 
 /// How long a closed connection may take to send what was queued.
 const LINGER: Duration = Duration::from_millis(800);
-/// How long a failed queue pair may take to say that all of it has ended.
+/// How long a queue pair in the error state may take to complete its work requests. It is then destroyed anyway.
 const DRAIN: Duration = Duration::from_millis(500);
 
 /// Whether a network interface is up, which is bit 0 of its flags.
@@ -21,14 +25,14 @@ fn is_up(interface: &str) -> bool {
 }
 
 impl Rdma {
-    /// Whether the port carries anything now: its event may come later than the failure of what was under
-    /// way. A RoCE port is still active for a moment when its interface is down already.
+    /// Whether rdma_cm can send a disconnect now. This asks the port, because its event may arrive after the failures
+    /// that it has caused. A RoCE port also stays active for a moment after its interface has gone down.
     fn can_tell(&self) -> bool {
         self.context.port_state().is_some_and(|port| port.is_active)
             && self.interface.as_deref().is_none_or(is_up)
     }
 
-    /// The node wants no more of it; what it sent before is still sent.
+    /// Closes a connection for the node. What the node has sent is still delivered, and it gets no further event.
     pub fn close(&mut self, conn: ConnId, now: Instant) {
         self.now = now;
         let Some(key) = self.by_conn.remove(&conn) else { return };
@@ -64,13 +68,13 @@ impl Rdma {
         match &link.state {
             State::Opening(_) => self.opening_failed(key, true),
             State::Lingering => self.drain(key),
-            // Whatever is still under way ends with the queue pair.
+            // Destroying the queue pair ends the work requests that have not completed.
             State::Draining => self.remove(key),
             State::Open => {}
         }
     }
 
-    /// The connection is of no more use: the node is told, once, if it has it.
+    /// Ends a connection after an error. The node is told if it has the connection open.
     pub(super) fn broke(&mut self, key: Key, errno: i32) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         match &link.state {
@@ -85,7 +89,7 @@ impl Rdma {
         }
     }
 
-    /// The peer is gone. What it sent before, with an end behind it, is still the node's.
+    /// Handles the peer's disconnect. If the peer has ended its stream in order, the node can still read the rest.
     pub(super) fn peer_gone(&mut self, key: Key) {
         self.reap_all();
         let Some(link) = self.links[key as usize].as_ref() else { return };
@@ -95,7 +99,7 @@ impl Rdma {
         }
     }
 
-    /// Makes the queue pair fail, so that everything under way on it ends.
+    /// Disconnects, and puts the queue pair into the error state, so that all of its work requests complete.
     pub(super) fn drain(&mut self, key: Key) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         if self.by_conn.get(&link.conn) == Some(&key) {
@@ -115,7 +119,7 @@ impl Rdma {
         self.end_drain(key);
     }
 
-    /// Takes the queue pair down once nothing is under way on it.
+    /// Removes a draining connection once the device holds none of its memory.
     pub(super) fn end_drain(&mut self, key: Key) {
         if let Some(link) = self.links[key as usize].as_ref()
             && link.state == State::Draining
@@ -126,7 +130,7 @@ impl Rdma {
         }
     }
 
-    /// Frees a connection with all that it holds.
+    /// Destroys a connection's queue pair, and then frees its memory.
     pub(super) fn remove(&mut self, key: Key) {
         self.set_deadline(key, None);
         let Some(mut link) = self.links[key as usize].take() else { return };
@@ -137,11 +141,11 @@ impl Rdma {
         if let Some(number) = link.number() {
             self.by_pair.remove(&number);
         }
-        // From here on the device touches nothing of it.
+        // After this the device no longer accesses the connection's memory.
         drop(link.pair.take());
         link.wire.shut();
-        // Its last word to the peer goes out when the port is up again. One that cannot be sent makes
-        // soft RoCE (Linux 6.12) unable to send any for rdma_cm from then on.
+        // Destroying the ID sends a disconnect, so that waits until the port is up again. After one that it cannot
+        // send, soft RoCE (Linux 6.12) sends no further message of rdma_cm.
         if matches!(link.wire, Wire::Cm(_))
             && !self.is_dead
             && !self.can_tell()
@@ -159,7 +163,7 @@ impl Rdma {
                 Work::Read { landing, .. } => Some(landing),
             });
         for landing in landings.chain(ended) {
-            // Parts of the node's memory go here.
+            // A part of the node's buffer needs only to be dropped.
             if let Landing::Piece(piece) = landing {
                 self.lands.give(piece);
             }
@@ -168,7 +172,7 @@ impl Rdma {
         if let Some(stream) = &mut link.stream {
             stream.dismantle(&mut freed, &mut offered);
         }
-        // What is held where it lies goes with the link.
+        // Data that was offered in place is dropped with the link.
         let pieces = offered.iter().filter(|offered| offered.token & HELD == 0);
         pieces.for_each(|offered| self.lends.give(offered.token));
         for freed in freed {

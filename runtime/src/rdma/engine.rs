@@ -1,5 +1,11 @@
-//! Moves the bytes of a core's connections: posts what their streams decide, and takes what
-//! completes. How connections are made is in `setup`, how what comes gets to the node in `delivery`.
+//! The RDMA connections of one core: the device, its memory, and the loop of work requests and completions.
+//!
+//! Each connection is a `Link`, whose `Stream` decides what to send and what to read. This file posts the sends and
+//! dispatches all completions. `setup.rs` opens connections, `delivery.rs` passes incoming bytes to the node, and
+//! `ending.rs` closes connections.
+//!
+//! The driver calls [`Rdma::turn`] in each turn of its loop and [`Rdma::on_ready`] for each [`Watch`], and takes the
+//! resulting [`Event`]s.
 
 use super::cm::{Channel, CmId};
 use super::gid::Gid;
@@ -24,52 +30,61 @@ use types::fixed_map::FixedMap;
 use types::node::{ConnId, CoreId, LogLevel};
 use types::time::Instant;
 
-/// Completions taken at once.
+/// The most completions that one poll takes.
 const BATCH: usize = 32;
-/// Pieces that a core's connections share; beyond these each has one of its own.
+/// The pieces of a pool that a core's connections compete for. Each connection may also take one more, so that a peer
+/// which stops reading cannot block the others.
 const SENDS_SHARED: usize = 256;
 pub(super) const PIECES_SHARED: usize = 64;
 
-/// What [`Watch`]es are for.
+/// The tokens of [`Watch`]es. Those of TCP sockets count up from `SOCKETS`.
 pub(super) const COMPLETIONS: u64 = 0;
 pub(super) const DEVICE: u64 = 1;
 pub(super) const MANAGER: u64 = 2;
 pub(super) const HANDED: u64 = 3;
 pub(super) const SOCKETS: u64 = 16;
 
-/// What the device knows `bytes` by, for peers that read them: if they lie in a slab of this core.
+/// Returns the registration through which a peer can read `bytes` in place, if they are in a slab of this core.
 fn readable(slabs: &Slabs, context: &Rc<Context>, bytes: &Bytes) -> Option<Rc<Registered>> {
     let start = bytes.as_ptr() as usize;
     slabs.registered(Use::Offered, start..start + bytes.len(), |start, len| {
-        // SAFETY: as for what is received (`delivery`): slab and [`Held`] drop this before the memory.
-        // The device only reads there.
+        // SAFETY: the slab stays allocated while any part of it is held. `Slabs` and `Held`, which keep the
+        // registration, also hold a part and drop the registration first. The device cannot write through it.
         unsafe { context.register(start, len, sys::ACCESS_REMOTE_READ) }.ok()
     })
 }
 
-/// The first id of a core's accepted connections over RDMA; those over TCP have others.
+/// Returns the first ID for the connections that a core accepts over RDMA. Those over TCP have a different range.
 pub fn first_accepted(core: CoreId) -> ConnId {
     ConnId(ConnId::ACCEPTED | (core.0 as u64) << 40 | 1 << 39)
 }
 
-/// The connections of one core over one device. Fields drop in this order.
+/// The connections of one core over one device.
+///
+/// The fields are dropped in this order, so that the queue pairs end before their memory is freed.
 pub struct Rdma {
     pub(super) links: Vec<Option<Link>>,
+    /// The free indices of `links`.
     pub(super) unused: Vec<Key>,
     pub(super) by_conn: FixedMap<ConnId, Key>,
+    /// The links by the numbers of their queue pairs.
     pub(super) by_pair: FixedMap<u32, Key>,
     pub(super) listeners: Vec<CmId>,
-    /// Ids of connections that ended while the port was down: see `remove`.
+    /// The IDs of connections that ended while the port was down. They are destroyed when it is up again.
     pub(super) parked: Vec<CmId>,
-    /// Where the first core hands requests of rdma_cm to this one.
+    /// This core's share of the connection requests that arrive at the first core.
     pub(super) seat: Option<Seat>,
     pub(super) queues: Rc<Queues>,
     pub(super) receives: Receives,
+    /// The buffers of outgoing messages.
     pub(super) sends: Pool,
+    /// The copies of offered data, which peers may read.
     pub(super) lends: Pool,
+    /// The targets of RDMA READs that cannot go directly to the node's buffer.
     pub(super) lands: Pool,
     pub(super) channel: Option<Arc<Channel>>,
-    /// Where the node has its buffers from. What the device knows of them it forgets before it is closed.
+    /// The memory of the node's large buffers. Its registrations keep the device open, so the driver drops them when
+    /// the device has failed.
     pub(super) slabs: Rc<Slabs>,
     pub(super) context: Rc<Context>,
     pub(super) config: RdmaConfig,
@@ -79,28 +94,32 @@ pub struct Rdma {
     /// The network interface under a RoCE port.
     pub(super) interface: Option<String>,
     pub(super) events: VecDeque<Event>,
+    /// The connections that the next flush must visit.
     pub(super) dirty: Vec<Key>,
-    /// Wait for memory.
+    /// The connections that wait for a piece of a pool.
     pub(super) starved: Vec<Key>,
     pub(super) deadlines: BTreeSet<(Instant, Key)>,
     pub(super) watches: Vec<Watch>,
+    /// The links whose TCP sockets are polled, by the tokens of those polls.
     pub(super) sockets: BTreeMap<u64, Key>,
     pub(super) token_next: u64,
     pub(super) accepted_next: u64,
     armed: bool,
     /// The last poll has filled its batch. Completions that it has left raise no event.
     is_behind: bool,
+    /// The time of the latest completion.
     heard: Instant,
     pub(super) is_up: bool,
-    /// The device, as it was opened, is of no more use.
+    /// The device has failed, and must be opened again.
     pub(super) is_dead: bool,
     pub(super) now: Instant,
+    /// The state of the xorshift generator for first packet sequence numbers.
     pub(super) random: u64,
 }
 
 impl Rdma {
-    /// Opens the device, and listens where `listen` says. What lies in `slabs` may be read into. Accepted
-    /// connections have ids from `accepted_first` on: see [`first_accepted`].
+    /// Opens the device, and listens at the addresses in `listen`. Accepted connections get IDs from `accepted_first`
+    /// on: see [`first_accepted`].
     pub fn new(
         config: RdmaConfig,
         core: CoreId,
@@ -126,7 +145,7 @@ impl Rdma {
             shares_receives: limits.shared_receives.is_some(),
         };
         let credits = config.buffers as u32;
-        // A connection's receives, as many sends, and its reads.
+        // The completion queue has room for all receives, sends and reads of each connection.
         let entries = 2 * credits + 2 + route.reads as u32;
         let receives_max = limits.shared_receives.unwrap_or(u32::MAX);
         let connections_max = config
@@ -194,7 +213,7 @@ impl Rdma {
         self.watches.push(Watch { fd, events, token });
     }
 
-    /// What the driver is to poll, once each.
+    /// Returns the descriptors that the driver must poll, once each.
     pub fn take_watches(&mut self) -> std::vec::Drain<'_, Watch> {
         self.watches.drain(..)
     }
@@ -207,24 +226,24 @@ impl Rdma {
         self.events.push_back(Event::Log { level, text: format!("RDMA: {text}") });
     }
 
-    /// Whether it has the connection.
+    /// Whether `conn` is one of these connections.
     pub fn has(&self, conn: ConnId) -> bool {
         self.by_conn.contains_key(&conn)
     }
 
-    /// No connection is left, not even one that ends.
+    /// Whether no connection is left, not even one that lingers or drains.
     pub fn is_empty(&self) -> bool {
         self.links.iter().all(Option::is_none)
     }
 
-    /// The device has failed, and all that was made with it is gone: it can be dropped, once the polls of
-    /// [`Rdma::descriptors`] have ended, and opened again. Accepted connections have ids from the answer on.
+    /// Returns the next ID for accepted connections, once the device has failed and all of its connections are gone.
+    /// The driver may then cancel its polls of [`Rdma::descriptors`], drop this value and open the device again.
     pub fn has_ended(&self) -> Option<ConnId> {
         let has_ended = self.is_dead && self.is_empty() && self.events.is_empty();
         has_ended.then_some(ConnId(self.accepted_next))
     }
 
-    /// What is polled for as long as the device is open.
+    /// Returns the descriptors that are polled for as long as the device is open.
     pub fn descriptors(&self) -> Vec<RawFd> {
         let manager = self.channel.as_ref().map(|channel| channel.fd());
         let seat = self.seat.as_ref().map(Seat::fd);
@@ -232,18 +251,18 @@ impl Rdma {
         own.into_iter().chain(manager).chain(seat).collect()
     }
 
-    /// Every connection that the node has.
+    /// Returns the connections that the node has.
     pub fn conns(&self) -> Vec<ConnId> {
         self.by_conn.keys().copied().collect()
     }
 
-    /// When [`Rdma::turn`] is to be called at the latest.
+    /// Returns the latest time for the next [`Rdma::turn`].
     pub fn deadline(&self) -> Instant {
         self.deadlines.first().map_or(Instant::NEVER, |(at, _)| *at)
     }
 
-    /// Whether the core should not sleep: there is something to do, or was a moment ago. Else the
-    /// next completion wakes it.
+    /// Whether the core must not sleep, because work is pending or a completion came a moment ago. Otherwise this arms
+    /// the completion queue, so that the next completion wakes the core.
     pub fn keeps_awake(&mut self, now: Instant) -> bool {
         self.now = now;
         if !self.events.is_empty() || !self.dirty.is_empty() || !self.watches.is_empty() {
@@ -257,13 +276,13 @@ impl Rdma {
         }
         if !self.armed {
             self.armed = self.queues.arm();
-            // What completed before it was armed makes no event.
+            // A completion that arrived before the queue was armed raises no event.
             return self.reap() > 0 || !self.armed;
         }
         false
     }
 
-    /// Takes completions and does what they lead to.
+    /// Handles completions and expired deadlines, and posts the work that follows from them.
     pub fn turn(&mut self, now: Instant) {
         self.now = now;
         self.reap();
@@ -276,7 +295,7 @@ impl Rdma {
         self.flush();
     }
 
-    /// A watched descriptor is ready.
+    /// Handles a watched descriptor that has become ready.
     pub fn on_ready(&mut self, token: u64, now: Instant) {
         self.now = now;
         match token {
@@ -312,7 +331,7 @@ impl Rdma {
                     && let Some(link) = self.links[key as usize].as_mut()
                 {
                     link.is_drained = true;
-                    // It failed by itself: what is under way on it says why, or nothing is.
+                    // If the queue pair has failed by itself, a completion may give the reason.
                     self.reap();
                     self.broke(key, libc::ECONNRESET);
                     self.end_drain(key);
@@ -345,11 +364,11 @@ impl Rdma {
         }
     }
 
-    /// Addresses of the port may have changed.
+    /// Reads the port's addresses and state again.
     fn look_at_port(&mut self) {
         self.gids = self.context.gids();
         self.port = self.context.port_state().unwrap_or(self.port);
-        // The kernel names none while it is down.
+        // The kernel names no interface while it is down.
         self.interface = self.context.interface().or(self.interface.take());
     }
 
@@ -359,12 +378,12 @@ impl Rdma {
         }
     }
 
-    /// Takes what has completed; how many there were.
+    /// Handles a batch of completions, and returns their number.
     fn reap(&mut self) -> usize {
         if self.links.is_empty() {
             return 0;
         }
-        // SAFETY: completions are plain data, for which zero is valid.
+        // SAFETY: a completion consists of integers, for which zero is valid.
         let mut batch: [sys::ibv_wc; BATCH] = unsafe { std::mem::zeroed() };
         let count = match self.queues.poll(&mut batch) {
             Ok(count) => count,
@@ -385,7 +404,7 @@ impl Rdma {
         count
     }
 
-    /// Takes all that has completed.
+    /// Handles all completions that are waiting.
     pub(super) fn reap_all(&mut self) {
         while self.reap() > 0 {}
     }
@@ -397,7 +416,7 @@ impl Rdma {
         }
         let Some(link) = self.links.get_mut(key as usize).and_then(Option::as_mut) else { return };
         if link.number() != Some(wc.qp_num) {
-            // Of an earlier queue pair, whose memory is free already.
+            // The completion belongs to an earlier link with this key, whose memory is free already.
             return;
         }
         let Some(work) = link.works.remove(&wc.wr_id) else { return };
@@ -425,7 +444,7 @@ impl Rdma {
         self.end_drain(key);
     }
 
-    /// A work request of a connection has failed, and the queue pair with it.
+    /// Ends a connection after a failed work request, which has put its queue pair into the error state.
     fn failed(&mut self, key: Key, status: i32) {
         let (errno, why) = match status {
             sys::WC_RETRY_EXCEEDED => {
@@ -463,8 +482,8 @@ impl Rdma {
             id.confirm();
         }
         let Some(stream) = &mut link.stream else { return self.repost(Some(key), piece) };
-        // SAFETY: the buffer's receive has completed, and it is not posted again before the end of
-        // this use.
+        // SAFETY: this is the completion of the receive, and the buffer is posted again only after the last use of
+        // `message`.
         let message = unsafe { self.receives.bytes(piece) };
         let mut finished = Vec::new();
         let kept = stream.on_message(piece, &message[..wc.byte_len as usize], &mut finished);
@@ -511,14 +530,14 @@ impl Rdma {
         }
     }
 
-    /// Memory is free again: who waited for it tries.
+    /// Lets the connections that wait for memory try again.
     pub(super) fn feed(&mut self) {
         for key in std::mem::take(&mut self.starved) {
             self.touch(key);
         }
     }
 
-    /// There may be something to do for a connection.
+    /// Marks a connection for the next [`Rdma::flush`].
     pub(super) fn touch(&mut self, key: Key) {
         if let Some(link) = self.links[key as usize].as_mut()
             && !link.is_dirty
@@ -528,7 +547,7 @@ impl Rdma {
         }
     }
 
-    /// Does what the connections that were touched have to do.
+    /// Fetches, delivers and sends for each connection that has been marked.
     pub fn flush(&mut self) {
         while let Some(key) = self.dirty.pop() {
             let Some(link) = self.links[key as usize].as_mut() else { continue };
@@ -555,8 +574,9 @@ impl Rdma {
         }
     }
 
-    /// Posts a first message: the connection is open when it has arrived, and goes over TCP if it
-    /// does not. What finds the peer may take another way than what is sent to it.
+    /// Posts the first message of a connection, with `padding` bytes. The connection opens when the peer's device
+    /// acknowledges it, and otherwise falls back to TCP. The set-up proves nothing about the path, because a network
+    /// may treat its packets differently.
     pub(super) fn probe(&mut self, key: Key, padding: usize) -> io::Result<()> {
         let Self { links, sends, .. } = self;
         let Some(Link { stream: Some(stream), pair: Some(pair), sends: under_way, works, .. }) =
@@ -565,12 +585,12 @@ impl Rdma {
             return Ok(());
         };
         let piece = sends.take().ok_or(io::Error::from_raw_os_error(libc::ENOBUFS))?;
-        // SAFETY: the piece was just taken, so nothing from it is under way.
+        // SAFETY: the piece has just been taken from the pool, so no work request uses it.
         let message = stream.probe(unsafe { sends.bytes_mut(piece) }, padding);
         let id = id::pack(id::SEND, key, piece);
         let (at, lkey) = (sends.address(piece), sends.lkey(piece));
-        // SAFETY: the piece is registered with this key, holds the message, and is not given back
-        // before the send has completed.
+        // SAFETY: the piece is registered with `lkey`. `works` keeps it, unchanged, until the completion or the end of
+        // the queue pair.
         if let Err(e) = unsafe { pair.send(id, at, message.bytes as u32, lkey) } {
             sends.give(piece);
             return Err(e);
@@ -580,7 +600,7 @@ impl Rdma {
         Ok(())
     }
 
-    /// Posts the messages that there are credits and memory for.
+    /// Posts as many messages as credits and memory allow.
     fn transmit(&mut self, key: Key) {
         if self.config.fault == Some(Fault::Absent) {
             return;
@@ -614,12 +634,13 @@ impl Rdma {
                 };
                 *lent += 1;
                 counters::OFFERED_COPIED_BYTES.add(bytes.len() as i64);
-                // SAFETY: the piece was just taken, so no peer reads it.
+                // SAFETY: the piece has just been taken from the pool, so no offer refers to it, and this pool's
+                // registration allows the device no writes.
                 let piece = unsafe { lends.bytes_mut(token) };
                 piece[..bytes.len()].copy_from_slice(bytes);
                 Some(Lent { address: lends.address(token), key: lends.rkey(token), token })
             };
-            // SAFETY: the piece was just taken, so nothing from it is under way.
+            // SAFETY: the piece has just been taken from the pool, so no work request uses it.
             let message = stream.next_message(unsafe { sends.bytes_mut(piece) }, &mut lend);
             if wants_memory {
                 starved.push(key);
@@ -630,8 +651,8 @@ impl Rdma {
             };
             let id = id::pack(id::SEND, key, piece);
             let (at, lkey) = (sends.address(piece), sends.lkey(piece));
-            // SAFETY: the piece is registered with this key, holds the message, and is not given
-            // back before the send has completed.
+            // SAFETY: the piece is registered with `lkey`. `works` keeps it, unchanged, until the completion or the end
+            // of the queue pair.
             if unsafe { pair.send(id, at, message.bytes as u32, lkey) }.is_err() {
                 sends.give(piece);
                 failed = true;
@@ -645,6 +666,7 @@ impl Rdma {
         }
     }
 
+    /// Queues bytes on an open connection. The next flush posts them.
     pub fn send(&mut self, conn: ConnId, bufs: Vec<Bytes>) {
         let Some(key) = self.by_conn.get(&conn).copied() else { return };
         if let Some(Link { state: State::Open, stream: Some(stream), .. }) =
@@ -664,7 +686,7 @@ impl Rdma {
         self.links.len() as Key - 1
     }
 
-    /// The stream of a connection begins: its terms are known.
+    /// Reports a connection whose set-up is complete. One that only tested the path is closed instead.
     pub(super) fn opened(&mut self, key: Key, addrs: (SocketAddr, SocketAddr)) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         link.state = State::Open;

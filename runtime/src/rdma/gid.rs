@@ -1,13 +1,16 @@
-//! Which of a port's GIDs a connection uses that is made without rdma_cm.
+//! The choice of a source GID for a connection that is set up without rdma_cm.
+//!
+//! A GID is the address of an RDMA port. A RoCE port has one for each IP address of its interface and each version of
+//! RoCE.
 
 use std::net::{IpAddr, Ipv6Addr};
 
-/// One entry of a port's table.
+/// An entry of a port's GID table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gid {
     pub index: u8,
     pub bytes: [u8; 16],
-    /// It is for packets of RoCE v2, which are UDP. Others are for RoCE v1, or InfiniBand.
+    /// Whether it is for RoCE v2, whose packets are UDP. Otherwise it is for RoCE v1 or InfiniBand.
     pub is_v2: bool,
 }
 
@@ -17,12 +20,11 @@ impl Gid {
     }
 }
 
-/// The GID for a connection whose TCP part has the address `local` at this end.
+/// Returns the GID for a connection that is set up over a TCP connection with the local address `local`.
 ///
-/// The two ends of a queue pair need GIDs of one kind that reach each other, as the two addresses of the TCP
-/// connection do. Where the device has no such address, as TCP goes over another card, it is the first of
-/// RoCE v2 that is an IPv4 address; a device without RoCE v2 has the others. On InfiniBand the first one is
-/// the port's own, which routes know.
+/// Both ends need GIDs of one kind that reach each other, which is true of the addresses of the TCP connection. If TCP
+/// uses another card, the first RoCE v2 GID with an IPv4 address is the best guess. On InfiniBand the first GID is the
+/// port's own, which the routes know.
 pub fn choose(all: &[Gid], is_ethernet: bool, local: IpAddr) -> Option<Gid> {
     if !is_ethernet {
         return all.first().copied();
@@ -54,7 +56,7 @@ mod tests {
 
     #[test]
     fn it_belongs_to_the_address_in_use() {
-        // As a card with two IPv4 addresses has them: each for both versions.
+        // A card with two IPv4 addresses has each of them for both versions of RoCE.
         let all = [
             gid(0, "fe80::1", false),
             gid(1, "fe80::1", true),

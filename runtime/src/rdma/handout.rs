@@ -1,8 +1,8 @@
-//! Requests of rdma_cm, which come to one core, handed to all cores in turn.
+//! The distribution of rdma_cm's connection requests over the cores.
 //!
-//! One address has one listener of rdma_cm, whose core takes every request. Cores whose configurations
-//! are clones of one share a [`Handout`]; each that takes part has a [`Seat`] with an eventfd, which its
-//! ring polls. TCP connections are handed out by the mesh of cores (`hop.rs`), whatever they carry.
+//! An address can have only one rdma_cm listener, so one thread gets every request, and passes them on round robin. The
+//! cores share a [`Handout`]. Each has a [`Seat`] there, with a queue of requests and an eventfd that its ring polls.
+//! TCP connections are distributed by `hop.rs` instead.
 
 use super::cm::CmId;
 use std::collections::VecDeque;
@@ -14,23 +14,24 @@ use std::sync::{Arc, Mutex, MutexGuard};
 /// The most requests that wait for one core.
 const WAITING_MAX: usize = 1024;
 
-/// A peer that wants to connect.
+/// A peer's connection request. Dropping it rejects the peer.
 pub struct Request {
     pub id: CmId,
     pub private_data: Vec<u8>,
-    /// The RDMA READs that it serves at a time.
+    /// The RDMA READs that the peer serves at a time.
     pub reads: u8,
 }
 
-/// What the cores share.
+/// The seats of all cores. Clones refer to the same seats.
 #[derive(Clone, Default)]
 pub struct Handout(Arc<Mutex<Seats>>);
 
 #[derive(Default)]
 struct Seats {
     taken: Vec<Place>,
-    /// Numbers the seats, and whose turn it is.
+    /// The number of the next seat.
     made: u64,
+    /// The index of the seat that got the latest request.
     turn: usize,
 }
 
@@ -40,7 +41,7 @@ struct Place {
     waiting: VecDeque<Request>,
 }
 
-/// A core's own place. When it goes, who waits there is rejected.
+/// One core's part in a [`Handout`]. Dropping it rejects the requests that wait there.
 pub struct Seat {
     handout: Handout,
     number: u64,
@@ -55,7 +56,7 @@ impl std::fmt::Debug for Handout {
 
 impl Handout {
     fn seats(&self) -> MutexGuard<'_, Seats> {
-        // Nothing that is done under it leaves it half done.
+        // No panic under the lock can leave the seats inconsistent.
         self.0.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
@@ -64,7 +65,7 @@ impl Handout {
         drop(self.pass(request, None));
     }
 
-    /// Gives the request back if it is the turn of seat `own`, or if no seat has room for it.
+    /// Queues a request at the next seat. Returns it instead if that seat is `own` or is full.
     fn pass(&self, request: Request, own: Option<u64>) -> Option<Request> {
         let mut seats = self.seats();
         let turn = (seats.turn + 1) % seats.taken.len().max(1);
@@ -73,14 +74,14 @@ impl Handout {
             |place: &&mut Place| Some(place.number) != own && place.waiting.len() < WAITING_MAX;
         let Some(place) = seats.taken.get_mut(turn).filter(is_free) else { return Some(request) };
         place.waiting.push_back(request);
-        // A count that is full wakes as well.
+        // The write fails only if the eventfd's counter is full, and then it is readable already.
         let _ = (&*place.wake).write(&1_u64.to_ne_bytes());
         None
     }
 
-    /// Takes part from now on.
+    /// Adds a seat for the calling core.
     pub fn join(&self) -> io::Result<Seat> {
-        // SAFETY: no pointers.
+        // SAFETY: eventfd takes only integers, and returns a new descriptor or -1.
         let fd = unsafe { libc::eventfd(0, libc::EFD_NONBLOCK | libc::EFD_CLOEXEC) };
         if fd < 0 {
             return Err(io::Error::last_os_error());
@@ -97,17 +98,17 @@ impl Handout {
 }
 
 impl Seat {
-    /// Readable when [`Seat::take`] has something.
+    /// Returns a descriptor that is readable while requests wait for [`Seat::take`].
     pub fn fd(&self) -> RawFd {
         self.wake.as_raw_fd()
     }
 
-    /// Hands a request to the core whose turn it is; gives it back if that is this one.
+    /// Passes a request to the core whose turn it is. Returns it if this core has to serve it.
     pub fn hand_out(&self, request: Request) -> Option<Request> {
         self.handout.pass(request, Some(self.number))
     }
 
-    /// What was handed to this core.
+    /// Returns the requests that wait for this core.
     pub fn take(&self) -> VecDeque<Request> {
         let _ = (&*self.wake).read(&mut [0; 8]);
         let mut seats = self.handout.seats();
@@ -122,7 +123,7 @@ impl Drop for Seat {
         let own = seats.taken.iter().position(|place| place.number == self.number);
         let place = own.map(|at| seats.taken.remove(at));
         drop(seats);
-        // Rejects those who wait, without the lock.
+        // Dropping the requests rejects their peers, which must not happen under the lock.
         drop(place);
     }
 }

@@ -24,14 +24,14 @@
 
 use super::stream::{CREDITS_MAX, CREDITS_MIN, HEADER_BYTES, OFFER_BYTES, Terms};
 
-/// Different from the banner of msgr2 in its first byte.
+/// Its first byte differs from that of the msgr2 banner, so a listener can tell the two protocols apart.
 pub const MAGIC: [u8; 8] = *b"\xF5krmsRC\n";
 const VERSION: u16 = 2;
 /// The fields that both forms begin with.
 const HEAD_BYTES: usize = 24;
 pub const HELLO_BYTES: usize = 26;
 pub const PLACED_BYTES: usize = 52;
-/// The initiator's last word over TCP: its queue pair receives.
+/// The byte that ends a set-up over TCP. The connecting end sends it when its probe has arrived.
 pub const READY: u8 = 0x52;
 
 const MESSAGE_BYTES: std::ops::RangeInclusive<u32> = 256..=1 << 20;
@@ -41,6 +41,7 @@ const MTU_MAX: u8 = 5;
 const TAKES_PADDING: u8 = 1;
 const _: () = assert!(*MESSAGE_BYTES.start() as usize >= HEADER_BYTES + OFFER_BYTES);
 
+/// The limits of one end. The table above explains the fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hello {
     pub credits: u16,
@@ -53,7 +54,7 @@ pub struct Hello {
     pub takes_padding: bool,
 }
 
-/// Where a queue pair is.
+/// The address of a queue pair, and the sequence number of its first packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     pub queue_pair: u32,
@@ -76,7 +77,8 @@ impl Hello {
         out
     }
 
-    /// `None`: not a hello, of another version, or out of all bounds. Longer data are fine.
+    /// Returns `None` if the bytes are no hello, have another version, or have a value out of range. Trailing bytes are
+    /// ignored.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (bytes, tail) = bytes.split_at_checked(HEAD_BYTES)?;
         let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
@@ -123,7 +125,7 @@ impl Hello {
         sound.then_some((hello, place))
     }
 
-    /// What holds for a connection between us and the end that says `peer`.
+    /// Returns the terms of a connection between this end and `peer`.
     pub fn terms(&self, peer: &Self, rendezvous_bytes: usize) -> Terms {
         Terms {
             credits_in: self.credits,

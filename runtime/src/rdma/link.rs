@@ -1,4 +1,6 @@
-//! One connection: its queue pair, its stream, and how far it has come.
+//! The state of one RDMA connection: its queue pair, its byte stream, and the memory that the device uses for it.
+//!
+//! These are only data. `Rdma` in `engine.rs` owns the links and acts on them.
 
 use super::cm::CmId;
 use super::room::Room;
@@ -11,39 +13,40 @@ use std::rc::Rc;
 use types::node::ConnId;
 use types::time::Instant;
 
-/// Index of a link.
+/// The index of a link among those of its core. It is used again after the link is removed.
 pub type Key = u32;
 
-/// Which of a connection's steps is waited for.
+/// The phases of a connection, in their order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
     Opening(Opening),
     Open,
-    /// The node has closed it; what it sent before is still sent.
+    /// The node has closed the connection, and what it has queued is still being sent.
     Lingering,
-    /// The queue pair has failed, or was made to; what is under way on it ends.
+    /// The queue pair is in the error state, and its work requests are completing.
     Draining,
 }
 
+/// What a connection waits for during its set-up, with rdma_cm or over TCP. The vectors collect the peer's hello.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Opening {
     CmAddress,
     CmRoute,
     CmAnswer,
-    /// The peer has answered, and a first message is on its way: does it arrive?
+    /// The peer has replied, and the first message, which tests the path, is in flight.
     CmProbe,
-    /// Accepted, and not confirmed.
+    /// This end has accepted, and waits for the peer's confirmation or first message.
     CmConfirm,
     TcpConnect,
     TcpAnswer(Vec<u8>),
     TcpProbe,
-    /// An accepted TCP connection, of which it is not known what it wants.
+    /// An accepted TCP connection, whose first bytes will show whether it sets up RDMA.
     TcpPeek,
     TcpHello(Vec<u8>),
     TcpReady,
 }
 
-/// By what the connection was made, and what shows that the peer is gone.
+/// The channel over which the connection was set up. It stays open, because its end shows that the peer is gone.
 pub enum Wire {
     None,
     Cm(CmId),
@@ -51,7 +54,7 @@ pub enum Wire {
 }
 
 impl Wire {
-    /// Ends a poll that is under way, which would keep a socket open.
+    /// Shuts a TCP socket down. That ends its poll, which would otherwise keep it open.
     pub fn shut(&self) {
         if let Self::Tcp(stream) = self {
             let _ = stream.shutdown(Shutdown::Both);
@@ -59,76 +62,79 @@ impl Wire {
     }
 }
 
-/// A work request under way, with the memory that the device uses meanwhile.
+/// A work request in flight, with the memory that the device uses for it.
 pub enum Work {
     Send { piece: u32, carried: usize },
     Read { id: u64, landing: Landing },
 }
 
-/// Where the bytes of a read go, or have gone.
+/// The target of an RDMA READ: a piece of a pool, or a part of the node's buffer.
 pub enum Landing {
     Piece(u32),
     InBuffer(InBuffer),
 }
 
-/// A part of the buffer that the node has lent. Fields drop in this order: what the device knows of the
-/// memory goes before the memory may.
+/// A part of the buffer that the node has lent. The fields are dropped in this order, so that the registration ends
+/// before the memory can be freed.
 pub struct InBuffer {
     pub memory: Rc<Registered>,
     pub bytes: BytesMut,
 }
 
-/// Of the node's memory, what the peer may read where it is. Fields drop in this order, as in [`InBuffer`].
+/// Data of the node that the peer may read in place. The fields are dropped in this order, so that the registration
+/// ends before the memory can be freed.
 pub struct Held {
     pub memory: Rc<Registered>,
     pub bytes: Bytes,
 }
 
-/// Among the tokens of what the peer may read, those of [`Held`]; others are pieces.
+/// The bit that marks the token of an offer as a key of [`Link::held`]. Other tokens are numbers of pieces.
 pub const HELD: u32 = 1 << 31;
 
-/// Fields drop in this order: the queue pair before what it was made with.
+/// One connection. The fields are dropped in this order, so that the queue pair ends before the memory of its work
+/// requests.
 pub struct Link {
     pub conn: ConnId,
-    /// Where to, if we opened it.
+    /// The address that this end has dialled. An accepted connection has none.
     pub target: Option<SocketAddr>,
-    /// It is to show whether RDMA reaches the peer, and not the node's.
+    /// The connection only tests whether RDMA reaches the peer, and the node does not know it.
     pub is_test: bool,
-    /// The other end, once it is open.
+    /// The peer's address, once the connection is open.
     pub peer: Option<SocketAddr>,
     pub state: State,
     pub pair: Option<QueuePair>,
     pub wire: Wire,
-    /// What was watched last: an answer with another token is late.
+    /// The token of the latest poll of the TCP socket.
     pub token: u64,
-    /// From when the terms are known.
+    /// The byte stream, which exists once the peer's hello has arrived.
     pub stream: Option<Stream>,
-    /// Lent by the node.
+    /// The buffer that the node has lent for its next receive.
     pub recv: Option<Room>,
-    /// Work requests under way, by their ids.
+    /// The sends and reads in flight, by the IDs of their work requests.
     pub works: BTreeMap<u64, Work>,
     pub sends: u32,
     pub sends_max: u32,
-    /// Reads under way.
+    /// The number of RDMA READs in flight.
     pub reads: u32,
-    /// Those that have ended, with what they have brought, by their ids.
+    /// The completed reads that the node has not consumed, by the stream's IDs.
     pub landed: BTreeMap<u64, Landing>,
-    /// Pieces that the peer may read.
+    /// The number of pieces that hold copies of offered data.
     pub lent: u32,
-    /// What it may read elsewhere, by tokens, and how many there were.
+    /// The data that is offered in place, by token. `held_count` numbers the tokens.
     pub held: BTreeMap<u32, Held>,
     pub held_count: u32,
     pub deadline: Option<Instant>,
-    /// The device has said that it takes no more receive buffers for it.
+    /// The device has reported that the queue pair takes no more buffers from the shared receive queue.
     pub is_drained: bool,
+    /// The link is on the list for the next flush.
     pub is_dirty: bool,
-    /// It has its share of the receive buffers.
+    /// Receive buffers are reserved for the connection.
     pub has_buffers: bool,
     /// The buffers in the queue pair's own receive queue. It is empty where the core has a shared one.
     pub posted: BTreeSet<u32>,
-    /// Number of its first packet.
+    /// The sequence number of its first packet, for a set-up over TCP.
     pub packet: u32,
-    /// Index of its GID, where it is made without rdma_cm.
+    /// The index of its source GID, for a set-up over TCP.
     pub gid: u8,
 }
 
@@ -163,19 +169,20 @@ impl Link {
         }
     }
 
+    /// Returns the number of its queue pair, once it has one.
     pub fn number(&self) -> Option<u32> {
         self.pair.as_ref().map(|pair| pair.number)
     }
 }
 
-/// Work request ids: what it was, whose, and in which piece of memory.
+/// The ID of a work request, which packs its kind, the key of its link, and its piece of memory.
 pub mod id {
     use super::Key;
     pub const RECEIVE: u8 = 1;
     pub const SEND: u8 = 2;
-    /// Into a piece.
+    /// An RDMA READ into a piece.
     pub const READ: u8 = 3;
-    /// Into the node's buffer; the read's own number takes the place of a piece's.
+    /// An RDMA READ into the node's buffer. The stream's ID of the read stands in for the piece.
     pub const DIRECT: u8 = 4;
 
     pub fn pack(kind: u8, key: Key, piece: u32) -> u64 {

@@ -1,5 +1,7 @@
-//! Registered memory, in pieces of one size. It grows with use up to a bound, and is not given back
-//! before the end: registering is slow.
+//! Pools of registered memory, divided into pieces of one size.
+//!
+//! A device can access only memory that is registered with it, and registering is slow. So a pool grows in regions of 2
+//! MiB, up to a bound, and never shrinks.
 
 use super::verbs::{Context, Registered};
 use bytes::Bytes;
@@ -10,17 +12,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const HUGE_PAGE: usize = 2 << 20;
 
-/// Pages of our own, huge ones where the system has set some aside.
+/// An anonymous mapping. It has huge pages if the host has reserved some.
 struct Pages {
     start: NonNull<u8>,
     len: usize,
-    /// The pieces in here that were lent and have come back.
+    /// The pool's list of lent pieces that have been dropped.
     returned: Arc<Returned>,
 }
 
-// SAFETY: the mapping belongs to no thread, and `Pages` gives no access to its bytes.
+// SAFETY: the mapping belongs to no thread, and is unmapped once, by the last owner of its `Arc`.
 unsafe impl Send for Pages {}
-// SAFETY: as above.
+// SAFETY: the fields never change, and `Pages` has no method that accesses the mapped bytes.
 unsafe impl Sync for Pages {}
 
 #[derive(Default)]
@@ -32,7 +34,8 @@ impl Returned {
     }
 }
 
-/// The start of a piece as the owner of a [`Bytes`], which may outlive the pool and move to another thread.
+/// The owner behind a [`Bytes`] that refers to the start of a piece. It may outlive the pool and move to another
+/// thread.
 struct Loan {
     pages: Arc<Pages>,
     piece: u32,
@@ -42,7 +45,8 @@ struct Loan {
 
 impl AsRef<[u8]> for Loan {
     fn as_ref(&self) -> &[u8] {
-        // SAFETY: the range lies in one piece of the pages, which nothing writes until the loan is dropped.
+        // SAFETY: `pages` keeps the mapping alive, and `Pool::lend` has checked that the range is within one piece. Its
+        // caller guarantees that nothing writes there, and the pool reuses the piece only after this loan is dropped.
         unsafe { std::slice::from_raw_parts(self.pages.start.as_ptr().add(self.at), self.len) }
     }
 }
@@ -54,10 +58,10 @@ impl Drop for Loan {
 }
 
 impl Pages {
-    /// `len` is a multiple of [`HUGE_PAGE`]. All zero.
+    /// Maps `len` bytes of zeros. `len` is a multiple of [`HUGE_PAGE`].
     fn new(len: usize, returned: Arc<Returned>) -> io::Result<Self> {
         let map = |len: usize, flags: i32| {
-            // SAFETY: a new private mapping that is backed by no file touches no other memory.
+            // SAFETY: the kernel chooses the address of this anonymous mapping, so it replaces no other.
             let start = unsafe {
                 libc::mmap(
                     std::ptr::null_mut(),
@@ -75,7 +79,7 @@ impl Pages {
             return Ok(Self { start, len, returned });
         }
         let start = map(len, 0).ok_or_else(io::Error::last_os_error)?;
-        // SAFETY: the range was just mapped; the advice changes no contents, and is only advice.
+        // SAFETY: the range has just been mapped, and this advice does not change its contents.
         unsafe { libc::madvise(start.as_ptr().cast(), len, libc::MADV_HUGEPAGE) };
         Ok(Self { start, len, returned })
     }
@@ -83,18 +87,20 @@ impl Pages {
 
 impl Drop for Pages {
     fn drop(&mut self) {
-        // SAFETY: mapped with this length, and no longer in use: see `Region`.
+        // SAFETY: this is the whole mapping. Its region and every loan hold a reference to it, so they are gone, and
+        // the region has ended its registration first.
         unsafe { libc::munmap(self.start.as_ptr().cast(), self.len) };
     }
 }
 
-/// Fields drop in this order: the device lets go of the pages before they are.
+/// A registered mapping. The fields are dropped in this order, so that the registration ends before the pages are
+/// unmapped.
 struct Region {
     registered: Registered,
     pages: Arc<Pages>,
 }
 
-/// Pieces of `piece_bytes`, numbered from 0.
+/// Registered pieces of `piece_bytes` each, numbered from 0.
 pub struct Pool {
     context: Rc<Context>,
     access: i32,
@@ -108,7 +114,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// `access`: what the device may do there, as verbs write it.
+    /// Creates an empty pool. `access` has the `ACCESS_*` flags of its registrations.
     pub fn new(context: &Rc<Context>, access: i32, piece_bytes: usize, pieces_max: usize) -> Self {
         Self {
             context: context.clone(),
@@ -123,7 +129,7 @@ impl Pool {
         }
     }
 
-    /// A piece that is not in use; `None`: all are in use, or the device takes no more memory.
+    /// Takes a free piece. Returns `None` if the pool is at its bound, or if the device registers no more memory.
     pub fn take(&mut self) -> Option<u32> {
         if self.free.is_empty() {
             self.free.append(&mut self.returned.pieces());
@@ -144,15 +150,16 @@ impl Pool {
         }
         let len = (self.per_region * self.piece_bytes).next_multiple_of(HUGE_PAGE);
         let pages = Arc::new(Pages::new(len, self.returned.clone())?);
-        // SAFETY: the pages live in the same `Region`, which unregisters them first.
+        // SAFETY: the registration and the pages go into one `Region`, which drops the registration first.
         let registered = unsafe { self.context.register(pages.start.as_ptr(), len, self.access) }?;
         self.regions.push(Region { registered, pages });
         let end = (have + self.per_region).min(self.pieces_max);
-        // The lowest are used first, and again while they are in the CPU's cache.
+        // The list is a stack, so that a piece is used again while it is still in the CPU's cache.
         self.free.extend((have..end).rev().map(|i| i as u32));
         Ok(())
     }
 
+    /// Frees a piece that no work request uses.
     pub fn give(&mut self, piece: u32) {
         debug_assert!(!self.free.contains(&piece), "piece {piece} is free already");
         self.in_use -= 1;
@@ -163,7 +170,7 @@ impl Pool {
         let region = &self.regions[piece as usize / self.per_region];
         let at = piece as usize % self.per_region * self.piece_bytes;
         debug_assert!(at + self.piece_bytes <= region.pages.len);
-        // SAFETY: `at` lies within the region, whose length is `per_region` pieces and more.
+        // SAFETY: `at` is the offset of one of the `per_region` pieces, which all fit in the mapping.
         (region, unsafe { region.pages.start.as_ptr().add(at) })
     }
 
@@ -177,19 +184,21 @@ impl Pool {
         self.place(piece).0.registered.rkey
     }
 
-    /// What is in a piece.
+    /// Returns the contents of a piece.
     ///
     /// # Safety
-    /// The device does not write to it: no receive or read into it is under way.
+    /// No receive or RDMA READ into the piece is in flight while the result is in use.
     pub unsafe fn bytes(&self, piece: u32) -> &[u8] {
-        // SAFETY: all of the piece is mapped, and zeroed when it was; writers: the caller's promise.
+        // SAFETY: the whole piece is mapped and initialised. The borrow of `self` excludes `bytes_mut`, and the caller
+        // excludes writes by the device.
         unsafe { std::slice::from_raw_parts(self.place(piece).1, self.piece_bytes) }
     }
 
-    /// Gives a piece away as its first `len` bytes. It is free again when the last of them is dropped.
+    /// Turns the first `len` bytes of a piece into a [`Bytes`]. The piece is free again when that and its clones are
+    /// dropped.
     ///
     /// # Safety
-    /// The piece is taken, the device does not write to it, and the caller does not use it again.
+    /// The piece is taken, no work request writes to it, and the caller neither uses it again nor gives it back.
     pub unsafe fn lend(&mut self, piece: u32, len: usize) -> Bytes {
         assert!(len <= self.piece_bytes, "{len} bytes exceed a piece");
         let pages = self.place(piece).0.pages.clone();
@@ -197,12 +206,13 @@ impl Pool {
         Bytes::from_owner(Loan { pages, piece, at, len })
     }
 
-    /// A piece to write to.
+    /// Returns a piece for writing.
     ///
     /// # Safety
-    /// The device does not use it: nothing into it or from it is under way.
+    /// The piece is not lent, and no work request uses it while the result is in use.
     pub unsafe fn bytes_mut(&mut self, piece: u32) -> &mut [u8] {
-        // SAFETY: as above; the pool is borrowed for as long, so nothing else has the piece.
+        // SAFETY: the whole piece is mapped and initialised. The borrow of `self` excludes other slices from the pool,
+        // and the caller excludes loans and the device.
         unsafe { std::slice::from_raw_parts_mut(self.place(piece).1, self.piece_bytes) }
     }
 }

@@ -1,17 +1,15 @@
-//! Connections over RDMA, for a driver that has them beside TCP.
+//! Connections over RDMA, for a driver that also has TCP.
 //!
-//! To the node they are the same ordered streams of bytes (`types::node`): [`Rdma`] takes the
-//! effects of connections that it has, and its [`Event`]s become inputs. What it cannot do it hands
-//! back, to be done over TCP. docs/design/0004-rdma.md says why it is as it is.
+//! A node sees the same ordered byte streams as over TCP (`types::node`). [`Rdma`] performs the effects of its
+//! connections, and its [`Event`]s become the node's inputs. It hands a connection that it cannot make back to the
+//! driver, for TCP. docs/design/0004-rdma.md has the reasons.
 //!
-//! * [`stream`] decides what is sent when: credits, framing, rendezvous; [`hello`] is what two ends
-//!   tell each other first. Neither does any I/O.
-//! * `sys` declares the libraries, `verbs` and `cm` own what they give; `memory` is registered, and `room`
-//!   is the node's.
-//! * [`reach`] decides which peers are tried over RDMA, and when again; `gid` what address of the port is used.
-//! * `engine` moves bytes, `delivery` brings them to the node, `setup` makes connections, `ending` ends
-//!   them.
-//! * [`server`] is apart from these streams. It serves the protocols of other programs with the same verbs.
+//! * [`stream`] decides what to send and to read, [`hello`] encodes the first exchange, and [`reach`] decides which
+//!   peers to try. They do no I/O.
+//! * `sys` declares libibverbs and librdmacm, and `verbs` and `cm` wrap their objects. `gid` chooses a source address.
+//! * `memory` has pools of registered memory, `receives` the receive buffers, and `room` the buffer that a node lends.
+//! * `engine` sends and handles completions, `delivery` receives, `setup` opens connections and `ending` closes them.
+//! * [`server`] uses the same wrappers for protocols that are not byte streams, such as NVMe/RDMA.
 
 mod cm;
 pub mod counters;
@@ -46,61 +44,60 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use types::node::{CloseReason, ConnId, LogLevel};
 
-/// How two ends find each other's queue pairs.
+/// How the two ends of a connection exchange the addresses of their queue pairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
-    /// rdma_cm, at the port that TCP has too (its ports are apart). The first core listens and hands
-    /// what comes to all cores in turn.
+    /// Through rdma_cm, at the same port number as TCP. The first core listens, and distributes the requests over all
+    /// cores.
     Cm,
-    /// A TCP connection, which stays for as long as the other does. Whichever core the driver gives
-    /// it to looks what it wants.
+    /// Over a TCP connection, which stays open as long as the RDMA connection. The core that gets an accepted socket
+    /// inspects its first bytes.
     Tcp,
 }
 
-/// What this end does wrong on purpose, so that the other can be tested.
+/// A deliberate fault of this end, for tests of the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// It has no receive buffers, whatever it tells the peer: each message finds none.
+    /// This end grants credits but posts no receive buffers.
     NoReceives,
-    /// It tells the peer of a queue pair that is not there and sends nothing: the peer hears nothing.
+    /// This end names a queue pair that does not exist, and sends nothing.
     Absent,
 }
 
-/// Settings of one core's connections. Cores that have clones of one share what comes by rdma_cm.
+/// The settings of a core's connections. Cores with clones of one value share the requests of rdma_cm.
 #[derive(Debug, Clone)]
 pub struct RdmaConfig {
-    /// As `rdma link` names it.
+    /// The device's name, as `rdma link` shows it.
     pub device: String,
     pub port: u8,
-    /// Only for [`Way::Tcp`]; `None` takes the one that belongs to the address of the TCP connection.
+    /// The source GID for [`Way::Tcp`]. By default it is that of the TCP connection's address.
     pub gid_index: Option<u8>,
     pub traffic_class: u8,
-    /// The longest packet, bytes: 256, 512, 1024, 2048 or 4096; the port's by default.
+    /// The largest path MTU in bytes: 256, 512, 1024, 2048 or 4096. By default it is the port's.
     pub mtu: Option<u32>,
     pub way: Way,
-    /// Buffers for what one peer sends before we have taken it, 4 to 1024, and bytes of each.
+    /// The receive buffers of each connection, 4 to 1024. Each has `buffer_bytes`.
     pub buffers: u16,
     pub buffer_bytes: u32,
-    /// Payloads from this length on are fetched by RDMA READ, and as many bytes at a time.
+    /// Payloads of at least this length are offered for RDMA READ, in parts of `piece_bytes`.
     pub rendezvous_bytes: usize,
     pub piece_bytes: u32,
     /// Without this, everything travels by SEND, and no memory is registered for any remote access.
     pub allows_remote_reads: bool,
-    /// Reads under way on one connection.
+    /// The most RDMA READs in flight on a connection.
     pub reads: u8,
-    /// Further ones, of this core, go over TCP.
+    /// The most connections of a core. Further ones use TCP.
     pub connections_max: u32,
-    /// How long making a connection may take before it is tried over TCP.
+    /// How long the set-up of a connection may take before it falls back to TCP.
     pub patience: Duration,
-    /// How long an acknowledgement is waited for before packets are sent again: 4.096 us * 2^timeout.
+    /// The retransmission timeout, which is 4.096 us * 2^timeout.
     pub timeout: u8,
-    /// How long the completion queue is looked at after it last had something, before the core
-    /// sleeps.
+    /// How long the core keeps polling after a completion before it sleeps.
     pub spin: Duration,
-    /// Addresses that are connected to over TCP at once.
+    /// The addresses that are always dialled over TCP.
     pub except: Vec<SocketAddr>,
-    /// The node makes a new connection for each that ends, so that those over TCP can be given up when RDMA
-    /// reaches their peers again.
+    /// Whether the node reconnects after a connection has ended. If so, TCP connections are ended when RDMA reaches
+    /// their peers again.
     pub returns: bool,
     pub handout: Handout,
     /// For tests only.
@@ -134,7 +131,7 @@ impl RdmaConfig {
     }
 }
 
-/// What a driver is told.
+/// What [`Rdma`] reports to its driver. The first five kinds become the node's inputs of the same names.
 #[derive(Debug)]
 pub enum Event {
     Accepted {
@@ -159,18 +156,18 @@ pub enum Event {
         conn: ConnId,
         reason: CloseReason,
     },
-    /// Not over RDMA: connect over TCP.
+    /// RDMA could not make the connection, so the driver must make it over TCP.
     Fallback {
         conn: ConnId,
         addr: SocketAddr,
         tried: Tried,
     },
-    /// Whether [`Rdma::test`] has found that RDMA reaches a peer.
+    /// The result of [`Rdma::test`].
     Tested {
         addr: SocketAddr,
         arrived: bool,
     },
-    /// An accepted TCP connection that wants no RDMA, as it came.
+    /// An accepted TCP connection that does not set up RDMA. None of its bytes has been read.
     Plain {
         stream: std::net::TcpStream,
     },
@@ -181,7 +178,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// Whose it is, if a connection's that the node knows.
+    /// Returns the node's connection that the event concerns, if any.
     pub(crate) fn conn(&self) -> Option<ConnId> {
         match self {
             Self::Accepted { conn, .. }
@@ -195,7 +192,8 @@ impl Event {
     }
 }
 
-/// A descriptor to be polled once; [`Rdma::on_ready`] is told when it is ready.
+/// A descriptor that the driver must poll once. It calls [`Rdma::on_ready`] with the token when the descriptor is
+/// ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watch {
     pub fd: std::os::fd::RawFd,

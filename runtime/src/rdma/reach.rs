@@ -1,12 +1,11 @@
-//! Which peers RDMA reaches, as far as connections have shown, and when it is tried again.
+//! Decides which peers to try over RDMA, and when to try again. It does no I/O.
 //!
-//! RDMA that gets no answer says nothing of the way: the peer may be gone, or just begin. When TCP reaches it
-//! then, and as long as that connection is open, it is the way that lets no RDMA pass, and further connections
-//! to the address take TCP at once.
+//! An RDMA attempt without a reply says nothing about the path, because the peer may be down or starting. It counts
+//! only once TCP has reached that peer. While that TCP connection is open, further connections to the address use TCP
+//! at once.
 //!
-//! Where the node makes a new connection for each that ends, the addresses of those over TCP are tested, at
-//! longer intervals each time. When a test arrives the connections are given up, and the new ones go over
-//! RDMA. Nothing here does any I/O.
+//! If the node reconnects by itself, the addresses of its TCP connections are tested over RDMA at growing intervals.
+//! When a test succeeds, those connections are ended, and their successors use RDMA.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,41 +13,40 @@ use std::time::Duration;
 use types::node::ConnId;
 use types::time::Instant;
 
-/// How long the way to an address is taken for one without RDMA, where no test says more.
+/// How long an address is avoided if no tests are made.
 const AVOID: Duration = Duration::from_secs(10);
-/// From a connection over TCP to the first test of its address: a peer that has just begun listens over RDMA
-/// by then. Longer than an OSD waits until a session is ready: one that ends before would count as a core that
-/// is not reached.
+/// The time from a TCP connection to the first test of its address. A peer that was starting listens over RDMA by then.
+/// It is longer than an OSD waits for a new session, because one that ended sooner would count as an unreachable core.
 const TEST_MIN: Duration = Duration::from_secs(6);
-/// Each test that fails doubles the interval, up to this.
+/// Each failed test doubles the interval, up to this.
 const TEST_MAX: Duration = Duration::from_secs(300);
 
-/// What RDMA did before TCP was tried.
+/// The outcome of RDMA for a connection that falls back to TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tried {
-    /// It was not tried, or was refused at once.
+    /// RDMA was not tried, or was refused at once.
     Refused,
-    /// There was no answer in time.
+    /// The peer did not reply in time.
     Silent,
 }
 
-/// Of one core.
+/// What one core knows about the paths to its peers.
 #[derive(Debug, Default)]
 pub struct Reach {
-    /// Connections that end are made again, so they may be given up for better ones.
+    /// The node reconnects by itself, so a TCP connection may be ended in favour of RDMA.
     returns: bool,
-    /// Over TCP, not open yet.
+    /// The TCP connections that are being opened.
     opening: BTreeMap<ConnId, (SocketAddr, Tried)>,
-    /// Addresses with connections over TCP that are to be avoided, or tested.
+    /// The addresses that have TCP connections, and are avoided or tested.
     peers: BTreeMap<SocketAddr, Peer>,
 }
 
 #[derive(Debug)]
 struct Peer {
-    /// Those that were open when they were looked at last.
+    /// The TCP connections to the address. Some may have ended since the last test.
     conns: BTreeSet<ConnId>,
     avoided_until: Instant,
-    /// [`Instant::NEVER`] during a test, and where there are none.
+    /// The time of the next test. It is [`Instant::NEVER`] during a test, and if no tests are made.
     test_at: Instant,
     interval: Duration,
 }
@@ -58,8 +56,7 @@ impl Reach {
         Self { returns, ..Self::default() }
     }
 
-    /// Whether a connection to `addr` is to be tried over RDMA. `is_open` says which connections over TCP have
-    /// not ended.
+    /// Whether a new connection to `addr` should try RDMA. `is_open` tells whether a TCP connection still exists.
     pub fn may_try(
         &mut self,
         now: Instant,
@@ -74,15 +71,15 @@ impl Reach {
         is_over || !self.peers.contains_key(&addr)
     }
 
-    /// A connection is being made over TCP, after RDMA was `tried`.
+    /// Records that a connection is being opened over TCP.
     pub fn opening(&mut self, conn: ConnId, addr: SocketAddr, tried: Tried) {
         self.opening.insert(conn, (addr, tried));
     }
 
-    /// TCP has reached the peer, or not.
+    /// Records whether TCP has reached the peer.
     pub fn opened(&mut self, now: Instant, conn: ConnId, is_open: bool) {
         let Some((addr, tried)) = self.opening.remove(&conn) else { return };
-        // A peer that is gone says nothing of the way to it.
+        // A peer that is down says nothing about the path to it.
         if !is_open || (tried == Tried::Refused && !self.returns) {
             return;
         }
@@ -99,12 +96,12 @@ impl Reach {
         }
     }
 
-    /// When [`Reach::to_test`] has something, if RDMA can be had then.
+    /// Returns when [`Reach::to_test`] has its next address.
     pub fn deadline(&self) -> Instant {
         self.peers.values().map(|peer| peer.test_at).min().unwrap_or(Instant::NEVER)
     }
 
-    /// An address that is to be tested now; the answer goes to [`Reach::tested`].
+    /// Returns an address whose test is due. The caller passes the result to [`Reach::tested`].
     pub fn to_test(
         &mut self,
         now: Instant,
@@ -122,10 +119,10 @@ impl Reach {
         None
     }
 
-    /// How a test has ended. What is returned is to be given up: RDMA reaches the peer.
+    /// Records the result of a test. After a success, returns the TCP connections that the caller should end.
     pub fn tested(&mut self, now: Instant, addr: SocketAddr, arrived: bool) -> BTreeSet<ConnId> {
         if arrived {
-            // The node may give up others with the same machine together with these.
+            // The node may end its other connections to that host together with these.
             let same = self.peers.iter_mut().filter(|(other, _)| other.ip() == addr.ip());
             same.for_each(|(_, peer)| peer.avoided_until = Instant::ZERO);
             return self.peers.remove(&addr).map(|peer| peer.conns).unwrap_or_default();
@@ -151,7 +148,7 @@ mod tests {
     fn addr(port: u16) -> SocketAddr {
         ([10, 0, 0, 1], port).into()
     }
-    /// RDMA was `tried` in vain, and TCP then.
+    /// A connection falls back to TCP.
     fn over_tcp(reach: &mut Reach, ms: u64, conn: ConnId, tried: Tried, is_open: bool) {
         reach.opening(conn, addr(1), tried);
         reach.opened(at(ms), conn, is_open);

@@ -1,33 +1,35 @@
-//! A buffer that the node has lent, and its parts that reads go straight to.
+//! The buffer that a node has lent for a receive, divided among the RDMA READs that fill it.
 //!
-//! A part is a buffer of its own, so that two reads never have the same bytes, and its holder keeps
-//! the memory: the node's buffer may go, with the connection, while a device still writes into a part.
+//! Each read gets a *part*, which is a `BytesMut` of its own. So two reads never overlap, and a part keeps the memory
+//! allocated even if the connection and the rest of the buffer are dropped while the device still writes.
 
 use super::verbs::Registered;
 use bytes::BytesMut;
 use std::ops::Range;
 use std::rc::Rc;
 
-/// Bytes that reads bring before the node gets the buffer, as soon as none is under way: it is to
-/// hear of a peer whose frames are large, too.
+/// After this many bytes no read starts until the node has had its buffer back. The node must see that a peer is alive,
+/// also during a very large frame.
 const HELD_BYTES_MAX: usize = 4 << 20;
 
-/// What is known of the memory's registration.
+/// The registration of the buffer's memory, which is looked up on first use.
 enum Memory {
     Unasked,
-    /// None: it is not registered, and gets no reads.
+    /// `None` if the memory cannot be registered, and so gets no reads.
     Known(Option<Rc<Registered>>),
 }
 
+/// A lent buffer. The fields are dropped in this order, so that the registration ends before the memory can be freed.
 pub struct Room {
     memory: Memory,
-    /// What came before the buffer was lent, and what has come since. While parts are out it has no room
-    /// of its own.
+    /// The bytes that are complete, including those that the node had in the buffer. It has no spare capacity while
+    /// parts are out.
     buf: BytesMut,
-    /// The room behind the parts that are out.
+    /// The spare capacity behind the parts that are out.
     rest: Option<BytesMut>,
+    /// The number of parts that are out.
     out: u32,
-    /// Bytes that have come since it was lent, or are under way.
+    /// The bytes that have arrived or are in flight since the buffer was lent.
     taken: usize,
 }
 
@@ -36,13 +38,13 @@ impl Room {
         Self { buf, rest: None, out: 0, taken: 0, memory: Memory::Unasked }
     }
 
-    /// All of its memory, as addresses.
+    /// Returns the addresses of the buffer's memory.
     fn range(&self) -> Range<usize> {
         let start = self.buf.as_ptr() as usize;
         start..start + self.buf.capacity()
     }
 
-    /// What the device knows the memory by. `register` is asked once, before the first part is cut.
+    /// Returns the registration of the memory. `register` is called once, which must be before the first part is cut.
     pub fn memory(
         &mut self,
         register: impl FnOnce(Range<usize>) -> Option<Rc<Registered>>,
@@ -56,7 +58,7 @@ impl Room {
         }
     }
 
-    /// Bytes that reads may still bring; `None`: the node is to be given the buffer first.
+    /// Returns how many bytes further reads may bring, or `None` if the node must get the buffer first.
     pub fn for_reads(&self) -> Option<usize> {
         (self.taken < HELD_BYTES_MAX).then(|| self.spare())
     }
@@ -68,10 +70,10 @@ impl Room {
         }
     }
 
-    /// The next `bytes` of the room, for a read.
+    /// Cuts off the next `bytes` of spare capacity as the target of a read.
     ///
     /// # Panics
-    /// If there are fewer.
+    /// If the capacity is less.
     pub fn cut(&mut self, bytes: usize) -> BytesMut {
         let mut part = match self.rest.take() {
             Some(rest) => rest,
@@ -83,10 +85,10 @@ impl Room {
         part
     }
 
-    /// The oldest of the parts that are out has been filled.
+    /// Appends the oldest part, which its read has filled. No byte is copied.
     ///
     /// # Panics
-    /// If it is another one.
+    /// If it is another part, or is not full.
     pub fn join(&mut self, part: BytesMut) {
         let end = self.buf.as_ptr() as usize + self.buf.len();
         assert!(part.as_ptr() as usize == end, "parts are filled in order");
@@ -100,7 +102,7 @@ impl Room {
         }
     }
 
-    /// Takes as much of `bytes` as there is room for; nothing while parts are out.
+    /// Appends as much of `bytes` as fits, and returns that length. Nothing fits while parts are out.
     pub fn copy(&mut self, bytes: &[u8]) -> usize {
         let n = bytes.len().min(self.buf.capacity() - self.buf.len());
         self.buf.extend_from_slice(&bytes[..n]);
@@ -108,17 +110,17 @@ impl Room {
         n
     }
 
-    /// It holds nothing and has less room than that: where to receive is left to us.
+    /// Whether the buffer is empty and smaller than `wanted`. The driver may then replace it with one of its own.
     pub fn is_left_to_us(&self, wanted: usize) -> bool {
         self.out == 0 && self.buf.is_empty() && self.buf.capacity() < wanted
     }
 
-    /// Something has come, and no part is out: it is the node's again.
+    /// Whether the buffer can return to the node: it has gained bytes, and no part is out.
     pub fn is_ready(&self) -> bool {
         self.out == 0 && self.taken > 0
     }
 
-    /// The buffer with what has come.
+    /// Returns the buffer with the bytes that have arrived.
     ///
     /// # Panics
     /// If a part is out.

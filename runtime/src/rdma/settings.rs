@@ -2,7 +2,7 @@
 
 use super::{RdmaConfig, Way};
 
-/// Each is `None` where it is not set.
+/// The values of the options. Each is `None` if it is not set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settings {
     pub port: Option<u8>,
@@ -26,7 +26,7 @@ impl std::fmt::Display for InvalidSetting {
 impl std::error::Error for InvalidSetting {}
 
 impl Settings {
-    /// The device's name. `setting` returns the value of an option.
+    /// Returns the device's name, if one is set. `setting` returns the value of an option.
     pub fn device(setting: impl Fn(&str) -> Option<String>) -> Option<String> {
         let name = setting("ms_async_rdma_device_name")?;
         Some(name.trim().to_owned()).filter(|name| !name.is_empty())
@@ -46,7 +46,7 @@ impl Settings {
         })
     }
 
-    /// These settings over the defaults.
+    /// Returns the default configuration with these settings applied.
     pub fn config(self, device: &str) -> RdmaConfig {
         let default = RdmaConfig::new(device);
         RdmaConfig {

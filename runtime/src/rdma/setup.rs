@@ -1,4 +1,7 @@
-//! How connections are made: through rdma_cm, or by what two ends tell each other over TCP.
+//! The set-up of an RDMA connection, through rdma_cm or over a TCP connection.
+//!
+//! In both ways, each end creates a queue pair and sends a hello (`hello.rs`). The connecting end then sends a *probe*
+//! over RDMA, and confirms the connection only when that has arrived. After any failure it falls back to TCP.
 
 use super::cm::{Channel, CmEvent, CmId};
 use super::engine::{HANDED, MANAGER, Rdma};
@@ -17,21 +20,19 @@ use std::time::Duration;
 use types::node::{CloseReason, ConnId, CoreId, LogLevel};
 use types::time::Instant;
 
-/// Connections that are being made at once; accepted ones beyond are taken for TCP.
+/// With this many links, accepted TCP connections go to the node without being inspected.
 const OPENING_MAX: usize = 4096;
-/// How long an accepted TCP connection may keep us waiting for its first byte, before the node gets
-/// it, which has its own patience.
+/// How long an accepted TCP connection may stay silent before it goes to the node, which has its own timeout.
 const PEEK: Duration = Duration::from_secs(5);
-/// Makes a number of which there is no queue pair.
+/// The bit that [`Fault::Absent`] flips in a queue pair's number.
 const ABSENT: u32 = 1 << 23;
-/// Tag of what listens for all cores; those of connections are their keys and one.
+/// The tag of the listener whose requests all cores share. The tag of a connection is its key plus one.
 const LISTENER: u64 = 0;
-/// Tag of what listens where only this core does.
+/// The tag of a listener at this core's own port.
 const OWN_LISTENER: u64 = u64::MAX;
 
 impl Rdma {
-    /// Opens the way to rdma_cm. The first core listens at the address that all share, and each core where
-    /// it listens alone, as over TCP.
+    /// Starts to use rdma_cm. As over TCP, the first core listens at the shared address, and each core at its own.
     pub(super) fn begin_manager(&mut self, core: CoreId, listen: &[SocketAddr]) {
         let channel = match Channel::new() {
             Some(Ok(channel)) => channel,
@@ -63,7 +64,7 @@ impl Rdma {
         self.sit_down();
     }
 
-    /// Takes a share of the requests that come to the first core.
+    /// Joins the cores that share the requests of the first core's listener.
     fn sit_down(&mut self) {
         match self.config.handout.join() {
             Ok(seat) => {
@@ -74,7 +75,7 @@ impl Rdma {
         }
     }
 
-    /// Hands a request to the core whose turn it is.
+    /// Passes a request to the core whose turn it is, which may be this one.
     fn hand_out(&mut self, request: Request) {
         let own = match &self.seat {
             Some(seat) => seat.hand_out(request),
@@ -85,7 +86,7 @@ impl Rdma {
         }
     }
 
-    /// Other cores have handed requests to this one.
+    /// Serves the requests that the first core has passed to this one.
     pub(super) fn on_handed(&mut self) {
         let Some(seat) = &self.seat else { return };
         let (fd, handed) = (seat.fd(), seat.take());
@@ -117,17 +118,17 @@ impl Rdma {
         Route { mtu: self.route.mtu.min(peer.mtu.unwrap_or(u8::MAX)), ..self.route }
     }
 
-    /// Whether accepted TCP connections are to be shown to [`Rdma::accepted`].
+    /// Whether the driver must pass accepted TCP connections to [`Rdma::accepted`].
     pub fn peeks(&self) -> bool {
         self.config.way == Way::Tcp && self.is_usable()
     }
 
-    /// Whether connections can be made now.
+    /// Whether the device works and its port is up.
     pub fn is_usable(&self) -> bool {
         self.is_up && !self.is_dead
     }
 
-    /// Connects, or leaves it to TCP: `false`.
+    /// Starts to connect. Returns false if the driver must use TCP instead.
     pub fn connect(&mut self, conn: ConnId, addr: SocketAddr, now: Instant) -> bool {
         self.now = now;
         let Some(link) = self.dial(conn, addr) else { return false };
@@ -137,7 +138,7 @@ impl Rdma {
         true
     }
 
-    /// Finds out whether RDMA reaches a peer: [`Event::Tested`] says it, unless this is `false`.
+    /// Starts a test of whether RDMA reaches a peer, which [`Event::Tested`] answers. Returns false if it cannot start.
     pub fn test(&mut self, addr: SocketAddr, now: Instant) -> bool {
         self.now = now;
         let conn = self.next_accepted();
@@ -147,7 +148,7 @@ impl Rdma {
         true
     }
 
-    /// A connection of ours before its first step. `None`: there is no way over RDMA now.
+    /// Returns a link for an outgoing connection, or `None` if RDMA cannot be used now.
     fn dial(&self, conn: ConnId, addr: SocketAddr) -> Option<Link> {
         if !self.is_usable() {
             return None;
@@ -181,21 +182,22 @@ impl Rdma {
         }
     }
 
-    /// An id of the kind that the driver chooses.
+    /// Returns a new ID from the range of accepted connections.
     fn next_accepted(&mut self) -> ConnId {
         let conn = ConnId(self.accepted_next);
         self.accepted_next += 1;
         conn
     }
 
-    /// It came to nothing: TCP is tried, if we opened it. `silent`: there was no answer in time.
+    /// Ends a failed set-up. An outgoing connection falls back to TCP. `silent` means that the peer did not reply in
+    /// time.
     pub(super) fn opening_failed(&mut self, key: Key, silent: bool) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         let (conn, target, is_test) = (link.conn, link.target, link.is_test);
         let is_peek = link.state == State::Opening(Opening::TcpPeek);
         let is_probe = matches!(link.state, State::Opening(Opening::CmProbe | Opening::TcpProbe));
         if is_peek && let Wire::Tcp(stream) = std::mem::replace(&mut link.wire, Wire::None) {
-            // The wire's last reference: nothing is shut down.
+            // The socket has been taken out of the link, so removing the link does not shut it down.
             return self.give_back(key, stream);
         }
         match target {
@@ -203,7 +205,7 @@ impl Rdma {
                 self.events.push_back(Event::Tested { addr, arrived: false });
             }
             Some(addr) => {
-                // A peer that was found and whose queue pair is not reached is as good as silent.
+                // A lost probe shows a broken path, just as silence does.
                 let tried = if silent || is_probe { Tried::Silent } else { Tried::Refused };
                 counters::FALLBACKS.add(1);
                 self.by_conn.remove(&conn);
@@ -214,13 +216,13 @@ impl Rdma {
         self.drain(key);
     }
 
-    /// The queue pair of a connection that is being made.
+    /// Creates a connection's queue pair, takes it to the state INIT, and posts its receive buffers.
     fn make_pair(&mut self, key: Key) -> io::Result<()> {
         if !self.receives.has_room() {
             return Err(io::Error::from_raw_os_error(libc::ENOBUFS));
         }
         let link = self.links[key as usize].as_mut().expect("the caller's");
-        // The rest of the queue is for reads. Until the peer's terms are known no message is sent.
+        // The send queue has entries for the messages and, beyond those, for the RDMA READs.
         let credits = u32::from(self.config.buffers);
         let sends = credits + 2;
         let pair = QueuePair::new(&self.queues, sends + self.route.reads as u32, credits)?;
@@ -238,6 +240,7 @@ impl Rdma {
         self.receives.reserve(link)
     }
 
+    /// Creates the connection's stream, on the terms of both hellos.
     fn agree(&mut self, key: Key, peer: &Hello) {
         let RdmaConfig { allows_remote_reads, rendezvous_bytes, .. } = self.config;
         let rendezvous_bytes = if allows_remote_reads { rendezvous_bytes } else { usize::MAX };
@@ -247,11 +250,12 @@ impl Rdma {
         }
     }
 
+    /// Handles the events of rdma_cm.
     pub(super) fn on_manager(&mut self) {
         let Some(channel) = self.channel.clone() else { return };
         while let Some(event) = channel.event() {
             if event.kind == cm_event::DEVICE_REMOVAL {
-                // Of what listens too, which would never listen again.
+                // This also applies to a listener, which would never get a request again.
                 self.on_device(AsyncEvent::Fatal { event: sys::event::DEVICE_FATAL });
                 continue;
             }
@@ -275,7 +279,7 @@ impl Rdma {
         self.watch(channel.fd(), libc::POLLIN, MANAGER);
     }
 
-    /// A peer wants to connect.
+    /// Accepts a peer's request, or rejects it if its hello is invalid or it came through another device.
     fn on_cm_request(&mut self, Request { id, private_data, .. }: Request) {
         let hello = Hello::decode(&private_data);
         let Some(hello) = hello.filter(|_| id.is_on(&self.context) && self.is_usable()) else {
@@ -368,7 +372,7 @@ impl Rdma {
         }
     }
 
-    /// The first message has arrived.
+    /// Completes the set-up after the peer's device has acknowledged the probe.
     pub(super) fn probed(&mut self, key: Key) {
         if self.finish_probe(key).is_err() {
             self.broke(key, libc::ECONNABORTED);
@@ -404,7 +408,7 @@ impl Rdma {
         self.watch(fd, events, token);
     }
 
-    /// This core has a TCP connection that was accepted, by whichever core: of RDMA, or the node's.
+    /// Takes an accepted TCP connection, to find out whether it sets up RDMA. If not, it returns as [`Event::Plain`].
     pub fn accepted(&mut self, stream: TcpStream, now: Instant) {
         self.now = now;
         if self.links.len() >= OPENING_MAX || stream.set_nonblocking(true).is_err() {
@@ -418,7 +422,7 @@ impl Rdma {
         self.watch_socket(key, libc::POLLIN);
     }
 
-    /// It wants no RDMA.
+    /// Returns an ordinary TCP connection to the driver.
     fn give_back(&mut self, key: Key, stream: TcpStream) {
         self.remove(key);
         let _ = stream.set_nonblocking(false);
@@ -437,7 +441,7 @@ impl Rdma {
     fn socket_failed(&mut self, key: Key, e: &io::Error) {
         let Some(link) = self.links[key as usize].as_ref() else { return };
         match link.state {
-            // No process listens there, over TCP neither.
+            // The TCP connection itself has failed, so there is nothing to fall back to.
             State::Opening(Opening::TcpConnect) if !link.is_test => {
                 let reason = CloseReason::Os(e.raw_os_error().unwrap_or(libc::ECONNREFUSED));
                 self.events.push_back(Event::Closed { conn: link.conn, reason });
@@ -447,7 +451,7 @@ impl Rdma {
         }
     }
 
-    /// A socket is ready. Whether to watch it again.
+    /// Advances a set-up over TCP whose socket is ready. Returns whether to poll the socket again.
     fn step_socket(&mut self, key: Key) -> io::Result<bool> {
         let link = self.links[key as usize].as_mut().expect("watched while it is there");
         let Wire::Tcp(stream) = &mut link.wire else { return Ok(false) };
@@ -472,7 +476,7 @@ impl Rdma {
             State::Opening(Opening::TcpPeek) => {
                 let mut head = [0; MAGIC.len()];
                 match stream.peek(&mut head) {
-                    // The hello comes in one piece, so its head is whole at once.
+                    // The peer writes its hello at once, so the magic is not split.
                     Ok(n) if n == head.len() && head == MAGIC => {
                         link.state = State::Opening(Opening::TcpHello(Vec::new()));
                         let patience = self.config.patience;
@@ -510,7 +514,7 @@ impl Rdma {
                     Ok(_) => Err(io::ErrorKind::InvalidData.into()),
                 }
             }
-            // Nothing more is said over it: it has ended, and the peer with it.
+            // The peer sends nothing more on this socket, so it is readable only when the peer is gone.
             State::Opening(Opening::TcpProbe) | State::Open | State::Lingering => {
                 let mut byte = [0];
                 match stream.read(&mut byte) {
@@ -522,7 +526,7 @@ impl Rdma {
         }
     }
 
-    /// Makes the queue pair and tells the peer where it is.
+    /// Creates the queue pair, and sends the hello with its address.
     fn make_and_tell(&mut self, key: Key) -> io::Result<()> {
         self.make_pair(key)?;
         let hello = self.hello();
@@ -541,10 +545,11 @@ impl Rdma {
             gid: gid.bytes,
             lid: port.lid,
         };
-        // The first bytes on a new connection: they fit into its buffer.
+        // These are the first bytes of the connection, so they fit in the socket's buffer.
         stream.write_all(&hello.encode_placed(&place))
     }
 
+    /// Connects the queue pair to the peer's, whose address has arrived over TCP.
     fn join(&mut self, key: Key, hello: &Hello, place: &Place) -> io::Result<()> {
         self.agree(key, hello);
         let link = self.links[key as usize].as_ref().expect("the caller's");
@@ -553,7 +558,7 @@ impl Rdma {
     }
 }
 
-/// The number of a queue pair, for the peer.
+/// Returns the queue pair number to announce, which is wrong under [`Fault::Absent`].
 fn told(number: u32, fault: Option<Fault>) -> u32 {
     match fault {
         Some(Fault::Absent) => number ^ ABSENT,
@@ -561,7 +566,7 @@ fn told(number: u32, fault: Option<Fault>) -> u32 {
     }
 }
 
-/// Reads what there is of the peer's first word, until it is whole.
+/// Adds the available bytes of the peer's hello to `got`, and returns the hello once it is complete.
 fn gather(stream: &mut TcpStream, got: &mut Vec<u8>) -> io::Result<Option<[u8; PLACED_BYTES]>> {
     const _: () = assert!(HELLO_BYTES < PLACED_BYTES);
     let mut bytes = [0; PLACED_BYTES];

@@ -1,7 +1,7 @@
-//! The byte stream of one connection over messages of bounded size: credits, framing, rendezvous.
-//! No verbs here: [`Stream`] says what to send and what to read, and is told what came of it.
+//! The protocol that carries a byte stream over RDMA messages of bounded size. It does no I/O: [`Stream`] decides what
+//! to send and what to read, and is told the results.
 //!
-//! A message is a header and a body, and takes one buffer of the receiver. Little endian:
+//! A message has a header and a body, and takes one receive buffer. Integers are little endian.
 //!
 //! ```text
 //! | offset | size | field                                                             |
@@ -14,24 +14,20 @@
 //! |      8 |    4 | bytes of the body                                                 |
 //! ```
 //!
-//! The body of data is part of the stream. An offer stands for such a part in the sender's memory:
-//! address (8 bytes), remote key (4), length (4); the receiver fetches it by RDMA READ.
+//! The body of a data message is part of the stream. An *offer* stands for a part that is still in the sender's memory,
+//! and has its address (8 bytes), remote key (4) and length (4). The receiver fetches it by RDMA READ.
 //!
-//! *Reads* begin in the order of the offers, and one at a time is decided on by [`Stream::wanted_read`].
-//! An offer of a whole piece is a part of something large, for which the node will lend a buffer of that
-//! size: its read waits until everything before it is in that buffer or on its way there, and then goes
-//! there too. Others go to memory of the connection's at once.
+//! **Reads** start in the order of the offers. An offer of the largest size belongs to a large payload, for which the
+//! node will lend a buffer. Its read waits until all earlier bytes are in that buffer or being read into it, and then
+//! goes there too. Other reads go at once to a *piece*, which is memory of the driver.
 //!
-//! *Credits.* A sender may have as many messages on their way, or not yet taken by the receiving
-//! node, as the receiver keeps buffers for it, so that none ever finds no buffer. The last credit is
-//! spent only on a message that gives back two or more: two ends that have both run out could never
-//! tell each other of the buffers that are free again.
+//! **Credits** ensure that every message finds a buffer. A sender spends one on each message, and gets it back when the
+//! receiving node has consumed that message. The last credit is spent only on a message that returns at least two.
+//! Otherwise both ends could run out, and neither could report its free buffers.
 //!
-//! *Numbers and lengths.* A reliable queue pair brings each message whole, once and in order, and a
-//! receiver could take that for granted. Soft RoCE (Linux 6.12) does not keep to it when it sends
-//! something again: messages have come cut short, without a byte, joined from two, and twice
-//! (docs/design/0004-rdma.md). So each says how long it is and which one, and what is not the next
-//! whole message ends the connection. What a byte is worth is not checked here: frames have checksums.
+//! **Numbers and lengths** guard against soft RoCE (Linux 6.12), which may truncate, join or repeat messages when it
+//! retransmits (docs/design/0004-rdma.md). Anything but the next complete message ends the connection. The contents are
+//! not checked here, because frames have checksums.
 
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
@@ -39,7 +35,7 @@ use std::fmt;
 
 pub const HEADER_BYTES: usize = 12;
 pub const OFFER_BYTES: usize = 16;
-/// With fewer the rule of the last credit would leave too little to work with.
+/// With fewer credits, reserving the last one would leave too few for data.
 pub const CREDITS_MIN: u16 = 4;
 pub const CREDITS_MAX: u16 = 1024;
 
@@ -49,24 +45,24 @@ const CONTROL: u8 = 3;
 const END: u8 = 4;
 const PADDING: u8 = 5;
 
-/// What both ends of a connection have agreed on.
+/// The limits of a connection, which follow from the hellos of both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {
-    /// Buffers that we keep for the peer's messages, and the peer for ours.
+    /// The receive buffers that this end reserves for the peer. `credits_out` are those of the peer.
     pub credits_in: u16,
     pub credits_out: u16,
-    /// The longest message that the peer takes, header included.
+    /// The longest message that the peer accepts, with its header.
     pub message_bytes: usize,
-    /// The longest part that we read, and the peer, by one RDMA READ.
+    /// The longest offer that this end accepts. `piece_bytes_out` is the longest that it makes.
     pub piece_bytes_in: usize,
     pub piece_bytes_out: usize,
-    /// Buffers of the stream from this length on are offered, shorter ones sent.
+    /// A buffer of at least this length is offered. A shorter one is sent in data messages.
     pub rendezvous_bytes: usize,
-    /// Offers that may be open at once.
+    /// The most offers that the peer has not read yet.
     pub offers_max: usize,
 }
 
-/// The peer broke the protocol.
+/// A violation of the protocol by the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Broke {
     Truncated {
@@ -77,16 +73,16 @@ pub enum Broke {
         came: usize,
     },
     Kind(u8),
-    /// Not the message that is next: one came twice, or one is missing.
+    /// A message was repeated or lost.
     Number {
         said: u16,
         next: u16,
     },
-    /// More messages than it had credits.
+    /// The peer has sent a message without a credit.
     NoCredit,
-    /// Gave back more credits than were spent.
+    /// The peer has returned more credits than were spent.
     Credits(u16),
-    /// Has read more than was offered.
+    /// The peer has reported more reads than there are offers.
     Reads(u16),
     Offer {
         bytes: u32,
@@ -114,22 +110,22 @@ impl fmt::Display for Broke {
 pub struct Lent {
     pub address: u64,
     pub key: u32,
-    /// Whose it is, for who has lent it.
+    /// The caller's name for the memory. It comes back in an [`Offered`] when the memory can be freed.
     pub token: u32,
 }
 
-/// A part of the stream that the peer is to read, or has read.
+/// A part of the stream that has been offered to the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offered {
     pub token: u32,
     pub bytes: usize,
 }
 
-/// A message that stands in the buffer given to [`Stream::next_message`].
+/// A message that [`Stream::next_message`] has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message {
     pub bytes: usize,
-    /// Bytes of the stream that it carries itself.
+    /// The bytes of the stream in its body.
     pub carried: usize,
 }
 
@@ -142,31 +138,31 @@ pub struct Read {
     pub bytes: usize,
 }
 
-/// Where the bytes of a read go.
+/// The target of an RDMA READ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// Memory of the connection's own, out of which they are copied.
+    /// A piece of the driver's memory, from which the bytes are copied to the node.
     Piece,
-    /// The buffer that the node has lent, right behind all that comes before them in the stream.
+    /// The buffer that the node has lent, directly behind the earlier bytes of the stream.
     Buffer,
 }
 
-/// What came next in the stream.
+/// The next bytes for the node, and where they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Front {
-    /// In a receive buffer, from `at` on.
+    /// They are in a receive buffer, from offset `at` on.
     Data {
         buffer: u32,
         at: usize,
         bytes: usize,
     },
-    /// In the memory where the read with this id went, from `at` on.
+    /// They are in the piece of the read `id`, from offset `at` on.
     Landed {
         id: u64,
         at: usize,
         bytes: usize,
     },
-    /// All that the read with this id has brought, where the node wants it.
+    /// The read `id` has put them into the node's buffer.
     Placed {
         id: u64,
         bytes: usize,
@@ -174,21 +170,21 @@ pub enum Front {
     End,
 }
 
-/// No longer needed: to be given back to the queue of receive buffers, or the memory of a read.
+/// Memory that the stream no longer needs: a receive buffer, or the target of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Freed {
     Buffer(u32),
     Read(u64),
 }
 
-/// Whether the buffer of a message is still needed.
+/// Whether the stream still needs the receive buffer of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kept {
     Held,
     Free,
 }
 
-/// Reads that go to the node's buffer are the first ones: nothing before them goes anywhere else.
+/// A message that the node has not consumed. Reads into the node's buffer are always at the front of the queue.
 enum Inbound {
     Data { buffer: u32, at: usize, end: usize },
     Read { read: Read, state: ReadState, at: usize },
@@ -197,7 +193,7 @@ enum Inbound {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ReadState {
-    /// `is_large`: a part of something for which the node lends a buffer of its own.
+    /// The read has not started. `is_large` marks a part of a payload for which the node will lend a buffer.
     Wanted {
         is_large: bool,
     },
@@ -206,7 +202,7 @@ enum ReadState {
 }
 
 impl Inbound {
-    /// It is in the node's buffer, or on its way there.
+    /// Whether this is a read into the node's buffer that has started or completed.
     fn is_placed(&self) -> bool {
         use ReadState::{Landed, UnderWay};
         let placed = [UnderWay(Target::Buffer), Landed(Target::Buffer)];
@@ -214,6 +210,7 @@ impl Inbound {
     }
 }
 
+/// The progress of this end's `end` message.
 #[derive(PartialEq, Eq)]
 enum End {
     Open,
@@ -221,22 +218,23 @@ enum End {
     Sent,
 }
 
+/// One end of a connection.
 pub struct Stream {
     terms: Terms,
     queue: VecDeque<Bytes>,
-    /// Messages that may be sent.
+    /// The number of messages that this end may send.
     credits: u16,
     offered: VecDeque<Offered>,
     end: End,
-    /// Numbers of the next message that is sent, and that comes.
+    /// The sequence number of the next outgoing message. `number_in` is that of the next incoming one.
     number_out: u16,
     number_in: u16,
     inbound: VecDeque<Inbound>,
-    /// Messages that the peer may send.
+    /// The number of messages that the peer may send.
     granted: u16,
-    /// Buffers that are free again, which the peer has not been told.
+    /// The credits that the next message returns to the peer.
     owed: u16,
-    /// Reads that are done, which the peer has not been told.
+    /// The completed reads that the next message reports to the peer.
     reads_owed: u16,
     read_next: u64,
     ended: bool,
@@ -261,32 +259,32 @@ impl Stream {
         }
     }
 
-    /// Adds to what is to be sent.
+    /// Queues bytes to be sent.
     pub fn push(&mut self, bufs: impl IntoIterator<Item = Bytes>) {
         for buf in bufs.into_iter().filter(|b| !b.is_empty()) {
             self.queue.push_back(buf);
         }
     }
 
-    /// The stream ends behind what was pushed.
+    /// Ends the stream behind the bytes that are queued.
     pub fn finish(&mut self) {
         if self.end == End::Open {
             self.end = End::Wanted;
         }
     }
 
-    /// The peer has ended: nothing comes any more but what is there.
+    /// Whether the peer has ended its stream. The node may not have consumed all of it yet.
     pub fn has_ended(&self) -> bool {
         self.ended
     }
 
-    /// Everything is sent and read by the peer, with the end behind it.
+    /// Whether the peer has read every offer, and the end has been sent.
     pub fn is_finished(&self) -> bool {
         self.end == End::Sent && self.offered.is_empty()
     }
 
-    /// Writes the next message into `slot`, or finds that there is none to send now. `lend` makes its
-    /// argument readable by the peer, where it is or as a copy, unless it has no memory.
+    /// Writes the next message into `slot`, if one can be sent now. `lend` makes bytes readable for the peer, in place
+    /// or as a copy, and returns `None` if it has no memory.
     pub fn next_message(
         &mut self,
         slot: &mut [u8],
@@ -306,7 +304,7 @@ impl Stream {
             }
             None => (CONTROL, 0, 0),
         };
-        // Who has ended needs no credits but to give us some, and may be gone.
+        // A peer that has ended its stream needs credits only to return ours, and it may be gone already.
         let is_over = self.ended && self.queue.is_empty() && self.offered.is_empty();
         let is_worth_it = self.reads_owed > 0 || self.owed >= self.terms.credits_in / 2;
         if kind == CONTROL && (is_over || !is_worth_it) {
@@ -338,7 +336,7 @@ impl Stream {
         (self.owed, self.reads_owed) = (0, 0);
     }
 
-    /// As much as fits of what is not to be offered.
+    /// Fills `body` with queued bytes, up to the next buffer that is long enough to be offered.
     fn pack(&mut self, body: &mut [u8]) -> (u8, usize, usize) {
         let mut at = 0;
         while at < body.len()
@@ -378,7 +376,7 @@ impl Stream {
         (OFFER, OFFER_BYTES, 0)
     }
 
-    /// A message came in `buffer`. `finished` gets the offers that the peer has read.
+    /// Handles the message in the receive buffer `buffer`. The offers that the peer has read are added to `finished`.
     pub fn on_message(
         &mut self,
         buffer: u32,
@@ -445,8 +443,7 @@ impl Stream {
         }
     }
 
-    /// Whether an offer that has just come is a part of something large: it is a whole piece, or the end
-    /// of what began with one.
+    /// Whether a new offer belongs to a large payload: it has the largest size, or follows one that does.
     fn is_large(&self, bytes: usize) -> bool {
         let follows = self.inbound.back().is_some_and(|last| match last {
             Inbound::Read { state: ReadState::Wanted { is_large }, .. } => *is_large,
@@ -455,11 +452,11 @@ impl Stream {
         bytes >= self.terms.piece_bytes_out || follows
     }
 
-    /// The part that is to be fetched next, if it is to be now, and where to: the caller begins it, and
-    /// says so by [`Stream::read_begun`]. `room`: bytes that reads may bring into the buffer that the
-    /// node has lent, behind those that are under way there; `None` while it has lent none.
+    /// Returns the read that should start now, and its target. The caller posts it and calls [`Stream::read_begun`].
+    /// `room` returns the free bytes of the node's buffer behind the reads in flight, or `None` if the node has lent
+    /// none.
     pub fn wanted_read(&self, room: impl FnOnce() -> Option<usize>) -> Option<(Read, Target)> {
-        // The oldest one or none: the peer is told how many were read, and takes them to be the oldest.
+        // Only the oldest offer may start, because the peer is told just the number of completed reads.
         let mut is_next = true;
         for inbound in &self.inbound {
             let Inbound::Read { read, state: ReadState::Wanted { is_large }, .. } = inbound else {
@@ -475,14 +472,14 @@ impl Stream {
         None
     }
 
-    /// The read with this id, which was wanted, is under way.
+    /// Records that a read from [`Stream::wanted_read`] has been posted.
     pub fn read_begun(&mut self, id: u64, target: Target) {
         let state = self.state_of(id).expect("it was wanted");
         debug_assert!(matches!(state, ReadState::Wanted { .. }));
         *state = ReadState::UnderWay(target);
     }
 
-    /// The read with this id is done. Reads end in the order in which they began.
+    /// Records that a read has completed. Reads complete in the order in which they were posted.
     pub fn read_done(&mut self, id: u64) {
         let Some(state) = self.state_of(id) else { return };
         let ReadState::UnderWay(target) = *state else {
@@ -500,7 +497,7 @@ impl Stream {
         })
     }
 
-    /// What the node is to be given next, if it is there.
+    /// Returns the next bytes for the node, if they have arrived.
     pub fn front(&self) -> Option<Front> {
         match *self.inbound.front()? {
             Inbound::Data { buffer, at, end } => Some(Front::Data { buffer, at, bytes: end - at }),
@@ -515,7 +512,7 @@ impl Stream {
         }
     }
 
-    /// Bytes that are there, from [`Stream::front`] on.
+    /// Returns how many bytes have arrived without a gap, from [`Stream::front`] on.
     pub fn ready_bytes(&self) -> usize {
         let ready = self.inbound.iter().map_while(|inbound| match *inbound {
             Inbound::Data { at, end, .. } => Some(end - at),
@@ -525,7 +522,7 @@ impl Stream {
         ready.sum()
     }
 
-    /// The node has taken `bytes` more of [`Stream::front`].
+    /// Records that the node has taken `bytes` of [`Stream::front`]. Returns their memory once all of it is consumed.
     pub fn consume(&mut self, bytes: usize) -> Option<Freed> {
         let freed = match self.inbound.front_mut()? {
             Inbound::Data { buffer, at, end } => {
@@ -545,7 +542,8 @@ impl Stream {
         Some(freed)
     }
 
-    /// The node wants nothing more: what came is dropped, and not fetched.
+    /// Drops what has arrived, because the node has closed the connection. Offers are reported as read without being
+    /// fetched.
     pub fn discard(&mut self, freed: &mut Vec<Freed>) {
         while let Some(inbound) = self.inbound.front() {
             match inbound {
@@ -562,7 +560,7 @@ impl Stream {
         }
     }
 
-    /// Everything that it holds, when the connection is gone: buffers, memory of reads, offers.
+    /// Gives up all receive buffers, read targets and offers of a connection that has ended.
     pub fn dismantle(&mut self, freed: &mut Vec<Freed>, offered: &mut Vec<Offered>) {
         for inbound in self.inbound.drain(..) {
             match inbound {

@@ -5,7 +5,7 @@ use super::*;
 use bytes::BytesMut;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// As good as any: xorshift.
+/// A seeded xorshift generator.
 struct Dice(u64);
 impl Dice {
     fn roll(&mut self, sides: usize) -> usize {
@@ -22,11 +22,11 @@ enum Landing {
     InBuffer(BytesMut),
 }
 
-/// One end: its stream, its memory, and what is on its way to it.
+/// One end: its stream, its memory, and the messages in flight to it.
 struct Peer {
     stream: Stream,
     arriving: VecDeque<Vec<u8>>,
-    /// Receive buffers that hold something.
+    /// The receive buffers that hold a message.
     buffers: BTreeMap<u32, Vec<u8>>,
     free: Vec<u32>,
     reads: VecDeque<(Read, Landing)>,
@@ -108,7 +108,7 @@ impl Peer {
         Some(slot)
     }
 
-    /// The network delivers: there must be a buffer.
+    /// Delivers the oldest message in flight, which must find a receive buffer.
     fn arrive(&mut self) {
         let Some(message) = self.arriving.pop_front() else { return };
         let buffer = self.free.pop().expect("a message came and no buffer was free");
@@ -153,7 +153,7 @@ impl Peer {
         self.reads.push_back((read, landing));
     }
 
-    /// The node gets what has come.
+    /// Passes the bytes that have arrived to the node.
     fn deliver(&mut self) {
         let ready = self.stream.ready_bytes();
         let Some((room, seen, _)) = &mut self.room else { return };
@@ -197,7 +197,7 @@ impl Peer {
         freed.into_iter().for_each(|freed| self.release(freed));
     }
 
-    /// The node closes it, and wants nothing more.
+    /// Closes the connection for the node.
     fn close(&mut self) {
         self.stream.finish();
         (self.room, self.is_closed) = (None, true);
@@ -223,7 +223,7 @@ impl Peer {
     }
 }
 
-/// The read that is oldest ends: it is the other end's memory as it is now.
+/// Completes the oldest read, by copying from the other end's memory.
 fn fetch(reader: &mut Peer, owner: &Peer) {
     let Some((read, mut landing)) = reader.reads.pop_front() else { return };
     assert_eq!(read.address, read.key as u64 * 4096);
@@ -240,7 +240,7 @@ fn fetch(reader: &mut Peer, owner: &Peer) {
     reader.stream.read_done(read.id);
 }
 
-/// Two ends, with chances of their own.
+/// Two ends, and the random numbers that schedule them.
 struct World {
     ends: [Peer; 2],
     dice: Dice,
@@ -305,7 +305,7 @@ impl World {
     }
 }
 
-/// Bytes that came straight into a node's buffer.
+/// Runs one world, and returns the bytes that were read directly into a node's buffer.
 fn run(seed: u64) -> usize {
     let mut world = World::new(seed);
     for _ in 0..3000 {
@@ -417,7 +417,7 @@ fn a_peer_that_breaks_the_rules_is_found_out() {
     assert_eq!(more, Err(Broke::NoCredit));
 }
 
-/// What soft RoCE has made of messages that it sent again.
+/// Soft RoCE has delivered such messages after a retransmission.
 #[test]
 fn a_message_that_is_not_the_next_whole_one_is_found_out() {
     let mut sender = stream();
@@ -569,7 +569,7 @@ fn a_read_goes_to_the_nodes_buffer_when_it_is_next() {
         s.read_begun(read.id, to);
         (read.id, to)
     };
-    // Several are under way at once, the last one the end of what is large.
+    // Several reads are in flight at once, and the last one ends the payload.
     let ids = [240, 140, 40].map(|room| begin(&mut s, room));
     assert!(ids.iter().all(|(_, to)| *to == Target::Buffer));
     come(&mut s, message(DATA, 0, 0, b"end"));

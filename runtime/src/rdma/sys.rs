@@ -1,9 +1,9 @@
-//! libibverbs and librdmacm: the few structures and functions of theirs that are used here, looked up
-//! at run time, so that one program runs on machines with and without them.
+//! The structures and functions of libibverbs and librdmacm that this crate uses. They are looked up at run time, so
+//! that one program runs on hosts with and without them.
 //!
-//! The layouts are those of `infiniband/verbs.h` and `rdma/rdma_cma.h` for 64-bit Linux, symbol
-//! versions IBVERBS_1.1 and RDMACM_1.0, which have not changed since 2006; checked at compile time
-//! as far as offsets can tell.
+//! The layouts are those of `infiniband/verbs.h` and `rdma/rdma_cma.h` on 64-bit Linux, for the symbol versions
+//! IBVERBS_1.1 and RDMACM_1.0. Fields that begin with `_` stand for members that are not used, and a structure that
+//! only the library allocates may end early. The offsets are checked at compile time.
 
 #![allow(non_camel_case_types)]
 
@@ -11,7 +11,7 @@ use crate::library::library;
 use libc::{c_char, c_int, c_void};
 use std::mem::offset_of;
 
-/// Types that are only ever pointed to.
+/// Declares types that are used only behind pointers.
 macro_rules! opaque {
     ($($name:ident),*) => { $(#[repr(C)] pub struct $name { _private: [u8; 0] })* };
 }
@@ -35,7 +35,8 @@ pub type PostRecv =
 pub type PostSend =
     unsafe extern "C" fn(*mut ibv_qp, *mut ibv_send_wr, *mut *mut ibv_send_wr) -> c_int;
 
-/// What the header's inline functions call. A provider fills in all of those that are named.
+/// The provider's functions for the data path, which the header's inline functions call. libibverbs fills in a failing
+/// function for each that a provider lacks, so none is null.
 #[repr(C)]
 pub struct ibv_context_ops {
     _before_poll: [*mut c_void; 11],
@@ -126,7 +127,8 @@ pub struct ibv_sge {
     pub lkey: u32,
 }
 
-/// With the one member of the first union that is used; the rest stays zero.
+/// A work request of the send queue. Of its unions only the members for RDMA READ, WRITE and invalidation are declared,
+/// and the rest stays zero.
 #[repr(C)]
 pub struct ibv_send_wr {
     pub wr_id: u64,
@@ -234,7 +236,7 @@ pub struct ibv_srq_init_attr {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ibv_async_event {
-    /// A pointer to the queue, or the number of the port in its first four bytes.
+    /// A pointer to the queue that the event concerns, or a port's number in the first four bytes.
     pub element: *mut c_void,
     pub event_type: c_int,
 }

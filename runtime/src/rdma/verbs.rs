@@ -1,4 +1,8 @@
-//! A device of RDMA, its queues and queue pairs, behind types that free them in the right order.
+//! Safe wrappers of libibverbs: a device, its registered memory, its queues and its queue pairs.
+//!
+//! Each wrapper owns one object of the library, and holds a reference to the object that it was created from, so they
+//! are destroyed in the right order. The functions that give memory to the device are `unsafe`, because the device uses
+//! it after they have returned.
 
 use super::counters;
 use super::gid::Gid;
@@ -14,15 +18,15 @@ use std::rc::Rc;
 /// because it describes the kernel's driver: Broadcom's sets it, and its provider refuses the opcode.
 const INVALIDATING_VENDORS: [u32; 2] = [sys::VENDOR_MELLANOX, sys::VENDOR_SOFT_ROCE];
 
-/// Why there is no RDMA on this machine.
+/// Why an RDMA device cannot be used.
 #[derive(Debug)]
 pub enum OpenError {
     NoLibrary,
-    /// With the names of those that are there.
+    /// The host has no device of that name. These are the names of those that it has.
     NoDevice(Vec<String>),
     Iwarp,
     NoPort(u8),
-    /// No GID of that index.
+    /// The port has no GID with this index.
     NoGid(u8),
     Refused(&'static str, io::Error),
 }
@@ -52,18 +56,18 @@ fn refused(what: &'static str) -> OpenError {
 }
 
 fn set_nonblocking(fd: RawFd) -> Result<(), OpenError> {
-    // SAFETY: fcntl with integers on an open descriptor.
+    // SAFETY: F_SETFL takes only an integer, so the call accesses no memory.
     let result = unsafe { libc::fcntl(fd, libc::F_SETFL, libc::O_NONBLOCK) };
     if result < 0 { Err(refused("fcntl")) } else { Ok(()) }
 }
 
-/// What a device can do, of what is asked for here.
+/// The limits of a device.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     pub completions: u32,
     /// The capacity of a shared receive queue. It is `None` for a device without any, such as Intel's E810.
     pub shared_receives: Option<u32>,
-    /// Reads under way on one queue pair: those that we serve, and those that we begin.
+    /// The RDMA READs in flight on a queue pair that the device serves. `reads_begun` are those that it starts.
     pub reads_served: u8,
     pub reads_begun: u8,
     /// Whether a SEND can revoke a key of the peer.
@@ -75,19 +79,19 @@ pub struct PortState {
     pub is_active: bool,
     pub mtu: u8,
     pub lid: u16,
-    /// Else it is InfiniBand.
+    /// Whether the port uses RoCE. Otherwise it uses InfiniBand.
     pub is_ethernet: bool,
 }
 
-/// Something that the device reports by itself.
+/// An event of the device that belongs to no work request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AsyncEvent {
-    /// The queue pair with this number is of no more use.
+    /// The queue pair with this number has failed.
     QueuePair {
         number: u32,
         event: i32,
     },
-    /// It takes no more receive buffers: it is in the error state.
+    /// A queue pair in the error state takes no more buffers from the shared receive queue.
     LastReceive {
         number: u32,
     },
@@ -95,13 +99,13 @@ pub enum AsyncEvent {
         port: u8,
         is_up: bool,
     },
-    /// The device, or a queue that all connections share, is of no more use.
+    /// The device has failed, or a queue that all connections share.
     Fatal {
         event: i32,
     },
-    /// The port's table of GIDs has changed.
+    /// The port's GID table has changed.
     Gids,
-    /// Changes nothing here: keys, paths.
+    /// An event that needs no action, such as a change of partition keys.
     Other {
         event: i32,
     },
@@ -121,19 +125,19 @@ impl Context {
     pub fn open(name: &str, port: u8) -> Result<Rc<Self>, OpenError> {
         let lib = Verbs::get().ok_or(OpenError::NoLibrary)?;
         let raw = open_device(lib, name)?;
-        // SAFETY: `raw` is an open device.
+        // SAFETY: `open_device` has returned an open context.
         let pd = unsafe { (lib.ibv_alloc_pd)(raw) };
         if pd.is_null() {
             let e = refused("ibv_alloc_pd");
-            // SAFETY: `raw` is open and nothing of it is in use.
+            // SAFETY: the context is open, nothing has been created from it, and `raw` is not used again.
             unsafe { (lib.ibv_close_device)(raw) };
             return Err(e);
         }
-        // From here on the value frees what it has.
+        // From here on, an early return drops `context`, which frees both.
         let mut context =
             Self { lib, raw, pd, limits: Limits::default(), port, name: name.to_owned() };
-        // SAFETY: the attributes are plain data, for which zero is valid, and as large as the
-        // library's; the query fills them in.
+        // SAFETY: the context is open. The attributes consist of integers, for which zero is valid, and have the size
+        // of the library's structure.
         let (result, attr) = unsafe {
             let mut attr: sys::ibv_device_attr = std::mem::zeroed();
             ((lib.ibv_query_device)(raw, &mut attr), attr)
@@ -166,7 +170,8 @@ impl Context {
     }
 
     pub fn port_state(&self) -> Option<PortState> {
-        // SAFETY: as for the device's attributes.
+        // SAFETY: `self` keeps the context open. The attributes consist of integers, for which zero is valid, and are
+        // at least as large as the library's structure.
         let (result, attr) = unsafe {
             let mut attr: sys::ibv_port_attr = std::mem::zeroed();
             ((self.lib.ibv_query_port)(self.raw, self.port, &mut attr), attr)
@@ -181,13 +186,13 @@ impl Context {
 
     fn gid_at(&self, index: u8) -> Option<[u8; 16]> {
         let mut gid = [0; 16];
-        // SAFETY: the library writes 16 bytes.
+        // SAFETY: `self` keeps the context open, and the library writes the 16 bytes of one GID.
         let result =
             unsafe { (self.lib.ibv_query_gid)(self.raw, self.port, index as c_int, &mut gid) };
         (result == 0 && gid != [0; 16]).then_some(gid)
     }
 
-    /// The port's GIDs.
+    /// Returns the port's GIDs.
     pub fn gids(&self) -> Vec<Gid> {
         let is_v2 = |index: u8| {
             let file = format!(
@@ -200,7 +205,7 @@ impl Context {
         all.map(|(index, bytes)| Gid { index, bytes, is_v2: is_v2(index) }).collect()
     }
 
-    /// The network interface that the port's first GID belongs to; InfiniBand has none.
+    /// Returns the network interface of the port's first GID. InfiniBand has none.
     pub fn interface(&self) -> Option<String> {
         let (name, port) = (&self.name, self.port);
         let file = format!("/sys/class/infiniband/{name}/ports/{port}/gid_attrs/ndevs/0");
@@ -209,20 +214,20 @@ impl Context {
     }
 
     pub fn async_fd(&self) -> RawFd {
-        // SAFETY: the context is open as long as this value.
+        // SAFETY: `self` keeps the context open.
         unsafe { (*self.raw).async_fd }
     }
 
-    /// The next event; `None`: there is none.
+    /// Returns the next event, if one is waiting.
     pub fn async_event(&self) -> Option<AsyncEvent> {
         let mut raw = sys::ibv_async_event { element: std::ptr::null_mut(), event_type: 0 };
-        // SAFETY: the context is open; the descriptor does not block.
+        // SAFETY: `self` keeps the context open, and the library writes one event to `raw`.
         if unsafe { (self.lib.ibv_get_async_event)(self.raw, &mut raw) } != 0 {
             return None;
         }
         let kind = raw.event_type;
-        // SAFETY: only called for events of queue pairs, whose element points to one, which is not
-        // freed before its events are acknowledged.
+        // SAFETY: this is called only for events of queue pairs, whose element points to one. Destroying a queue pair
+        // waits for the acknowledgement, which comes later.
         let number = || unsafe { (*raw.element.cast::<sys::ibv_qp>()).qp_num };
         let found = match kind {
             event::QP_FATAL | event::QP_REQ_ERR | event::QP_ACCESS_ERR | event::PATH_MIG_ERR => {
@@ -239,38 +244,40 @@ impl Context {
             event::GID_CHANGE => AsyncEvent::Gids,
             _ => AsyncEvent::Other { event: kind },
         };
-        // SAFETY: got from the library and not acknowledged yet.
+        // SAFETY: the library has returned this event, and it is acknowledged only here.
         unsafe { (self.lib.ibv_ack_async_event)(&mut raw) };
         Some(found)
     }
 
-    /// Whether another open context is of the same device.
+    /// Whether another context belongs to the same device.
     ///
     /// # Safety
-    /// `other` is open.
+    /// `other` is an open context.
     pub unsafe fn is_device_of(&self, other: *mut sys::ibv_context) -> bool {
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller guarantees an open context, which points to its device. A device's name ends with a zero
+        // byte.
         let name = unsafe { CStr::from_ptr((*(*other).device).name.as_ptr()) };
         name.to_bytes() == self.name.as_bytes()
     }
 
-    /// Makes memory known to the device.
+    /// Registers memory with the device. `access` has `ACCESS_*` flags.
     ///
     /// # Safety
-    /// The memory stays as it is until the answer is dropped.
+    /// The `len` bytes from `start` stay allocated until the result is dropped. Otherwise the device, or with remote
+    /// access a peer, could reach memory that has another owner.
     pub unsafe fn register(
         self: &Rc<Self>,
         start: *mut u8,
         len: usize,
         access: c_int,
     ) -> io::Result<Registered> {
-        // SAFETY: the caller's promise; the domain lives as long as `self`.
+        // SAFETY: `self` keeps the protection domain alive, and the caller guarantees the memory.
         let raw = unsafe { (self.lib.ibv_reg_mr)(self.pd, start.cast::<c_void>(), len, access) };
         if raw.is_null() {
             return Err(io::Error::last_os_error());
         }
         counters::REGISTERED_BYTES.add(len as i64);
-        // SAFETY: the region was just made.
+        // SAFETY: `raw` is the region that has just been created, and is not null.
         let (lkey, rkey) = unsafe { ((*raw).lkey, (*raw).rkey) };
         Ok(Registered { context: self.clone(), raw, len, lkey, rkey })
     }
@@ -278,7 +285,7 @@ impl Context {
 
 impl Drop for Context {
     fn drop(&mut self) {
-        // SAFETY: both are open, and everything made of them holds this value.
+        // SAFETY: both are freed only here. Every region and queue holds a reference to this context, so none is left.
         unsafe {
             (self.lib.ibv_dealloc_pd)(self.pd);
             (self.lib.ibv_close_device)(self.raw);
@@ -288,7 +295,7 @@ impl Drop for Context {
 
 fn open_device(lib: &'static Verbs, name: &str) -> Result<*mut sys::ibv_context, OpenError> {
     let mut count = 0;
-    // SAFETY: the library writes the count and returns an array with as many devices.
+    // SAFETY: the library writes one integer to `count`, and returns an array of that many devices, or null.
     let list = unsafe { (lib.ibv_get_device_list)(&mut count) };
     if list.is_null() {
         return Err(OpenError::NoDevice(Vec::new()));
@@ -296,20 +303,21 @@ fn open_device(lib: &'static Verbs, name: &str) -> Result<*mut sys::ibv_context,
     let mut names = Vec::new();
     let mut opened = None;
     for i in 0..count.max(0) as usize {
-        // SAFETY: within the array; a device's name ends with a zero.
+        // SAFETY: `i` is below the length of the array, which is freed only after the loop. A device's name ends with a
+        // zero byte.
         let (device, found) = unsafe {
             let device = *list.add(i);
             (device, CStr::from_ptr((*device).name.as_ptr()).to_string_lossy().into_owned())
         };
         if found == name {
-            // SAFETY: a device of the list, which is not freed yet.
+            // SAFETY: the device is in the array, which has not been freed yet.
             opened = Some(unsafe { (lib.ibv_open_device)(device) });
             break;
         }
         names.push(found);
     }
     let failed = refused("ibv_open_device");
-    // SAFETY: the list that the library returned; an open device holds its own reference.
+    // SAFETY: the array is freed once and not used again. An open context has its own reference to its device.
     unsafe { (lib.ibv_free_device_list)(list) };
     match opened {
         Some(raw) if !raw.is_null() => Ok(raw),
@@ -318,7 +326,7 @@ fn open_device(lib: &'static Verbs, name: &str) -> Result<*mut sys::ibv_context,
     }
 }
 
-/// Memory that the device knows.
+/// A memory region. Work requests name it by `lkey`, and peers by `rkey`.
 pub struct Registered {
     context: Rc<Context>,
     raw: *mut sys::ibv_mr,
@@ -335,14 +343,14 @@ impl Registered {
 
 impl Drop for Registered {
     fn drop(&mut self) {
-        // SAFETY: registered and not released yet.
+        // SAFETY: the region is deregistered only here, and `context` keeps its protection domain alive.
         unsafe { (self.context.lib.ibv_dereg_mr)(self.raw) };
         counters::REGISTERED_BYTES.add(-(self.len as i64));
     }
 }
 
-/// What all connections of a core share: the completion queue with its channel, and the queue of
-/// receive buffers.
+/// The queues that a core's connections share: the completion queue with its event channel, and the receive queue if
+/// the device can share one.
 pub struct Queues {
     context: Rc<Context>,
     channel: *mut sys::ibv_comp_channel,
@@ -365,7 +373,8 @@ impl Queues {
             cq: std::ptr::null_mut(),
             srq: std::ptr::null_mut(),
         };
-        // SAFETY: the context is open. What was made is freed when `queues` is dropped.
+        // SAFETY: `context` keeps the device and its protection domain open. Each pointer is checked for null before it
+        // is used, and dropping `queues` frees what has been created. gettid has no arguments.
         unsafe {
             queues.channel = (lib.ibv_create_comp_channel)(context.raw);
             if queues.channel.is_null() {
@@ -397,21 +406,22 @@ impl Queues {
     }
 
     pub fn fd(&self) -> RawFd {
-        // SAFETY: the channel is there as long as this value.
+        // SAFETY: `new` has created the channel, and it is destroyed only when `self` is dropped.
         unsafe { (*self.channel).fd }
     }
 
-    /// Asks for an event with the next completion.
+    /// Requests an event on the channel for the next completion. Returns false if the device refuses.
     pub fn arm(&self) -> bool {
-        // SAFETY: the queue is there as long as this value, and the provider filled in its function.
+        // SAFETY: `self` keeps the context and the completion queue alive.
         unsafe { ((*self.context.raw).ops.req_notify_cq)(self.cq, 0) == 0 }
     }
 
-    /// Takes what the channel has to say.
+    /// Consumes the events that wait on the channel.
     pub fn clear(&self) {
         let (mut cq, mut context) = (std::ptr::null_mut(), std::ptr::null_mut());
         let lib = self.context.lib;
-        // SAFETY: the channel is there and does not block; each event is acknowledged at once.
+        // SAFETY: `self` keeps the channel alive, and the library writes one pointer to each variable. `cq` is our
+        // queue, the only one on this channel.
         unsafe {
             while (lib.ibv_get_cq_event)(self.channel, &mut cq, &mut context) == 0 {
                 (lib.ibv_ack_cq_events)(cq, 1);
@@ -419,9 +429,10 @@ impl Queues {
         }
     }
 
-    /// Takes completions, up to the room in `out`.
+    /// Fills `out` with completions, and returns their number. An error means that the queue has failed.
     pub fn poll(&self, out: &mut [sys::ibv_wc]) -> Result<usize, ()> {
-        // SAFETY: `out` has room for as many as are asked for.
+        // SAFETY: `self` keeps the context and the completion queue alive, and the provider writes at most `out.len()`
+        // entries.
         let count = unsafe {
             ((*self.context.raw).ops.poll_cq)(self.cq, out.len() as c_int, out.as_mut_ptr())
         };
@@ -454,7 +465,8 @@ fn receive(id: u64, span: &mut sys::ibv_sge) -> sys::ibv_recv_wr {
 impl Drop for Queues {
     fn drop(&mut self) {
         let lib = self.context.lib;
-        // SAFETY: each was made and is not freed; queue pairs hold this value, so none is left.
+        // SAFETY: each object that is not null is destroyed only here. Every queue pair holds a reference to these
+        // queues, so none is left, and `clear` has acknowledged every event that it took.
         unsafe {
             if !self.srq.is_null() {
                 (lib.ibv_destroy_srq)(self.srq);
@@ -473,14 +485,14 @@ fn posted(result: c_int) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(result.abs())) }
 }
 
-/// What can be chosen about the way between two queue pairs.
+/// The parameters of the path between two queue pairs.
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub traffic_class: u8,
-    /// As verbs number them: 1 is 256 bytes, 5 is 4096.
+    /// The path MTU in the numbering of verbs: 1 is 256 bytes, and 5 is 4096.
     pub mtu: u8,
     pub reads: u8,
-    /// An acknowledgement is waited for 4.096 us * 2^timeout.
+    /// The retransmission timeout, which is 4.096 us * 2^timeout.
     pub timeout: u8,
     /// Whether this end receives from a shared queue, which rdma_cm reports to the peer.
     pub shares_receives: bool,
@@ -491,14 +503,14 @@ pub fn mtu_bytes(mtu: u8) -> usize {
     128 << mtu
 }
 
-/// How often a packet is sent again before the connection breaks: with the usual 67 ms each an
-/// unreachable peer is noticed in about half a second to two. Not 7, which soft RoCE takes for ever.
+/// How often a packet is retransmitted before the connection fails. With the default timeout, an unreachable peer is
+/// noticed within 0.5 to 2 s. Soft RoCE takes 7 to mean no limit.
 pub const RETRIES: u8 = 6;
-/// 0.64 ms, as verbs number them. With credits there is always a buffer.
+/// The pause after a message has found no receive buffer (RNR), in the numbering of verbs: 0.64 ms.
 pub const RNR_TIMER: u8 = 12;
 pub const RNR_RETRIES: u8 = 6;
 
-/// One reliable connection.
+/// A reliable connected (RC) queue pair.
 pub struct QueuePair {
     queues: Rc<Queues>,
     raw: *mut sys::ibv_qp,
@@ -528,15 +540,16 @@ impl QueuePair {
                 qp_type: sys::QPT_RC,
                 sq_sig_all: 0,
             };
-            // SAFETY: domain and queues are there as long as `queues`, which the value holds.
+            // SAFETY: `queues` keeps the protection domain and the queues alive, and the result holds a reference to
+            // it. A null `srq` asks for a receive queue of its own.
             unsafe { (context.lib.ibv_create_qp)(context.pd, &mut attr) }
         };
-        // Not every device takes as many bytes with the request itself.
+        // Devices differ in how many bytes they take inline, and verbs has no query for that.
         for inline_bytes in [220, 64, 0] {
             let raw = make(inline_bytes);
             if !raw.is_null() {
                 counters::QUEUE_PAIRS.add(1);
-                // SAFETY: the queue pair was just made.
+                // SAFETY: `raw` is the queue pair that has just been created, and is not null.
                 let number = unsafe { (*raw).qp_num };
                 return Ok(Self { queues: queues.clone(), raw, number, inline_bytes });
             }
@@ -550,12 +563,11 @@ impl QueuePair {
     }
 
     pub fn modify(&self, attr: &mut sys::ibv_qp_attr, mask: c_int) -> io::Result<()> {
-        // SAFETY: the queue pair is there as long as this value, and the attributes are the
-        // library's own structure.
+        // SAFETY: `self` keeps the queue pair alive, and `attr` has the library's layout and no pointers.
         posted(unsafe { (self.queues.context.lib.ibv_modify_qp)(self.raw, attr, mask) })
     }
 
-    /// First state, for a connection that is made without rdma_cm.
+    /// Takes a new queue pair to the state INIT, for a set-up without rdma_cm.
     pub fn init(&self) -> io::Result<()> {
         let mut attr = sys::ibv_qp_attr {
             qp_state: sys::QPS_INIT,
@@ -566,7 +578,8 @@ impl QueuePair {
         self.modify(&mut attr, mask::STATE | mask::PKEY_INDEX | mask::PORT | mask::ACCESS_FLAGS)
     }
 
-    /// Ready to receive from `peer` and to send to it, with the GID of index `gid`.
+    /// Makes the queue pair ready to receive from `peer` and to send to it. `packet` is its first sequence number, and
+    /// `gid` the index of its source GID.
     pub fn connect(&self, peer: &Place, packet: u32, gid: u8, route: Route) -> io::Result<()> {
         let ah_attr = sys::ibv_ah_attr {
             grh: sys::ibv_global_route {
@@ -617,7 +630,7 @@ impl QueuePair {
         self.modify(&mut attr, send)
     }
 
-    /// Settings of ours on what rdma_cm has found out, for the two states of [`QueuePair::connect`].
+    /// Applies our limits to the attributes that rdma_cm proposes for the states RTR and RTS.
     pub fn tune(attr: &mut sys::ibv_qp_attr, route: Route) {
         attr.max_dest_rd_atomic = route.reads;
         attr.max_rd_atomic = route.reads;
@@ -628,10 +641,10 @@ impl QueuePair {
         attr.timeout = route.timeout;
     }
 
-    /// Everything under way ends, with an error.
+    /// Puts the queue pair into the error state, which completes all of its work requests with an error.
     pub fn fail(&self) {
         let mut attr = sys::ibv_qp_attr { qp_state: sys::QPS_ERR, ..Default::default() };
-        // One that fails already is in that state, or its device is gone.
+        // This fails only if it is in that state already, or if its device is gone.
         let _ = self.modify(&mut attr, mask::STATE);
     }
 
@@ -655,20 +668,23 @@ impl QueuePair {
         len <= self.inline_bytes
     }
 
-    /// Sends a message.
+    /// Posts a SEND of the `len` bytes at `at`.
     ///
     /// # Safety
-    /// The memory is registered with `lkey`, and does not change until its completion.
+    /// The memory is registered with `lkey`. It is neither changed nor freed until the completion, or until the queue
+    /// pair is dropped.
     pub unsafe fn send(&self, id: u64, at: u64, len: u32, lkey: u32) -> io::Result<()> {
-        // SAFETY: the caller's promise.
+        // SAFETY: there is no write, and the caller guarantees the memory of the message.
         unsafe { self.write_and_send(id, None, sys::ibv_sge { addr: at, length: len, lkey }, None) }
     }
 
-    /// Writes to the peer's memory, and then sends a message that revokes its key `invalidate`. Only the message has a
-    /// completion, unless the write fails.
+    /// Posts an RDMA WRITE to the peer's address and key, if there is one, and then a SEND that revokes the peer's key
+    /// `invalidate`. Only the SEND has a completion, unless the write fails.
     ///
     /// # Safety
-    /// Both spans are registered with their keys, except an inline message, and do not change until the completion.
+    /// An inline message is readable during the call. Every other span is registered with its key, and is neither
+    /// changed nor freed until the completion, or until the queue pair is dropped. That also holds after an error,
+    /// because the write may have been posted.
     pub unsafe fn write_and_send(
         &self,
         id: u64,
@@ -680,7 +696,8 @@ impl QueuePair {
         let inline = if self.is_inline(message.length) { sys::SEND_INLINE } else { 0 };
         let mut send = request(id, opcode, sys::SEND_SIGNALED | inline, &mut message, (0, 0));
         send.invalidate_rkey = invalidate.unwrap_or(0);
-        // SAFETY: the requests and their spans live until the call returns; the memory is the caller's promise.
+        // SAFETY: the requests and their spans are local variables that outlive the call, and the caller guarantees the
+        // memory.
         unsafe {
             let Some((mut data, to)) = write else { return self.post(&mut send) };
             let mut write = request(id, sys::WR_WRITE, 0, &mut data, to);
@@ -689,10 +706,11 @@ impl QueuePair {
         }
     }
 
-    /// Fetches memory of the peer: `from` is its address and key.
+    /// Posts an RDMA READ into the `len` bytes at `at`. `from` is the peer's address and key.
     ///
     /// # Safety
-    /// As for [`QueuePair::send`], and the memory is not read until then.
+    /// The memory is registered with `lkey` for local writes. Nothing accesses or frees it until the completion, or
+    /// until the queue pair is dropped.
     pub unsafe fn read(
         &self,
         id: u64,
@@ -702,15 +720,18 @@ impl QueuePair {
         from: (u64, u32),
     ) -> io::Result<()> {
         let mut span = sys::ibv_sge { addr: at, length: len, lkey };
-        // SAFETY: the span lives until the call returns; the memory is the caller's promise.
+        // SAFETY: the request and its span outlive the call, and the caller guarantees the memory.
         unsafe { self.post(&mut request(id, sys::WR_READ, sys::SEND_SIGNALED, &mut span, from)) }
     }
 
+    /// Posts a chain of work requests.
+    ///
     /// # Safety
-    /// Everything that the chain of requests points to is valid.
+    /// The chain and its spans are valid during the call, and the memory that they describe for as long as the device
+    /// uses it.
     unsafe fn post(&self, first: &mut sys::ibv_send_wr) -> io::Result<()> {
         let mut bad = std::ptr::null_mut();
-        // SAFETY: the caller's promise; the queue pair and its context are there.
+        // SAFETY: `self` keeps the context and the queue pair alive, and the caller guarantees the chain.
         posted(unsafe { ((*self.queues.context.raw).ops.post_send)(self.raw, first, &mut bad) })
     }
 }
@@ -738,7 +759,8 @@ fn request(
 
 impl Drop for QueuePair {
     fn drop(&mut self) {
-        // SAFETY: made and not freed yet; its events are acknowledged as soon as they are taken.
+        // SAFETY: the queue pair is destroyed only here. The call waits for its unacknowledged events, and
+        // `Context::async_event` acknowledges each before it returns.
         unsafe { (self.queues.context.lib.ibv_destroy_qp)(self.raw) };
         counters::QUEUE_PAIRS.add(-1);
     }

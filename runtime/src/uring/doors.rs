@@ -1,5 +1,7 @@
-//! Where one core accepts connections. While descriptors are short none is accepted: who connects
-//! waits in the kernel.
+//! The listening sockets of one core.
+//!
+//! Each has a multishot accept in the ring. When file descriptors run short, the accepts are cancelled, so that new
+//! connections wait in the kernel's backlog and the process can still open its own.
 
 use super::ops::Op;
 use super::{Core, net};
@@ -14,9 +16,9 @@ use types::time::Instant;
 pub struct Doors {
     pub listeners: Vec<TcpListener>,
     descriptors: Descriptors,
-    /// When to look for room; none while all are open.
+    /// When to check for free descriptors again. It is `None` while connections are accepted.
     look_at: Option<Instant>,
-    /// Listeners at which no accept is under way.
+    /// The indices of the listeners that have no accept in flight.
     shut: Vec<usize>,
 }
 
@@ -33,7 +35,8 @@ impl<H> Core<H> {
         self.submit(Op::Accept { listener }, entry);
     }
 
-    /// What an accept has brought. The same one goes on unless `flags` say that it has ended.
+    /// Handles a completion of an accept, and returns the new connection. An accept that has ended is submitted again
+    /// unless descriptors are short.
     pub fn accepted(&mut self, listener: usize, result: i32, flags: u32) -> Option<TcpStream> {
         let stream = net::accepted(result);
         let is_short = match &stream {
@@ -52,6 +55,7 @@ impl<H> Core<H> {
         stream
     }
 
+    /// Cancels the accepts of all listeners.
     fn shut_doors(&mut self) {
         let now = self.clock.now();
         self.doors.look_at = Some(now.mono + PAUSE);
@@ -70,7 +74,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// Accepts again once there are descriptors.
+    /// Resumes accepting once descriptors are free.
     pub fn open_doors(&mut self, now: Instant) {
         if self.doors.deadline() > now {
             return;

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use types::node::{Input, IoError, IoId};
 use types::zone::{Zone, ZoneOp};
 
-/// One request, answered in its turn.
+/// A request to the thread, which runs them in order.
 pub enum Request {
     Discard { io: IoId, offset: u64, len: u64 },
     Zone { io: IoId, offset: u64, len: u64, op: ZoneOp },
@@ -22,14 +22,14 @@ enum Answer {
     Zones { io: IoId, result: Result<Vec<Zone>, IoError> },
 }
 
-/// A core's own thread. Ends when it is dropped, with what it has under way.
+/// The handle of one core's thread. After it is dropped, the thread ends with its current request.
 pub struct Helper {
     requests: Sender<Request>,
     answers: Receiver<Answer>,
 }
 
 impl Helper {
-    /// `alarm` rings after each answer.
+    /// Starts the thread, which wakes the core through `alarm` after each request.
     pub fn new(device: Arc<Device>, alarm: Alarm) -> Self {
         let (requests, queue) = channel();
         let (done, answers) = channel();
@@ -56,7 +56,7 @@ impl Helper {
     }
 
     pub fn ask(&self, request: Request) {
-        // The thread ends only after this.
+        // The thread ends only after `self` is dropped, so the send cannot fail.
         let _ = self.requests.send(request);
     }
 

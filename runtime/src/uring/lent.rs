@@ -1,5 +1,7 @@
-//! Receive buffers that no connection holds until its bytes arrive: a ring of buffers that the kernel
-//! takes from when there is something to put there. A thousand idle connections share these few.
+//! The receive buffers that the TCP connections of a core share (an io_uring provided buffer ring).
+//!
+//! A receive names the ring instead of a buffer, and the kernel takes one only when bytes arrive. So idle connections
+//! hold no memory.
 
 use bytes::BytesMut;
 use io_uring::IoUring;
@@ -11,45 +13,46 @@ use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// The group by which receives name the buffers.
+/// The ID by which a receive selects these buffers.
 pub const GROUP: u16 = 0;
-/// Buffers, a power of two. The kernel takes them in turn, so all of them should fit in a CPU's cache
-/// as far as they are touched; who finds none when bytes arrive is given one of its own.
+/// The number of buffers, a power of two. The kernel uses them round robin, so they are few enough to stay in the CPU's
+/// cache.
 const BUFFERS: u16 = 8;
-/// Bytes of a new buffer. What a busy connection has at hand should fit.
+/// The size of a buffer. It should hold what a busy connection has waiting.
 const BUFFER_BYTES: usize = 128 << 10;
-/// Most bytes that are copied out: that costs less than memory that is in no cache, and a small message
-/// that is kept for a while does not hold a large buffer.
+/// Up to this many bytes are copied out of a buffer. That costs less than replacing it with cold memory, and a small
+/// message that is kept for long then holds no large buffer.
 const COPIED_BYTES_MAX: usize = 8 << 10;
-/// Buffers that were given away and are looked after, to be offered again once no message holds a part of
-/// them: memory that is new to the process costs a page fault and the kernel's clearing of it.
+/// The most buffers that are tracked after they have gone to the node. They are used again once no message refers to
+/// them, because new memory costs page faults.
 const GIVEN_MAX: usize = 32;
-/// Room for a connection that finds no buffer offered.
+/// The size of the buffer that a connection gets for itself when the ring is empty.
 pub const OWN_BYTES: usize = 16 << 10;
 /// The smallest page of any kernel.
 const PAGE_BYTES_MIN: usize = 4096;
 const _: () = assert!(BUFFERS.is_power_of_two());
 const _: () = assert!(BUFFERS as usize * size_of::<BufRingEntry>() <= PAGE_BYTES_MIN);
 
-/// The ring, and the buffers in it. Never freed, as the kernel may write into them for some time after
-/// the descriptor of the io_uring is closed; a core has one until its process ends.
+/// The ring and its buffers. They are never freed, because the kernel may write to them for some time after the
+/// io_uring is closed.
 pub struct Lent {
-    /// Entries that the kernel reads; the first one's spare field is the ring's end.
+    /// The entries that the kernel reads. The reserved field of the first one is the ring's tail, of which `end` is our
+    /// copy.
     ring: NonNull<BufRingEntry>,
     end: u16,
-    /// What is offered, by the number that the kernel knows it by. Its memory is the kernel's.
+    /// The buffers in the ring, by their IDs. Only the kernel may access their memory.
     offered: ManuallyDrop<[Option<BytesMut>; BUFFERS as usize]>,
+    /// The IDs that have no buffer in the ring.
     vacant: Vec<u16>,
-    /// An empty part of each buffer that was given away, the oldest first.
+    /// An empty handle of each buffer that has gone to the node, the oldest first. It shows when the buffer is free.
     given: VecDeque<BytesMut>,
 }
 
-// SAFETY: the page and the buffers are this value's alone; the kernel writes to them whatever thread has
-// it.
+// SAFETY: this value is the only owner of the page and of the offered buffers, and neither belongs to a thread.
 unsafe impl Send for Lent {}
 
 impl Lent {
-    /// Registers a ring with `uring`.
+    /// Registers an empty ring with `uring`.
     pub fn new(uring: &IoUring) -> io::Result<Self> {
         // SAFETY: sysconf takes an integer, and the page size is always defined.
         let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
@@ -60,7 +63,7 @@ impl Lent {
     fn in_page(uring: &IoUring, page_bytes: usize) -> io::Result<Self> {
         assert!(page_bytes >= PAGE_BYTES_MIN, "a page of {page_bytes} bytes");
         let layout = Layout::from_size_align(page_bytes, page_bytes).expect("a power of two");
-        // SAFETY: the layout's size is not 0.
+        // SAFETY: the layout's size is not zero.
         let page = NonNull::new(unsafe { alloc_zeroed(layout) });
         let page = page.unwrap_or_else(|| handle_alloc_error(layout));
         let lent = Self {
@@ -71,14 +74,12 @@ impl Lent {
             given: VecDeque::new(),
         };
         let at = lent.ring.as_ptr() as u64;
-        // SAFETY: a page that holds all entries, all zero, so that the ring is empty; it is
-        // never freed.
+        // SAFETY: the page holds all entries and is never freed. It is zeroed, so the ring starts empty.
         unsafe { uring.submitter().register_buf_ring_with_flags(at, BUFFERS, GROUP, 0)? };
         Ok(lent)
     }
 
-    /// Offers buffers for those that were given away: earlier ones of which no message holds a part any
-    /// more, or new ones.
+    /// Replaces the buffers that have gone to the node, with earlier ones that are free again or with new ones.
     pub fn fill_up(&mut self) {
         while let Some(id) = self.vacant.pop() {
             let free = self.given.iter_mut().position(|part| part.try_reclaim(BUFFER_BYTES));
@@ -91,10 +92,9 @@ impl Lent {
         let spare = buf.spare_capacity_mut();
         let (at, len) = (spare.as_mut_ptr() as u64, spare.len() as u32);
         let index = (self.end & (BUFFERS - 1)) as usize;
-        // SAFETY: the index is below the number of entries. At most as many are offered as there are
-        // numbers, so the kernel has taken what this entry offered before, and reads none beyond
-        // `end`. The fields are set one by one, as the end of the ring lies in an unused one of the
-        // first entry.
+        // SAFETY: `index` is below `BUFFERS`, so the entry is in the page. There are only `BUFFERS` IDs, so the kernel
+        // has consumed the entry's previous buffer, and it does not read the entry again before the tail moves. The
+        // setters leave the reserved field alone, which in the first entry is the tail.
         unsafe {
             let entry = &mut *self.ring.as_ptr().add(index);
             entry.set_addr(at);
@@ -103,25 +103,25 @@ impl Lent {
         }
         self.offered[id as usize] = Some(buf);
         self.end = self.end.wrapping_add(1);
-        // SAFETY: the address lies in the ring's page and is aligned for a u16; this side writes it
-        // and the kernel reads it. Release shows the entry first.
+        // SAFETY: the tail is an aligned u16 in the page, and only this value writes it. Release ordering makes the
+        // entry visible to the kernel first.
         unsafe {
             let end = BufRingEntry::tail(self.ring.as_ptr()).cast_mut();
             AtomicU16::from_ptr(end).store(self.end, Ordering::Release);
         }
     }
 
-    /// What has arrived in buffer `id`: its first `len` bytes.
+    /// Returns the `len` bytes that the kernel has received into the buffer `id`.
     ///
     /// # Panics
-    /// If the kernel names a buffer that it was not offered, or more bytes than that has.
+    /// If that buffer is not in the ring, or is shorter.
     pub fn received(&mut self, id: u16, len: usize) -> BytesMut {
         let mut buf =
             self.offered[id as usize].take().expect("the kernel names what it was offered");
         assert!(len <= buf.capacity(), "the kernel received past the buffer's end");
         debug_assert!(buf.is_empty());
-        // SAFETY: the kernel has written `len` bytes from the buffer's start on, where its spare
-        // capacity began, and is done with it.
+        // SAFETY: the buffer was empty, and the kernel has written `len` bytes to its start. The assertion above bounds
+        // `len`.
         unsafe { buf.set_len(len) };
         if len > COPIED_BYTES_MAX {
             self.vacant.push(id);
@@ -166,7 +166,7 @@ mod tests {
         drop(lent.received(0, COPIED_BYTES_MAX + 1));
         lent.fill_up();
         assert_eq!((at(&lent), lent.given.len()), (first, 1));
-        // Who holds parts of many does not hold the list.
+        // However many buffers the node holds, the list of them stays bounded.
         let held: Vec<_> = (0..2 * GIVEN_MAX)
             .map(|_| {
                 let buf = lent.received(0, COPIED_BYTES_MAX + 1);

@@ -1,9 +1,9 @@
-//! Runs one core of an OSD (any [`Node`]) on one io_uring: disk, TCP, timers and wake-ups.
+//! The io_uring driver: it runs one [`Node`], such as a core of an OSD, with one ring for the device, TCP, timers and
+//! wake-ups.
 //!
-//! A turn: take what has completed, let the node handle it, close the batch, turn its effects into
-//! submissions, and enter the kernel once to submit and to wait. The ring has a single issuer and
-//! runs its completions when this thread enters (SINGLE_ISSUER, DEFER_TASKRUN), so that nothing
-//! interrupts the node. The device is a registered file. An idle core sleeps in the kernel.
+//! In each *turn* it passes the completions to the node, ends the node's batch, turns the effects into submissions, and
+//! enters the kernel once to submit them and to wait. The ring has a single issuer and runs completions only when this
+//! thread enters it (SINGLE_ISSUER, DEFER_TASKRUN), so nothing interrupts the node. An idle core sleeps in the kernel.
 
 mod companion;
 mod doors;
@@ -51,7 +51,7 @@ use timer::Timer;
 use types::node::{Effect, Input, IoError, IoId, LogLevel, Node};
 use types::time::Instant;
 
-/// Messages from other cores handled in one turn.
+/// The most messages from other cores that one turn handles.
 const HOPS_PER_TURN_MAX: usize = 256;
 /// How long a closed connection may take to send what was queued.
 const LINGER: Duration = Duration::from_millis(800);
@@ -65,18 +65,17 @@ const DEVICE: ring::Fixed = ring::Fixed(0);
 const READS: u16 = 0;
 const WRITES: u16 = 1;
 
-/// What a core may use.
+/// The sockets, the device and the settings that a core runs with.
 pub struct Resources<H> {
-    /// The first may be listened on by other cores too, each with a handle of its own; further ones are
-    /// this core's alone.
+    /// The listening sockets. Other cores may have handles of the first one, and the rest belong to this core alone.
     pub listeners: Vec<TcpListener>,
     pub device: Option<Device>,
     pub port: Port<H>,
-    /// CPU to run on; `None` leaves it to the scheduler.
+    /// The CPU to pin the thread to. `None` leaves that to the scheduler.
     pub cpu: Option<usize>,
-    /// Connections over RDMA, beside those over TCP. Where there is no such device all go over TCP.
+    /// The settings for connections over RDMA. Without them, or without the device, all connections use TCP.
     pub rdma: Option<RdmaConfig>,
-    /// How soon CPUs wake up while this core is busy.
+    /// The limit on the wake-up latency of CPUs, which holds while this core is busy.
     pub cpu_latency: Option<CpuLatency>,
     pub log: crate::LogSink,
 }
@@ -84,7 +83,7 @@ pub struct Resources<H> {
 /// Runs `node` on the calling thread until it asks to exit, and returns its exit code.
 ///
 /// # Errors
-/// If there is no ring: a [`Refused`] is inside.
+/// If the kernel refuses a ring, the error wraps a [`Refused`].
 pub fn run<N: Node>(node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
     Ring::open()?.run(node, resources)
 }
@@ -170,8 +169,8 @@ fn run_on<N: Node>(
 
 /// Binds the calling thread to one CPU.
 pub fn pin(cpu: usize) -> io::Result<()> {
-    // SAFETY: cpu_set_t is a plain bit array, for which zero is the empty set; CPU_SET bounds-checks
-    // its index; the kernel reads size_of::<cpu_set_t>() bytes of it.
+    // SAFETY: `cpu_set_t` is an array of bits, for which zero is the empty set. `CPU_SET` panics if the index is out of
+    // range, and the kernel reads only the size that it is given.
     let set = unsafe {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
         libc::CPU_SET(cpu, &mut set);
@@ -180,27 +179,28 @@ pub fn pin(cpu: usize) -> io::Result<()> {
     if set == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
+/// The driver's state for one core. `H` is the type of the messages between cores.
 struct Core<H> {
     clock: Clock,
     uring: IoUring,
     slab: Slab,
-    /// For what connections receive that hold no buffer.
+    /// The receive buffers for connections to which the node has lent none.
     lent: Lent,
     doors: Doors,
     net: Net,
-    /// While the device is open.
+    /// The RDMA connections, while their device is open.
     rdma: Option<Rdma>,
     device_of_rdma: Option<rdma::Device>,
-    /// Registered with the ring; held for its lock.
+    /// The store's device, which is also the ring's registered file. This handle holds its lock.
     device: Option<Arc<Device>>,
-    /// Does what the ring cannot; begun by the first such request.
+    /// The thread for blocking requests, which the first of them starts.
     helper: Option<Helper>,
     durability: Durability,
-    /// For what is read. Without a device, or where the kernel registers no memory, there is none.
+    /// The registered memory for reads. There is none without a device, or if the kernel refuses to register it.
     pool: Option<Pool>,
-    /// For what the node writes.
+    /// The registered memory in which the node builds its writes.
     records: Option<Rc<Pool>>,
-    /// For large reads and large frames.
+    /// The memory for large reads and large frames.
     slabs: Rc<Slabs>,
     port: Port<H>,
     cpu_latency: Watch,
@@ -228,8 +228,9 @@ impl<H> Core<H> {
             uring.submitter().register_files(&[device.fd()])?;
             let (reads, writes) = (Pool::for_reads(&slabs), Pool::for_writes(&slabs));
             let parts = [reads.as_iovec(), writes.as_iovec()];
-            // SAFETY: a pool's memory lives as long as the pool and every piece of it, and those in
-            // operations under way are never freed (see `Drop`); the kernel pins the pages.
+            // SAFETY: each piece of a pool keeps the pool's memory allocated. An operation owns its piece until its
+            // completion, and dropping the core leaks the operations in flight. The kernel accesses the memory only for
+            // those operations.
             match unsafe { uring.submitter().register_buffers(&parts) } {
                 Ok(()) => (pool, records) = (Some(reads), Some(Rc::new(writes))),
                 Err(e) => {
@@ -280,7 +281,8 @@ impl<H> Core<H> {
         Ok(core)
     }
 
-    /// Sets up what the kernel polls. Where it cannot, the core logs why and uses interrupts.
+    /// Turns on the kernel's polling of network cards and of the device. Where that fails, the core logs why and uses
+    /// interrupts.
     fn use_polling(&mut self, polling: Polling) {
         if !polling.napi.is_zero() {
             let micros = u32::try_from(polling.napi.as_micros()).unwrap_or(u32::MAX);
@@ -292,7 +294,7 @@ impl<H> Core<H> {
         let Some(device) = self.device.as_ref().filter(|_| polling.reads) else { return };
         let opened = PolledReads::new(device.fd()).and_then(|polled| {
             if let Some(pool) = &self.pool {
-                // SAFETY: each read in flight owns a piece of the pool, which keeps its memory.
+                // SAFETY: each read in flight owns a piece of the pool, which keeps the pool's memory allocated.
                 unsafe { polled.register_buffers(&[pool.as_iovec()])? };
             }
             Ok(polled)
@@ -307,18 +309,16 @@ impl<H> Core<H> {
         (self.log)(self.clock.now(), LogLevel::Warn, text);
     }
 
-    /// Submits one operation. `op` owns every buffer that `entry` points to, and stays in the slab
-    /// until its last completion.
+    /// Queues one operation. `op` must own all memory that `entry` points to.
     fn submit(&mut self, op: Op, entry: squeue::Entry) {
         let entry = entry.user_data(self.slab.insert(op));
         loop {
-            // SAFETY: the memory that `entry` points to is owned by `op`, which the slab keeps (and
-            // never moves on the heap) until the kernel has answered; descriptors are kept open by
-            // `Net` and `Device` until no operation on them is under way.
+            // SAFETY: `op` owns the memory that `entry` points to. That memory is on the heap, so it does not move with
+            // `op`, which the slab keeps until its last completion.
             if unsafe { self.uring.submission().push(&entry) }.is_ok() {
                 return;
             }
-            // The submission queue is full: hand it over and go on.
+            // The submission queue is full, so the kernel must take its entries first.
             if let Err(e) = self.uring.submit()
                 && !is_transient(&e)
             {
@@ -387,7 +387,7 @@ impl<H> Core<H> {
             false => opcode::Read::new(DEVICE, at, left).offset(offset).build(),
         };
         match self.polled_reads.as_mut().filter(|polled| polled.has_room()) {
-            // SAFETY: `op` owns the buffer, and the slab keeps it until its completion is handled.
+            // SAFETY: `op` owns the buffer, which is on the heap, and the slab keeps `op` until its completion.
             Some(polled) => unsafe { polled.push(&entry.user_data(self.slab.insert(op))) },
             None => self.submit(op, entry),
         }
@@ -412,14 +412,15 @@ impl<H> Core<H> {
         self.submit(Op::Flush { io }, entry.flags(how));
     }
 
-    /// Which of the registered buffers `bytes` lies in. What was read may be written as it is.
+    /// Returns the index of the registered buffer that contains `bytes`. The node may write what it has read, so that
+    /// can be either pool.
     fn registered(&self, bytes: &[u8]) -> Option<u16> {
         let is_in = |pool: Option<&Pool>| pool.is_some_and(|pool| pool.holds(bytes));
         let writes = is_in(self.records.as_deref()).then_some(WRITES);
         writes.or_else(|| is_in(self.pool.as_ref()).then_some(READS))
     }
 
-    /// Enters the kernel: submits, and waits for a completion, a message or `deadline`.
+    /// Enters the kernel to submit. Unless work is pending, it then sleeps until a completion, a message or `deadline`.
     fn enter(&mut self, deadline: Instant) -> io::Result<()> {
         self.lent.fill_up();
         if let Some(polled) = &mut self.polled_reads {
@@ -462,7 +463,7 @@ impl<H> Core<H> {
         result.or_else(|e| if is_transient(&e) { Ok(()) } else { Err(e) })
     }
 
-    /// Gives the node what has completed, and says how much that was.
+    /// Passes the completions to the node, and returns their number.
     fn reap<N: Node<Hop = H>>(&mut self, node: &mut N, effects: &mut Vec<Effect<H>>) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
         completions.extend(
@@ -474,7 +475,7 @@ impl<H> Core<H> {
         if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, &mut completions)) {
             self.warn("the device has no polled queues, so reads use interrupts");
         }
-        // One reading for the batch: the completions had all arrived by then.
+        // One reading of the clock serves the batch, because all of it has arrived by now.
         let (now, mut events) = (self.clock.now(), 0);
         completions.iter().for_each(|(key, ..)| self.slab.prefetch(*key));
         for (key, result, flags) in completions.drain(..) {
@@ -497,6 +498,7 @@ impl<H> Core<H> {
         events
     }
 
+    /// Handles one completion, and returns the node's input unless the operation continues.
     fn completed(&mut self, op: Op, result: i32, flags: u32) -> Option<Input<H>> {
         match op {
             Op::Accept { listener } => {
@@ -570,8 +572,8 @@ impl<H> Core<H> {
         }
         let done = buf.len() + result as usize;
         assert!(done <= len, "the kernel read {done} bytes into a request of {len}");
-        // SAFETY: the kernel has written `result` bytes from the buffer's end on; `done` is at most
-        // `len`, which the buffer was made for.
+        // SAFETY: the kernel has written `result` bytes behind the buffer's contents. The assertion above keeps the
+        // total within `len`, for which the buffer was allocated.
         unsafe { buf.advance(result as usize) };
         if done == len {
             return Some(Input::ReadDone { io, result: Ok(buf.freeze()) });
@@ -586,10 +588,10 @@ impl<H> Core<H> {
         None
     }
 
-    /// Sends what was queued before the process ends, for a bounded time.
+    /// Closes all connections before the core exits, and waits a bounded time for them to send what is queued.
     fn finish(&mut self) -> io::Result<()> {
         let end = self.clock.now().mono + LINGER;
-        // What follows is no work, and its deadline would not be looked at.
+        // These would keep the core awake, or set deadlines that the loop below never handles.
         self.cpu_latency = Watch::default();
         self.busy_poll = BusyPoll::new(Duration::ZERO);
         self.polled_reads = None;
@@ -612,7 +614,7 @@ impl<H> Core<H> {
                     continue;
                 }
                 match self.slab.remove(key) {
-                    // Nothing new is begun: only sends are carried on.
+                    // Only the operations of connections are continued.
                     op @ (Op::Send { .. }
                     | Op::Recv { .. }
                     | Op::RecvLent { .. }
@@ -631,8 +633,8 @@ impl<H> Core<H> {
 
 impl<H> Drop for Core<H> {
     fn drop(&mut self) {
-        // Closing a ring cancels what is under way only some time later, and until then the kernel
-        // may write into these buffers: they live as long as the process.
+        // Closing a ring cancels its operations only some time later, and until then the kernel may write to their
+        // buffers. So those are leaked.
         std::mem::forget(std::mem::take(&mut self.slab));
     }
 }

@@ -1,4 +1,7 @@
-//! TCP connections of one core.
+//! The TCP connections of one core, on its io_uring.
+//!
+//! A connection has at most one receive and one send in flight, which keeps its bytes in order. Its socket stays open
+//! until both have completed, so that the descriptor cannot be reused under them.
 
 use super::lent;
 use super::ops::{Op, SendBatch};
@@ -16,19 +19,20 @@ use types::fixed_map::FixedMap;
 use types::node::{CloseReason, ConnId, CoreId, Input};
 use types::time::Instant;
 
-/// Batches that are kept for later sends.
+/// The most send batches that are kept for reuse.
 const SPARE_BATCHES_MAX: usize = 64;
 
 pub struct Net {
     conns: FixedMap<ConnId, Conn>,
-    /// Closed connections that still send, by when they are cut off.
+    /// The closed connections that are still sending, by the time at which they are cut off.
     lingering: BTreeMap<(Instant, ConnId), ()>,
     accepted_next: u64,
     pub(super) outbox: Outbox,
-    /// Connections for which there was no socket, or that were given up, and the error's number.
+    /// The connections whose failure the node has not been told yet, each with its errno. They got no socket, or were
+    /// given up.
     failed: Vec<(ConnId, i32)>,
-    /// Batches to use again, the last one first: it is still in the CPU's cache. The kernel knows a
-    /// batch by its address, which the box keeps.
+    /// A stack of batches for reuse, so that the next one is still in the CPU's cache. They are boxed because the
+    /// kernel gets their addresses.
     #[allow(clippy::vec_box)]
     spare: Vec<Box<SendBatch>>,
     pub hang_ups: HangUps,
@@ -36,19 +40,19 @@ pub struct Net {
 
 struct Conn {
     stream: TcpStream,
-    /// Behind what a send that is under way has taken.
+    /// The bytes that wait behind the send in flight.
     queue: VecDeque<Bytes>,
     sending: bool,
-    /// Operations under way; the descriptor stays open until there are none.
+    /// The number of operations in flight. The socket is closed only when there are none.
     ops: u32,
     state: State,
 }
 
-/// Why a receive has brought nothing.
+/// Why a receive has returned no bytes.
 enum Ended<H> {
-    /// Not now: it is to be asked for again.
+    /// The cause is temporary, so the receive must be submitted again.
     Again,
-    /// For good, and what the node is told.
+    /// The connection has ended. This is the node's input, unless it knows already.
     For(Option<Input<H>>),
 }
 
@@ -56,15 +60,16 @@ enum Ended<H> {
 enum State {
     Connecting,
     Open,
-    /// The node has closed it; the queue is still sent.
+    /// The node has closed the connection, and the queue is sent until this time.
     Lingering(Instant),
-    /// Shut down; waits for its operations to end.
+    /// The socket is shut down, and waits for its operations to complete.
     Shut,
 }
 
-/// What an accept has brought.
+/// Takes ownership of the socket that an accept has returned. `result` must come from that completion, and be used only
+/// once.
 pub fn accepted(result: i32) -> Option<TcpStream> {
-    // SAFETY: the kernel has just given this process a new descriptor, which has no other owner.
+    // SAFETY: the result of an accept is a new descriptor, which has no other owner.
     (result >= 0).then(|| unsafe { TcpStream::from_raw_fd(result) })
 }
 
@@ -98,7 +103,7 @@ impl Net {
         !self.failed.is_empty()
     }
 
-    /// What the node is told of such a connection: it tries again, later each time.
+    /// Returns the node's input for a connection that has failed outside a completion.
     pub fn failed<H>(&mut self) -> Option<Input<H>> {
         let (conn, errno) = self.failed.pop()?;
         Some(Input::Closed { conn, reason: CloseReason::Os(errno) })
@@ -108,7 +113,7 @@ impl Net {
         self.conns.get(&conn).is_some_and(|c| c.state == State::Open)
     }
 
-    /// Ends a connection, if it is open, as if the network had: the node hears of it.
+    /// Ends a connection as a network failure would, so that the node reconnects. Returns whether it was open.
     pub fn give_up(&mut self, conn: ConnId) -> bool {
         let was_open = self.is_open(conn);
         if was_open {
@@ -122,7 +127,7 @@ impl Net {
         self.conns.keys().copied().collect()
     }
 
-    /// Nothing waits to be sent.
+    /// Whether no connection has anything left to send.
     pub fn is_drained(&self) -> bool {
         self.conns.values().all(|c| c.state == State::Shut)
     }
@@ -159,7 +164,7 @@ impl Net {
         Some(Input::Closed { conn, reason: CloseReason::Os(errno) })
     }
 
-    /// One operation of `conn` has ended.
+    /// Counts the completion of an operation of `conn`.
     fn ended(&mut self, conn: ConnId) -> Option<&mut Conn> {
         let c = self.conns.get_mut(&conn)?;
         c.ops -= 1;
@@ -173,7 +178,7 @@ impl Net {
             }
             c.state = State::Shut;
             c.queue.clear();
-            // Ends receives and sends that are under way.
+            // This completes the receive and the send in flight.
             let _ = c.stream.shutdown(Shutdown::Both);
         }
         self.forget_if_done(conn);
@@ -185,7 +190,7 @@ impl Net {
         }
     }
 
-    /// The connection broke: the node is told, once.
+    /// Shuts a failed connection down, and returns the node's input unless the node has closed it or been told already.
     fn broke<H>(&mut self, conn: ConnId, reason: CloseReason) -> Option<Input<H>> {
         let was_open = self.conns.get(&conn).is_some_and(|c| c.state == State::Open);
         self.shut(conn);
@@ -197,7 +202,7 @@ impl<H> Core<H> {
     pub fn connect(&mut self, conn: ConnId, addr: SocketAddr) {
         let (storage, len) = sockaddr(addr);
         let family = i32::from(storage.ss_family);
-        // SAFETY: socket takes integers and returns a new descriptor or -1.
+        // SAFETY: socket takes only integers, and returns a new descriptor or -1.
         let fd = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) };
         if fd < 0 {
             let errno = std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO);
@@ -221,10 +226,10 @@ impl<H> Core<H> {
         if !buf.is_empty() {
             return self.recv_into(conn, buf);
         }
-        // Lent again once it is dropped, or freed.
+        // An empty buffer leaves the choice to the driver, which uses the shared ones.
         drop(buf);
         let Some(fd) = self.begin_recv(conn) else { return };
-        // The length is the buffer's.
+        // A length of 0 means the length of the buffer that the kernel selects.
         let entry = opcode::Recv::new(fd, std::ptr::null_mut(), 0).buf_group(lent::GROUP).build();
         self.submit(Op::RecvLent { conn }, entry.flags(squeue::Flags::BUFFER_SELECT));
     }
@@ -254,13 +259,13 @@ impl<H> Core<H> {
         };
         let len = buf.len() + n;
         assert!(len <= buf.capacity(), "the kernel received past the buffer's end");
-        // SAFETY: the kernel has written `n` bytes into the spare capacity, which starts at the old
-        // length.
+        // SAFETY: the kernel has written `n` bytes to the spare capacity, which starts at the old length. The assertion
+        // above bounds `len`.
         unsafe { buf.set_len(len) };
         Some(Input::Received { conn, buf })
     }
 
-    /// `id`: the buffer that the kernel has taken; none where nothing arrived.
+    /// Handles a receive into the shared buffers. `id` is the buffer that the kernel has taken, if any.
     pub fn received_lent(
         &mut self,
         conn: ConnId,
@@ -271,7 +276,7 @@ impl<H> Core<H> {
         match (self.bytes_received(conn, result), buf) {
             (Ok(_), Some(buf)) => Some(Input::Received { conn, buf }),
             (Ok(n), None) => unreachable!("{n} bytes arrived in no buffer"),
-            // Bytes wait, and all buffers are taken.
+            // Bytes are waiting, but all shared buffers are in use.
             (Err(Ended::Again), _) => {
                 self.recv_into(conn, BytesMut::with_capacity(lent::OWN_BYTES));
                 None
@@ -280,7 +285,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// How many bytes a receive has brought.
+    /// Counts the completion of a receive, and returns its number of bytes.
     fn bytes_received(&mut self, conn: ConnId, result: i32) -> Result<usize, Ended<H>> {
         let Some(c) = self.net.ended(conn) else { return Err(Ended::For(None)) };
         if c.state != State::Open {
@@ -316,15 +321,15 @@ impl<H> Core<H> {
         }
     }
 
-    /// Submits what the turn's effects send: all that goes to one connection together, so that
-    /// neither end wakes up for the first of many messages.
+    /// Submits the turn's sends, with one operation for each connection, so that the peer does not wake up for the
+    /// first of many messages.
     pub fn send_all(&mut self) {
         let mut conns = std::mem::take(&mut self.net.outbox.conns);
         conns.drain(..).for_each(|conn| self.send_next(conn));
         self.net.outbox.conns = conns;
     }
 
-    /// Submits the head of the queue unless a send is under way: order is kept by having one.
+    /// Submits the front of a connection's queue, unless a send is in flight.
     fn send_next(&mut self, conn: ConnId) {
         let Some(c) = self.net.conns.get_mut(&conn) else { return };
         if c.sending || c.queue.is_empty() {

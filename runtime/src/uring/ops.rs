@@ -1,4 +1,4 @@
-//! Operations under way in the ring, and the memory that the kernel may touch meanwhile.
+//! The operations in flight in the ring, and the memory that the kernel may access for them.
 
 use crate::pool::ReadBuf;
 use bytes::{Buf, Bytes, BytesMut};
@@ -6,7 +6,7 @@ use io_uring::types::Timespec;
 use std::collections::VecDeque;
 use types::node::{ConnId, IoId};
 
-/// One submission. Owns its buffers, whose heap addresses do not change when the value moves.
+/// One operation. It owns its buffers, which are on the heap and so keep their addresses when the value moves.
 pub enum Op {
     Accept {
         listener: usize,
@@ -19,7 +19,7 @@ pub enum Op {
         conn: ConnId,
         buf: BytesMut,
     },
-    /// Into one of the buffers that the connections share.
+    /// A receive into one of the buffers that the connections share.
     RecvLent {
         conn: ConnId,
     },
@@ -27,7 +27,7 @@ pub enum Op {
         conn: ConnId,
         batch: Box<SendBatch>,
     },
-    /// `buf` holds what has been read so far of `len` bytes from `offset`.
+    /// A read of `len` bytes at `offset`. `buf` holds the bytes that have been read so far.
     Read {
         io: IoId,
         offset: u64,
@@ -43,24 +43,26 @@ pub enum Op {
     Flush {
         io: IoId,
     },
+    /// A poll of the eventfd through which other threads wake the core.
     Wake,
     /// A poll of the companion's descriptor.
     Companion,
     Timeout {
         _time: Box<Timespec>,
     },
-    /// Ends accepts.
+    /// A cancellation of accepts or polls.
     Cancel,
-    /// A poll of one of RDMA's descriptors, since the device had been `opened` so often.
+    /// A poll of one of RDMA's descriptors. `opened` counts the openings of the device, so that a poll from an earlier
+    /// one can be ignored.
     Rdma {
         opened: u32,
         token: u64,
     },
-    /// A free slot.
+    /// The content of a free slot in the slab.
     Shared,
 }
 
-/// Buffers of one sendmsg, with the vectors that describe them to the kernel.
+/// The buffers of one sendmsg, with the header and the vectors that describe them to the kernel.
 pub struct SendBatch {
     pub header: libc::msghdr,
     pub vectors: Vec<libc::iovec>,
@@ -72,21 +74,21 @@ impl SendBatch {
 
     pub fn new() -> Box<Self> {
         Box::new(Self {
-            // SAFETY: msghdr is plain data; all zero means no name, no vectors, no control data.
+            // SAFETY: `msghdr` consists of integers and raw pointers, and zero means no address, no vectors and no
+            // control data.
             header: unsafe { std::mem::zeroed() },
             vectors: Vec::with_capacity(Self::BUFFERS_MAX),
             bufs: Vec::with_capacity(Self::BUFFERS_MAX),
         })
     }
 
-    /// Points the header at the vectors and these at the buffers. Call once `self` is boxed, and
-    /// change nothing until the kernel has answered.
+    /// Points the vectors at the buffers, and the header at the vectors. The batch must not change again before its
+    /// completion.
     pub fn prepare(&mut self) {
         self.vectors.clear();
         for buf in &self.bufs {
             match self.vectors.last_mut() {
-                // Small frames are cut from one piece of memory, one behind the other: the kernel takes
-                // several as one for less than each by itself.
+                // Small frames are often adjacent in memory, and one vector costs the kernel less than several.
                 Some(v) if v.iov_base as usize + v.iov_len == buf.as_ptr() as usize => {
                     v.iov_len += buf.len()
                 }
@@ -100,7 +102,7 @@ impl SendBatch {
         self.header.msg_iovlen = self.vectors.len() as _;
     }
 
-    /// The kernel has taken the first `bytes`: what it has not goes first in `queue` again.
+    /// Empties the batch after the kernel has sent its first `bytes`. The rest returns to the front of `queue`.
     pub fn finish(&mut self, mut bytes: usize, queue: &mut VecDeque<Bytes>) {
         let taken = |buf: &&Bytes| {
             let whole = buf.len() <= bytes;
@@ -116,7 +118,8 @@ impl SendBatch {
     }
 }
 
-/// Slots by user data. A slot is used again only after its operation's last completion.
+/// The operations in flight, indexed by the user data of their submissions. A slot is reused only after its operation's
+/// last completion.
 #[derive(Default)]
 pub struct Slab {
     slots: Vec<Op>,
@@ -149,7 +152,7 @@ impl Slab {
         }
     }
 
-    /// A copy of a multishot operation that goes on. Only accepts are multishot.
+    /// Returns a copy of a multishot operation that stays in flight. Only accepts are multishot.
     pub fn peek(&self, key: u64) -> Op {
         match &self.slots[key as usize] {
             Op::Accept { listener } => Op::Accept { listener: *listener },

@@ -8,7 +8,7 @@ use io_uring::{IoUring, squeue};
 use std::io;
 use std::os::fd::RawFd;
 
-/// Reads in flight, at most. Further ones complete by interrupt.
+/// The most polled reads in flight. Further ones complete by interrupt.
 const DEPTH: u32 = 256;
 
 pub(super) struct PolledReads {
@@ -31,7 +31,8 @@ impl PolledReads {
     /// # Safety
     /// The memory must stay allocated while any read of this ring is in flight.
     pub unsafe fn register_buffers(&self, buffers: &[libc::iovec]) -> io::Result<()> {
-        // SAFETY: the caller's promise.
+        // SAFETY: the kernel accesses the buffers only for reads of this ring, during which the caller keeps them
+        // allocated.
         unsafe { self.uring.submitter().register_buffers(buffers) }
     }
 
@@ -49,7 +50,7 @@ impl PolledReads {
     /// # Safety
     /// The buffer of `entry` must stay valid until [`PolledReads::reap`] has returned its completion.
     pub unsafe fn push(&mut self, entry: &squeue::Entry) {
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller keeps the buffer valid until the completion.
         unsafe { self.uring.submission().push(entry) }.expect("the queue holds DEPTH entries");
         self.in_flight += 1;
     }

@@ -1,4 +1,7 @@
-//! RDMA on the core's ring: its descriptors are polled there, and its events become inputs.
+//! Joins a core's RDMA connections to its io_uring.
+//!
+//! The ring polls the descriptors of [`Rdma`], and its events become the node's inputs. This file also falls back to
+//! TCP, returns to RDMA when a peer can be reached again, and reopens a device that has failed.
 
 use super::Core;
 use super::ops::Op;
@@ -13,10 +16,10 @@ use std::time::Duration;
 use types::node::{ConnId, Effect, Input, LogLevel, Node, Transport, Transports};
 use types::time::Instant;
 
-/// From a device that has failed, or was not there, to the next time that it is opened.
+/// The pause before a device that has failed, or was missing, is opened again.
 const OPEN_AGAIN: Duration = Duration::from_secs(5);
 
-/// Connections of the node that RDMA carries.
+/// The node's connections that use RDMA. The node reads this set to report the transport of a session.
 #[derive(Debug, Default)]
 pub struct Carried(RefCell<BTreeSet<ConnId>>);
 
@@ -26,15 +29,15 @@ impl Transports for Carried {
     }
 }
 
-/// What is wanted of a device, and what stays when it fails.
+/// The settings of an RDMA device, and the state that outlives its failures.
 pub struct Device {
     config: RdmaConfig,
     listen: Vec<SocketAddr>,
-    /// How often it was opened. Polls of an earlier time are late.
+    /// How often the device has been opened. A poll from an earlier opening is ignored.
     opened: u32,
-    /// [`Instant::NEVER`] while it is open.
+    /// When to open the device. It is [`Instant::NEVER`] while the device is open.
     open_at: Instant,
-    /// Why it could not be opened last, which is said once.
+    /// The latest error of opening the device, so that it is logged only once.
     why: String,
     accepted_next: ConnId,
     reach: Reach,
@@ -42,7 +45,7 @@ pub struct Device {
 }
 
 impl<H> Core<H> {
-    /// Where the device cannot be had, everything goes over TCP until it can.
+    /// Starts to use RDMA. Until the device can be opened, all connections use TCP.
     pub(super) fn use_rdma(&mut self, config: RdmaConfig, listeners: &[TcpListener]) {
         self.device_of_rdma = Some(Device {
             listen: listeners.iter().filter_map(|l| l.local_addr().ok()).collect(),
@@ -97,7 +100,8 @@ impl<H> Core<H> {
                 let polls = ring::CancelBuilder::fd(ring::Fd(fd)).all();
                 self.submit(Op::Cancel, opcode::AsyncCancel2::new(polls).build());
             }
-            // Before the descriptors are closed. What cannot be submitted now holds them until the ring ends.
+            // The cancellations name descriptors, so they must reach the kernel before those are closed. If this fails,
+            // the polls keep the device's files open until the ring ends.
             let _ = self.uring.submit();
             self.slabs.forget_registered();
             self.rdma = None;
@@ -111,7 +115,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// When [`Core::turn_rdma`] has something to do by itself.
+    /// Returns the latest time for the next [`Core::turn_rdma`].
     pub(super) fn rdma_deadline(&self) -> Instant {
         let Some(device) = &self.device_of_rdma else { return Instant::NEVER };
         let Some(rdma) = &self.rdma else { return device.open_at };
@@ -122,6 +126,7 @@ impl<H> Core<H> {
         rdma.deadline().min(test)
     }
 
+    /// Starts to connect over RDMA. Returns false if the connection must use TCP.
     pub(super) fn connect_rdma(&mut self, conn: ConnId, addr: SocketAddr) -> bool {
         let Some(device) = &mut self.device_of_rdma else { return false };
         if device.config.except.contains(&addr) {
@@ -136,7 +141,7 @@ impl<H> Core<H> {
         is_begun
     }
 
-    /// A connection of the node's has been made over TCP, or not.
+    /// Records whether a TCP connection of the node could be opened.
     pub(super) fn opened_over_tcp(&mut self, conn: ConnId, is_open: bool) {
         if let Some(device) = &mut self.device_of_rdma {
             device.reach.opened(self.clock.now().mono, conn, is_open);
@@ -156,7 +161,8 @@ impl<H> Core<H> {
         }
     }
 
-    /// RDMA reaches a peer, or still does not.
+    /// Handles the result of a test. If RDMA reaches the peer, the TCP connections to it are ended, so that the node
+    /// reconnects.
     fn tested(&mut self, addr: SocketAddr, arrived: bool) {
         let Some(device) = &mut self.device_of_rdma else { return };
         let now = self.clock.now();
@@ -168,12 +174,13 @@ impl<H> Core<H> {
         }
     }
 
-    /// If it has this connection.
+    /// Returns the RDMA connections if `conn` is one of them.
     pub(super) fn rdma_of(&mut self, conn: ConnId) -> Option<&mut Rdma> {
         self.rdma.as_mut().filter(|rdma| rdma.has(conn))
     }
 
-    /// A TCP connection that is this core's: the node's at once, or RDMA looks what it wants.
+    /// Takes an accepted TCP connection. It goes to the node at once, unless it may be the set-up of an RDMA
+    /// connection.
     pub(super) fn take(&mut self, stream: TcpStream) -> Option<Input<H>> {
         let now = self.clock.now().mono;
         match self.rdma.as_mut().filter(|rdma| rdma.peeks()) {
@@ -185,7 +192,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// Posts what the turn's effects send.
+    /// Posts the work requests for the turn's effects.
     pub(super) fn flush_rdma(&mut self) {
         if let Some(rdma) = &mut self.rdma {
             rdma.flush();
@@ -203,7 +210,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// A descriptor is ready that was polled when the device had been `opened` so often.
+    /// Handles a completed poll, unless the device has been reopened since it was submitted.
     pub(super) fn rdma_ready(&mut self, opened: u32, token: u64) {
         let now = self.clock.now().mono;
         if let (Some(rdma), Some(device)) = (&mut self.rdma, &self.device_of_rdma)
@@ -213,7 +220,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// The node has closed a connection.
+    /// Closes a connection for the node. Returns false if it does not use RDMA.
     pub(super) fn close_rdma(&mut self, conn: ConnId) -> bool {
         let now = self.clock.now().mono;
         let Some(rdma) = self.rdma_of(conn) else { return false };
@@ -234,7 +241,7 @@ impl<H> Core<H> {
         }
     }
 
-    /// Gives the node what has come, and says how much that was.
+    /// Passes RDMA's events to the node, and returns their number.
     pub(super) fn turn_rdma<N: Node<Hop = H>>(
         &mut self,
         node: &mut N,
@@ -260,7 +267,7 @@ impl<H> Core<H> {
         events
     }
 
-    /// The same when the node has ended.
+    /// Lets the connections finish their sends after the node has exited. Events are dropped.
     pub(super) fn turn_rdma_alone(&mut self) {
         let now = self.clock.now().mono;
         if let Some(rdma) = &mut self.rdma {

@@ -1,4 +1,4 @@
-//! The io_uring of one core before it runs, and why the kernel refuses one.
+//! The creation of a core's io_uring, and the explanation of why the kernel refuses one.
 
 use super::lent::Lent;
 use super::{Companion, Polling, Resources, run_on};
@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 use types::node::Node;
 
-/// Submissions and completions that a ring has room for: 200 KiB, which the kernel locks.
+/// The entries of the submission queue and of the completion queue. They take 200 KiB of locked memory.
 const USUAL: (u32, u32) = (1024, 8192);
-/// Where so little memory may be locked that this is too much: three pages, with the ring of receive
-/// buffers, so that five fit into the 64 KiB that users and containers often have. What completes
-/// beyond it the kernel keeps until there is room.
+/// The entries if little memory may be locked. With the receive buffers' ring they take three pages, so that five rings
+/// fit in the 64 KiB that users and containers often have. The kernel keeps completions that overflow.
 const SMALL: (u32, u32) = (64, 128);
-/// The kernel counts the memory of a process that has just ended for some time.
+/// How long to retry when locked memory is short. The kernel still counts that of a process that has just ended.
 const MEMORY_PATIENCE: Duration = Duration::from_secs(1);
 
-/// A ring that no thread has begun to use: all cores have theirs before the first one starts.
+/// A ring that no thread has used yet. A daemon opens those of all cores first, so that either all or none run on
+/// io_uring.
 pub struct Ring {
     pub(super) uring: IoUring,
     pub(super) lent: Lent,
@@ -25,19 +25,19 @@ pub struct Ring {
     is_small: bool,
 }
 
-/// Why there is no ring. Displays as one sentence with the cause and what helps.
+/// Why the kernel refuses a ring. It displays as one sentence with the cause and the remedy.
 #[derive(Debug)]
 pub enum Refused {
-    /// By a seccomp profile.
+    /// A seccomp profile forbids io_uring.
     Forbidden,
-    /// By the setting kernel.io_uring_disabled, which has this value.
+    /// The sysctl kernel.io_uring_disabled has this value, as by default on RHEL 9.
     Disabled(String),
-    /// By a security module.
+    /// A security module such as SELinux denies io_uring.
     Denied,
     Absent,
-    /// The kernel's release.
+    /// The kernel, of this release, lacks a feature.
     Old(String),
-    /// Bytes that may be locked.
+    /// Memory is short. This is the limit on locked bytes, if there is one.
     Memory(Option<u64>),
     Other(io::Error),
 }
@@ -117,7 +117,7 @@ impl Refused {
 }
 
 impl Ring {
-    /// A ring of the usual size, or a small one where that is all that may be locked.
+    /// Opens a ring of the usual size, or a small one if too little memory may be locked.
     pub fn open() -> Result<Self, Refused> {
         let is_short = |e: &io::Error| e.raw_os_error() == Some(libc::ENOMEM);
         match Self::of_size(USUAL) {
@@ -140,7 +140,7 @@ impl Ring {
             .setup_single_issuer()
             .setup_defer_taskrun()
             .setup_taskrun_flag()
-            // The thread that enables it is its issuer.
+            // The ring starts disabled, because the thread that enables it becomes its only issuer.
             .setup_r_disabled()
             .setup_cqsize(completions)
             .build(submissions)?;
@@ -168,7 +168,7 @@ impl Ring {
         run_on(self, node, companion, resources)
     }
 
-    /// What is to be logged of it.
+    /// Returns a warning for the log if the ring is a small one.
     pub(super) fn remark(&self) -> Option<String> {
         let bytes = limits::locked_bytes_max().filter(|_| self.is_small)?;
         Some(format!(

@@ -1,4 +1,4 @@
-//! The ring against real files and sockets.
+//! Tests of the drivers with real files and sockets.
 
 use super::*;
 use crate::hop::mesh;
@@ -309,14 +309,14 @@ fn so_it_is_of_a_block_device_on_glommio() {
     discard_on_a_loop_device("glommio-discard-loop", crate::glommio_driver::run);
 }
 
-/// A block device over a file. Both go when it does.
+/// A loop device over a file. Dropping it removes both.
 struct Loop {
     file: PathBuf,
     device: PathBuf,
 }
 
 impl Loop {
-    /// Why there is none, where the machine gives this process none.
+    /// Returns the reason if this process cannot have a loop device.
     fn over(file: PathBuf, contents: &[u8]) -> Result<Self, String> {
         std::fs::write(&file, contents).unwrap();
         let made = Command::new("losetup").args(["--find", "--show"]).arg(&file).output();
@@ -355,7 +355,7 @@ fn discard_on_a_loop_device(name: &str, run: Run<Discarder>) {
     assert_eq!((allocated(), discards() - before), (7 * BLOCK_SIZE as u64, 1));
 }
 
-/// Writes what it has joined in the memory that it was lent, then reads it.
+/// Builds a write in the memory that the driver has lent, and then reads it back.
 #[derive(Default)]
 struct Joiner(Option<Rc<dyn WriteMemory>>);
 impl Node for Joiner {
@@ -473,7 +473,7 @@ fn send_thrice(run: Run<Talker>) {
     assert_eq!(core.join().unwrap(), 1, "sends");
 }
 
-/// What a send that is under way has taken is not cut off by a close.
+/// A close does not cut off a send in flight.
 #[test]
 fn a_connection_that_sends_is_not_drained() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -501,8 +501,8 @@ fn a_connection_that_sends_is_not_drained() {
     }
 }
 
-/// Sends back what it receives, and lends for the next receive what is left of the buffer: nothing in
-/// it, and sometimes room.
+/// Sends back what it receives. For the next receive it lends the rest of the buffer, which is empty and may have
+/// capacity.
 struct Echo;
 impl Node for Echo {
     type Hop = ();
@@ -615,7 +615,7 @@ fn so_they_do_on_glommio() {
     share_a_socket(10_000, crate::glommio_driver::run);
 }
 
-/// At a time.
+/// The number of clients that connect at the same time.
 const CLIENTS: usize = 4;
 
 fn share_a_socket(connections: i32, run: fn(Doorman, Resources<()>) -> io::Result<i32>) {

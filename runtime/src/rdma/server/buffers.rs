@@ -56,7 +56,7 @@ impl Buffers {
         Self { pool, piece_bytes, slabs: slabs.clone(), context: context.clone() }
     }
 
-    /// A piece to receive a message into.
+    /// Takes a piece to receive a message into.
     pub fn take_piece(&mut self) -> Option<u32> {
         self.pool.take()
     }
@@ -75,7 +75,8 @@ impl Buffers {
     /// # Safety
     /// The receive into `piece` has completed.
     pub unsafe fn take_message(&mut self, piece: u32, len: usize) -> (Bytes, u32) {
-        // SAFETY: the device is done with the piece, as the caller promises.
+        // SAFETY: the caller guarantees that the receive has completed. A piece that is lent is replaced by `next`, so
+        // it is not posted again.
         unsafe {
             match (len > COPIED_BYTES_MAX).then(|| self.pool.take()).flatten() {
                 Some(next) => (self.pool.lend(piece, len), next),
@@ -84,7 +85,7 @@ impl Buffers {
         }
     }
 
-    /// Memory for `len` bytes, which the device may write.
+    /// Returns memory for `len` bytes, which the device may write.
     pub fn room(&mut self, len: usize) -> Result<Buffer, Error> {
         if let Some(piece) = (len <= self.piece_bytes).then(|| self.pool.take()).flatten() {
             return Ok(Buffer::Piece { piece, len });
@@ -95,7 +96,8 @@ impl Buffers {
         let key = match self.key_of_slab(room.as_ptr(), len) {
             Some(key) => key,
             None => {
-                // SAFETY: the buffer drops the registration before the memory, and never moves or grows that.
+                // SAFETY: `Buffer::Room` drops the registration before the memory, and never lets that grow beyond
+                // `len`, so it does not move.
                 let own = unsafe {
                     self.context.register(room.as_mut_ptr(), len, sys::ACCESS_LOCAL_WRITE)
                 };
@@ -120,7 +122,7 @@ impl Buffers {
         let mut buffer = self.room(data.len())?;
         match &mut buffer {
             Buffer::Piece { piece, len } => {
-                // SAFETY: the piece was just taken, so the device does not use it.
+                // SAFETY: the piece has just been taken from the pool, so it is not lent and no work request uses it.
                 let bytes = unsafe { self.pool.bytes_mut(*piece) };
                 bytes[..*len].copy_from_slice(data);
             }
@@ -138,7 +140,8 @@ impl Buffers {
         if let Some(key) = all.iter().find(|key| key.is_at(&self.context)) {
             return Some(key.clone());
         }
-        // SAFETY: the slab drops its keys before its memory, and so does each buffer, which has a part of that memory.
+        // SAFETY: the slab stays allocated while any part of it is held. The slab's handle and each `Buffer` hold a
+        // part, and drop their registration first.
         let key = unsafe { self.context.register(keys.start, keys.len, sys::ACCESS_LOCAL_WRITE) };
         all.push(Rc::new(key.ok()?));
         all.last().cloned()
@@ -155,16 +158,17 @@ impl Buffers {
         ibv_sge { addr, length: len as u32, lkey }
     }
 
-    /// Returns what a read has brought.
+    /// Returns the data of a completed RDMA READ.
     ///
     /// # Safety
-    /// A read has filled the buffer's span, and has completed.
+    /// The read has filled the buffer's whole span.
     pub unsafe fn take_data(&mut self, buffer: Buffer) -> Bytes {
         match buffer {
-            // SAFETY: the device is done with the piece, as the caller promises.
+            // SAFETY: the caller guarantees that the read has completed, and the buffer is consumed, so the piece is
+            // not used again.
             Buffer::Piece { piece, len } => unsafe { self.pool.lend(piece, len) },
             Buffer::Room(_key, mut room) => {
-                // SAFETY: the span is the capacity, which the device has written.
+                // SAFETY: the span is the capacity, and the caller guarantees that the device has written all of it.
                 unsafe { room.set_len(room.capacity()) };
                 room.freeze()
             }

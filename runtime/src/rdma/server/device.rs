@@ -113,7 +113,7 @@ impl Device {
             is_armed: false,
             is_busy: false,
             has_failed: false,
-            // SAFETY: completions are plain data, for which zero is valid.
+            // SAFETY: a completion consists of integers, for which zero is valid.
             batch: Box::new(unsafe { std::mem::zeroed() }),
         };
         for fd in device.descriptors() {
@@ -281,7 +281,8 @@ impl Device {
         }
     }
 
-    /// Gives the device up. Its owner drops it, and the next request opens it again.
+    /// Marks the device as failed, and ends its connections. The server then drops it, and the next request opens it
+    /// again.
     fn fail(&mut self, now: Instant, events: &mut Events) {
         self.has_failed = true;
         self.abort_all(now, || Error::Device, events);
@@ -334,7 +335,7 @@ impl Device {
     pub fn sleep(&mut self, now: Instant, events: &mut Events) -> Instant {
         if !self.is_busy && !self.is_armed {
             self.is_armed = self.queues.arm();
-            // What has completed before that raises no event.
+            // A completion that arrived before the queue was armed raises no event.
             self.poll(now, events);
         }
         if self.is_busy || !self.is_armed || self.links.is_empty() {

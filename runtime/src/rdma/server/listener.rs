@@ -1,4 +1,4 @@
-//! An address at which rdma_cm listens, on a thread that need not be a core.
+//! An rdma_cm listener that runs on tokio, and passes each connection request to one of the cores.
 
 use crate::rdma::cm::{Channel, CmId};
 use crate::rdma::handout::{Handout, Request};
@@ -39,7 +39,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Must be called within a tokio runtime.
+    /// Starts to listen. It must be called within a tokio runtime.
     pub fn bind(address: SocketAddr) -> Result<Self, ListenError> {
         Verbs::get().ok_or(ListenError::NoLibrary)?;
         let channel = Channel::new().ok_or(ListenError::NoLibrary)??;

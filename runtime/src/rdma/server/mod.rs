@@ -244,7 +244,7 @@ impl Server {
         }
     }
 
-    /// Fetches `len` bytes, which must be more than none.
+    /// Fetches `len` bytes of the peer's memory by RDMA READ. `len` must not be 0.
     pub fn read(&mut self, now: Instant, conn: ConnId, from: Remote, len: usize) {
         let Some(device) = device_of(&mut self.devices, conn) else { return };
         if let Err(error) = device.read(conn, from, len) {
@@ -267,7 +267,7 @@ impl Server {
         }
     }
 
-    /// Disconnects behind what was sent.
+    /// Disconnects once the sends in flight have completed.
     pub fn close(&mut self, now: Instant, conn: ConnId) {
         self.requests.remove(&conn);
         if let Some(device) = device_of(&mut self.devices, conn) {
