@@ -23,9 +23,9 @@ use types::time::Instant;
 /// The most receive buffers that are posted, and the most entries of the completion queue.
 const RECEIVES_MAX: u32 = 1024;
 const COMPLETIONS_MAX: u32 = (1 << 16) - 1;
-/// The most buffers in a queue pair's own receive queue. One for each message that a peer may have in flight would lock
-/// several MiB for an idle connection.
-const OWN_RECEIVES_MAX: u32 = 32;
+/// The most buffers in a queue pair's own receive queue. It gets one for each message that its peer may have in flight,
+/// because with fewer, every burst would stall on retries.
+const OWN_RECEIVES_MAX: u32 = 256;
 /// The completions of one turn.
 const BATCH: usize = 64;
 /// How long a closed connection may take to send what was posted, and then to report its last receive.
