@@ -1,6 +1,7 @@
 """Two gateways inside the virtual machine, where the RDMA device is, and the checks that only NVMe/RDMA needs."""
 
 import json
+import pathlib
 import signal
 
 from harness import KERMES, run, until
@@ -154,6 +155,36 @@ def authentication(cluster, guest):
     guest.run(f"dmesg | grep 'qid 0: controller authenticated'; nvme disconnect -n {nqn}")
     guest.fails(f"{connect} --dhchap-secret {controller_key}")
     assert "the secrets differ" in cluster.log("a")
+
+
+def other_cards(cluster, guest):
+    """The gateway's libibverbs responds as those cards' providers do (tests/vm/cards.c)."""
+    cards = pathlib.Path(KERMES).with_name("nvmeof-cards.so")
+    run("cc", "-shared", "-fPIC", "-o", cards, pathlib.Path(__file__).resolve().parents[1] / "vm/cards.c")
+    nqn, uuid = cluster.add_subsystem("cards", "16M")
+    cluster.nvmeof("host add", nqn=nqn, host_nqn=HOSTS[0])
+    connect = f"nvme connect {options(cluster, 'a')} -n {nqn} --nr-io-queues 1 --queue-size 16"
+
+    def restart(card):
+        cluster.signal("nvmeof.a", signal.SIGTERM)
+        cluster.start("a", prefix=f"LD_PRELOAD={cards} CARD={card}")
+        until("the gateway listens", lambda: "listening on" in cluster.log("a"))
+
+    for card in ("e810", "broadcom"):
+        restart(card)
+        before = resources(guest)
+        guest.run(connect)
+        assert (resources(guest)["srq"] == 0) == (card == "e810")
+        round_trip(guest, uuid, ("4k", "100k"))
+        # These commands fill the queue, so each receive buffer is used several times.
+        device = disk(guest, uuid)
+        guest.run(f"echo 4 >/sys/block/{device}/queue/max_sectors_kb")
+        round_trip(guest, uuid, ("100k",))
+        guest.run(f"nvme disconnect -n {nqn}")
+        until(f"the kernel counts {before} again", lambda before=before: resources(guest) == before)
+    restart("mtu512")
+    guest.fails(connect)
+    until("the log names both MTUs", lambda: "MTU is 1024 bytes and this port's is 512" in cluster.log("a"))
 
 
 def missing_library(cluster, guest):

@@ -10,6 +10,6 @@ with contextlib.closing(Guest(seconds=3000)) as guest, contextlib.ExitStack() as
     cluster = _rdma.GuestGateways(guest)
     stack.callback(cluster.client.shutdown)
     checks = [_rdma.file_system_through_faults, _rdma.transfers, _rdma.authentication]
-    for check in [*checks, _rdma.missing_library, _rdma.lost_device]:
+    for check in [*checks, _rdma.other_cards, _rdma.missing_library, _rdma.lost_device]:
         print(check.__name__, flush=True)
         check(cluster, guest)

@@ -50,6 +50,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     }),
     ("files-releases", |_| scripts::run(&["tests/files/long/releases.py".into()])),
     ("files-vm", |_| scripts::run(&["tests/files/long/kernel.py".into()])),
+    ("hardware-vm", |_| scripts::run(&["tests/vm/hardware.py".into()])),
     ("hostile", |_| hostile::run()),
     ("images", |_| images::run()),
     ("images-cli", |_| images::beside_librbd()),

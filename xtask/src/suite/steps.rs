@@ -273,6 +273,8 @@ pub const STEPS: &[Step] = &[
     Step::vm("block-vm", "the store on NVMe and zoned devices in a virtual machine"),
     Step::vm("rdma-vm", "connections over RDMA in a virtual machine"),
     Step::vm("rdma-two-vms", "the same between two, over a network that loses packets"),
+    Step::vm("hardware-vm", "other cards, MTUs, huge pages and dm-crypt in a virtual machine")
+        .after(&["build", "releases"]),
     Step::vm("files-vm", "the kernel's CephFS client in a virtual machine"),
     Step::vm("nvmeof-vm", "Linux's NVMe/TCP host on two gateways, in a virtual machine").needs(&[
         VirtualMachine,

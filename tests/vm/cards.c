@@ -1,0 +1,103 @@
+// A preloaded library that makes soft RoCE respond as the provider of another card does. $CARD names the card:
+//
+//   e810      has no shared receive queue, and takes at most 101 bytes inline (irdma, generation 2)
+//   broadcom  announces send with invalidate and refuses it, and takes at most 96 bytes inline (bnxt_re, rdma-core 44)
+//   iwarp     uses iWARP
+//   mtu512    has a port with an MTU of 512 bytes
+//   narrow    cannot receive full packets of the MTU that it announces, as behind a switch with a smaller one
+//
+// Kermes finds the functions of libibverbs with dlsym, so that is what this library replaces.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <infiniband/verbs.h>
+#include <stdlib.h>
+#include <string.h>
+
+static struct ibv_context *(*real_open_device)(struct ibv_device *);
+static int (*real_query_device)(struct ibv_context *, struct ibv_device_attr *);
+static int (*real_query_port)(struct ibv_context *, uint8_t, struct ibv_port_attr *);
+static struct ibv_srq *(*real_create_srq)(struct ibv_pd *, struct ibv_srq_init_attr *);
+static struct ibv_qp *(*real_create_qp)(struct ibv_pd *, struct ibv_qp_init_attr *);
+static int (*real_modify_qp)(struct ibv_qp *, struct ibv_qp_attr *, int);
+static int (*real_post_send)(struct ibv_qp *, struct ibv_send_wr *, struct ibv_send_wr **);
+
+static int is(const char *card) {
+    const char *chosen = getenv("CARD");
+    return chosen && !strcmp(chosen, card);
+}
+
+static int post_send_without_invalidate(struct ibv_qp *pair, struct ibv_send_wr *first, struct ibv_send_wr **bad) {
+    for (*bad = first; *bad; *bad = (*bad)->next)
+        if ((*bad)->opcode == IBV_WR_SEND_WITH_INV)
+            return EINVAL;
+    return real_post_send(pair, first, bad);
+}
+
+static struct ibv_context *open_device(struct ibv_device *device) {
+    struct ibv_context *context = real_open_device(device);
+    if (context && is("broadcom")) {
+        real_post_send = context->ops.post_send;
+        context->ops.post_send = post_send_without_invalidate;
+    }
+    if (is("iwarp"))
+        device->transport_type = IBV_TRANSPORT_IWARP;
+    return context;
+}
+
+static int query_device(struct ibv_context *context, struct ibv_device_attr *attributes) {
+    int result = real_query_device(context, attributes);
+    if (is("e810")) {
+        attributes->vendor_id = 0x8086;
+        attributes->max_srq = attributes->max_srq_wr = attributes->max_srq_sge = 0;
+    }
+    if (is("broadcom")) {
+        attributes->vendor_id = 0x14e4;
+        attributes->device_cap_flags |= IBV_DEVICE_MEM_MGT_EXTENSIONS;
+    }
+    return result;
+}
+
+static int query_port(struct ibv_context *context, uint8_t port, struct ibv_port_attr *attributes) {
+    int result = real_query_port(context, port, attributes);
+    if (is("mtu512"))
+        attributes->active_mtu = IBV_MTU_512;
+    return result;
+}
+
+static struct ibv_srq *create_srq(struct ibv_pd *domain, struct ibv_srq_init_attr *attributes) {
+    if (!is("e810"))
+        return real_create_srq(domain, attributes);
+    errno = EOPNOTSUPP;
+    return NULL;
+}
+
+static struct ibv_qp *create_qp(struct ibv_pd *domain, struct ibv_qp_init_attr *attributes) {
+    if (attributes->cap.max_inline_data <= (is("e810") ? 101 : is("broadcom") ? 96 : UINT32_MAX))
+        return real_create_qp(domain, attributes);
+    errno = EINVAL;
+    return NULL;
+}
+
+static int modify_qp(struct ibv_qp *pair, struct ibv_qp_attr *attributes, int mask) {
+    if (is("narrow"))
+        attributes->path_mtu = IBV_MTU_256;
+    return real_modify_qp(pair, attributes, mask);
+}
+
+void *dlsym(void *library, const char *name) {
+    void *(*real_dlsym)(void *, const char *) = dlvsym(RTLD_NEXT, "dlsym", "GLIBC_2.34");
+    void *found = real_dlsym(library, name);
+#define REPLACE(function)                          \
+    if (found && !strcmp(name, "ibv_" #function)) { \
+        real_##function = found;                   \
+        return function;                           \
+    }
+    REPLACE(open_device)
+    REPLACE(query_device)
+    REPLACE(query_port)
+    REPLACE(create_srq)
+    REPLACE(create_qp)
+    REPLACE(modify_qp)
+    return found;
+}

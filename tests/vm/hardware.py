@@ -1,0 +1,172 @@
+"""Other cards, drives and kernel settings than a guest usually has. The script starts a guest, and runs itself in it.
+
+Arguments name the checks to run; by default all do.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+from harness import KERMES, run, until
+
+ADDRESS = "10.0.2.15:21200"
+WAYS = ("cm", "tcp")
+# The guest does not see the host's temporary directory.
+CARDS = pathlib.Path(KERMES).with_name("cards.so")
+RELEASE = pathlib.Path(os.environ["KERMES_RELEASES"], "3076fe0", "kermes")
+HUGE_PAGES = pathlib.Path("/sys/kernel/mm/hugepages")
+# Two NUMA nodes, and a drive with native multipath.
+MACHINE = (
+    "-object memory-backend-ram,id=m0,size=2G -numa node,memdev=m0,cpus=0 "
+    "-object memory-backend-ram,id=m1,size=2G -numa node,memdev=m1,cpus=1 "
+    "-device nvme-subsys,id=paths,nqn=paths -device nvme,id=path,serial=multipath,subsys=paths "
+    "-drive file=multipath,if=none,id=multipath,format=raw,cache=unsafe -device nvme-ns,drive=multipath,bus=path"
+)
+
+
+def end(card="", program=KERMES, options=""):
+    """Describes one end of `bench msgr`. `card` is one of those in cards.c."""
+    return ["env", f"LD_PRELOAD={CARDS}", f"CARD={card}", program, "bench", "msgr"], options.split()
+
+
+def command(which, words, way):
+    prefix, options = which
+    # An emulated peer may acknowledge later than the default timeout allows.
+    rdma = ["--transport", "rdma", "--rdma-device", "rxe0", "--rdma-setup", way, "--rdma-timeout", "18"]
+    return [*prefix, *words, *rdma, *options]
+
+
+@contextlib.contextmanager
+def server(which, way):
+    with subprocess.Popen(command(which, ["server", "--listen", ADDRESS], way), stdout=subprocess.PIPE) as process:
+        try:
+            assert process.stdout.readline().startswith(b"listening")
+            if way == "cm":
+                until("rdma_cm listens", lambda: "LISTEN" in run("rdma", "resource", "show", "cm_id"), 60)
+            yield process
+        finally:
+            process.kill()
+
+
+def client(which, way, load="--bs 10k --depth 8 --connections 2", is_rdma=True):
+    """Runs a client that verifies every byte, and returns what it has logged."""
+    words = ["client", ADDRESS, "--warm-up", "0", "--seconds", "2", "--verify", "--json", *load.split()]
+    done = subprocess.run(command(which, words, way), capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, f"{which} by {way}: {done.stderr}"
+    result = json.loads(done.stdout)
+    assert result["messages"] > 0, result
+    assert result["over_rdma"] == (result["connections"] if is_rdma else 0), f"{which} by {way}: {result} {done.stderr}"
+    return done.stderr
+
+
+def held(kind):
+    return run("rdma", "resource", "show", kind).count(" pid ")
+
+
+def write(path, text):
+    pathlib.Path(path).write_text(f"{text}\n")
+
+
+def no_shared_receive_queue():
+    for way in WAYS:
+        with server(end("e810"), way):
+            regions = []
+            # The buffers of sixteen connections fill a region, so a leak needs another one in each round.
+            for _ in range(3):
+                client(end("e810"), way, "--bs 1k --depth 1 --connections 12")
+                until("the queue pairs are gone", lambda: held("qp") == 0)
+                regions.append(held("mr"))
+            assert len(set(regions)) == 1 and held("srq") == 0, regions
+            client(end("e810"), way, "--bs 10k --depth 64")
+            client(end(), way, "--bs 200k --depth 2")
+
+
+def iwarp():
+    with server(end(), "cm"):
+        assert "only RoCE and InfiniBand" in client(end("iwarp"), "cm", is_rdma=False)
+
+
+def two_mtus():
+    for way in WAYS:
+        with server(end("mtu512"), way):
+            client(end(), way)
+        with server(end(), way):
+            client(end(options="--rdma-mtu 512"), way)
+
+
+def narrow_path():
+    for way in WAYS:
+        with server(end("narrow"), way):
+            client(end(), way, is_rdma=False)
+
+
+def released_peers():
+    # That release would take the page of 1 GiB, and clearing it outlasts a connection's set-up.
+    write(HUGE_PAGES / "hugepages-1048576kB/nr_hugepages", 0)
+    for way in WAYS:
+        for accepting, connecting in ((RELEASE, KERMES), (KERMES, RELEASE)):
+            with server(end(program=accepting), way):
+                client(end(program=connecting), way)
+
+
+def huge_pages():
+    def free():
+        return [int((HUGE_PAGES / f"hugepages-{size}kB/free_hugepages").read_text()) for size in (2048, 1048576)]
+
+    write(HUGE_PAGES / "hugepages-2048kB/nr_hugepages", 16)
+    assert free() == [16, 1], free()
+    with server(end(), "cm"):
+        client(end(), "cm")
+        small, large = free()
+        assert small < 16 and large == 1, (small, large)
+
+
+def encrypted_volume():
+    """An OSD on dm-crypt over a volume on a multipath drive, where io_uring is disabled as on RHEL 9."""
+    controller = next(c for c in pathlib.Path("/sys/class/nvme").iterdir() if "multipath" in (c / "serial").read_text())
+    path = until("the drive appears", lambda: next(controller.glob("nvme*c*n*"), None))
+    drive = re.sub(r"c\d+", "", path.name)
+    # QEMU's firmware gives a device no node, and the guest has too little memory for a share above the minimum.
+    for file, text in ((controller / "numa_node", 1), (pathlib.Path("/proc/meminfo"), f"MemTotal: {96 << 20} kB")):
+        write(f"/tmp/{file.name}", text)
+        run("mount", "--bind", f"/tmp/{file.name}", file)
+    run("modprobe", "-a", "dm-crypt", "xts", "aes_generic")
+    sectors = 2_000_000
+    for name, target in (
+        ("volume", f"linear /dev/{drive} 2048"),
+        ("secret", f"crypt aes-xts-plain64 {os.urandom(64).hex()} 0 /dev/dm-0 0"),
+    ):
+        run("dmsetup", "create", "--noudevsync", name, "--table", f"0 {sectors} {target}")
+    write("/proc/sys/kernel/io_uring_disabled", 2)
+    try:
+        run(KERMES, "dev", "up", "--dir", "/tmp/d", "--osds", 1, "--device", "/dev/dm-1", "--force")
+        log = "".join(file.read_text() for file in pathlib.Path("/tmp/d").rglob("osd.0.log"))
+        for text in (f"on dm-1 over {drive}: ", "CPUs of NUMA node 1", "`sysctl kernel.io_uring_disabled=0` allows it"):
+            assert text in log, f"no '{text}' in {log}"
+        ceph = ["ceph", "--conf", "/tmp/d/ceph.conf"]
+        assert run(*ceph, "osd", "crush", "get-device-class", "osd.0").strip() == "nvme"
+        # Half of the memory, for three drives.
+        assert str(16 << 30) in run(*ceph, "tell", "osd.0", "config", "get", "osd_memory_target")
+    finally:
+        write("/proc/sys/kernel/io_uring_disabled", 0)
+        run(KERMES, "dev", "down", "--dir", "/tmp/d")
+
+
+CHECKS = [no_shared_receive_queue, iwarp, two_mtus, narrow_path, huge_pages, released_peers, encrypted_volume]
+
+if __name__ == "__main__" and "KERMES_VM" in os.environ:
+    here = pathlib.Path(__file__).resolve()
+    run("cc", "-shared", "-fPIC", "-o", CARDS, here.with_name("cards.c"))
+    run("truncate", "-s", "1G", "multipath")
+    variables = [f"{name}={os.environ[name]}" for name in ("KERMES", "KERMES_RELEASES", "PYTHONPATH")]
+    machine = [os.environ["KERMES_VM"], "-t", "1500", "-Q", MACHINE, "-k", "default_hugepagesz=1G hugepages=1"]
+    sys.exit(subprocess.call([*machine, "--", "env", *variables, sys.executable, here, *sys.argv[1:]]))
+elif __name__ == "__main__":
+    for check in CHECKS:
+        if check.__name__ in sys.argv[1:] or not sys.argv[1:]:
+            check()
+            print(f"{check.__name__}: passed", flush=True)
