@@ -82,7 +82,7 @@ pub struct Plan {
     pub spare_osds: u32,
     /// Without racks, each OSD is a host and a failure domain.
     pub racks: Option<Racks>,
-    /// The pool begins with so many PGs.
+    /// The initial number of PGs of the pool.
     pub pg_num: u32,
     /// Further options of the central configuration.
     pub options: Vec<(&'static str, &'static str)>,

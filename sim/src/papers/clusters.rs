@@ -158,7 +158,7 @@ fn even_names(map: &maps::OsdMap, prefix: &str) -> Vec<String> {
     names.into_iter().map(|(_, name)| name).collect()
 }
 
-/// Loses these OSDs for good, and returns how long the others take to restore their replicas.
+/// Loses these OSDs permanently, and returns how long the others take to restore their replicas.
 fn recover(site: &mut Site, osds: Range<u32>) -> Checked<Duration> {
     site.crash(osds.clone());
     site.wait_until_active_without(osds.clone())?;

@@ -63,10 +63,10 @@ impl Figure {
             is_logarithmic: false,
             lines: self.drawn.iter().map(line).collect(),
         };
-        let folder = page.with_extension("");
-        std::fs::create_dir_all(&folder)?;
+        let directory = page.with_extension("");
+        std::fs::create_dir_all(&directory)?;
         let image = chart::draw(&self.title, &[chart])?;
-        std::fs::write(folder.join(self.name).with_extension("svg"), image)?;
+        std::fs::write(directory.join(self.name).with_extension("svg"), image)?;
         Ok(std::fs::write(page, text)?)
     }
 

@@ -11,7 +11,7 @@ use types::{Epoch, Fsid, OsdId, PoolId, UTime};
 const POOL: PoolId = PoolId(1);
 /// A CRUSH weight of 1.
 const WEIGHT: u32 = 0x1_0000;
-/// With so many PG replicas on each OSD, chance changes the data that one OSD moves by only 3%.
+/// With this number of PG replicas on each OSD, the data that one OSD moves varies by only 3%.
 const MOVED_REPLICAS_PER_OSD: u32 = 1000;
 
 /// How evenly PG replicas are spread over OSDs, in percent of the mean.
