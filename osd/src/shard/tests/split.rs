@@ -185,12 +185,13 @@ fn maps_from_before_a_merge_do_not_undo_it() {
     again.check(15);
 }
 
+fn clones(w: &World) -> usize {
+    let all = w.shard.store().list(&HObject::min(), &HObject::max(), usize::MAX).unwrap();
+    all.iter().filter(|object| object.snap != SnapId::HEAD && object.snap.0 > 0).count()
+}
+
 #[test]
 fn the_clones_of_split_and_merged_pgs_are_trimmed() {
-    let clones = |w: &World| {
-        let all = w.shard.store().list(&HObject::min(), &HObject::max(), usize::MAX).unwrap();
-        all.iter().filter(|object| object.snap != SnapId::HEAD && object.snap.0 > 0).count()
-    };
     let mut w = World::new();
     for snap in 0..3 {
         w.snap_context =
@@ -215,4 +216,42 @@ fn the_clones_of_split_and_merged_pgs_are_trimmed() {
         w.do_chores(NOW);
         assert_eq!(clones(&w), 0, "snapshot {snap}");
     }
+}
+
+#[test]
+fn the_clones_of_a_merged_pg_are_trimmed_after_a_restart_before_its_audit() {
+    let mut w = World::new();
+    w.grow(2);
+    for snap in 0..2 {
+        w.snap_context = SnapContext { seq: snap, snaps: Vec::from_iter(1..=snap) };
+        for n in 0..20 {
+            w.send(100 * snap + n, &format!("o{n}"), Op::append(Bytes::from_static(b"x")));
+        }
+        w.do_chores(NOW);
+    }
+    w.change_pool(|pool, epoch| pool.seal(PG.pool, 1, epoch));
+    assert!(w.shard.shared.pgs.values().all(|slot| slot.inventory.is_indexed));
+
+    let map = Rc::make_mut(&mut w.view.map);
+    map.epoch = map.epoch.next();
+    map.pools.get_mut(&PG.pool).unwrap().merge(map.epoch);
+    map.pg_temp.retain(|pg, _| *pg == PG);
+    // The merge becomes durable, and no task gets a turn.
+    let (mut out, view) = (Vec::new(), w.view.clone());
+    w.shard.on_map(NOW, &view, false, &[], &[PG], &mut out);
+    loop {
+        w.shard.end_of_turn(NOW, Some(&view), &mut out);
+        w.take(std::mem::take(&mut out));
+        if !w.one() {
+            break;
+        }
+    }
+    assert!(w.shard.shared.store.is_quiet() && !w.shard.shared.pgs[&PG].inventory.is_indexed);
+
+    assert_eq!((w.shard.shared.pgs.len(), clones(&w)), (1, 20));
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(1, 1);
+    let mut w = w.restarted();
+    w.do_chores(NOW);
+    // An audit of an index that is marked as complete reports the keys that it misses.
+    assert_eq!((clones(&w), w.alarms), (0, Vec::new()));
 }
