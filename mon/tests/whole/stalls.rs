@@ -3,6 +3,7 @@
 
 use crate::world::{apply, key};
 use bytes::BytesMut;
+use maps::{OsdMap, WEIGHT_IN, map_flags, osd_state};
 use messenger::auth::{AuthName, Mode, NoServer};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent};
 use messenger::table::{Messenger, MessengerConfig};
@@ -40,6 +41,10 @@ impl Client {
         for event in events {
             self.mon.on_event(now, &mut self.messenger, event, &mut heard, fx);
         }
+        assert!(
+            !heard.iter().any(|e| matches!(e, MonEvent::Command { result: ..0, .. })),
+            "{heard:?}"
+        );
         self.unanswered -= heard.iter().filter(|e| matches!(e, MonEvent::Command { .. })).count();
     }
 }
@@ -79,6 +84,11 @@ fn addrs_of(node: usize) -> EntityAddrVec {
 
 impl Quorum {
     fn new() -> Self {
+        Self::with_map(|_| {})
+    }
+
+    /// `prepare` changes the first OSDMap.
+    fn with_map(prepare: impl FnOnce(&mut OsdMap)) -> Self {
         let params = MkfsParams {
             fsid: Fsid([9; 16]),
             now: START,
@@ -92,6 +102,10 @@ impl Quorum {
         };
         let mut store = KvMap::new();
         apply(&mut store, &mkfs(&params).unwrap());
+        let (_, first) = store.iter_mut().find(|(key, _)| key.starts_with(b"osdmap/full")).unwrap();
+        let mut map = OsdMap::decode(first).unwrap();
+        prepare(&mut map);
+        *first = map.encode();
         let monitor = |at: usize| {
             let (name, addrs) = (NAMES[at].into(), addrs_of(at));
             let (auth, hostname, options) = Default::default();
@@ -136,6 +150,10 @@ impl Quorum {
     fn ask(&mut self, at: usize) {
         self.commands += 1;
         let text = format!(r#"{{"prefix":"osd setmaxosd","newmax":{}}}"#, self.commands);
+        self.send(at, text);
+    }
+
+    fn send(&mut self, at: usize, text: String) {
         let (client, fx) = (&mut self.clients[at], &mut self.hosts[3 + at].effects);
         client.mon.command(self.now, &mut client.messenger, text, Default::default(), fx);
         client.unanswered += 1;
@@ -268,4 +286,48 @@ fn a_forwarded_request_runs_again_when_its_leader_returns_without_its_entry() {
     (0..3).for_each(|client| quorum.ask(client));
     quorum.run(Duration::from_secs(10));
     assert_eq!((quorum.stalls.len(), quorum.unanswered()), (0, 0));
+}
+
+#[test]
+fn a_command_makes_one_epoch_although_its_leader_is_replaced_while_drafting() {
+    let mut quorum = Quorum::with_map(|map| {
+        map.set_max_osd(30);
+        map.state.fill(osd_state::EXISTS | osd_state::UP);
+        map.weight.fill(WEIGHT_IN);
+        // With the first flag, a draft looks for the PGs that have moved.
+        map.flags |= map_flags::REQUIRE_0_3 | map_flags::NODOWN;
+    });
+    let add = |id| {
+        format!(r#"{{"prefix":"osd crush add","id":{id},"weight":1.0,"args":["root=default"]}}"#)
+    };
+    (0..30).for_each(|id| quorum.send(0, add(id)));
+    quorum.send(0, r#"{"prefix":"osd pool create","pool":"p","pg_num":2048}"#.into());
+    quorum.run(Duration::from_secs(3));
+    let leader = quorum.monitors.iter().position(|m| m.services().mon.leads()).unwrap();
+    let (term, epoch) = (quorum.term(), quorum.monitors[leader].services().osd.epoch());
+
+    let reweight = r#"{"prefix":"osd crush reweight","name":"osd.2","weight":9.0}"#;
+    [leader, (leader + 1) % 3].into_iter().for_each(|client| quorum.send(client, reweight.into()));
+    let crush_runs = |q: &Quorum| q.monitors[leader].services().osd.placements().computed();
+    let (before, patience) = (crush_runs(&quorum), quorum.now.mono + Duration::from_secs(1));
+    while crush_runs(&quorum) == before {
+        assert!(quorum.now.mono < patience, "no draft begins");
+        quorum.run(STEP);
+    }
+    let drafted = crush_runs(&quorum);
+    assert!(drafted - before < 2048 && quorum.monitors[leader].has_deferred_work());
+    quorum.hosts[leader].busy_until = quorum.now.mono + Duration::from_secs(3);
+    quorum.run(Duration::from_secs(10));
+
+    assert!(quorum.term() > term && quorum.unanswered() == 0);
+    for osd in quorum.monitors.iter().map(|monitor| &monitor.services().osd) {
+        assert_eq!(
+            (osd.epoch(), osd.full()),
+            (epoch.next(), quorum.monitors[0].services().osd.full())
+        );
+        assert_eq!(osd.crush().item_weight(2), Some(9 << 16));
+    }
+    quorum.send(leader, r#"{"prefix":"osd set","key":"noout"}"#.into());
+    quorum.run(Duration::from_secs(1));
+    assert_eq!(quorum.unanswered(), 0, "the former leader serves again");
 }
