@@ -24,6 +24,9 @@ pub struct Limits {
     pub receive_budget_bytes: usize,
     /// Messages delivered and not yet released, per connection.
     pub receive_budget_messages: usize,
+    /// Bytes of large messages that are being received or not yet released, over all accepted connections. Those of OSDs
+    /// have a second budget of this size, because the requests of clients wait for them.
+    pub shared_budget_bytes: usize,
     /// Bytes queued for one peer and not yet in the kernel's hands (lossless: not yet acknowledged).
     /// [`crate::table::Messenger::send_room`] counts down to 0; a connection that is given twice as
     /// much is closed.
@@ -60,6 +63,7 @@ impl Default for Limits {
         Self {
             receive_budget_bytes: 100 << 20,
             receive_budget_messages: 4096,
+            shared_budget_bytes: 256 << 20,
             send_queue_bytes: 128 << 20,
             accepted_max: 16384,
             // OSDs send the pairs of an omap to each other in fronts, all that one write may bring.

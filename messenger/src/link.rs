@@ -550,6 +550,14 @@ impl Link {
         self.control(tag::KEEPALIVE2, &now.wall.to_vec(), out)
     }
 
+    /// Shows a peer from which nothing is read that this end is alive. The kernel's client takes only the reply to a keepalive.
+    pub fn send_keepalive_ack(&mut self, now: Now, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {
+        match self.legacy {
+            Some(_) => Ok(()),
+            None => self.control(tag::KEEPALIVE2_ACK, &now.wall.to_vec(), out),
+        }
+    }
+
     pub fn send_ack(&mut self, seq: u64, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {
         self.control(tag::ACK, &seq.to_le_bytes(), out)
     }

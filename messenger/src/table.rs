@@ -2,11 +2,12 @@
 //!
 //! Start with [`Messenger::handle`]. `conn.rs` has what is kept per connection and per session,
 //! `sessions.rs` decides what IDENT and SESSION_* frames mean, `timers.rs` what happens with time,
-//! `oversized.rs` what becomes of a message above the limits.
+//! `oversized.rs` what becomes of a message above the limits, `throttle.rs` which large message is received next.
 
 mod conn;
 mod oversized;
 mod sessions;
+mod throttle;
 mod timers;
 
 pub use crate::api::*;
@@ -16,12 +17,14 @@ use crate::link::legacy::LegacyLink;
 use crate::link::{Link, LinkContext, LinkEvent, Next};
 use crate::message::{Data, Message};
 use bytes::{Bytes, BytesMut};
+pub use conn::LARGE_BYTES;
 use conn::{Session, Transport, message_bytes};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use throttle::Throttle;
 use types::node::{ConnId, Effect, Heap, Input, ReceiveMemory};
 use types::time::Now;
 use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, FixedMap, Instant};
@@ -53,6 +56,8 @@ pub struct Messenger {
     /// Nonce of our address when we do not listen.
     nonce: u32,
     accepted_count: usize,
+    /// For clients, and for OSDs.
+    throttles: [Throttle; 2],
     /// Where large frames are received.
     memory: Rc<dyn ReceiveMemory>,
     /// Empty between inputs: room for what is sent.
@@ -66,6 +71,7 @@ impl Messenger {
         Self {
             next_conn: config.first_conn,
             nonce: rng.next_u32() | 1,
+            throttles: std::array::from_fn(|_| Throttle::new(config.limits.shared_budget_bytes)),
             config,
             rng,
             counters: Counters::default(),
@@ -281,8 +287,9 @@ impl Messenger {
 
     /// When the messenger wants a `Tick`.
     pub fn next_deadline(&self) -> Instant {
+        let throttles = self.throttles[0].next_deadline().min(self.throttles[1].next_deadline());
         match self.pending.is_empty() {
-            true => self.timers.first().map_or(Instant::NEVER, |(at, _)| *at),
+            true => self.timers.first().map_or(throttles, |(at, _)| throttles.min(*at)),
             false => Instant::ZERO,
         }
     }
@@ -290,6 +297,7 @@ impl Messenger {
     /// Gives back the `charge` of a delivered message. The connection reads again once it is under
     /// its budget. Harmless for sessions that are gone.
     pub fn release<H>(&mut self, conn: ConnId, charge: usize, fx: &mut Vec<Effect<H>>) {
+        self.release_shared(conn, charge, fx);
         let Some(s) = self.sessions.get_mut(&conn) else { return };
         let was_full = s.is_full(&self.config.limits);
         s.held_bytes = s.held_bytes.saturating_sub(charge);
@@ -303,6 +311,30 @@ impl Messenger {
             && let Some(buf) = t.parked.take()
         {
             fx.push(Effect::Recv { conn: transport, buf });
+        }
+    }
+
+    /// Gives back the `charge` of a delivered message only to the budget that all connections share.
+    #[inline]
+    pub fn release_shared<H>(&mut self, conn: ConnId, charge: usize, fx: &mut Vec<Effect<H>>) {
+        if charge >= LARGE_BYTES
+            && let Some(index) = self.sessions.get(&conn).and_then(|s| s.throttle(conn))
+        {
+            self.throttles[index].release(conn, charge);
+            self.admit_waiting(index, fx);
+        }
+    }
+
+    /// Continues to read from the connections whose large frames fit now.
+    fn admit_waiting<H>(&mut self, index: usize, fx: &mut Vec<Effect<H>>) {
+        while let Some((conn, wanted)) = self.throttles[index].next_admitted() {
+            let t = self.transports.get_mut(&conn).expect("a closed connection does not wait");
+            let head = t.throttled.take().expect("it has waited with its head");
+            let buf = t.recv_buffer(head, wanted, &*self.memory);
+            match self.sessions[&conn].is_full(&self.config.limits) {
+                true => t.parked = Some(buf),
+                false => fx.push(Effect::Recv { conn, buf }),
+            }
         }
     }
 
@@ -400,9 +432,20 @@ impl Messenger {
         };
         self.out = out;
         let Some(t) = self.transports.get_mut(&conn) else { return };
-        let buf = t.recv_buffer(buf, wanted, &*self.memory);
         let session = t.session;
-        match session.and_then(|id| self.sessions.get(&id)) {
+        let s = session.and_then(|id| self.sessions.get(&id));
+        if let Some(index) = s.and_then(|s| s.throttle(conn)) {
+            let throttle = &mut self.throttles[index];
+            if wanted < LARGE_BYTES {
+                throttle.end_frame(conn);
+            } else if wanted > buf.capacity() && !throttle.admit(now.mono, conn, wanted) {
+                // The driver gets its buffer back.
+                t.throttled = Some(BytesMut::from(&buf[..]));
+                return;
+            }
+        }
+        let buf = t.recv_buffer(buf, wanted, &*self.memory);
+        match s {
             Some(s) if s.is_full(&self.config.limits) => t.parked = Some(buf),
             _ => fx.push(Effect::Recv { conn, buf }),
         }
@@ -435,6 +478,9 @@ impl Messenger {
         let charge = message_bytes(&msg);
         s.held_bytes += charge;
         s.held_messages += 1;
+        if let Some(index) = s.throttle(id).filter(|_| charge >= LARGE_BYTES) {
+            self.throttles[index].hold(id, charge);
+        }
         self.counters.messages_in += 1;
         events.push(Event::Message { conn: id, msg, charge, since });
         Ok(())
@@ -534,6 +580,10 @@ impl Messenger {
         }
         if let Some(conn) = s.transport {
             self.drop_transport(conn, fx);
+        }
+        if let Some(index) = s.throttle(id) {
+            self.throttles[index].on_closed(id);
+            self.admit_waiting(index, fx);
         }
     }
 

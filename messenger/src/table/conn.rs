@@ -17,7 +17,7 @@ const BUFFER_MIN: usize = 4 << 10;
 const BUFFER_MAX: usize = 128 << 10;
 /// Frames from this size on get a buffer of their size from the driver, in which their data are aligned:
 /// the store writes them to the device from there.
-const LARGE_BYTES: usize = 64 << 10;
+pub const LARGE_BYTES: usize = 64 << 10;
 /// Less spare room than this is not worth a system call.
 const SPARE_MIN: usize = 1 << 10;
 
@@ -32,6 +32,8 @@ pub(super) struct Transport {
     pub socket: SocketAddr,
     /// The buffer that is not received into while the session is over its budget.
     pub parked: Option<BytesMut>,
+    /// The head of a large frame that waits for the shared budget.
+    pub throttled: Option<BytesMut>,
     /// Bytes of the buffer's head that had arrived before the last read.
     pub carried: usize,
     /// When the first bytes of the frame that is being received were at hand.
@@ -54,6 +56,7 @@ impl Transport {
             session,
             socket,
             parked: None,
+            throttled: None,
             carried: 0,
             frame_since: now,
             buffer_size: BUFFER_MIN,
@@ -191,6 +194,12 @@ impl Session {
             self.unacked.push_back((self.out_seq, std::mem::take(msg)));
         }
         sent
+    }
+
+    /// The index of the throttle that this session's large messages pass, if any. `id` is the session's.
+    pub fn throttle(&self, id: ConnId) -> Option<usize> {
+        let is_throttled = id.is_accepted() && self.policy == Policy::Lossy;
+        is_throttled.then_some(usize::from(self.kind == EntityKind::Osd))
     }
 
     pub fn is_full(&self, limits: &Limits) -> bool {

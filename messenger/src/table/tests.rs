@@ -2,6 +2,7 @@
 
 mod called;
 mod oversized;
+mod throttle;
 mod upgrade;
 
 use super::*;

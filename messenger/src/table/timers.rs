@@ -85,6 +85,15 @@ impl Messenger {
                 Timer::Session(id) => self.on_session_timer(now, id, fx),
             }
         }
+        for index in 0..self.throttles.len() {
+            for conn in self.throttles[index].on_tick(now.mono) {
+                let (t, mut out) = (self.transports.get_mut(&conn), Vec::new());
+                // A key that is used up shows at the next frame.
+                let _ = t.expect("it waits").link.send_keepalive_ack(now, &mut out);
+                self.transmit(conn, &mut out, fx);
+            }
+            self.admit_waiting(index, fx);
+        }
     }
 
     fn on_transport_timer<H>(
@@ -104,7 +113,7 @@ impl Messenger {
             return;
         }
         // Who does not read cannot call the peer silent.
-        if t.parked.is_some() {
+        if t.parked.is_some() || t.throttled.is_some() {
             t.heard_at = now.mono;
         }
         let t = &self.transports[&conn];
