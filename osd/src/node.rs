@@ -16,6 +16,7 @@ mod intake;
 pub mod leader;
 mod log_queue;
 mod map_requests;
+mod options;
 mod peers;
 mod placed;
 mod pulse;
@@ -44,6 +45,7 @@ use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::message::Message;
+use messenger::messages::config_changes::ConfigChanges;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
@@ -163,8 +165,8 @@ pub enum OsdHop {
     },
     /// From core 0: these PGs come first when members get what they lack.
     Force(ForceOrder),
-    /// From core 0: options of the central configuration.
-    Options(BTreeMap<String, String>),
+    /// From core 0: changes of the central configuration.
+    Options(ConfigChanges),
     /// To core 0: another OSD asks over this connection of the sender whether we are there.
     Asked {
         conn: ConnId,
@@ -207,6 +209,10 @@ pub enum OsdHop {
         reply: OsdOpReply,
     },
     Dropped {
+        origin: Origin,
+    },
+    /// To the core of its connection: a request waits for a limit.
+    Limited {
         origin: Origin,
     },
     Reset {
@@ -257,6 +263,7 @@ pub struct OsdNode {
     pulse: pulse::PulseMeter,
     /// On core 0: moves free segments between the store shards of all cores.
     broker: Option<Broker>,
+    options: options::Options,
     scheduler: Scheduler<Work>,
     ended: shares::Ended,
     receipts: receipts::Receipts,
@@ -328,6 +335,7 @@ impl OsdNode {
             pulse: Default::default(),
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
+            options: options::Options::default(),
             ended: shares::Ended::default(),
             receipts: receipts::Receipts::default(),
             commands: admin::Commands::default(),
@@ -551,10 +559,11 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn on_options(&mut self, now: Now, options: &BTreeMap<String, String>) {
-        self.core.settings.follow(options);
+    pub(super) fn on_options(&mut self, now: Now, changes: ConfigChanges) {
+        let rules = self.options.apply(changes);
+        self.core.settings.follow(&self.options.settings());
         self.follow_settings();
-        self.follow_rules(now, options);
+        self.follow_rules(now, rules);
     }
 
     fn on_hop(&mut self, now: Now, from: CoreId, msg: OsdHop, fx: &mut Fx) {
@@ -619,7 +628,7 @@ impl OsdNode {
             OsdHop::Secrets(reply) => {
                 self.core.auth.take(&reply);
             }
-            OsdHop::Options(options) => self.on_options(now, &options),
+            OsdHop::Options(changes) => self.on_options(now, changes),
             OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
             OsdHop::ScrubSlot { from, to, message } => {
                 self.route_scrub_slot(now, from, to, message, fx)
@@ -650,6 +659,7 @@ impl OsdNode {
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
+            OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),
             OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),
             OsdHop::Watch { conn, message } => {
                 self.clients.tell_watcher(&mut self.core, now, conn, *message, fx)
@@ -858,6 +868,9 @@ impl Node for OsdNode {
         if !self.core.device_failed {
             self.watch_device(now, fx);
             self.review_sickness(now, fx);
+        }
+        while let Some((conn, charge)) = self.peers.unwritten.pop_written(&self.shards) {
+            self.core.messenger.release(conn, charge, fx);
         }
         self.peers.send_backlogs(&mut self.core, now, fx);
         self.scheduler.end_of_turn(now);

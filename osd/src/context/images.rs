@@ -15,7 +15,7 @@ use types::{Decode, HObject, PgId};
 const DIRECTORY: &str = "rbd_directory";
 /// Clients choose ids and namespaces, so their number and length in a report are bounded.
 const COUNTED_MAX: usize = 1024;
-const NAMES_MAX: usize = 4096;
+const NAMES_MAX: usize = 16_384;
 const TEXT_BYTES_MAX: usize = 128;
 
 #[derive(Debug, Default)]

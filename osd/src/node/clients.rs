@@ -12,7 +12,7 @@ use messenger::messages::internal::SlowOps;
 use messenger::messages::op::{Op, OpCode};
 use messenger::messages::peer::PeerMessage;
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify};
-use messenger::table::PeerInfo;
+use messenger::table::{LARGE_BYTES, PeerInfo};
 use std::collections::{BTreeSet, VecDeque};
 use types::errno::{EIO, EPERM, ESHUTDOWN};
 use types::node::{ConnId, Effect, LogLevel};
@@ -408,6 +408,16 @@ impl Clients {
             fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Dropped { origin } });
         }
     }
+
+    /// A request waits for a limit. It must not keep the large writes of other tenants out meanwhile.
+    pub fn on_limited(&self, core: &mut Core, origin: Origin, fx: &mut Fx) {
+        if core.is_core(origin.core) {
+            core.messenger.release_shared(origin.conn, origin.charge, fx);
+        } else if origin.charge >= LARGE_BYTES {
+            fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Limited { origin } });
+        }
+    }
+
     pub fn reset(&mut self, core: &mut Core, conn: ConnId, fx: &mut Fx) {
         if self.sessions.contains_key(&conn) {
             self.forget(conn);

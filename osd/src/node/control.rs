@@ -8,6 +8,7 @@ use crate::shard::Shard;
 use maps::OsdMap;
 use messenger::message::Message;
 use messenger::messages::SubscribeItem;
+use messenger::messages::config_changes::{self, ConfigChanges};
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{RotatingKeysReply, kind};
 use messenger::messages::peer::Heartbeat;
@@ -264,6 +265,8 @@ impl OsdNode {
             self.on_stored_map(&bytes, fx);
         }
         if let Some(leader) = &mut self.leader {
+            let (what, item) = (config_changes::SUBSCRIPTION, SubscribeItem::default());
+            leader.mon.subscribe(now, &mut self.core.messenger, what, item, fx);
             leader.start(&mut self.core, now, fx);
         }
     }
@@ -302,8 +305,7 @@ impl OsdNode {
                 log(fx, LogLevel::Error, text);
             }
             MonEvent::Config(update) => {
-                self.core.to_others(fx, || OsdHop::Options(update.options.clone()));
-                self.on_options(now, &update.options);
+                self.spread_options(now, self.options.changes_to(update.options), fx);
                 if let Some(leader) = &mut self.leader {
                     leader.on_configured(&mut self.core, now, fx);
                 }
@@ -311,6 +313,11 @@ impl OsdNode {
             MonEvent::Other(message) => self.on_mon_message(now, message, fx),
             _ => {}
         }
+    }
+
+    fn spread_options(&mut self, now: Now, changes: ConfigChanges, fx: &mut Fx) {
+        self.core.to_others(fx, || OsdHop::Options(changes.clone()));
+        self.on_options(now, changes);
     }
 
     fn on_mon_message(&mut self, now: Now, message: Message, fx: &mut Fx) {
@@ -325,6 +332,10 @@ impl OsdNode {
                 if let Some(update) = self.core.history.share(Epoch(0)) {
                     leader.send_mon(&mut self.core, now, update.into_message(0), fx);
                 }
+            }
+            kind::CONFIG_CHANGES => {
+                let Ok(changes) = ConfigChanges::from_message(&message) else { return };
+                self.spread_options(now, changes, fx);
             }
             kind::SCRUB_ORDER => {
                 let Ok(order) = ScrubOrder::from_message(&message) else { return };

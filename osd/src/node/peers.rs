@@ -8,6 +8,7 @@
 //! Heartbeats have a session of their own, so that they never wait behind data.
 
 mod backlog;
+mod unwritten;
 
 use super::{Core, Fx, log};
 use backlog::{Backlog, bytes_of};
@@ -42,6 +43,7 @@ pub(crate) struct Peers {
     /// The OSDs that share PGs with this core, in order.
     pub neighbours: Vec<OsdId>,
     by_osd: BTreeMap<OsdId, Peer>,
+    pub unwritten: unwritten::Unwritten,
     /// None of them is empty.
     backlogs: BTreeMap<OsdId, Backlog>,
     by_conn: FixedMap<ConnId, (OsdId, Line)>,

@@ -12,7 +12,7 @@ use crate::map::View;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::Op;
 use crate::ops::copy::CopySource;
-use crate::scheduler::{Request, Rules, Started, TenantId, rules_in};
+use crate::scheduler::{Request, RuleChanges, Started, TenantId};
 use crate::watch::Link;
 use messenger::message::Message;
 use messenger::messages::internal::kind as internal;
@@ -20,8 +20,7 @@ use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
 use messenger::messages::qos::TokenRequest;
 use messenger::messages::scrub::{ScrubSlot, SlotStep};
 use messenger::messages::{OsdOpReply, TypedMessage, kind};
-use messenger::table::PeerInfo;
-use std::collections::BTreeMap;
+use messenger::table::{LARGE_BYTES, PeerInfo};
 use types::node::{ConnId, CoreId, Effect};
 use types::time::Now;
 use types::{EntityKind, EntityName, Instant, OsdId, PgId};
@@ -53,6 +52,13 @@ impl OsdNode {
         if message.kind == kind::OSD_OP {
             self.on_client_message(now, conn, message, came, fx);
             return;
+        }
+        if came.charge >= LARGE_BYTES
+            && PeerMessage::is_kind(message.kind)
+            && let Some(from) = self.accepted_osd(conn)
+        {
+            self.on_peer_message(now, from, message, fx);
+            return self.peers.unwritten.add(conn, came.charge, &mut self.shards);
         }
         self.core.messenger.release(conn, came.charge, fx);
         match message.kind {
@@ -419,6 +425,8 @@ impl OsdNode {
         if borrowed > 0 {
             self.clients.dropped(&mut self.core, op.origin, fx);
             (op.origin.charge, op.origin.promise) = (0, 0);
+        } else if self.scheduler.has_limits(tenant) {
+            self.clients.on_limited(&mut self.core, op.origin, fx);
         }
         self.scheduler.push(now.mono, tenant, request, borrowed, Work::Op(slot, op));
         None
@@ -477,10 +485,9 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn follow_rules(&mut self, now: Now, options: &BTreeMap<String, String>) {
-        let rules: Vec<_> = rules_in(options).collect();
+    pub(super) fn follow_rules(&mut self, now: Now, changes: RuleChanges) {
         // The monitor needs the directory of these namespaces, to find the IDs of the images.
-        for (_, rule) in rules.iter().filter(|(_, rule)| rule.image.is_some()) {
+        for (_, rule) in changes.added.iter().filter(|(_, rule)| rule.image.is_some()) {
             let namespace = (rule.pool, rule.namespace.clone().unwrap_or_default());
             for shard in &mut self.shards {
                 shard.shared.images.note_namespace(namespace.clone(), rule.image_id.is_none());
@@ -489,7 +496,7 @@ impl OsdNode {
                 self.stats.request_at(now.mono + super::stats::IMAGES_EVERY_MIN);
             }
         }
-        self.scheduler.set_rules(now.mono, Rules::new(rules));
+        self.scheduler.change_rules(now.mono, changes);
     }
 
     /// Drops the waiting requests of a PG whose interval has ended, as the PG has dropped its own.

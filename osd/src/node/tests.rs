@@ -724,11 +724,35 @@ fn long_turns_are_counted_until_a_reset() {
 }
 
 #[test]
+fn changes_of_the_configuration_reach_every_core() {
+    let mut w = World::new(2);
+    let set = |value: &str| BTreeMap::from([("osd_max_backfills".to_owned(), value.to_owned())]);
+    let before = w.nodes[0].core.settings.number("osd_max_backfills");
+    let removed = set("").into_keys().collect();
+    for (message, expected) in [
+        (ConfigChanges { set: set("11"), removed: Vec::new() }.into_message(0), 11),
+        (ConfigUpdate::default().into_message(0), before),
+        (ConfigUpdate { options: set("12") }.into_message(0), 12),
+        (ConfigChanges { set: BTreeMap::new(), removed }.into_message(0), before),
+    ] {
+        let mut fx = Fx::new();
+        w.mon.send(w.now, WIRE, message, &mut fx);
+        let [Effect::Send { bufs, .. }] = &fx[..] else { panic!("{fx:?}") };
+        w.ends[0].inbox.extend(bufs.concat());
+        w.settle();
+        assert!(
+            w.nodes.iter().all(|node| node.core.settings.number("osd_max_backfills") == expected)
+        );
+    }
+}
+
+#[test]
 fn the_scrubs_of_all_cores_are_limited_together() {
     for (limit, most) in [("1", 1), ("2", 2)] {
         let mut w = World::new(2);
         let options = BTreeMap::from([("osd_max_scrubs".to_owned(), limit.to_owned())]);
-        w.nodes.iter_mut().for_each(|node| node.on_options(w.now, &options));
+        let changes = ConfigChanges { set: options, removed: Vec::new() };
+        w.nodes.iter_mut().for_each(|node| node.on_options(w.now, changes.clone()));
         (0..PGS).for_each(|pg| w.send(pg.into(), pg, Op::write_full(vec![7; 2 << 20].into())));
         w.settle();
         let order = ScrubOrder { pgs: Vec::new(), deep: true, repair: false };

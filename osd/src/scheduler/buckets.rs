@@ -140,14 +140,18 @@ impl Buckets {
         self.changed.insert(limit);
     }
 
-    /// Empties all queues, and forgets the limits that are not among `kept`.
-    pub fn reset(&mut self, kept: impl Iterator<Item = Limit>) {
-        let kept: BTreeSet<_> = kept.collect();
-        self.buckets.retain(|limit, _| kept.contains(limit));
+    pub fn clear_queues(&mut self) {
         self.buckets.values_mut().for_each(|bucket| bucket.queue.clear());
-        self.timers.retain(|(_, limit)| kept.contains(limit));
-        self.changed.retain(|limit| kept.contains(limit));
-        self.low.retain(|limit| kept.contains(limit));
+    }
+
+    pub fn forget(&mut self, limits: &BTreeSet<Limit>) {
+        for limit in limits {
+            if let Some(bucket) = self.buckets.remove(limit) {
+                self.timers.remove(&(bucket.timer, *limit));
+            }
+            self.changed.remove(limit);
+            self.low.remove(limit);
+        }
     }
 
     #[inline]

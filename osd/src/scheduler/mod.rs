@@ -29,7 +29,8 @@ pub use background::{Class, Profile};
 use buckets::{Backlog, Buckets, instalment};
 use fair_queue::FairQueue;
 use messenger::messages::qos::{Demand, Grant, Limit, TenantUse};
-pub use rules::{Rules, rules_in};
+pub use rules::RuleChanges;
+use rules::Rules;
 use sizing::Sizing;
 use std::time::Duration;
 pub use tenants::{Name, TenantId};
@@ -156,10 +157,13 @@ impl<T> Scheduler<T> {
         self.buckets.cores = cores;
     }
 
-    pub fn set_rules(&mut self, now: Instant, rules: Rules) {
-        if rules != self.rules {
-            self.rules = rules;
-            self.tenants.follow(&self.rules);
+    /// The tenants that the changes do not concern keep their state.
+    pub fn change_rules(&mut self, now: Instant, changes: RuleChanges) {
+        let (image_ids, ended) = (changes.image_ids(), changes.ended_limits());
+        self.rules.apply(changes);
+        if image_ids.as_ref().is_none_or(|ids| !ids.is_empty()) {
+            self.tenants.follow(&self.rules, image_ids.as_ref());
+            self.buckets.forget(&ended);
             self.requeue(now);
         }
     }
@@ -267,11 +271,15 @@ impl<T> Scheduler<T> {
         ticket
     }
 
+    pub fn has_limits(&self, id: TenantId) -> bool {
+        !self.tenants[id].limits.is_empty()
+    }
+
     /// Whether a request may wait in the memory for throttled requests. A tenant gets at most half of what the others have
     /// left. The caller passes the bytes on to [`Self::push`].
     pub fn may_borrow(&self, id: TenantId, bytes: u64) -> bool {
         let (tenant, free) = (&self.tenants[id], self.memory.saturating_sub(self.borrowed));
-        !tenant.limits.is_empty() && tenant.borrowed + 2 * bytes <= free
+        self.has_limits(id) && tenant.borrowed + 2 * bytes <= free
     }
 
     /// Queues a request, which [`Self::next`] returns later.
@@ -332,7 +340,7 @@ impl<T> Scheduler<T> {
     fn requeue(&mut self, now: Instant) {
         self.queue.clear();
         self.background.queue.clear();
-        self.buckets.reset(self.rules.limits());
+        self.buckets.clear_queues();
         for id in self.tenants.ids() {
             self.tenants[id].set_limited(now, false);
             self.rejoin(now, id);

@@ -3,15 +3,24 @@
 use messenger::messages::qos::{
     BURST_SECONDS_DEFAULT, Limit, Rule, Setting, Tenant, WEIGHT_DEFAULT,
 };
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::PoolId;
 
 /// A pool, and in it perhaps a namespace, and in that perhaps the ID of an image.
 type Scope = (PoolId, Option<String>, Option<String>);
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct Rules(BTreeMap<Scope, (u64, Rule)>);
+/// The rules of each scope, with their numbers. Of several, which a renamed image can have, the highest number counts.
+#[derive(Debug, Default)]
+pub struct Rules(BTreeMap<Scope, Vec<(u64, Rule)>>);
+
+/// A rule that changes is among both.
+#[derive(Debug, Default)]
+pub struct RuleChanges {
+    pub removed: Vec<(u64, Rule)>,
+    pub added: Vec<(u64, Rule)>,
+}
 
 /// What applies to one tenant: the weight and the latency target of its most specific rule that has one, and the limits of all.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,22 +30,42 @@ pub struct Terms {
     pub limits: Vec<Limit>,
 }
 
-/// The rules in the central configuration, each with its number.
-pub fn rules_in(options: &BTreeMap<String, String>) -> impl Iterator<Item = (u64, Rule)> {
-    options.iter().filter_map(|(name, text)| Rule::of_option(name, text))
+impl RuleChanges {
+    /// The IDs of the images that they concern, or `None` if one concerns a whole pool or namespace.
+    pub(super) fn image_ids(&self) -> Option<BTreeSet<Vec<u8>>> {
+        let scopes = self.removed.iter().chain(&self.added).filter_map(|(_, rule)| scope_of(rule));
+        scopes.map(|(.., id)| id.map(String::into_bytes)).collect()
+    }
+
+    /// The limits that end.
+    pub(super) fn ended_limits(&self) -> BTreeSet<Limit> {
+        let added: BTreeSet<Limit> = self.added.iter().flat_map(limits_of).collect();
+        self.removed.iter().flat_map(limits_of).filter(|limit| !added.contains(limit)).collect()
+    }
+}
+
+/// `None` for the rule of an image whose ID is not known.
+fn scope_of(rule: &Rule) -> Option<Scope> {
+    let is_bound = rule.image.is_none() || rule.image_id.is_some();
+    is_bound.then(|| (rule.pool, rule.namespace.clone(), rule.image_id.clone()))
 }
 
 impl Rules {
-    pub fn new(rules: impl IntoIterator<Item = (u64, Rule)>) -> Self {
-        let is_bound = |(_, rule): &(u64, Rule)| rule.image.is_none() || rule.image_id.is_some();
-        let scoped = |(number, rule): (u64, Rule)| {
-            ((rule.pool, rule.namespace.clone(), rule.image_id.clone()), (number, rule))
-        };
-        Self(rules.into_iter().filter(is_bound).map(scoped).collect())
-    }
-
-    pub(super) fn limits(&self) -> impl Iterator<Item = Limit> {
-        self.0.values().flat_map(limits_of)
+    pub(super) fn apply(&mut self, RuleChanges { removed, added }: RuleChanges) {
+        for (number, rule) in removed {
+            if let Some(Entry::Occupied(mut own)) = scope_of(&rule).map(|scope| self.0.entry(scope))
+            {
+                own.get_mut().retain(|(other, _)| *other != number);
+                if own.get().is_empty() {
+                    own.remove();
+                }
+            }
+        }
+        for (number, rule) in added {
+            if let Some(scope) = scope_of(&rule) {
+                self.0.entry(scope).or_insert_with(|| Vec::with_capacity(1)).push((number, rule));
+            }
+        }
     }
 
     /// The rules of a pool and of a namespace go by the pool of the objects. Any client can name another pool in the
@@ -49,8 +78,8 @@ impl Rules {
         let namespace = || Some(tenant.namespace.clone());
         let image = tenant.image().map(|(pool, id)| (pool, namespace(), Some(id.to_owned())));
         let scopes = [(tenant.pool, namespace(), None), (tenant.pool, None, None)];
-        let rules: Vec<_> =
-            image.iter().chain(&scopes).filter_map(|scope| self.0.get(scope)).collect();
+        let rule_of = |scope| self.0.get(scope)?.iter().max_by_key(|(number, _)| *number);
+        let rules: Vec<_> = image.iter().chain(&scopes).filter_map(rule_of).collect();
         let closest = |setting| rules.iter().find_map(|(_, rule)| rule.get(setting));
         Terms {
             weight: closest(Setting::Weight).unwrap_or(WEIGHT_DEFAULT),
@@ -82,8 +111,10 @@ mod tests {
             r#"{"pool":2,"weight":0,"iops":"many"}"#,
             "[",
         ];
-        let name = |(number, text): (usize, &str)| (format!("kermes_qos_{number}"), text.into());
-        let rules = Rules::new(rules_in(&options.into_iter().enumerate().map(name).collect()));
+        let parse = |(number, text)| Rule::of_option(&format!("kermes_qos_{number}"), text);
+        let added = options.into_iter().enumerate().filter_map(parse).collect();
+        let mut rules = Rules::default();
+        rules.apply(RuleChanges { removed: Vec::new(), added });
         let terms = |pool, namespace: &str, name: &str| {
             let (pool, is_image) = (PoolId(pool), !name.starts_with("client"));
             let tenant = Tenant { pool, namespace: namespace.into(), is_image, name: name.into() };

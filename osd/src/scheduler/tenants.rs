@@ -6,7 +6,7 @@ use super::demand::SHALLOW;
 use super::fair_queue::{Stride, Tag};
 use super::rules::{Rules, Terms};
 use messenger::messages::qos::{self, Limit, NAME_BYTES_MAX, TenantUse, Totals};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use twox_hash::XxHash64;
 use types::{FixedMap, Instant, PoolId};
@@ -133,6 +133,13 @@ impl<T> Tenant<T> {
             && self.is_image == name.is_image
             && rest == name.name
             && (namespace.is_empty() && name.namespace.is_empty() || namespace == name.namespace)
+    }
+
+    /// Whether it may be one of these images. With a separate data pool, the ID follows a dot.
+    fn is_among(&self, image_ids: &BTreeSet<Vec<u8>>) -> bool {
+        let name = &self.text[self.namespace_len..];
+        let after_dot = name.splitn(2, |byte| *byte == b'.').nth(1);
+        self.is_image && [name].into_iter().chain(after_dot).any(|id| image_ids.contains(id))
     }
 
     fn describe(&self) -> qos::Tenant {
@@ -326,8 +333,13 @@ impl<T> Tenants<T> {
         (0..self.slots.len() as u32).map(TenantId)
     }
 
-    pub fn follow(&mut self, rules: &Rules) {
-        self.slots[self.permanent..].iter_mut().for_each(|tenant| tenant.follow(rules));
+    /// Looks up the rules again for the images with these IDs, or with `None` for all tenants.
+    pub fn follow(&mut self, rules: &Rules, image_ids: Option<&BTreeSet<Vec<u8>>>) {
+        for tenant in &mut self.slots[self.permanent..] {
+            if image_ids.is_none_or(|ids| tenant.is_among(ids)) {
+                tenant.follow(rules);
+            }
+        }
     }
 
     /// Returns the statistics of `most` tenants: those with late requests, and then the busiest. Resets all, and forgets the

@@ -26,13 +26,37 @@ fn write(now: Now, in_bytes: u64) -> Request {
 }
 
 /// Rules for the images `0`, `1` and so on.
-fn rules(settings: &[&str]) -> Rules {
+fn rules(settings: &[&str]) -> RuleChanges {
     let option = |(id, setting): (usize, &&str)| {
         let text =
             format!(r#"{{"pool":1,"namespace":"","image":"x","image_id":"{id}",{setting}}}"#);
-        (format!("kermes_qos_{id}"), text)
+        messenger::messages::qos::Rule::of_option(&format!("kermes_qos_{id}"), &text)
     };
-    Rules::new(rules_in(&settings.iter().enumerate().map(option).collect()))
+    let added = settings.iter().enumerate().filter_map(option).collect();
+    RuleChanges { removed: Vec::new(), added }
+}
+
+#[test]
+fn a_change_of_one_rule_resets_only_its_image() {
+    for count in [100, 1000] {
+        let (mut scheduler, now) = (Scheduler::<()>::new(1), at(Duration::ZERO));
+        scheduler.change_rules(now.mono, rules(&vec![r#""iops":5"#; count]));
+        let names = (0..count).map(|id| id.to_string()).chain(["1.0".to_owned()]);
+        let identify = |name: String| scheduler.identify(image(&name), &mut write(now, 1));
+        let ids: Vec<TenantId> = names.map(identify).collect();
+        for id in &ids {
+            scheduler.tenants[*id].is_protected = true;
+            scheduler.force(now.mono, *id, write(now, 1));
+        }
+        let (removed, added) = (rules(&[r#""iops":5"#]).added, rules(&[r#""iops":7"#]).added);
+        scheduler.change_rules(now.mono, RuleChanges { removed, added });
+
+        let tenants = ids.iter().map(|id| &scheduler.tenants[*id]);
+        let reset = tenants.filter(|tenant| !tenant.is_protected);
+        assert_eq!(Vec::from_iter(reset.map(|tenant| tenant.limits[0].limit.rate)), [7, 7]);
+        assert!(scheduler.next(now).is_none());
+        assert_eq!(scheduler.take_demands(now.mono).len(), count - 1, "the old bucket is gone");
+    }
 }
 
 #[test]
@@ -62,7 +86,7 @@ fn requests_that_never_finish_leave_the_window() {
 fn a_throttled_tenant_leaves_memory_for_others() {
     let (mut scheduler, now) = (Scheduler::new(1), at(Duration::ZERO));
     scheduler.configure(Profile::default(), 64 << 20);
-    scheduler.set_rules(now.mono, rules(&[r#""iops":1"#; 2]));
+    scheduler.change_rules(now.mono, rules(&[r#""iops":1"#; 2]));
     let borrowed = ["0", "1", "2"].map(|name| {
         let mut request = write(now, 1 << 20);
         let (id, mut count) = (scheduler.identify(image(name), &mut request), 0);

@@ -16,7 +16,7 @@ pub(super) fn bytes_of(message: &Message) -> usize {
     message.front.len() + message.middle.len() + message.data.len()
 }
 
-/// Replicated writes are free. Their primary keeps them anyway, within its clients' budgets, and after a lost session it
+/// Replicated writes are free. Their primary keeps them anyway, within the budget of its clients, and after a lost session it
 /// sends all of them again at once. A bound would end that session too, and every later one.
 fn charge(message: &Message) -> usize {
     if message.kind == kind::REP_OP { 0 } else { bytes_of(message) }

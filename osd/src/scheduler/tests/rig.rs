@@ -85,7 +85,7 @@ impl Rig {
         let settings: Vec<_> = loads.iter().map(|load| load.rule).collect();
         let mut cores: Vec<_> = (0..self.cores).map(|_| Scheduler::<Work>::new(1)).collect();
         for scheduler in &mut cores {
-            scheduler.set_rules(at(Duration::ZERO).mono, rules(&settings));
+            scheduler.change_rules(at(Duration::ZERO).mono, rules(&settings));
             scheduler.set_fair_shares(self.has_fair_shares);
         }
         let (mut events, mut sequence) = (BTreeMap::new(), 0..);
