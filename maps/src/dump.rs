@@ -10,7 +10,10 @@ use crate::text;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PoolId, UTime};
+use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PgId, PoolId, UTime};
+
+/// The elements of a JSON list, each made when it is needed.
+pub type Rows<'a> = Box<dyn Iterator<Item = Value> + 'a>;
 
 /// In the order in which Ceph lists them.
 const FLAG_NAMES: [(u32, &str); 22] = [
@@ -122,6 +125,11 @@ impl OsdMap {
 
     /// The map as `ceph osd dump -f json` shows it.
     pub fn dump(&self) -> Value {
+        self.dump_with(&mut |rows| rows.collect())
+    }
+
+    /// As [`OsdMap::dump`], with what `list` makes of each list that has a row for each OSD or PG.
+    pub fn dump_with<'a>(&'a self, list: &mut impl FnMut(Rows<'a>) -> Value) -> Value {
         let mut out = Map::new();
         self.dump_head(&mut out);
         let pools = self.pools.iter().map(|(id, pool)| {
@@ -132,9 +140,9 @@ impl OsdMap {
             Value::Object(fields)
         });
         out.insert("pools".into(), pools.collect());
-        out.insert("osds".into(), self.osds().map(|osd| self.dump_osd(osd)).collect());
-        out.insert("osd_xinfo".into(), self.osds().map(|osd| self.dump_xinfo(osd)).collect());
-        self.dump_overrides(&mut out);
+        out.insert("osds".into(), list(Box::new(self.osds().map(|osd| self.dump_osd(osd)))));
+        out.insert("osd_xinfo".into(), list(Box::new(self.osds().map(|osd| self.dump_xinfo(osd)))));
+        self.dump_overrides(&mut out, list);
         self.dump_rest(&mut out);
         Value::Object(out)
     }
@@ -212,29 +220,31 @@ impl OsdMap {
         })
     }
 
-    fn dump_overrides(&self, out: &mut Map<String, Value>) {
+    fn dump_overrides<'a>(
+        &'a self,
+        out: &mut Map<String, Value>,
+        list: &mut impl FnMut(Rows<'a>) -> Value,
+    ) {
         let pairs = |items: &osd_map::UpmapItems| -> Value {
             items.iter().map(|(from, to)| json!({ "from": from, "to": to })).collect()
         };
-        let upmap = self.pg_upmap.iter();
-        let items = self.pg_upmap_items.iter();
-        let temp =
-            self.pg_temp.keys().map(|pg| (pg, self.pg_temp_of(*pg).shown(self.pool(pg.pool))));
+        let row =
+            |pg: &PgId, key: &str, value: Value| json!({ "pgid": pg.to_string(), key: value });
+        let upmap = self.pg_upmap.iter().map(move |(pg, osds)| row(pg, "osds", json!(osds)));
+        let items = self.pg_upmap_items.iter().map(move |(pg, i)| row(pg, "mappings", pairs(i)));
+        let temp = self
+            .pg_temp
+            .keys()
+            .map(move |pg| row(pg, "osds", json!(self.pg_temp_of(*pg).shown(self.pool(pg.pool)))));
         // Ceph writes these without objects around the pairs.
         let primary = self.primary_temp.iter();
         let primary = primary.flat_map(|(pg, osd)| [json!(pg.to_string()), json!(osd)]);
         extend(
             out,
             json!({
-                "pg_upmap": upmap
-                    .map(|(pg, osds)| json!({ "pgid": pg.to_string(), "osds": osds }))
-                    .collect::<Vec<_>>(),
-                "pg_upmap_items": items
-                    .map(|(pg, i)| json!({ "pgid": pg.to_string(), "mappings": pairs(i) }))
-                    .collect::<Vec<_>>(),
-                "pg_temp": temp
-                    .map(|(pg, osds)| json!({ "pgid": pg.to_string(), "osds": osds }))
-                    .collect::<Vec<_>>(),
+                "pg_upmap": list(Box::new(upmap)),
+                "pg_upmap_items": list(Box::new(items)),
+                "pg_temp": list(Box::new(temp)),
                 "primary_temp": primary.collect::<Vec<_>>(),
                 "blocklist": blocklist(&self.blocklist),
                 "range_blocklist": blocklist(&self.range_blocklist),

@@ -18,6 +18,9 @@ use upmap::{Changes, Limits, Survey};
 
 /// The members of PGs that are surveyed in one tick. CRUSH takes up to ten milliseconds for them.
 const MEMBERS_PER_TICK: usize = 3000;
+/// The same for a step of `balancer optimize`, and the time for each without CRUSH.
+const MEMBERS_PER_STEP: usize = 300;
+const PER_MEMBER: Duration = Duration::from_nanos(600);
 
 pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
@@ -135,43 +138,33 @@ impl Balancer {
         self.last = Some(Attempt { started, took, result: result.into(), is_needless });
     }
 
-    /// Looks at all PGs at once and keeps what should change under a name. `Err`: why there is nothing to keep.
+    /// Returns the work of finding what should change in these pools, or in those of the settings. `Err` says what is against it.
     pub fn plan(
         &mut self,
         now: UTime,
-        name: &str,
-        pools: Vec<(PoolId, String)>,
+        pools: &[PoolId],
         (osd, stats, config): (&OsdService, &PgStats, &ConfigService),
-    ) -> Result<(), Refused> {
+    ) -> Result<impl Future<Output = Changes> + use<>, String> {
         let (map, settings) = (osd.map(), Settings::of(config));
-        if let Err(why) = may_move(map, stats, &settings) {
-            self.note(now, now, why.clone(), false);
-            return Err(Refused::Later(why));
-        }
-        let ids: Vec<PoolId> = match pools.is_empty() {
-            true => settings.pools.clone(),
-            false => pools.iter().map(|(id, _)| *id).collect(),
-        };
-        let mut survey =
-            Survey::new(map.clone(), osd.placements().clone(), wanted_pools(map, &ids));
-        survey.advance(usize::MAX);
-        let changes = survey.even_out(settings.limits);
-        if changes.is_empty() {
-            self.note(now, now, NEEDLESS, true);
-            return Err(Refused::Needless);
-        }
-        self.note(now, now, CREATED, false);
-        let pools = pools.into_iter().map(|(_, name)| name).collect();
-        self.plans.insert(name.to_owned(), Plan { pools, changes });
-        Ok(())
+        may_move(map, stats, &settings).inspect_err(|why| self.note(now, now, why, false))?;
+        let pools = wanted_pools(map, if pools.is_empty() { &settings.pools } else { pools });
+        let mut survey = Survey::new(map.clone(), osd.placements().clone(), pools);
+        let budget = osd.placements().budget().clone();
+        Ok(async move {
+            while !survey.advance(MEMBERS_PER_STEP) {
+                budget.step(PER_MEMBER * MEMBERS_PER_STEP as u32).await;
+            }
+            survey.even_out(settings.limits)
+        })
     }
-}
 
-/// Why there is no plan.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refused {
-    Later(String),
-    Needless,
+    /// Keeps the result of [`Balancer::plan`] under a name. Returns false if it changes nothing.
+    pub fn keep(&mut self, started: UTime, name: String, plan: Plan) -> bool {
+        let is_needless = plan.changes.is_empty();
+        self.note(started, started, if is_needless { NEEDLESS } else { CREATED }, is_needless);
+        self.plans.extend((!is_needless).then_some((name, plan)));
+        !is_needless
+    }
 }
 
 /// Makes the exceptions part of the next map.

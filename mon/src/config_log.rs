@@ -44,7 +44,7 @@ impl Change {
 }
 
 /// Changes by number, counted from 1.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct ConfigLog(BTreeMap<u64, Change>);
 
 impl ConfigLog {
@@ -67,6 +67,11 @@ impl ConfigLog {
     /// 0 if nothing has ever changed.
     pub fn last(&self) -> u64 {
         self.0.last_key_value().map_or(0, |(number, _)| *number)
+    }
+
+    /// Whether all changes after this one are still kept.
+    pub fn reaches(&self, number: u64) -> bool {
+        number == self.last() || self.0.contains_key(&(number + 1))
     }
 
     /// The last ones first.

@@ -10,7 +10,10 @@ use crate::kv::{self, KvMap};
 use crate::osd_service::liveness::LivenessConfig;
 use crush::CrushMap;
 use messenger::auth::AuthName;
+use messenger::messages::config_changes::ConfigChanges;
+use messenger::messages::qos::{RULE_PREFIX, Rule};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 use types::node::KvChange;
 use types::options::{self, BadValue, By, Settings, When, normal_name};
@@ -43,7 +46,7 @@ pub enum ConfigError {
 /// Option -> the target from which its value comes, and the value.
 pub type Resolved<'a> = BTreeMap<&'a str, (&'a Target, &'a str)>;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ConfigService {
     /// This monitor.
     name: AuthName,
@@ -52,6 +55,8 @@ pub struct ConfigService {
     settings: Settings,
     /// Target -> option -> value.
     options: BTreeMap<Target, BTreeMap<String, String>>,
+    /// The rules of `osd qos` among them.
+    rules: BTreeMap<u64, Rc<Rule>>,
     keys: BTreeMap<String, Vec<u8>>,
     staged: Vec<KvChange>,
     pub log: ConfigLog,
@@ -75,6 +80,7 @@ impl ConfigService {
             placement: Placement::default(),
             settings: Settings::new(By::MON, file),
             options: BTreeMap::new(),
+            rules: BTreeMap::new(),
             keys: BTreeMap::new(),
             staged: Vec::new(),
             log: ConfigLog::default(),
@@ -84,6 +90,11 @@ impl ConfigService {
             service.apply(key, Some(value));
         }
         service
+    }
+
+    /// What [`ConfigService::load`] would return, without decoding the store again.
+    pub fn committed(&self) -> Self {
+        Self { staged: Vec::new(), version: 0, ..self.clone() }
     }
 
     /// Takes one committed change.
@@ -103,7 +114,10 @@ impl ConfigService {
                 }
             }
             self.options.retain(|_, of_target| !of_target.is_empty());
-            self.settings.follow(&self.own());
+            follow_rule(&mut self.rules, key, value);
+            if !name.starts_with(RULE_PREFIX) {
+                self.settings.follow(&self.own());
+            }
         } else if let Some(name) = kv::name_in(key, "config-key") {
             match value {
                 Some(value) => drop(self.keys.insert(name.to_owned(), value.to_vec())),
@@ -184,23 +198,16 @@ impl ConfigService {
         Ok(())
     }
 
-    /// The options of one section whose names begin with `prefix`, with the changes that wait for the log.
-    pub fn latest_options(&self, section: &str, prefix: &str) -> BTreeMap<String, String> {
-        let target = Target::section(section);
-        let mut options = self.options.get(&target).cloned().unwrap_or_default();
+    /// The rules of `osd qos` by number, with the changes that wait for the log.
+    pub fn latest_rules(&self) -> BTreeMap<u64, Rc<Rule>> {
+        let mut rules = self.rules.clone();
         for change in &self.staged {
-            let (KvChange::Put { key, .. } | KvChange::Delete { key }) = change;
-            let option = kv::name_in(key, "config").and_then(Target::split_key);
-            let Some((_, name)) = option.filter(|(who, _)| *who == target) else { continue };
             match change {
-                KvChange::Put { value, .. } => {
-                    options.insert(name.to_owned(), String::from_utf8_lossy(value).into_owned())
-                }
-                KvChange::Delete { .. } => options.remove(name),
-            };
+                KvChange::Put { key, value } => follow_rule(&mut rules, key, Some(value)),
+                KvChange::Delete { key } => follow_rule(&mut rules, key, None),
+            }
         }
-        options.retain(|name, _| name.starts_with(prefix));
-        options
+        rules
     }
 
     pub fn set_key(&mut self, key: &str, value: Option<Vec<u8>>) {
@@ -253,7 +260,7 @@ impl ConfigService {
     }
 
     /// This runs for every session, so the CRUSH map is searched only if needed.
-    fn placement_of(&self, crush: &CrushMap, name: &AuthName, hostname: &str) -> Placement {
+    pub fn placement_of(&self, crush: &CrushMap, name: &AuthName, hostname: &str) -> Placement {
         match self.has_masks() {
             true => Placement::of(crush, name, hostname),
             false => Placement::default(),
@@ -262,6 +269,19 @@ impl ConfigService {
 
     fn for_placed(&self, name: &AuthName, placement: &Placement) -> Resolved<'_> {
         let mut out = BTreeMap::new();
+        for (who, options) in self.targets_of(name, placement) {
+            out.extend(options.iter().map(|(n, v)| (n.as_str(), (who, v.as_str()))));
+        }
+        out
+    }
+
+    /// The targets that apply to an entity, with their options. A later one wins.
+    fn targets_of(
+        &self,
+        name: &AuthName,
+        placement: &Placement,
+    ) -> Vec<(&Target, &BTreeMap<String, String>)> {
+        let mut all = Vec::new();
         for section in target::sections_of(name) {
             let targets = self.options.range(Target::section(&section)..);
             let mut matching: Vec<_> = targets
@@ -269,11 +289,29 @@ impl ConfigService {
                 .filter_map(|(who, options)| Some((who.precision(placement)?, who, options)))
                 .collect();
             matching.sort_by_key(|(precision, ..)| *precision);
-            for (_, who, options) in matching {
-                out.extend(options.iter().map(|(n, v)| (n.as_str(), (who, v.as_str()))));
+            all.extend(matching.into_iter().map(|(_, who, options)| (who, options)));
+        }
+        all
+    }
+
+    /// What has changed for an entity since the change `number`, if the log reaches back to that.
+    pub fn changes_for(
+        &self,
+        name: &AuthName,
+        placement: &Placement,
+        number: u64,
+    ) -> Option<ConfigChanges> {
+        let edited = self.log.reaches(number).then(|| self.log.since(number))?;
+        let (targets, mut changes) = (self.targets_of(name, placement), ConfigChanges::default());
+        for (who, option) in edited.into_keys().filter_map(Target::split_key) {
+            if target::sections_of(name).contains(&who.section) {
+                match targets.iter().rev().find_map(|(_, options)| options.get(option)) {
+                    Some(value) => drop(changes.set.insert(option.to_owned(), value.clone())),
+                    None => changes.removed.push(option.to_owned()),
+                }
             }
         }
-        out
+        Some(changes)
     }
 
     /// Applies masks to this monitor itself, which runs on `hostname`.
@@ -356,6 +394,20 @@ impl ConfigService {
             markdowns_within: Duration::from_secs(self.number_of_osds("osd_max_markdown_period")),
         }
     }
+}
+
+/// Applies a change of the store to the rules, if it is that of a rule.
+fn follow_rule(rules: &mut BTreeMap<u64, Rc<Rule>>, key: &[u8], value: Option<&[u8]>) {
+    let Some(name) = kv::name_in(key, "config").and_then(|name| name.strip_prefix("osd/")) else {
+        return;
+    };
+    let Some(number) = name.strip_prefix(RULE_PREFIX).and_then(|rest| rest.parse().ok()) else {
+        return;
+    };
+    match value.and_then(|value| Rule::of_option(name, &String::from_utf8_lossy(value))) {
+        Some((_, rule)) => rules.insert(number, Rc::new(rule)),
+        None => rules.remove(&number),
+    };
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ pub mod qos_state;
 pub mod quorum;
 pub mod rbd_tasks;
 pub mod rebuild;
+mod reply;
 pub mod scrub_orders;
 pub mod service_map;
 pub mod services;

@@ -622,7 +622,7 @@ impl Monitor {
             files::review_daemons(&mut self.cx, &mut self.probes);
             let mut finished = self.relay.run(&self.cx);
             finished.extend(self.nvmeof.run(&mut self.cx));
-            finished.extend(self.listings.run(&self.cx));
+            finished.extend(self.listings.run(&mut self.cx));
             self.complete(finished);
         }
         if self.cx.services.has_staged() {

@@ -21,6 +21,7 @@ pub use messenger::messages::internal::{PgStat, SlowOps};
 use messenger::messages::op_totals::OpsDone;
 use progress::{Completed, Progress};
 use rates::{ClientIo, Rates};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -115,6 +116,7 @@ pub struct PgStats {
     pub shares: shares::Shares,
     /// Objects to copy, of PGs that do it.
     recovering: BTreeMap<PgId, u64>,
+    visited: Cell<u64>,
     /// Grows with every report: the version that `pg dump` shows.
     pub version: u64,
     pub stamp: UTime,
@@ -346,7 +348,12 @@ impl PgStats {
     }
 
     fn of_pool(&self, pool: PoolId) -> impl Iterator<Item = (&PgId, &Rc<PgStat>)> {
-        self.pgs.range(pgs_from(pool, 0))
+        self.pgs.range(pgs_from(pool, 0)).inspect(|_| self.visited.update(|count| count + 1))
+    }
+
+    /// How many reports the walks over whole pools have visited.
+    pub fn visited(&self) -> u64 {
+        self.visited.get()
     }
 
     /// The PGs whose state passes `test`, in no order. Those that have not reported have the state 0.

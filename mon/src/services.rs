@@ -20,12 +20,14 @@ use crate::osd_service::{Drafting, OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
 use crate::rbd_tasks;
+use crate::reply::Outcome;
 use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
 use crate::sick::SickOsds;
 use crate::snap_purge::SnapPurge;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
+use std::cell::Cell;
 use std::time::Duration;
 use types::node::KvChange;
 use types::time::Now;
@@ -58,11 +60,14 @@ pub struct Services {
     pub rbd_tasks: rbd_tasks::Queue,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
-    /// The rest of the output of the command that has just run.
-    pub listing: Option<Job<String>>,
+    /// The rest of the command that has just run.
+    pub listing: Cell<Option<Job<Conclusion>>>,
     /// What commands have OSDs do: sent when the command has been carried out.
     pub orders: Vec<(OsdId, Order)>,
 }
+
+/// The last step of a command that has taken several turns.
+pub type Conclusion = Box<dyn FnOnce(&mut Services) -> Outcome>;
 
 /// What an OSD is told.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,7 +10,7 @@ mod tasks;
 mod web;
 
 use crate::admin::{self, Served};
-use crate::asker::{self, Question};
+use crate::asker;
 use crate::cmd::connect::{Cluster, ConnectArgs, ask_monitor, block_on};
 use crate::{daemon, notify, private};
 use anyhow::{Context, bail, ensure};
@@ -376,11 +376,8 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         // Whether there is a quorum is up to others.
         notify::when_ready(&asker, "version", |_| true);
         tokio::spawn(async move {
-            while let Some(Question { what, answer }) = questions.recv().await {
-                handle.call(move |mon, now, _| {
-                    // The client may have left.
-                    let _ = answer.send(web::answer(mon, now, &what));
-                });
+            while let Some(question) = questions.recv().await {
+                web::answer(&handle, question);
             }
         });
         let after_turn = |mon: &mut _, now, fx: &mut _| legacy_port.follow(mon, now, fx);

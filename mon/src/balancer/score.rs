@@ -1,36 +1,43 @@
 //! How uneven things lie on OSDs, as Ceph's balancer scores it: 0 is even, 1 is the worst.
 
-use crate::pg_stats::PgStats;
+use crate::budget::Budget;
+use crate::pg_stats::PgStat;
 use crate::placement::rule_weights;
 use crush::Op;
 use maps::OsdMap;
 use std::collections::BTreeMap;
-use types::{OsdId, PgId, PoolId};
+use std::rc::Rc;
+use std::time::Duration;
+use types::OsdId;
 
 /// What is counted: PGs, objects, bytes.
 const METRICS: usize = 3;
+/// The time to count a PG.
+const PER_PG: Duration = Duration::from_nanos(1500);
 
-/// Scores some pools, or all if there are none; `members` says where a PG is.
-pub fn score(
+/// Scores the PGs of whole pools, which are in order. `members` returns the OSDs of a PG.
+pub async fn score(
+    budget: &Budget,
     map: &OsdMap,
-    stats: &PgStats,
-    pools: &[PoolId],
-    members: impl Fn(PgId) -> Vec<OsdId>,
+    pgs: &[Rc<PgStat>],
+    members: impl Fn(&PgStat) -> Vec<OsdId>,
 ) -> f64 {
     // By root: shares of OSDs by weight, and what they have.
     let mut roots = BTreeMap::<i32, (BTreeMap<OsdId, f64>, BTreeMap<OsdId, [f64; METRICS]>)>::new();
-    let wanted = |id: &&PoolId| pools.is_empty() || pools.contains(*id);
-    for id in map.pools.keys().filter(wanted) {
-        let rule = map.pools[id].crush_rule as u32;
+    let mut rest = pgs;
+    while let Some(pool) = rest.first().map(|pg| pg.pgid.pool) {
+        let of_pool;
+        (of_pool, rest) = rest.split_at(rest.partition_point(|pg| pg.pgid.pool == pool));
+        let rule = map.pools[&pool].crush_rule as u32;
         let steps = map.crush.rule(rule).map(|rule| &rule.steps[..]).unwrap_or_default();
         let Some(take) = steps.iter().find(|step| step.op == Op::Take) else { continue };
         let (shares, has) = roots.entry(take.arg1).or_insert_with(|| {
             let weight = |osd| if map.is_in(osd) { map.weight_of(osd) } else { 0 };
             (rule_weights(&map.crush, rule, weight), BTreeMap::new())
         });
-        for pg in map.pgs_of_pool(*id) {
-            let sum = stats.reported(pg).map(|stat| stat.sum).unwrap_or_default();
-            let counts = [1.0, sum.num_objects as f64, sum.num_bytes as f64];
+        for pg in of_pool {
+            budget.step(PER_PG).await;
+            let counts = [1.0, pg.sum.num_objects as f64, pg.sum.num_bytes as f64];
             for osd in members(pg).into_iter().filter(|osd| shares.contains_key(osd)) {
                 let own = has.entry(osd).or_insert([0.0; METRICS]);
                 own.iter_mut().zip(counts).for_each(|(own, more)| *own += more);

@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default)]
 pub struct Args {
     values: Map<String, Value>,
+    /// Set if the JSON of the reply becomes XML.
+    xml_is_pretty: Option<bool>,
 }
 
-/// The format in which a handler replies. XML is made from JSON (`Spec::execute`).
+/// The format in which a handler replies. XML is made from JSON (`Spec::convert`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     Plain,
@@ -23,7 +25,7 @@ impl Args {
     /// ignored, as in Ceph: `rbd perf image` sends a stray quote.
     pub fn parse(pieces: &[String]) -> Option<Self> {
         match serde_json::Deserializer::from_str(&pieces.concat()).into_iter().next()? {
-            Ok(Value::Object(values)) => Some(Self { values }),
+            Ok(Value::Object(values)) => Some(Self { values, xml_is_pretty: None }),
             _ => None,
         }
     }
@@ -44,7 +46,16 @@ impl Args {
     pub fn with_format(&self, format: &str) -> Self {
         let mut values = self.values.clone();
         values.insert("format".into(), format.into());
-        Self { values }
+        Self { values, xml_is_pretty: None }
+    }
+
+    /// The same command for a handler whose JSON becomes XML.
+    pub fn for_xml(&self, is_pretty: bool) -> Self {
+        Self { xml_is_pretty: Some(is_pretty), ..self.with_format("json") }
+    }
+
+    pub fn xml_is_pretty(&self) -> Option<bool> {
+        self.xml_is_pretty
     }
 
     /// Arguments as capabilities see them, `allow command X with NAME=VALUE`: text by name, without

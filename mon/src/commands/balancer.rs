@@ -1,12 +1,14 @@
 //! `balancer ...`.
 
+use super::listing::{defer, defer_then};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
-use crate::balancer::{self, NEEDLESS, Refused, Settings, score};
-use crate::pg_stats::present;
+use crate::balancer::upmap::Changes;
+use crate::balancer::{self, NEEDLESS, Plan, Settings, score};
+use crate::pg_stats::{PgStat, present};
 use maps::json::pretty;
 use serde_json::{Value, json};
-use types::{OsdId, PgId, PoolId, UTime};
+use types::{PoolId, UTime};
 
 pub const COMMANDS: &[Spec] = &[
     cmd("balancer status", "", "mgr", "r", "state of the balancer", status),
@@ -157,29 +159,30 @@ fn pool_change(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn eval(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
-    let map = s.osd.map();
-    let up =
-        |pg: PgId| s.stats.reported(pg).into_iter().flat_map(|stat| present(&stat.up)).collect();
-    let Some(option) = args.text("option") else {
-        let score = score::score(map, &s.stats, &[], up);
-        return answer_text(format!("current cluster score {score:.6} (lower is better)"));
+    let (map, budget, mut pgs) = (s.osd.map().clone(), s.budget.clone(), super::pg::all(s));
+    let (what, changes) = match args.text("option") {
+        None => ("current cluster".to_owned(), Changes::new()),
+        Some(option) => match (s.balancer.plans.get(&option), map.pool_id(&option)) {
+            (Some(plan), _) => (format!("plan \"{option}\""), plan.changes.clone()),
+            (None, Some(pool)) => {
+                pgs.retain(|pg| pg.pgid.pool == pool);
+                (format!("pool \"{option}\""), Changes::new())
+            }
+            (None, None) => {
+                return Err(Failure::invalid(format!("option \"{option}\" not a plan or a pool")));
+            }
+        },
     };
-    let (what, score) = if let Some(plan) = s.balancer.plans.get(&option) {
-        let mut then = (**map).clone();
-        for (pg, items) in &plan.changes {
-            then.pg_upmap_items.insert(*pg, items.clone());
-        }
-        let members = |pg: PgId| match plan.changes.contains_key(&pg) {
-            true => then.pg_to_up_acting(pg).up_osds().collect::<Vec<OsdId>>(),
-            false => up(pg),
+    Ok(defer(s, async move {
+        let mut then = (*map).clone();
+        then.pg_upmap_items.extend(changes.clone());
+        let members = |pg: &PgStat| match changes.contains_key(&pg.pgid) {
+            true => then.pg_to_up_acting(pg.pgid).up_osds().collect(),
+            false => present(&pg.up).collect(),
         };
-        ("plan", score::score(map, &s.stats, &[], members))
-    } else if let Some(pool) = map.pool_id(&option) {
-        ("pool", score::score(map, &s.stats, &[pool], up))
-    } else {
-        return Err(Failure::invalid(format!("option \"{option}\" not a plan or a pool")));
-    };
-    answer_text(format!("{what} \"{option}\" score {score:.6} (lower is better)"))
+        let score = score::score(&budget, &map, &pgs, members).await;
+        answer_text(format!("{what} score {score:.6} (lower is better)"))
+    }))
 }
 
 fn optimize(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -194,14 +197,16 @@ fn optimize(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             "Please do \"ceph balancer mode\" to choose a valid mode first",
         ));
     }
-    let pools = pools(cx, args)?;
-    let s = &mut *cx.services;
-    let of = (&s.osd, &s.stats, &s.config);
-    match s.balancer.plan(cx.now.wall, &name, pools, of) {
-        Ok(()) => Ok(Reply::default()),
-        Err(Refused::Later(why)) => Err(Failure::new(errno::EAGAIN, why)),
-        Err(Refused::Needless) => Err(Failure::new(errno::EALREADY, NEEDLESS)),
-    }
+    let (ids, pools): (Vec<PoolId>, Vec<String>) = pools(cx, args)?.into_iter().unzip();
+    let (s, now) = (&mut *cx.services, cx.now.wall);
+    let work = s.balancer.plan(now, &ids, (&s.osd, &s.stats, &s.config));
+    let work = work.map_err(|why| Failure::new(errno::EAGAIN, why))?;
+    Ok(defer_then(s, work, move |s, changes| {
+        match s.balancer.keep(now, name, Plan { pools, changes }) {
+            true => Ok(Reply::default()),
+            false => Err(Failure::new(errno::EALREADY, NEEDLESS)),
+        }
+    }))
 }
 
 fn ls(cx: &mut Cx<'_>, _: &Args) -> Outcome {

@@ -1,7 +1,8 @@
 //! Central configuration: `config ...` and `config-key ...`.
 
+use super::listing::{Lists, Section, reply_with_sections};
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json, errno};
+use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, answer_json, errno};
 use crate::config_log::{Change, Edit};
 use crate::config_service::{ConfigError, KINDS, Resolved, Target};
 use crate::text::{Align, Table, stamp};
@@ -279,16 +280,21 @@ fn is_runtime(name: &str) -> bool {
 }
 
 /// `indent`: sections are indented by how specific they are.
-fn table<'a>(rows: impl Iterator<Item = (&'a Target, &'a str, &'a str)>, indent: bool) -> String {
-    let mut table = Table::default();
-    for heading in ["WHO", "MASK", "LEVEL", "OPTION", "VALUE", "RO"] {
-        table = table.column(heading, Align::Left, Align::Left);
-    }
-    for (who, name, value) in rows {
-        let section = "  ".repeat(if indent { who.depth() } else { 0 }) + &who.section;
-        let read_only = if is_runtime(name) { " " } else { "*" };
-        table.row([&section, &who.mask(), "advanced", name, value, read_only].map(str::to_owned));
-    }
+fn empty_table() -> Table {
+    let headings = ["WHO", "MASK", "LEVEL", "OPTION", "VALUE", "RO"].into_iter();
+    headings
+        .fold(Table::default(), |table, heading| table.column(heading, Align::Left, Align::Left))
+}
+
+fn table_row(who: &Target, name: &str, value: &str, depth: usize) -> Vec<String> {
+    let section = "  ".repeat(depth) + &who.section;
+    let read_only = if is_runtime(name) { " " } else { "*" };
+    [&section, &who.mask(), "advanced", name, value, read_only].map(str::to_owned).into()
+}
+
+fn table<'a>(rows: impl Iterator<Item = (&'a Target, &'a str, &'a str)>) -> String {
+    let mut table = empty_table();
+    rows.for_each(|(who, name, value)| table.row(table_row(who, name, value, 0)));
     table.render()
 }
 
@@ -303,16 +309,26 @@ fn mask_json(who: &Target) -> Map<String, Value> {
 }
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let all = cx.services.config.dump();
-    let entry = |(who, name, value): &(&Target, &str, &str)| {
+    let owned =
+        |(who, name, value): (&Target, &str, &str)| (who.clone(), name.into(), value.into());
+    let all: Vec<(Target, String, String)> =
+        cx.services.config.dump().into_iter().map(owned).collect();
+    if args.format() == Format::Plain {
+        let rows =
+            all.into_iter().map(|(who, name, value)| table_row(&who, &name, &value, who.depth()));
+        return Ok(reply_with_sections(cx.services, vec![Section::table(empty_table(), rows)]));
+    }
+    let entry = |(who, name, value): (Target, String, String)| {
         let mut entry = json!({
             "section": who.section, "name": name, "value": value, "level": "advanced",
-            "can_update_at_runtime": is_runtime(name), "mask": who.mask(),
+            "can_update_at_runtime": is_runtime(&name), "mask": who.mask(),
         });
-        entry.as_object_mut().expect("made as an object").extend(mask_json(who));
+        entry.as_object_mut().expect("made as an object").extend(mask_json(&who));
         entry
     };
-    answer(args, || all.iter().map(entry).collect(), || table(all.iter().copied(), true))
+    let mut lists = Lists::default();
+    let document = lists.add(all.into_iter().map(entry));
+    Ok(lists.reply(cx.services, args, document))
 }
 
 fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -331,11 +347,7 @@ fn get(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             });
             (name.to_owned(), entry)
         };
-        return answer(
-            args,
-            || Value::Object(rows().map(entry).collect()),
-            || table(rows(), false),
-        );
+        return answer(args, || Value::Object(rows().map(entry).collect()), || table(rows()));
     };
     let key = normal_name(&key);
     if key == "fsid" {

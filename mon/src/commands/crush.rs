@@ -1,8 +1,9 @@
 //! The hierarchy as a tree: `osd tree`, `osd crush tree`, `osd df`.
 
+use super::listing::answer_long;
 use super::osd_show::at_epoch;
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, answer};
+use super::{Args, Cx, Failure, Outcome};
 pub use crate::placement::kind;
 use crate::services::Services;
 use crate::text::{Align, Table, bytes, number};
@@ -258,7 +259,7 @@ fn osd_tree(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
         table.render()
     };
-    answer(args, json, plain)
+    answer_long(cx.services, args, json, plain)
 }
 
 fn crush_tree(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -281,7 +282,7 @@ fn crush_tree(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         }
         table.render()
     };
-    answer(args, json, plain)
+    answer_long(cx.services, args, json, plain)
 }
 
 /// Space and PGs below one node.
@@ -476,7 +477,7 @@ fn osd_df(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             percent(max_var)
         )
     };
-    answer(args, json, plain)
+    answer_long(cx.services, args, json, plain)
 }
 
 /// Two digits, and a bare 0.

@@ -1,5 +1,6 @@
 //! What the CRUSH map says: rules, classes, tunables, the whole map as JSON.
 
+use super::listing::Lists;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, answer, answer_json};
 use crush::{CrushMap, Op, Rule, Step, Tunables};
@@ -239,7 +240,7 @@ pub fn dump(map: &CrushMap) -> Value {
 }
 
 fn dump_command(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    answer_json(args, dump(cx.services.osd.crush()))
+    Ok(Lists::default().reply(cx.services, args, dump(cx.services.osd.crush())))
 }
 
 fn rule_ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {

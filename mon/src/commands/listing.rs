@@ -1,76 +1,189 @@
-//! Output with a row for each PG or OSD. It is formatted from a snapshot, over as many turns as it needs.
+//! Commands whose work grows with the cluster. They take a snapshot, and work on it over as many turns as they need.
 
-use super::{Cx, Format, Reply};
+use super::{Args, Format, Outcome, Reply, answer, xml};
 use crate::budget::{Budget, Job};
+use crate::services::{Conclusion, Services};
 use crate::text::Table;
 use maps::json::pretty;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The time to make one byte of JSON, and one cell of a table.
-const PER_BYTE: Duration = Duration::from_nanos(25);
+/// The time to make one byte of JSON or XML, and one cell of a table.
+const PER_BYTE: Duration = Duration::from_nanos(40);
 const PER_CELL: Duration = Duration::from_nanos(400);
 
-/// A string that stands for a list in a document begins with this. The number of the list follows.
-const MARK: &str = "@list-";
+/// An object with a number under this key stands for a list.
+const MARK: &str = "@list";
 
-type Rows<T> = Box<dyn Iterator<Item = T>>;
+type Rows<'a, T> = Box<dyn Iterator<Item = T> + 'a>;
 
-/// The long lists of one JSON document.
-#[derive(Default)]
-pub struct Lists(Vec<Option<Rows<Value>>>);
+/// Leaves the rest of a command to a job. The handler returns the result, of which only the status is used.
+pub fn defer(s: &Services, work: impl Future<Output = Outcome> + 'static) -> Reply {
+    defer_then(s, work, |_, outcome| outcome)
+}
 
-impl Lists {
-    /// Returns the value that stands for `rows` in the document.
-    pub fn add(&mut self, rows: impl Iterator<Item = Value> + 'static) -> Value {
-        self.0.push(Some(Box::new(rows)));
-        format!("{MARK}{}", self.0.len() - 1).into()
-    }
+/// As [`defer`], for a command that ends with a step on the services.
+pub fn defer_then<T: 'static>(
+    s: &Services,
+    work: impl Future<Output = T> + 'static,
+    conclude: impl FnOnce(&mut Services, T) -> Outcome + 'static,
+) -> Reply {
+    let work = async move {
+        let result = work.await;
+        Box::new(move |s: &mut Services| conclude(s, result)) as Conclusion
+    };
+    s.listing.set(Some(Job::new(&s.budget, work)));
+    Reply::default()
+}
 
-    /// Replies with the document, which must have no text of a user's choice. It is indented unless `format` is compact JSON.
-    pub fn reply(mut self, cx: &mut Cx<'_>, format: Format, document: Value) -> Reply {
-        let (budget, is_compact) = (cx.services.budget.clone(), format == Format::Json);
-        let text = if is_compact { document.to_string() } else { pretty(&document) + "\n" };
-        start(cx, async move {
-            let (mut out, mark) = (String::new(), format!("\"{MARK}"));
-            let mut parts = text.split(&mark);
-            out += parts.next().unwrap_or_default();
-            for (number, rest) in parts.filter_map(|part| part.split_once('"')) {
-                let rows = number.parse().ok().and_then(|at: usize| self.0.get_mut(at)?.take());
-                write_list(&budget, rows.into_iter().flatten(), is_compact, &mut out).await;
-                out += rest;
-            }
-            out
-        })
+/// As [`answer`], for a document that takes one turn to make and several to write.
+pub fn answer_long(
+    s: &Services,
+    args: &Args,
+    json: impl FnOnce() -> Value,
+    plain: impl FnOnce() -> String,
+) -> Outcome {
+    match args.format() {
+        Format::Plain => answer(args, json, plain),
+        _ => Ok(Lists::default().reply(s, args, json())),
     }
 }
 
-async fn write_list(
-    budget: &Budget,
-    rows: impl Iterator<Item = Value>,
-    is_compact: bool,
-    out: &mut String,
-) {
-    let line = || out.rsplit('\n').next().unwrap_or_default();
-    let indent = || " ".repeat(line().len() - line().trim_start().len());
-    let outer = if is_compact { String::new() } else { format!("\n{}", indent()) };
-    let inner = if is_compact { String::new() } else { format!("{outer}    ") };
-    let mut is_empty = true;
-    out.push('[');
-    for row in rows {
-        let text = if is_compact { row.to_string() } else { pretty(&row).replace('\n', &inner) };
-        let comma = if std::mem::take(&mut is_empty) { "" } else { "," };
-        out.extend([comma, &inner, &text]);
-        budget.step(PER_BYTE * text.len() as u32).await;
+/// The long lists of one document, whose rows are made while it is written.
+#[derive(Default)]
+pub struct Lists<'a>(Vec<Option<Rows<'a, Value>>>);
+
+impl<'a> Lists<'a> {
+    /// Returns the value that stands for `rows` in the document. It must not be inside another list.
+    pub fn add(&mut self, rows: impl Iterator<Item = Value> + 'a) -> Value {
+        self.0.push(Some(Box::new(rows)));
+        json!({ MARK: self.0.len() - 1 })
     }
-    out.extend([if is_empty { "" } else { &outer }, "]"]);
+
+    /// Writes the document in the format of the command. Plain stands for indented JSON.
+    pub async fn write(self, budget: &Budget, args: &Args, document: Value) -> String {
+        let root = args.xml_is_pretty().zip(xml::root(args, is_list(&document), &document[0]));
+        let (syntax, (name, element)) = match (root, args.format()) {
+            (Some((pretty, names)), _) => (Syntax::Xml { pretty }, names),
+            (None, Format::Json) => (Syntax::Compact, Default::default()),
+            (None, _) => (Syntax::Indented, Default::default()),
+        };
+        let mut writer = Writer { budget, syntax, lists: self, out: String::new() };
+        writer.write(&name, &element, document, 0).await;
+        writer.out + if syntax == Syntax::Indented { "\n" } else { "" }
+    }
+}
+
+impl Lists<'static> {
+    pub fn reply(self, s: &Services, args: &Args, document: Value) -> Reply {
+        let (budget, args) = (s.budget.clone(), args.clone());
+        defer(s, async move { Ok(Reply::data(self.write(&budget, &args, document).await)) })
+    }
+}
+
+fn is_list(value: &Value) -> bool {
+    value.is_array() || value[MARK].is_u64()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Syntax {
+    Compact,
+    Indented,
+    Xml { pretty: bool },
+}
+
+struct Writer<'a, 'b> {
+    budget: &'b Budget,
+    syntax: Syntax,
+    lists: Lists<'a>,
+    out: String,
+}
+
+impl Writer<'_, '_> {
+    /// Writes each row of a list in one step. In XML the value is called `name`, and its rows `element`.
+    async fn write(&mut self, name: &str, element: &str, value: Value, depth: usize) {
+        let added = value[MARK].as_u64().and_then(|at| self.lists.0.get_mut(at as usize)?.take());
+        let rows: Rows<'_, Value> = match (added, value) {
+            (Some(rows), _) => rows,
+            (None, Value::Array(rows)) => Box::new(rows.into_iter()),
+            (None, Value::Object(fields)) => {
+                let is_empty = fields.is_empty();
+                self.open(name, '{', depth);
+                for (index, (key, field)) in fields.into_iter().enumerate() {
+                    self.begin_item(index, Some(&key), depth + 1);
+                    let element = if is_list(&field) { xml::element_name(name, &key) } else { "" };
+                    Box::pin(self.write(&key, element, field, depth + 1)).await;
+                }
+                return self.close(name, '}', is_empty, depth);
+            }
+            (None, scalar) => return self.whole(name, &scalar, depth),
+        };
+        let mut is_empty = true;
+        self.open(name, '[', depth);
+        for (index, row) in rows.enumerate() {
+            let before = self.out.len();
+            self.begin_item(index, None, depth + 1);
+            self.whole(element, &row, depth + 1);
+            is_empty = false;
+            self.budget.step(PER_BYTE * (self.out.len() - before) as u32).await;
+        }
+        self.close(name, ']', is_empty, depth);
+    }
+
+    fn open(&mut self, name: &str, bracket: char, depth: usize) {
+        match self.syntax {
+            Syntax::Xml { pretty } => xml::Writer::new(&mut self.out, pretty).open(name, depth),
+            _ => self.out.push(bracket),
+        }
+    }
+
+    fn begin_item(&mut self, index: usize, key: Option<&str>, depth: usize) {
+        let colon = match self.syntax {
+            Syntax::Xml { .. } => return,
+            Syntax::Compact => ":",
+            Syntax::Indented => ": ",
+        };
+        self.out.extend([if index > 0 { "," } else { "" }, &self.new_line(depth)]);
+        self.out.extend(key.map(|key| Value::from(key).to_string() + colon));
+    }
+
+    fn whole(&mut self, name: &str, value: &Value, depth: usize) {
+        match self.syntax {
+            Syntax::Xml { pretty } => {
+                xml::Writer::new(&mut self.out, pretty).element(name, "item", value, depth)
+            }
+            Syntax::Compact => self.out += &value.to_string(),
+            Syntax::Indented => {
+                let text = pretty(value).replace('\n', &self.new_line(depth));
+                self.out += &text;
+            }
+        }
+    }
+
+    fn close(&mut self, name: &str, bracket: char, is_empty: bool, depth: usize) {
+        match self.syntax {
+            Syntax::Xml { pretty } => xml::Writer::new(&mut self.out, pretty).close(name, depth),
+            _ if is_empty => self.out.push(bracket),
+            _ => {
+                let line = self.new_line(depth);
+                self.out.extend(line.chars().chain([bracket]));
+            }
+        }
+    }
+
+    fn new_line(&self, depth: usize) -> String {
+        match self.syntax {
+            Syntax::Indented => format!("\n{}", "    ".repeat(depth)),
+            _ => String::new(),
+        }
+    }
 }
 
 /// A part of plain output.
 pub enum Section {
     Text(String),
     /// A table with its columns, and the rows to add to it.
-    Table(Table, Rows<Vec<String>>),
+    Table(Table, Rows<'static, Vec<String>>),
 }
 
 impl Section {
@@ -79,9 +192,9 @@ impl Section {
     }
 }
 
-pub fn reply_with_sections(cx: &mut Cx<'_>, sections: Vec<Section>) -> Reply {
-    let budget = cx.services.budget.clone();
-    start(cx, async move {
+pub fn reply_with_sections(s: &Services, sections: Vec<Section>) -> Reply {
+    let budget = s.budget.clone();
+    defer(s, async move {
         let mut out = String::new();
         for section in sections {
             let (mut table, rows) = match section {
@@ -101,14 +214,6 @@ pub fn reply_with_sections(cx: &mut Cx<'_>, sections: Vec<Section>) -> Reply {
                 out += &line;
             }
         }
-        out
+        Ok(Reply::data(out))
     })
-}
-
-/// Makes the first slice of the output. If more are needed, the reply has no data, and the job is left with the services.
-fn start(cx: &mut Cx<'_>, work: impl Future<Output = String> + 'static) -> Reply {
-    let mut job = Job::new(&cx.services.budget, work);
-    let output = job.advance();
-    cx.services.listing = output.is_none().then_some(job);
-    Reply::data(output.unwrap_or_default())
 }

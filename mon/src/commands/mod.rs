@@ -54,6 +54,7 @@ mod xml;
 
 pub use crate::VERSION;
 pub use crate::failure::Failure;
+pub use crate::reply::{Outcome, Reply};
 pub use args::{Args, Format};
 pub(crate) use crush::{kind, name, walk};
 pub(crate) use status::{PoolSpace, pool_spaces};
@@ -69,29 +70,6 @@ use types::time::Now;
 
 pub use types::errno;
 
-/// A command that was carried out: exit code 0 (or a positive result), a line for people, output.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Reply {
-    pub code: i32,
-    pub status: String,
-    pub data: Vec<u8>,
-}
-
-impl Reply {
-    pub fn status(text: impl Into<String>) -> Self {
-        Self { status: text.into(), ..Self::default() }
-    }
-    pub fn data(data: impl Into<Vec<u8>>) -> Self {
-        Self { data: data.into(), ..Self::default() }
-    }
-    pub fn with_status(mut self, text: impl Into<String>) -> Self {
-        self.status = text.into();
-        self
-    }
-}
-
-pub type Outcome = Result<Reply, Failure>;
-
 /// What a handler works with.
 pub struct Cx<'a> {
     pub now: Now,
@@ -104,18 +82,28 @@ pub struct Cx<'a> {
 
 pub type Handler = fn(&mut Cx<'_>, &Args) -> Outcome;
 
-/// Whether a command may leave a job for its output in [`Services::listing`].
+/// Whether a command may leave a job in [`Services::listing`] that is worth several turns.
 pub fn is_listing(args: &Args) -> bool {
-    ["pg dump", "pg ls"].iter().any(|start| args.prefix().starts_with(start))
+    #[rustfmt::skip]
+    const PREFIXES: [&str; 15] = [
+        "balancer eval", "balancer optimize", "config dump", "osd crush dump", "osd crush tree", "osd df", "osd dump",
+        "osd info", "osd metadata", "osd ok-to-stop", "osd qos ls", "osd safe-to-destroy", "osd tree", "osd tree-from", "report",
+    ];
+    let (prefix, is_of_one_osd) = (args.prefix(), args.has("id"));
+    PREFIXES.contains(&prefix) && !is_of_one_osd
+        || ["pg dump", "pg ls"].iter().any(|start| prefix.starts_with(start))
+        || is_unconfirmed_removal(args)
+}
+
+fn is_unconfirmed_removal(args: &Args) -> bool {
+    matches!(args.prefix(), "osd destroy" | "osd purge") && !osd_create::is_confirmed(args)
 }
 
 /// Whether a command maps every PG. It then waits for [`OsdService::place_all_pgs`](crate::osd_service::OsdService).
 pub fn maps_all_pgs(args: &Args) -> bool {
     let prefix = args.prefix();
     matches!(prefix, "osd ok-to-stop" | "osd safe-to-destroy" | "balancer optimize")
-        || matches!(prefix, "osd destroy" | "osd purge")
-            && !args.flag("yes_i_really_mean_it")
-            && !args.flag("force")
+        || is_unconfirmed_removal(args)
         || prefix.contains("reweight-by-")
         || prefix.strip_prefix("osd pool ").is_some_and(|verb| {
             matches!(verb, "scrub" | "deep-scrub" | "repair") || verb.contains("force-")

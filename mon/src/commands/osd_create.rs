@@ -1,6 +1,7 @@
 //! New OSDs, and old ones that go for good.
 
 use super::ciphers::{check_key_type, new_key};
+use super::listing::defer;
 use super::osd_guards::{check_needed, osd_args};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
@@ -253,22 +254,25 @@ fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::status(status.concat()))
 }
 
-/// Refuses what has not been confirmed, with the reason if PGs need the OSD.
-fn sure(cx: &Cx<'_>, args: &Args, osd: OsdId, what: &str) -> Result<(), Failure> {
-    let is_sure = args.flag("yes_i_really_mean_it") || args.flag("force");
-    if !is_sure && let Err(Failure { code, status }) = check_needed(cx.services, osd) {
-        let how = "You can proceed by passing --force, but be warned that this will likely";
-        return Err(Failure::new(code, format!("{status}\n{how} mean real, permanent data loss.")));
-    }
-    match is_sure {
-        true => Ok(()),
-        false => Err(Failure::new(
-            errno::EPERM,
-            format!(
-                "Are you SURE?  Did you verify with 'ceph osd safe-to-destroy'?  This will {what}.  Pass --yes-i-really-mean-it if you really do."
-            ),
-        )),
-    }
+pub fn is_confirmed(args: &Args) -> bool {
+    args.flag("yes_i_really_mean_it") || args.flag("force")
+}
+
+/// Refuses a removal that has not been confirmed, with the reason if PGs need the OSD.
+fn refuse_removal(cx: &Cx<'_>, osd: OsdId) -> Outcome {
+    let check = check_needed(cx.services, osd);
+    Ok(defer(cx.services, async move {
+        if let Err(Failure { code, status }) = check.await {
+            let how = "You can proceed by passing --force, but be warned that this will likely";
+            return Err(Failure::new(
+                code,
+                format!("{status}\n{how} mean real, permanent data loss."),
+            ));
+        }
+        let text = "Are you SURE?  Did you verify with 'ceph osd safe-to-destroy'?  This will mean real, permanent data loss, \
+            as well as deletion of cephx keys.  Pass --yes-i-really-mean-it if you really do.";
+        Err(Failure::new(errno::EPERM, text))
+    }))
 }
 
 fn not_up(cx: &Cx<'_>, osd: OsdId) -> Result<(), Failure> {
@@ -280,7 +284,9 @@ fn not_up(cx: &Cx<'_>, osd: OsdId) -> Result<(), Failure> {
 
 fn destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let osd = OsdId(args.need_osd("id")?);
-    sure(cx, args, osd, "mean real, permanent data loss, as well as deletion of cephx keys")?;
+    if !is_confirmed(args) {
+        return refuse_removal(cx, osd);
+    }
     if !cx.services.osd.view().exists(osd) {
         return Ok(Reply::status(format!("osd.{osd} does not exist")));
     }
@@ -294,7 +300,9 @@ fn destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn purge(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let osd = OsdId(args.need_osd("id")?);
-    sure(cx, args, osd, "mean real, permanent data loss, as well as deletion of cephx keys")?;
+    if !is_confirmed(args) {
+        return refuse_removal(cx, osd);
+    }
     if !cx.services.osd.view().exists(osd) {
         return Ok(Reply::status(format!("osd.{osd} does not exist.")));
     }

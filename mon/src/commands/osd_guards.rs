@@ -3,16 +3,20 @@
 //! PG reports lag behind the map by seconds, and scripts act on the first "yes". So a report counts only
 //! if it describes the PG as the newest map places it, and the PG has been nowhere else since; any other PG is unknown, and that means "no".
 
+use super::listing::defer;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
+use crate::budget::Budget;
+use crate::osd_service::OsdService;
 use crate::osd_service::placements::Placements;
 use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
 use maps::{Mapping, OsdMap};
 use serde_json::{Value, json};
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Epoch, OsdId};
+use std::rc::Rc;
+use std::time::Duration;
+use types::{Epoch, OsdId, PgId};
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -51,48 +55,85 @@ pub fn osd_args(cx: &Cx<'_>, args: &Args) -> Result<BTreeSet<OsdId>, Failure> {
 /// The most epochs by which a primary's last report may lag. Each costs a copy of the map.
 const LAG_EPOCHS_MAX: u32 = 16;
 
-/// Decides whether PG reports still hold.
-struct Reports<'a> {
-    services: &'a Services,
+/// The time to map a PG and to compare it with its report, and the time to make a past map.
+const PER_MAPPING: Duration = Duration::from_micros(2);
+const PER_PAST_MAP: Duration = Duration::from_millis(4);
+
+/// The maps and the reports at the time of a command. It decides whether the reports still hold.
+struct Reports {
+    budget: Budget,
+    /// The newest map, with the edits that wait for the log.
+    map: Rc<OsdMap>,
+    placements: Placements,
+    committed: OsdService,
+    /// The last epoch before `map`.
+    last: u32,
+    pgs: Vec<(PgId, Option<Rc<PgStat>>)>,
+    /// The epoch of each OSD's last report.
+    epochs: BTreeMap<u32, Epoch>,
+    is_catching_up: bool,
     /// The past maps that have been needed so far.
-    past: RefCell<BTreeMap<Epoch, Option<(OsdMap, Placements)>>>,
+    past: BTreeMap<Epoch, Option<(OsdMap, Placements)>>,
 }
 
-impl<'a> Reports<'a> {
-    fn new(services: &'a Services) -> Self {
-        Self { services, past: RefCell::default() }
+impl Reports {
+    fn new(s: &Services) -> Self {
+        let has_edits = s.osd.has_edits();
+        Self {
+            budget: s.budget.clone(),
+            map: if has_edits { Rc::new(s.osd.view().clone()) } else { s.osd.map().clone() },
+            placements: s.osd.placer().placements().clone(),
+            committed: s.osd.committed(),
+            last: s.osd.epoch().0.saturating_sub(u32::from(!has_edits)),
+            pgs: s.stats.all(s.osd.view()).collect(),
+            epochs: s.stats.osds.iter().map(|(osd, stat)| (*osd, stat.epoch)).collect(),
+            is_catching_up: s.catch_up.is_waiting(),
+            past: BTreeMap::new(),
+        }
+    }
+
+    async fn mapping(&self, pg: PgId) -> Mapping {
+        self.budget.step(PER_MAPPING).await;
+        self.placements.mapping(&self.map, pg)
     }
 
     /// Whether a report shows its PG in `state`, on the OSDs of its newest `mapping`, and since their last boots.
-    fn show(&self, stat: &PgStat, mapping: &Mapping, state: u64) -> bool {
-        let map = self.services.osd.view();
+    async fn show(&mut self, stat: Option<&PgStat>, mapping: &Mapping, state: u64) -> bool {
+        let Some(stat) = stat else { return false };
         let knows_boot =
-            |osd: OsdId| map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
+            |osd: OsdId| self.map.info_of(osd).is_some_and(|i| i.up_from <= stat.reported_epoch);
         stat.state & (state | pg_state::STALE) == state
             && is_placed_as(stat, mapping)
             && present(&stat.acting).all(knows_boot)
-            && self.has_stayed(stat)
+            && self.has_stayed(stat).await
     }
 
     /// Whether every map that the primary has not reported on places the PG as its report does. A PG that has moved
     /// away and back may have taken writes elsewhere.
-    fn has_stayed(&self, stat: &PgStat) -> bool {
-        let Services { osd: maps, stats, .. } = self.services;
+    async fn has_stayed(&mut self, stat: &PgStat) -> bool {
         // Each report of an OSD includes the PGs that have changed.
-        let primary = stat.acting_primary.and_then(|primary| stats.osds.get(&primary.0));
-        let known = primary.map_or(Epoch(0), |primary| primary.epoch).max(stat.reported_epoch);
-        let is_same_at = |epoch: Epoch| {
-            let mut past = self.past.borrow_mut();
-            let then = past.entry(epoch).or_insert_with(|| {
-                let (map, mut placements) = (maps.map_at(epoch)?, maps.placements().clone());
+        let primary = stat.acting_primary.and_then(|primary| self.epochs.get(&primary.0));
+        let known = primary.copied().unwrap_or(Epoch(0)).max(stat.reported_epoch);
+        if self.last > known.0.saturating_add(LAG_EPOCHS_MAX) {
+            return false;
+        }
+        for epoch in (known.0.saturating_add(1)..=self.last).map(Epoch) {
+            let is_made = self.past.contains_key(&epoch);
+            self.budget.step(if is_made { PER_MAPPING } else { PER_PAST_MAP }).await;
+            let then = self.past.entry(epoch).or_insert_with(|| {
+                let map = self.committed.map_at(epoch)?;
+                let mut placements = self.committed.placements().clone();
                 placements.follow(&map);
                 Some((map, placements))
             });
-            then.as_ref().is_some_and(|(map, at)| is_placed_as(stat, &at.mapping(map, stat.pgid)))
-        };
-        let last = maps.epoch().0.saturating_sub(u32::from(!maps.has_edits()));
-        last <= known.0.saturating_add(LAG_EPOCHS_MAX)
-            && (known.0.saturating_add(1)..=last).map(Epoch).all(is_same_at)
+            if !then
+                .as_ref()
+                .is_some_and(|(map, at)| is_placed_as(stat, &at.mapping(map, stat.pgid)))
+            {
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -106,20 +147,19 @@ struct Without {
 }
 
 impl Without {
-    fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
-        let (map, placer) = (services.osd.view(), services.osd.placer());
-        let (mut without, reports) = (Self::default(), Reports::new(services));
-        let stops_any = osds.iter().any(|osd| map.is_up(*osd));
-        for (pg, stat) in services.stats.all(map) {
-            let mapping = placer.mapping(pg);
+    async fn new(mut reports: Reports, osds: &BTreeSet<OsdId>) -> Self {
+        let (mut without, map) = (Self::default(), reports.map.clone());
+        let (stops_any, all_join) = (osds.iter().any(|osd| map.is_up(*osd)), map.all_join());
+        for (pg, stat) in std::mem::take(&mut reports.pgs) {
+            let mapping = reports.mapping(pg).await;
             let acting = mapping.acting_osds().count();
             let left = mapping.acting_osds().filter(|osd| !osds.contains(osd)).count();
-            let needed = map.members_needed(&map.pools[&pg.pool]) as usize;
+            let needed = map.pools[&pg.pool].members_needed(all_join) as usize;
             // Until an erasure-coded PG is clean, a position may be missing chunks, and any OSD outside its acting
             // set may hold their only copy. Counting OSDs then says nothing of what can be read.
             let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();
             let state = pg_state::ACTIVE | if must_be_clean { pg_state::CLEAN } else { 0 };
-            let is_active = stat.is_some_and(|stat| reports.show(&stat, &mapping, state));
+            let is_active = reports.show(stat.as_deref(), &mapping, state).await;
             let group = match (left < acting, left < needed) {
                 _ if !is_active || acting < needed => &mut without.inactive_already,
                 (false, _) => continue,
@@ -137,7 +177,11 @@ fn ok_to_stop(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if osds.is_empty() {
         return Err(Failure::invalid("must specify one or more OSDs"));
     }
-    let without = Without::new(cx.services, &osds);
+    let reports = Reports::new(cx.services);
+    Ok(defer(cx.services, async move { verdict(&osds, Without::new(reports, &osds).await) }))
+}
+
+fn verdict(osds: &BTreeSet<OsdId>, without: Without) -> Outcome {
     let refused = without.inactive.len() + without.inactive_already.len();
     if refused > 0 {
         let text = format!(
@@ -158,21 +202,24 @@ fn shown(osds: &[u32]) -> String {
 }
 
 fn safe_to_destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let osds = osd_args(cx, args)?;
-    // In JSON the list is the answer, and no error, as in Ceph.
-    if args.format() != Format::Plain {
-        return answer(args, || Needs::new(cx.services, &osds).json(), String::new);
-    }
-    let needs = Needs::new(cx.services, &osds);
-    needs.check()?;
-    let osds = shown(&needs.safe);
-    let text = format!("OSD(s) {osds} are safe to destroy without reducing data durability.");
-    Ok(Reply::status(text))
+    let (osds, reports, args) = (osd_args(cx, args)?, Reports::new(cx.services), args.clone());
+    Ok(defer(cx.services, async move {
+        let needs = Needs::new(reports, &osds).await;
+        // In JSON the list is the answer, and no error, as in Ceph.
+        if args.format() != Format::Plain {
+            return answer(&args, || needs.json(), String::new);
+        }
+        needs.check()?;
+        let osds = shown(&needs.safe);
+        let text = format!("OSD(s) {osds} are safe to destroy without reducing data durability.");
+        Ok(Reply::status(text))
+    }))
 }
 
-/// Whether nothing is lost with an OSD, as far as that is known.
-pub fn check_needed(services: &Services, osd: OsdId) -> Result<(), Failure> {
-    Needs::new(services, &BTreeSet::from([osd])).check()
+/// Whether nothing is lost with an OSD, as far as that is known now.
+pub fn check_needed(s: &Services, osd: OsdId) -> impl Future<Output = Result<(), Failure>> + use<> {
+    let reports = Reports::new(s);
+    async move { Needs::new(reports, &BTreeSet::from([osd])).await.check() }
 }
 
 /// OSDs by whether a PG needs them.
@@ -189,19 +236,15 @@ struct Needs {
 }
 
 impl Needs {
-    fn new(services: &Services, osds: &BTreeSet<OsdId>) -> Self {
-        let (map, stats) = (services.osd.view(), &services.stats);
-        let reports = Reports::new(services);
-        let is_clean = |stat: &PgStat, mapping: &Mapping| {
-            reports.show(stat, mapping, pg_state::ACTIVE | pg_state::CLEAN)
-                && present(&stat.acting).count() >= map.pools[&stat.pgid.pool].size as usize
-        };
+    async fn new(mut reports: Reports, osds: &BTreeSet<OsdId>) -> Self {
+        let (map, mut counts) = (reports.map.clone(), BTreeMap::<OsdId, usize>::new());
         // The map of a monitor that is catching up may lack whole pools.
-        let mut all_clean = !services.catch_up.is_waiting();
-        let (placer, mut counts) = (services.osd.placer(), BTreeMap::<OsdId, usize>::new());
-        for (pg, stat) in stats.all(map) {
-            let mapping = placer.mapping(pg);
-            all_clean = all_clean && stat.is_some_and(|stat| is_clean(&stat, &mapping));
+        let mut all_clean = !reports.is_catching_up;
+        for (pg, stat) in std::mem::take(&mut reports.pgs) {
+            let (mapping, size) = (reports.mapping(pg).await, map.pools[&pg.pool].size as usize);
+            let stat = stat.as_deref().filter(|stat| present(&stat.acting).count() >= size);
+            all_clean =
+                all_clean && reports.show(stat, &mapping, pg_state::ACTIVE | pg_state::CLEAN).await;
             let named = mapping.named_osds().filter(|osd| osds.contains(osd));
             for osd in named.collect::<BTreeSet<_>>() {
                 *counts.entry(osd).or_default() += 1;
@@ -214,7 +257,7 @@ impl Needs {
             let group = match map.exists(*osd) {
                 true if mapped > 0 => &mut needs.active,
                 true if all_clean => &mut needs.safe,
-                true if map.is_up(*osd) && stats.osds.contains_key(&osd.0) => &mut needs.stored,
+                true if map.is_up(*osd) && reports.epochs.contains_key(&osd.0) => &mut needs.stored,
                 true => &mut needs.unknown,
                 false => &mut needs.safe,
             };

@@ -1,7 +1,9 @@
 //! What the OSDMap says: `osd dump|stat|ls|getmap|map|find|metadata ...`.
 
+use super::listing::{Lists, defer};
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json};
+use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, answer_json, answer_text};
+use crate::services::Services;
 use crush::CrushMap;
 use maps::OsdMap;
 use maps::text::list;
@@ -76,7 +78,15 @@ pub fn at_epoch(cx: &Cx<'_>, args: &Args) -> Result<Rc<OsdMap>, Failure> {
 
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = at_epoch(cx, args)?;
-    answer(args, || map.dump(), || map.print())
+    if args.format() == Format::Plain {
+        return answer_text(map.print());
+    }
+    let (budget, args) = (cx.services.budget.clone(), args.clone());
+    Ok(defer(cx.services, async move {
+        let mut lists = Lists::default();
+        let document = map.dump_with(&mut |rows| lists.add(rows));
+        Ok(Reply::data(lists.write(&budget, &args, document).await))
+    }))
 }
 
 fn stat(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -151,14 +161,22 @@ fn existing(cx: &Cx<'_>, args: &Args) -> Result<Option<OsdId>, Failure> {
 }
 
 fn metadata(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let of = |osd: OsdId| {
-        cx.services.osd.metadata(osd.0).cloned().unwrap_or_else(|| json!({"id": osd.0}))
-    };
-    let value = match existing(cx, args)? {
-        Some(osd) => of(osd),
-        None => cx.services.osd.map().osds().map(of).collect(),
-    };
-    answer_json(args, value)
+    if let Some(osd) = existing(cx, args)? {
+        return answer_json(args, metadata_json(osd, cx.services.osd.metadata(osd.0)));
+    }
+    let mut lists = Lists::default();
+    let document = lists.add(all_metadata(cx.services));
+    Ok(lists.reply(cx.services, args, document))
+}
+
+fn metadata_json(osd: OsdId, metadata: Option<&Value>) -> Value {
+    metadata.cloned().unwrap_or_else(|| json!({"id": osd.0}))
+}
+
+pub(super) fn all_metadata(s: &Services) -> impl Iterator<Item = Value> + use<> {
+    let committed = s.osd.committed();
+    let osds: Vec<OsdId> = committed.map().osds().collect();
+    osds.into_iter().map(move |osd| metadata_json(osd, committed.metadata(osd.0)))
 }
 
 /// How many running OSDs say what of one property.
@@ -229,10 +247,12 @@ fn info(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let one = existing(cx, args).map_err(|e| Failure::invalid(e.status))?;
     let map = cx.services.osd.map();
     let osds: Vec<OsdId> = one.map_or_else(|| map.osds().collect(), |o| vec![o]);
-    let json = || match one {
-        Some(osd) => map.dump_osd(osd),
-        None => osds.iter().map(|o| map.dump_osd(*o)).collect(),
-    };
+    if one.is_none() && args.format() != Format::Plain {
+        let (map, mut lists) = (map.clone(), Lists::default());
+        let document = lists.add(osds.into_iter().map(move |osd| map.dump_osd(osd)));
+        return Ok(lists.reply(cx.services, args, document));
+    }
+    let json = || map.dump_osd(osds[0]);
     let plain = || {
         let id_in = |line: &str| line.strip_prefix("osd.")?.split_once(' ')?.0.parse().ok();
         let wanted =

@@ -169,7 +169,7 @@ fn snaps_to_trim(map: &OsdMap, p: &PgStat) -> u64 {
     map.snaps_to_trim(p.pgid.pool, &p.purged).id_count()
 }
 
-pub(super) fn pgs_json(s: &Services, pgs: Pgs, lists: &mut Lists) -> Value {
+pub(super) fn pgs_json(s: &Services, pgs: Pgs, lists: &mut Lists<'_>) -> Value {
     let map = s.osd.map().clone();
     lists.add(pgs.into_iter().map(move |pg| pg_json(&map, &pg)))
 }
@@ -238,10 +238,16 @@ type Trimming = BTreeMap<u32, (u64, u64)>;
 
 fn trimming(s: &Services) -> Trimming {
     let mut counts = Trimming::new();
+    let is_trimming = |state| state & pg_state::SNAPTRIM != 0;
+    if s.osd.map().removed_snaps_queue.is_empty()
+        && s.stats.with_state(s.osd.map(), is_trimming).next().is_none()
+    {
+        return counts;
+    }
     for pg in s.stats.all(s.osd.map()).filter_map(|(_, stat)| stat) {
         let queue = s.osd.map().removed_snaps_queue.get(&pg.pgid.pool);
         let has_queue = queue.is_some_and(|queue| !pg.purged.contains_all(queue));
-        let is_trimming = pg.state & pg_state::SNAPTRIM != 0;
+        let is_trimming = is_trimming(pg.state);
         if let Some(primary) = pg.acting_primary.filter(|_| has_queue || is_trimming) {
             let (queued, active) = counts.entry(primary.0).or_default();
             *queued += u64::from(has_queue);
@@ -303,7 +309,7 @@ fn pool_statfs_json(s: &Services) -> impl Iterator<Item = Value> + use<> {
 }
 
 /// `what` as in `pg dump`, "all" if it is nothing else.
-pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists) -> Value {
+pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists<'_>) -> Value {
     match what {
         "pgs" => json!({"pg_ready": true, "pg_stats": pgs_json(s, all(s), lists)}),
         "pgs_brief" => {
@@ -591,7 +597,7 @@ fn contents(args: &Args) -> Vec<String> {
 fn reply_with_json(cx: &mut Cx<'_>, args: &Args, contents: &[String]) -> Reply {
     let (mut out, mut lists) = (json!({}), Lists::default());
     contents.iter().for_each(|what| append(&mut out, dump_json(cx.services, what, &mut lists)));
-    lists.reply(cx, args.format(), out)
+    lists.reply(cx.services, args, out)
 }
 
 fn dump_plain(s: &Services, what: &str) -> Vec<Section> {
@@ -619,7 +625,7 @@ fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let contents = contents(args);
     let reply = if args.format() == Format::Plain {
         let sections = contents.iter().flat_map(|what| dump_plain(cx.services, what)).collect();
-        reply_with_sections(cx, sections)
+        reply_with_sections(cx.services, sections)
     } else {
         reply_with_json(cx, args, &contents)
     };

@@ -76,11 +76,11 @@ fn reply(
     table: impl FnOnce(Pgs) -> Option<Section>,
 ) -> Reply {
     if args.format() == Format::Plain {
-        return reply_with_sections(cx, table(pgs).into_iter().collect());
+        return reply_with_sections(cx.services, table(pgs).into_iter().collect());
     }
     let mut lists = Lists::default();
     let document = json!({"pg_ready": true, key: pgs_json(cx.services, pgs, &mut lists)});
-    lists.reply(cx, args.format(), document)
+    lists.reply(cx.services, args, document)
 }
 
 fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -1,12 +1,16 @@
 //! `osd qos`: the weights and limits of pools, namespaces and images. `osd top`: what the tenants do.
 
+use super::listing::{Lists, Section, reply_with_sections};
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
 use crate::mon_service::level;
 use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
 use messenger::messages::qos::{NAME_BYTES_MAX, Rule, Setting};
-use serde_json::{Value, json};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
 use types::OsdId;
 use types::options::{self, Kind};
 
@@ -21,8 +25,10 @@ pub const COMMANDS: &[Spec] = &[
         "show the busiest tenants of the cluster or of one OSD", top),
 ];
 
-/// Every OSD gets all rules with each change of its configuration.
-const RULES_MAX: usize = 4096;
+/// Every OSD gets all rules in one message when it connects.
+const RULES_MAX: usize = 16_384;
+/// The time to look at a rule.
+const PER_RULE: Duration = Duration::from_nanos(100);
 const TOP_DEFAULT: i64 = 20;
 
 /// An empty rule for what the command names.
@@ -51,6 +57,12 @@ fn subject(cx: &Cx<'_>, args: &Args) -> Result<Rule, Failure> {
     let id = cx.services.osd.view().pool_id(pool);
     let id = id.ok_or_else(|| Failure::not_found(format!("unrecognized pool '{pool}'")))?;
     Ok(Rule::new(id, namespace.map(str::to_owned), image.map(str::to_owned)))
+}
+
+fn all_rules(cx: &Cx<'_>) -> BTreeMap<u64, Rc<Rule>> {
+    let all = rules::all(&cx.services.config);
+    cx.services.budget.charge(PER_RULE, all.len());
+    all
 }
 
 fn has_subject(rule: &Rule, subject: &Rule) -> bool {
@@ -85,7 +97,7 @@ fn setting(word: &str) -> Result<(Setting, Option<u64>), Failure> {
 }
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (subject, all) = (subject(cx, args)?, rules::all(&cx.services.config));
+    let (subject, all) = (subject(cx, args)?, all_rules(cx));
     let settings = args.list("settings");
     let settings = settings.iter().map(|word| setting(word)).collect::<Result<Vec<_>, _>>()?;
     if settings.is_empty() {
@@ -103,7 +115,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     // A renamed image can have two.
     let mut own = all.iter().filter(|(_, rule)| has_subject(rule, &subject));
     let (number, mut rule) = match own.next() {
-        Some((number, rule)) => (*number, rule.clone()),
+        Some((number, rule)) => (*number, Rule::clone(rule)),
         None if all.len() >= RULES_MAX => {
             return Err(Failure::invalid(format!("there are {RULES_MAX} rules already")));
         }
@@ -111,7 +123,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     };
     own.for_each(|(number, _)| rules::store(&mut cx.services.config, *number, None));
     settings.into_iter().for_each(|(setting, value)| rule.set(setting, value));
-    rules::bind(&mut rule, &cx.services.stats.images);
+    let rule = rules::rebound(&rule, &cx.services.stats.images).unwrap_or(rule);
     rules::store(&mut cx.services.config, number, Some(&rule).filter(|rule| !rule.is_empty()));
     Ok(Reply::status(match &rule.image {
         Some(image) if rule.image_id.is_none() && !rule.is_empty() => format!(
@@ -122,7 +134,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (subject, mut own) = (subject(cx, args)?, rules::all(&cx.services.config));
+    let (subject, mut own) = (subject(cx, args)?, all_rules(cx));
     own.retain(|_, rule| has_subject(rule, &subject));
     own.keys().for_each(|number| rules::store(&mut cx.services.config, *number, None));
     Ok(Reply::default())
@@ -145,31 +157,30 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         (None, None) => "pool",
     };
     let is_in_force = |rule: &Rule| rule.image.is_none() || rule.image_id.is_some();
-    let json = || {
-        let of = |(spec, rule): &(String, Rule)| {
+    if args.format() != Format::Plain {
+        let row = move |(spec, rule): (String, Rc<Rule>)| {
             let mut row =
-                json!({ "scope": scope(rule), "spec": spec, "in_force": is_in_force(rule) });
+                json!({ "scope": scope(&rule), "spec": spec, "in_force": is_in_force(&rule) });
             Setting::ALL.into_iter().for_each(|s| row[s.name()] = rule.get(s).into());
             row
         };
-        all.iter().map(of).collect::<Value>()
+        let mut lists = Lists::default();
+        let document = lists.add(all.into_iter().map(row));
+        return Ok(lists.reply(cx.services, args, document));
+    }
+    let row = move |(spec, rule): (String, Rc<Rule>)| {
+        let state = if is_in_force(&rule) { "in force" } else { "no such image yet" };
+        let values = Setting::ALL.map(|setting| match (setting, rule.get(setting)) {
+            (_, None) => "-".to_owned(),
+            (Setting::Bps, Some(bytes)) => format!("{}/s", text::bytes(bytes)),
+            (Setting::Burst, Some(seconds)) => format!("{seconds}s"),
+            (Setting::Latency, Some(us)) => rules::latency_text(us),
+            (_, Some(value)) => value.to_string(),
+        });
+        [scope(&rule), &spec, state].map(str::to_owned).into_iter().chain(values).collect()
     };
-    answer(args, json, || {
-        let mut table =
-            table(&["SCOPE", "SPEC", "STATE"], &["WEIGHT", "IOPS", "BPS", "BURST", "LATENCY"]);
-        for (spec, rule) in &all {
-            let state = if is_in_force(rule) { "in force" } else { "no such image yet" };
-            let values = Setting::ALL.map(|setting| match (setting, rule.get(setting)) {
-                (_, None) => "-".to_owned(),
-                (Setting::Bps, Some(bytes)) => format!("{}/s", text::bytes(bytes)),
-                (Setting::Burst, Some(seconds)) => format!("{seconds}s"),
-                (Setting::Latency, Some(us)) => rules::latency_text(us),
-                (_, Some(value)) => value.to_string(),
-            });
-            table.row([scope(rule), spec, state].map(str::to_owned).into_iter().chain(values));
-        }
-        table.render()
-    })
+    let table = table(&["SCOPE", "SPEC", "STATE"], &["WEIGHT", "IOPS", "BPS", "BURST", "LATENCY"]);
+    Ok(reply_with_sections(cx.services, vec![Section::table(table, all.into_iter().map(row))]))
 }
 
 fn top(cx: &mut Cx<'_>, args: &Args) -> Outcome {

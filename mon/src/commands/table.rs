@@ -37,39 +37,46 @@ impl Spec {
         self.perm.contains('w')
     }
 
-    /// Runs the handler, and converts its output if the caller asked for XML.
+    /// Runs the handler. Its reply still needs [`Spec::convert`].
     pub fn execute(&self, cx: &mut Cx<'_>, args: &Args) -> Outcome {
-        let format = args.text("format").unwrap_or_default();
-        if !matches!(format.as_str(), "xml" | "xml-pretty") {
-            return (self.run)(cx, args);
-        }
-        if !xml::exists_for(self.prefix) {
+        match asks_for_xml(args) {
+            None => (self.run)(cx, args),
+            Some(pretty) if xml::exists_for(self.prefix) => (self.run)(cx, &args.for_xml(pretty)),
             // Ceph prints the plain form of these commands too.
-            let reply = (self.run)(cx, &args.with_format("plain"))?;
-            return Ok(match reply.status.is_empty() && !reply.data.is_empty() {
+            Some(_) => (self.run)(cx, &args.with_format("plain")),
+        }
+    }
+
+    /// Converts JSON output if the caller has asked for XML. A long document is XML already.
+    pub fn convert(&self, args: &Args, reply: Reply) -> Reply {
+        let Some(pretty) = asks_for_xml(args) else { return reply };
+        if !xml::exists_for(self.prefix) {
+            return match reply.status.is_empty() && !reply.data.is_empty() {
                 true => reply.with_status(format!("`{}` has no XML form", self.prefix)),
                 false => reply,
-            });
-        }
-        let mut reply = (self.run)(cx, &args.with_format("json"))?;
-        if let Some(listing) = cx.services.listing.take() {
-            reply.data = listing.finish().into();
+            };
         }
         // Bare values, such as that of `config get WHO KEY`, are the same in every format.
         let is_bare = args.has("key");
         let json = serde_json::from_slice(&reply.data).ok();
         let json =
             json.filter(|_| !is_bare || matches!(self.prefix, "config help" | "config-key dump"));
-        Ok(match json.and_then(|json| xml::render(args, &json, format == "xml-pretty")) {
+        match json.and_then(|json| xml::render(args, &json, pretty)) {
             Some(text) => Reply { data: text.into_bytes(), ..reply },
             None => reply,
-        })
+        }
     }
 
     fn flags(&self) -> u32 {
         let poll = if self.prefix == "iostat" { POLL } else { 0 };
         poll | of_manager::service_and_module(self).map_or(0, |_| MGR)
     }
+}
+
+/// If the caller has asked for XML, whether for the indented form.
+fn asks_for_xml(args: &Args) -> Option<bool> {
+    let format = args.text("format").filter(|format| format == "xml" || format == "xml-pretty");
+    format.map(|format| format == "xml-pretty")
 }
 
 /// One row of a table.

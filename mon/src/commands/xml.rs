@@ -5,7 +5,6 @@
 
 use super::Args;
 use serde_json::Value;
-use std::fmt::Write;
 
 /// Name of the root, and the commands that have it. `LIST/ELEMENT` is the root of a list. Of
 /// several alternatives the first that fits is used; `$ARGUMENT` fits if that argument is given.
@@ -137,52 +136,81 @@ pub fn exists_for(prefix: &str) -> bool {
 
 /// The output of a command as XML. `None` if it has no XML form.
 pub fn render(args: &Args, value: &Value, pretty: bool) -> Option<String> {
+    let (root, element) = root(args, value.is_array(), &value[0])?;
+    let mut out = String::new();
+    Writer::new(&mut out, pretty).element(&root, &element, value, 0);
+    Some(out)
+}
+
+/// The name of a command's root, and if that is a list, of its elements. `first` is the first of those, if it is known.
+pub fn root(args: &Args, is_list: bool, first: &Value) -> Option<(String, String)> {
     let fits = |root: &str| match root.strip_prefix('$') {
         Some(argument) => args.text(argument).filter(|text| text != "all"),
-        None => (root.contains('/') == value.is_array()).then(|| root.to_owned()),
+        None => (root.contains('/') == is_list).then(|| root.to_owned()),
     };
     let root = lookup(ROOTS, args.prefix())?.split(' ').find_map(fits)?;
-    let (root, element) = match root.split_once('/').filter(|_| value.is_array()) {
-        Some(("pools", _)) if value[0].is_string() => ("pools", "pool_name"),
+    let (root, element) = match root.split_once('/').filter(|_| is_list) {
+        Some(("pools", _)) if first.is_string() => ("pools", "pool_name"),
         Some(names) => names,
         None => (root.as_str(), ""),
     };
-    let mut writer = Writer { out: String::new(), pretty };
-    writer.element(root, element, value, 0);
-    Some(writer.out)
+    Some((root.to_owned(), element.to_owned()))
 }
 
-struct Writer {
-    out: String,
+pub struct Writer<'a> {
+    out: &'a mut String,
     pretty: bool,
 }
 
-impl Writer {
+impl<'a> Writer<'a> {
+    pub fn new(out: &'a mut String, pretty: bool) -> Self {
+        Self { out, pretty }
+    }
+
     /// Writes `value` as `name`. If it is a list, its elements are called `element`.
-    fn element(&mut self, name: &str, element: &str, value: &Value, depth: usize) {
-        let (indent, newline) =
-            if self.pretty { (" ".repeat(depth), "\n") } else { (String::new(), "") };
-        let tag = tag(name);
-        let _ = write!(self.out, "{indent}<{tag}>");
+    pub fn element(&mut self, name: &str, element: &str, value: &Value, depth: usize) {
         match value {
             Value::Object(fields) => {
-                self.out.push_str(newline);
+                self.open(name, depth);
                 for (key, field) in fields {
                     let element = if field.is_array() { element_name(name, key) } else { "" };
                     self.element(key, element, field, depth + 1);
                 }
-                self.out.push_str(&indent);
+                self.close(name, depth);
             }
             Value::Array(items) => {
-                self.out.push_str(newline);
+                self.open(name, depth);
                 items.iter().for_each(|item| self.element(element, "item", item, depth + 1));
-                self.out.push_str(&indent);
+                self.close(name, depth);
             }
-            Value::String(text) => self.text(text),
-            Value::Null => {}
-            number_or_bool => self.text(&number_or_bool.to_string()),
+            Value::String(text) => self.leaf(name, text, depth),
+            Value::Null => self.leaf(name, "", depth),
+            number_or_bool => self.leaf(name, &number_or_bool.to_string(), depth),
         }
-        let _ = write!(self.out, "</{tag}>{newline}");
+    }
+
+    /// Begins an element that contains others.
+    pub fn open(&mut self, name: &str, depth: usize) {
+        self.line(depth, |writer| writer.out.extend(["<", &tag(name), ">"]));
+    }
+
+    pub fn close(&mut self, name: &str, depth: usize) {
+        self.line(depth, |writer| writer.out.extend(["</", &tag(name), ">"]));
+    }
+
+    fn leaf(&mut self, name: &str, text: &str, depth: usize) {
+        let tag = tag(name);
+        self.line(depth, |writer| {
+            writer.out.extend(["<", &tag, ">"]);
+            writer.text(text);
+            writer.out.extend(["</", &tag, ">"]);
+        });
+    }
+
+    fn line(&mut self, depth: usize, write: impl FnOnce(&mut Self)) {
+        self.out.extend(std::iter::repeat_n(' ', if self.pretty { depth } else { 0 }));
+        write(self);
+        self.out.extend(self.pretty.then_some('\n'));
     }
 
     fn text(&mut self, text: &str) {
@@ -201,7 +229,7 @@ impl Writer {
     }
 }
 
-fn element_name(parent: &str, list: &str) -> &'static str {
+pub fn element_name(parent: &str, list: &str) -> &'static str {
     let keys = [format!("{parent}/{list}"), list.to_owned(), format!("{parent}/*")];
     keys.iter().find_map(|key| lookup(ELEMENTS, key)).unwrap_or("item")
 }

@@ -2,22 +2,26 @@
 
 use std::fmt::Write;
 
-/// Metrics that are complete, one after the other.
+/// Metrics in the order in which they were begun, each with its name and its text.
 #[derive(Debug, Default)]
-pub struct Exposition(String);
+pub struct Exposition(Vec<(String, String)>);
 
 /// One metric, whose samples are being added.
 #[derive(Debug)]
 pub struct Metric<'a> {
-    name: String,
+    name: &'a str,
     out: &'a mut String,
 }
 
 impl Exposition {
-    /// `kind`: `counter`, `gauge` or `untyped`.
+    /// Begins a metric, or continues the one of this name. `kind`: `counter`, `gauge` or `untyped`.
     pub fn metric(&mut self, name: &str, kind: &str, help: &str) -> Metric<'_> {
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        Metric { name: name.to_owned(), out: &mut self.0 }
+        let at = self.0.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
+            self.0.push((name.to_owned(), format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")));
+            self.0.len() - 1
+        });
+        let (name, out) = &mut self.0[at];
+        Metric { name, out }
     }
 
     /// A metric that is one number.
@@ -26,13 +30,13 @@ impl Exposition {
     }
 
     pub fn into_text(self) -> String {
-        self.0
+        self.0.into_iter().map(|(_, text)| text).collect()
     }
 }
 
 impl Metric<'_> {
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
-        self.out.push_str(&self.name);
+        self.out.push_str(self.name);
         for (index, (label, text)) in labels.iter().enumerate() {
             self.out.push(if index == 0 { '{' } else { ',' });
             self.out.push_str(label);

@@ -3,6 +3,7 @@
 //!
 //! What OSDs count comes from their reports, so that one address tells of the whole cluster.
 
+use super::Reading;
 use super::exposition::{Exposition, Metric};
 use super::known::KNOWN;
 use crate::commands::{PoolSpace, VERSION, pool_spaces};
@@ -12,26 +13,85 @@ use crate::services::Services;
 use maps::{OsdMap, map_flags};
 use messenger::messages::op_totals::{OpTotals, OpsDone};
 use std::collections::BTreeMap;
-use types::{EntityAddrVec, OsdId};
+use std::ops::Range;
+use types::{EntityAddrVec, OsdId, UTime};
+
+/// The OSDs of one step, which takes about 4 ms for them.
+const OSDS_PER_STEP: u32 = 150;
 
 /// All that there is to scrape. Nothing from a monitor that does not lead, as from a manager of Ceph
 /// that stands by: a Prometheus that scrapes all of them gets each series once.
-pub fn metrics(s: &Services) -> String {
-    let mut out = Exposition::default();
-    if super::leads(s) {
-        health_metrics(s, &mut out);
-        monitors(s, &mut out);
-        osds(s, &mut out);
-        osd_counters(s, &mut out);
-        space(s, &mut out);
-        pools(s, &mut out);
-        pgs(s, &mut out);
-        super::tenants::metrics(s, &mut out);
-        super::files::metrics(&s.fs, &mut out);
-        super::nvmeof::metrics(&s.nvmeof, &mut out);
-        super::sick::metrics(&s.sick, &mut out);
+#[derive(Debug, Default)]
+pub struct Scrape {
+    out: Exposition,
+    next: Step,
+    /// The OSDs on each disk, by device and host.
+    by_disk: BTreeMap<(String, String), Vec<String>>,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+enum Step {
+    #[default]
+    Health,
+    /// With the first ID.
+    Osds(u32),
+    Pools,
+    Services,
+}
+
+impl Reading for Scrape {
+    fn advance(&mut self, s: &Services, _: UTime) -> bool {
+        if !super::leads(s) {
+            *self = Self::default();
+            return true;
+        }
+        let Self { out, next, by_disk } = self;
+        *next = match *next {
+            Step::Health => {
+                health_metrics(s, out);
+                monitors(s, out);
+                Step::Osds(0)
+            }
+            Step::Osds(first) => {
+                let (map, end) = (s.osd.map(), first + OSDS_PER_STEP);
+                let known = known_osds(map, first..end);
+                osds(s, &known, by_disk, out);
+                osd_counters(s, &known, out);
+                if end < map.max_osd() { Step::Osds(end) } else { Step::Pools }
+            }
+            Step::Pools => {
+                space(s, out);
+                pools(s, out);
+                pgs(s, out);
+                Step::Services
+            }
+            Step::Services => {
+                super::tenants::metrics(s, out);
+                super::files::metrics(&s.fs, out);
+                super::nvmeof::metrics(&s.nvmeof, out);
+                super::sick::metrics(&s.sick, out);
+                return true;
+            }
+        };
+        false
     }
-    out.into_text()
+
+    fn into_text(mut self) -> String {
+        for ((device, instance), daemons) in &self.by_disk {
+            let daemons = daemons.join(", ");
+            let labels = [("ceph_daemon", &*daemons), ("device", device), ("instance", instance)];
+            disks(&mut self.out).add(&labels, 1.0);
+        }
+        self.out.into_text()
+    }
+}
+
+fn disks(out: &mut Exposition) -> Metric<'_> {
+    out.metric(
+        "ceph_disk_occupation_human",
+        "untyped",
+        "Disks of OSDs, with one series for each disk.",
+    )
 }
 
 fn health_metrics(s: &Services, out: &mut Exposition) {
@@ -99,21 +159,26 @@ fn monitors(s: &Services, out: &mut Exposition) {
     out.single("kermes_mon_longest_turn_seconds", "gauge", help, s.longest_turn.as_secs_f64());
 }
 
-/// An OSD that has been up, with its name as `ceph_daemon`.
-fn known_osds(map: &OsdMap) -> Vec<(OsdId, String)> {
-    let known = map.osds().filter(|osd| !map.addrs[osd.0 as usize].client.0.is_empty());
-    known.map(|osd| (osd, format!("osd.{osd}"))).collect()
+/// The OSDs with these IDs that have been up, each with its name as `ceph_daemon`.
+fn known_osds(map: &OsdMap, ids: Range<u32>) -> Vec<(OsdId, String)> {
+    let has_been_up =
+        |osd: &OsdId| map.exists(*osd) && !map.addrs[osd.0 as usize].client.0.is_empty();
+    ids.map(OsdId).filter(has_been_up).map(|osd| (osd, format!("osd.{osd}"))).collect()
 }
 
-fn osds(s: &Services, out: &mut Exposition) {
+fn osds(
+    s: &Services,
+    known: &[(OsdId, String)],
+    by_disk: &mut BTreeMap<(String, String), Vec<String>>,
+    out: &mut Exposition,
+) {
     let map = s.osd.map();
-    let known = known_osds(map);
     let text = |osd: OsdId, name: &str| {
         let value = s.osd.metadata(osd.0).and_then(|metadata| metadata.get(name)?.as_str());
         value.unwrap_or_default()
     };
     let mut metadata = out.metric("ceph_osd_metadata", "untyped", "OSDs.");
-    for (osd, daemon) in &known {
+    for (osd, daemon) in known {
         let addrs = &map.addrs[osd.0 as usize];
         metadata.add(
             &[
@@ -152,19 +217,15 @@ fn osds(s: &Services, out: &mut Exposition) {
             1.0,
         );
     }
-    let mut by_disk: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for (osd, daemon) in on_disk() {
-        by_disk.entry(disk(osd)).or_default().push(daemon);
+        let (device, instance) = disk(osd);
+        by_disk.entry((device.to_owned(), instance.to_owned())).or_default().push(daemon.clone());
     }
-    let help = "Disks of OSDs, with one series for each disk.";
-    let mut human = out.metric("ceph_disk_occupation_human", "untyped", help);
-    for ((device, instance), daemons) in by_disk {
-        let daemons = daemons.join(", ");
-        human.add(&[("ceph_daemon", &daemons), ("device", device), ("instance", instance)], 1.0);
-    }
+    // Its samples follow when all OSDs are known.
+    disks(out);
     let mut each = |name: &str, kind: &str, help: &str, value: &dyn Fn(OsdId) -> Option<f64>| {
         let mut metric = out.metric(name, kind, help);
-        for (osd, daemon) in &known {
+        for (osd, daemon) in known {
             if let Some(value) = value(*osd) {
                 metric.add(&[("ceph_daemon", daemon)], value);
             }
@@ -196,16 +257,15 @@ fn osds(s: &Services, out: &mut Exposition) {
         |osd| if map.is_up(osd) { reported(osd).map_or(0, |stat| stat.slow.count) } else { 0 };
     let help = "Requests that have been in flight for too long, by daemon.";
     let mut daemons = out.metric("ceph_daemon_health_metrics", "gauge", help);
-    for (osd, daemon) in &known {
+    for (osd, daemon) in known {
         daemons.add(&[("type", "SLOW_OPS"), ("ceph_daemon", daemon)], slow(*osd).into());
     }
 }
 
 /// What OSDs have done since they started. An OSD that does not report has no such series, or its
 /// counters would seem to stand still.
-fn osd_counters(s: &Services, out: &mut Exposition) {
+fn osd_counters(s: &Services, known: &[(OsdId, String)], out: &mut Exposition) {
     let map = s.osd.map();
-    let known = known_osds(map);
     let up = || known.iter().filter(|(osd, _)| map.is_up(*osd));
     let reported: Vec<(&str, &OsdStat)> =
         up().filter_map(|(osd, name)| Some((name.as_str(), s.stats.osds.get(&osd.0)?))).collect();

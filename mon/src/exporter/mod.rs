@@ -1,6 +1,5 @@
 //! What can be seen of the cluster from outside without a key: metrics under the names of Ceph's exporter
-//! ([`metrics`]), and a snapshot in JSON for the web page ([`snapshot`]). Pure functions over the
-//! services; who may ask, and how often, is the driver's.
+//! ([`Scrape`]), and JSON for the web page ([`Snapshot`]). The driver decides who may ask, and how often.
 
 mod exposition;
 mod files;
@@ -11,16 +10,36 @@ mod sick;
 mod snapshot;
 mod tenants;
 
-pub use metrics::metrics;
-pub use snapshot::snapshot;
+pub use metrics::Scrape;
+pub use snapshot::{Snapshot, snapshot};
 
 use crate::services::Services;
 use messenger::auth::AuthName;
 use std::net::{IpAddr, SocketAddr};
-use types::EntityKind;
+use types::{EntityKind, UTime};
 
 /// What Ceph's exporter takes when only its address is set.
 const PORT: u16 = 9283;
+
+/// Output that grows with the cluster. The driver reads it in steps, between which the monitor takes its turns.
+/// So each OSD's figures are of one moment, and those of two OSDs may be milliseconds apart.
+pub trait Reading: Default + Send + 'static {
+    /// Takes one step, and returns whether it was the last.
+    fn advance(&mut self, s: &Services, now: UTime) -> bool;
+    /// This needs no monitor, so it can run on another thread.
+    fn into_text(self) -> String;
+}
+
+/// The whole [`Scrape`] in one turn.
+pub fn metrics(s: &Services) -> String {
+    read::<Scrape>(s, UTime::default()).into_text()
+}
+
+fn read<R: Reading>(s: &Services, now: UTime) -> R {
+    let mut reading = R::default();
+    while !reading.advance(s, now) {}
+    reading
+}
 
 /// Name of the monitor that OSDs report to. Only it can say how the cluster is.
 pub fn leader(s: &Services) -> &str {

@@ -1,7 +1,7 @@
 //! The cluster at one moment, for people: what `/api/status` answers (docs/monitoring.md) and the web page
 //! draws. It has no keys, no names of clients and no commands.
 
-use super::known;
+use super::{Reading, known};
 use crate::commands::{VERSION, kind, name, pool_spaces, walk};
 use crate::health;
 use crate::pg_stats::history::{self, Sample};
@@ -9,6 +9,7 @@ use crate::pg_stats::{pg_state, state_name};
 use crate::services::Services;
 use crate::text::number;
 use serde_json::{Value, json};
+use std::collections::{BTreeSet, VecDeque};
 use types::{OsdId, UTime};
 
 /// Lines of detail of one check: the first say what it is about.
@@ -16,40 +17,73 @@ const DETAIL_MAX: usize = 20;
 /// Images that are shown: the busiest.
 const IMAGES_MAX: usize = 50;
 
+/// The rows of the tree in one step, which takes about 4 ms for them.
+const ROWS_PER_STEP: usize = 200;
+
+type Part = (&'static str, fn(&Services, UTime) -> Value);
+
+/// Each is one step.
+const PARTS: [Part; 13] = [
+    // Right after a start of the monitor some have yet to report.
+    ("complete", |s, _| s.stats.is_complete(s.osd.map()).into()),
+    ("health", |s, _| health_json(s)),
+    ("capacity", |s, _| capacity(s)),
+    ("recovery", recovery),
+    ("pgs", |s, _| pgs(s)),
+    ("osds", |s, _| osds(s)),
+    ("pools", |s, _| pools(s)),
+    ("images", |s, _| images(s)),
+    ("tenants", |s, _| super::tenants::summaries(s)),
+    ("file_systems", |s, _| super::files::summaries(s)),
+    ("gateways", |s, now| s.service_map.gateways(now)),
+    ("nvmeof_gateways", |s, _| crate::commands::nvmeof::gateways::rows(&s.nvmeof)),
+    ("history", |s, _| history_json(s)),
+];
+
 /// Numbers are in bytes, operations a second, microseconds and seconds, as their names end.
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    out: Value,
+    next_part: usize,
+    /// The rows of the tree that are still to be made, each with its ID and its depth.
+    rows: VecDeque<(i32, usize)>,
+}
+
+impl Reading for Snapshot {
+    fn advance(&mut self, s: &Services, now: UTime) -> bool {
+        if self.next_part == 0 || !super::leads(s) {
+            self.out = json!({
+                "monitor": s.mon.name,
+                "leader": super::leader(s),
+                "time": now.sec,
+                "fsid": s.mon.map.fsid.to_string(),
+                "version": VERSION,
+                "monitors": monitors(s),
+            });
+            if !super::leads(s) {
+                return true;
+            }
+            self.rows = tree(s);
+        }
+        if let Some((name, part)) = PARTS.get(self.next_part) {
+            self.out[*name] = part(s, now);
+            self.next_part += 1;
+            return false;
+        }
+        let rows = self.rows.drain(..self.rows.len().min(ROWS_PER_STEP));
+        let tree = self.out["osds"]["tree"].as_array_mut().expect("made as a list");
+        tree.extend(rows.map(|(id, depth)| tree_row(s, id, depth)));
+        self.rows.is_empty()
+    }
+
+    fn into_text(self) -> String {
+        self.out.to_string()
+    }
+}
+
+/// The whole [`Snapshot`] in one turn.
 pub fn snapshot(s: &Services, now: UTime) -> Value {
-    let mut out = json!({
-        "monitor": s.mon.name,
-        "leader": super::leader(s),
-        "time": now.sec,
-        "fsid": s.mon.map.fsid.to_string(),
-        "version": VERSION,
-        "monitors": monitors(s),
-    });
-    if !super::leads(s) {
-        return out;
-    }
-    let map = s.osd.map();
-    let parts = [
-        // Right after a start of the monitor some have yet to report.
-        ("complete", s.stats.is_complete(map).into()),
-        ("health", health_json(s)),
-        ("capacity", capacity(s)),
-        ("recovery", recovery(s, now)),
-        ("pgs", pgs(s)),
-        ("osds", osds(s)),
-        ("pools", pools(s)),
-        ("images", images(s)),
-        ("tenants", super::tenants::summaries(s)),
-        ("file_systems", super::files::summaries(s)),
-        ("gateways", s.service_map.gateways(now)),
-        ("nvmeof_gateways", crate::commands::nvmeof::gateways::rows(&s.nvmeof)),
-        ("history", history_json(s)),
-    ];
-    for (name, part) in parts {
-        out[name] = part;
-    }
-    out
+    super::read::<Snapshot>(s, now).out
 }
 
 fn monitors(s: &Services) -> Value {
@@ -127,53 +161,48 @@ fn pgs(s: &Services) -> Value {
     })
 }
 
-/// Buckets and OSDs as `ceph osd tree` has them, and behind them OSDs that have no place.
 fn osds(s: &Services) -> Value {
-    let (map, crush) = (s.osd.map(), s.osd.crush());
-    let osd_json = |osd: OsdId, depth: usize| {
-        let (is_up, io) = (map.is_up(osd), s.stats.osd_io(osd));
-        let space = s.stats.space_of(osd).copied().unwrap_or_default();
-        let said = s.stats.osds.get(&osd.0).filter(|_| is_up);
-        json!({
-            "id": osd.0,
-            "name": format!("osd.{osd}"),
-            "depth": depth,
-            "class": crush.device_class(osd.0 as i32),
-            "up": is_up,
-            "in": map.is_in(osd),
-            "total_bytes": space.total,
-            "used_bytes": space.used,
-            "pgs": s.stats.shares.on(osd),
-            "reads_per_second": io.reads,
-            "writes_per_second": io.writes,
-            "commit_us": said.map(|stat| stat.commit_latency_us),
-            "slow_ops": said.map_or(0, |stat| stat.slow.count),
-            "slow_op_oldest_seconds": said.map_or(0, |stat| stat.slow.oldest.as_secs()),
-        })
-    };
-    let mut placed = std::collections::BTreeSet::new();
-    let mut tree: Vec<Value> = Vec::new();
-    for node in walk(crush, false) {
-        match u32::try_from(node.id).map(OsdId) {
-            Ok(osd) if map.exists(osd) => {
-                placed.insert(osd);
-                tree.push(osd_json(osd, node.depth));
-            }
-            Ok(_) => {}
-            Err(_) => tree.push(json!({
-                "name": name(crush, node.id),
-                "type": kind(crush, node.id).1,
-                "depth": node.depth,
-            })),
-        }
-    }
-    let stray = map.osds().filter(|osd| !placed.contains(osd));
-    tree.extend(stray.map(|osd| osd_json(osd, 0)));
+    let map = s.osd.map();
     json!({
         "count": map.osd_count(),
         "up": map.up_osd_count(),
         "in": map.in_osd_count(),
-        "tree": tree,
+        "tree": [],
+    })
+}
+
+/// Buckets and OSDs as `ceph osd tree` has them, and behind them OSDs that have no place.
+fn tree(s: &Services) -> VecDeque<(i32, usize)> {
+    let (map, nodes) = (s.osd.map(), walk(s.osd.crush(), false));
+    let placed: BTreeSet<i32> = nodes.iter().map(|node| node.id).collect();
+    let shown = nodes.iter().filter(|node| node.id < 0 || map.exists(OsdId(node.id as u32)));
+    let stray = map.osds().map(|osd| (osd.0 as i32, 0)).filter(|(id, _)| !placed.contains(id));
+    shown.map(|node| (node.id, node.depth)).chain(stray).collect()
+}
+
+fn tree_row(s: &Services, id: i32, depth: usize) -> Value {
+    let (map, crush) = (s.osd.map(), s.osd.crush());
+    let Ok(osd) = u32::try_from(id).map(OsdId) else {
+        return json!({"name": name(crush, id), "type": kind(crush, id).1, "depth": depth});
+    };
+    let (is_up, io) = (map.is_up(osd), s.stats.osd_io(osd));
+    let space = s.stats.space_of(osd).copied().unwrap_or_default();
+    let said = s.stats.osds.get(&osd.0).filter(|_| is_up);
+    json!({
+        "id": osd.0,
+        "name": format!("osd.{osd}"),
+        "depth": depth,
+        "class": crush.device_class(id),
+        "up": is_up,
+        "in": map.is_in(osd),
+        "total_bytes": space.total,
+        "used_bytes": space.used,
+        "pgs": s.stats.shares.on(osd),
+        "reads_per_second": io.reads,
+        "writes_per_second": io.writes,
+        "commit_us": said.map(|stat| stat.commit_latency_us),
+        "slow_ops": said.map_or(0, |stat| stat.slow.count),
+        "slow_op_oldest_seconds": said.map_or(0, |stat| stat.slow.oldest.as_secs()),
     })
 }
 

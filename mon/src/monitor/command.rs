@@ -8,9 +8,12 @@ use super::context::Context;
 use super::proposer::Held;
 use super::{files, stale_store};
 use crate::audit;
+use crate::budget::Job;
+use crate::commands::table::Spec;
 use crate::commands::{self, Args, Cx, Failure, Outcome, Reply, errno};
 use crate::service_map::REPORT_PERIOD_SEC;
 use crate::service_map::messages::{NO_COUNTERS, OPEN, Open, REPORT, Report, configure};
+use crate::services::Conclusion;
 use crate::session::Session;
 use bytes::Bytes;
 use maps::json::pretty;
@@ -112,17 +115,53 @@ fn parse_and_run(cx: &mut Context, conn: ConnId, cmd: &[String], input: Bytes) -
     run(cx, conn, &args, input)
 }
 
-/// Checks a command of the monitor's table against the session's capabilities, runs it, and writes the audit log.
+/// Runs a command of the monitor's table in this turn.
 pub fn run(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Outcome {
-    if args.prefix() == "get_command_descriptions" {
-        return Ok(Reply::data(commands::table::descriptions().to_string()));
+    match begin(cx, conn, args, input) {
+        Progress::Done(outcome) => outcome,
+        Progress::Unfinished(ending, job) => ending.conclude(cx, conn, args, job.finish()),
     }
-    let spec = commands::table::find(args.prefix(), |name| args.has(name))
-        .ok_or_else(|| Failure::invalid("command not known"))?;
+}
+
+pub enum Progress {
+    Done(Outcome),
+    Unfinished(Ending, Job<Conclusion>),
+}
+
+/// What a command keeps while its job runs.
+pub struct Ending {
+    spec: &'static Spec,
+    status: String,
+}
+
+impl Ending {
+    pub fn conclude(
+        self,
+        cx: &mut Context,
+        conn: ConnId,
+        args: &Args,
+        last: Conclusion,
+    ) -> Outcome {
+        let outcome = last(&mut cx.services).map(|reply| match reply.status.is_empty() {
+            true => reply.with_status(self.status),
+            false => reply,
+        });
+        end(cx, conn, self.spec, args, outcome)
+    }
+}
+
+/// Checks a command against the session's capabilities, and runs its handler.
+pub fn begin(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Progress {
+    if args.prefix() == "get_command_descriptions" {
+        return Progress::Done(Ok(Reply::data(commands::table::descriptions().to_string())));
+    }
+    let Some(spec) = commands::table::find(args.prefix(), |name| args.has(name)) else {
+        return Progress::Done(Err(Failure::invalid("command not known")));
+    };
     let (session, services) = (&cx.sessions[&conn], &mut cx.services);
     if let Err(denied) = session.check_command(spec, args) {
         cx.audit(vec![audit::denied(session, spec, args)]);
-        return Err(denied);
+        return Progress::Done(Err(denied));
     }
     let outcome = match args.prefix() {
         commands::mon::STATE => Ok(Reply::data(cx.log.snapshot().to_vec())),
@@ -136,8 +175,16 @@ pub fn run(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Outcome
             spec.execute(&mut Cx { now: cx.now, services, caller, input }, args)
         }
     };
-    cx.audit(audit::ran(session, spec, args, &outcome));
-    outcome
+    match (outcome, cx.services.listing.take()) {
+        (Ok(Reply { status, .. }), Some(job)) => Progress::Unfinished(Ending { spec, status }, job),
+        (outcome, _) => Progress::Done(end(cx, conn, spec, args, outcome)),
+    }
+}
+
+/// Writes the audit log, and gives the output its format.
+fn end(cx: &mut Context, conn: ConnId, spec: &Spec, args: &Args, outcome: Outcome) -> Outcome {
+    cx.audit(audit::ran(&cx.sessions[&conn], spec, args, &outcome));
+    outcome.map(|reply| spec.convert(args, reply))
 }
 
 /// The reply to a command that another program has run, in the form that fits its request.

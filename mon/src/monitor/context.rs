@@ -66,7 +66,7 @@ impl Context {
         renewal_seed[0] ^= 0xa5;
         let mut rng = ChaCha12Rng::from_seed(renewal_seed);
         let osd = OsdService::load(&store, &Default::default());
-        let services = load_services(&config, &store, &mut rng, osd)?;
+        let services = load_services(&config, &store, &mut rng, osd, None)?;
         let name = EntityName::new(EntityKind::Mon, services.mon.rank() as i64);
         let mut messenger_config = MessengerConfig::new(name, config.addrs.clone());
         messenger_config.features_required_of_clients = types::features::REQUIRED_OF_CLIENTS;
@@ -100,7 +100,8 @@ impl Context {
             Maps::Keep => Ok(self.services.osd.committed()),
             Maps::Load => OsdService::load(self.log.state(), &self.services.budget),
         };
-        let mut new = load_services(&self.config, self.log.state(), &mut self.rng, osd)?;
+        let central = matches!(maps, Maps::Keep).then(|| self.services.config.committed());
+        let mut new = load_services(&self.config, self.log.state(), &mut self.rng, osd, central)?;
         let old = &mut self.services;
         new.auth.keep_ids(&old.auth);
         new.catch_up.keep_confirmation(&old.catch_up);

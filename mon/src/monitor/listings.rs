@@ -1,16 +1,25 @@
-//! Runs the commands that [list every PG](crate::commands::is_listing), one at a time, and each over several turns.
+//! Runs the commands that [grow with the cluster](crate::commands::is_listing), one at a time, and each over several turns.
 
 use super::callers::Request;
-use super::command;
+use super::command::{self, Ending, Progress};
 use super::context::Context;
 use super::volumes::Finished;
 use crate::budget::Job;
-use crate::commands::{self, Reply};
+use crate::commands::{self, Args, Failure, errno};
+use crate::services::Conclusion;
+
+struct Running {
+    request: Request,
+    args: Args,
+    ending: Ending,
+    job: Job<Conclusion>,
+}
 
 #[derive(Default)]
 pub struct Listings {
-    /// The request, its reply without data, and the job that makes the data.
-    running: Option<(Request, Reply, Job<String>)>,
+    running: Option<Running>,
+    /// The job has had its slice of this turn.
+    has_advanced: bool,
 }
 
 impl Listings {
@@ -26,25 +35,42 @@ impl Listings {
             return None;
         }
         let args = command::args_of(cx, *conn, msg).filter(commands::is_listing)?;
-        let outcome = command::run(cx, *conn, &args, Default::default());
-        match (outcome, cx.services.listing.take()) {
-            (Ok(reply), Some(job)) => {
-                self.running = Some((request.clone(), reply, job));
-                Some(Vec::new())
+        let request = request.clone();
+        Some(match command::begin(cx, *conn, &args, Default::default()) {
+            Progress::Done(outcome) => vec![(request, outcome)],
+            Progress::Unfinished(ending, job) => {
+                let finished = self.advance(cx, Running { request, args, ending, job });
+                self.has_advanced = self.is_busy();
+                finished
             }
-            (outcome, _) => Some(vec![(request.clone(), outcome)]),
-        }
+        })
     }
 
     /// Works for one slice.
-    pub fn run(&mut self, cx: &Context) -> Finished {
-        let Some((request, reply, mut job)) = self.running.take() else { return Vec::new() };
-        let output = cx.sessions.contains_key(&request.conn).then(|| job.advance());
-        if let Some(None) = output {
-            self.running = Some((request, reply, job));
-            return Vec::new();
+    pub fn run(&mut self, cx: &mut Context) -> Finished {
+        let has_advanced = std::mem::take(&mut self.has_advanced);
+        if self.is_busy() {
+            // If the job ends, the next one may be waiting.
+            cx.services.budget.ask_for_turn();
         }
-        cx.services.budget.ask_for_turn();
-        vec![(request, Ok(Reply { data: output.flatten().unwrap_or_default().into(), ..reply }))]
+        match self.running.take_if(|_| !has_advanced) {
+            Some(running) => self.advance(cx, running),
+            None => Vec::new(),
+        }
+    }
+
+    fn advance(&mut self, cx: &mut Context, mut running: Running) -> Finished {
+        let conn = running.request.conn;
+        if !cx.sessions.contains_key(&conn) {
+            return vec![(
+                running.request,
+                Err(Failure::new(errno::EAGAIN, "the session has ended")),
+            )];
+        }
+        let Some(conclusion) = running.job.advance() else {
+            self.running = Some(running);
+            return Vec::new();
+        };
+        vec![(running.request, running.ending.conclude(cx, conn, &running.args, conclusion))]
     }
 }

@@ -8,11 +8,12 @@ use super::context::Context;
 use super::files::{self, is_fs_map};
 use super::pacer::Pacer;
 use crate::barrier::{Barriers, Read, Serial};
+use crate::config_service::Placement;
 use crate::services::Services;
 use crate::session::Session;
 use crate::{log_service, manager};
 use messenger::Message;
-use messenger::messages::{self, Subscribe, SubscribeItem, TypedMessage};
+use messenger::messages::{self, Subscribe, SubscribeItem, TypedMessage, config_changes};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +29,7 @@ const MESSAGE_BYTES: usize = 2000;
 /// The time before a session whose send queue is half full is looked at again.
 const SLOW_RECEIVER_PAUSE: Duration = Duration::from_millis(2);
 /// The time to resolve and send one option.
-const PER_OPTION: Duration = Duration::from_nanos(700);
+const PER_OPTION: Duration = Duration::from_nanos(1200);
 
 #[derive(Default)]
 struct Subscriber {
@@ -42,6 +43,10 @@ struct Subscriber {
     config_sent: Option<[u8; 32]>,
     /// The versions from which that was resolved. With thousands of options, resolving them after each commit is slow.
     config_versions: Option<(u64, Option<u32>)>,
+    /// Whether it takes changes in place of a whole configuration.
+    takes_changes: bool,
+    /// The last change in the configuration's log that it was sent, and its place then.
+    config_base: Option<(u64, Placement)>,
     /// The host that the session reported, for masks of the central configuration.
     hostname: String,
 }
@@ -69,7 +74,10 @@ impl Publisher {
             subscriber.barrier = barriers.begin();
             barriers.hold(cx.now.mono, subscriber.barrier, conn, Read::Subscriptions);
         }
-        (subscriber.hostname, subscriber.config_versions) = (request.hostname, None);
+        if std::mem::replace(&mut subscriber.hostname, request.hostname) != subscriber.hostname {
+            subscriber.config_versions = None;
+        }
+        subscriber.takes_changes |= request.what.contains_key(config_changes::SUBSCRIPTION);
         let mut begins_log = false;
         for (what, mut item) in request.what {
             // A session follows the log at one level, and one file system: the last that it asked for.
@@ -197,12 +205,11 @@ impl Publisher {
                     self.pacer.add(conn);
                     None
                 }
-                // The first configuration of a session never waits.
+                // The first configuration of a client never waits. That of an OSD has all rules.
                 "config"
-                    if subscriber
-                        .config_versions
-                        .is_some_and(|old| old != config_versions(services))
-                        && services.budget.must_defer() =>
+                    if subscriber.config_versions.map_or(session.osd().is_some(), |old| {
+                        old != config_versions(services)
+                    }) && services.budget.must_defer() =>
                 {
                     self.config_due.insert(conn);
                     None
@@ -247,6 +254,19 @@ impl Subscriber {
                     return Vec::new();
                 }
                 let (crush, name) = (services.osd.crush(), &session.peer.auth_name);
+                let (config, placement) =
+                    (&services.config, services.config.placement_of(crush, name, &self.hostname));
+                let base = self.config_base.replace((config.log.last(), placement.clone()));
+                let base = base.filter(|(_, then)| self.takes_changes && *then == placement);
+                if let Some(changes) =
+                    base.and_then(|(last, _)| config.changes_for(name, &placement, last))
+                {
+                    services
+                        .budget
+                        .charge(PER_OPTION, 1 + changes.set.len() + changes.removed.len());
+                    self.config_sent = None;
+                    return Vec::from_iter((!changes.is_empty()).then(|| changes.into_message(0)));
+                }
                 let resolved = services.config.resolve(crush, name, &self.hostname).into_iter();
                 let options: BTreeMap<_, _> = resolved
                     .map(|(name, (_, value))| (name.to_owned(), value.to_owned()))

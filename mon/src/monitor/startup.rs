@@ -65,6 +65,7 @@ pub fn load_services(
     store: &KvMap,
     rng: &mut ChaCha12Rng,
     osd: Result<OsdService, OsdStoreError>,
+    central: Option<ConfigService>,
 ) -> Result<Services, StartError> {
     let mut mon = MonService::load(store, &config.name, types::UTime::default())
         .map_err(StartError::Decode)?
@@ -87,7 +88,8 @@ pub fn load_services(
         clock: ClockJumps::load(store, &mon.term.leader).map_err(StartError::Decode)?,
         mon,
         auth: auth.map_err(StartError::Decode)?,
-        config: ConfigService::load(store, &config.name, &config.options),
+        config: central
+            .unwrap_or_else(|| ConfigService::load(store, &config.name, &config.options)),
         log: LogService::load(store),
         health_log: HealthLog::load(store),
         mutes: Mutes::load(store),
@@ -102,7 +104,7 @@ pub fn load_services(
         autoscaler: Autoscaler::load(store),
         scrub_orders: Default::default(),
         rbd_tasks: Default::default(),
-        listing: None,
+        listing: Default::default(),
         orders: Vec::new(),
     };
     services.obey_configuration();

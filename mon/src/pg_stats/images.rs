@@ -3,6 +3,7 @@
 use super::totals::{Totals, from_rate, to_rate};
 use messenger::messages::image_stats::{ImageStats, ImageUse, Namespace};
 use messenger::messages::op_totals::OpTotals;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Instant, OsdId};
@@ -54,15 +55,27 @@ pub struct Images {
     pub used: Totals<(Namespace, String), 6>,
     /// Grows when a directory changes.
     pub names_version: u64,
-    /// Each directory, with the time of its last report.
-    names: BTreeMap<Namespace, (Instant, BTreeMap<String, String>)>,
+    directories: BTreeMap<Namespace, Directory>,
+}
+
+#[derive(Debug, Default)]
+struct Directory {
+    reported_at: Instant,
+    /// By ID.
+    names: BTreeMap<String, String>,
+    /// By name. It is made when a rule without an image needs it.
+    ids: OnceCell<BTreeMap<String, String>>,
 }
 
 impl Images {
     pub fn on_report(&mut self, now: Instant, osd: OsdId, stats: ImageStats) {
         for (namespace, names) in stats.directories {
-            self.names_version += u64::from(self.directory(&namespace) != Some(&names));
-            self.names.insert(namespace, (now, names));
+            if self.directory(&namespace) != Some(&names) {
+                self.names_version += 1;
+                self.directories
+                    .insert(namespace.clone(), Directory { names, ..Default::default() });
+            }
+            self.directories.entry(namespace).or_default().reported_at = now;
         }
         let row = |ImageUse { namespace, id, reads, writes }| {
             let ([a, b, c], [d, e, f]) =
@@ -73,12 +86,18 @@ impl Images {
     }
 
     pub fn on_tick(&mut self, now: Instant) {
-        self.names.retain(|_, (at, _)| now < *at + NAMES_HOLD);
+        self.directories.retain(|_, directory| now < directory.reported_at + NAMES_HOLD);
     }
 
     /// The names of a namespace's images by their IDs, if an OSD has reported them.
     pub fn directory(&self, namespace: &Namespace) -> Option<&BTreeMap<String, String>> {
-        self.names.get(namespace).map(|(_, names)| names)
+        self.directories.get(namespace).map(|directory| &directory.names)
+    }
+
+    pub fn id_of(&self, namespace: &Namespace, name: &str) -> Option<&String> {
+        let Directory { names, ids, .. } = self.directories.get(namespace)?;
+        let inverse = || names.iter().map(|(id, name)| (name.clone(), id.clone())).collect();
+        ids.get_or_init(inverse).get(name)
     }
 
     /// Every image that is known, the busiest first.
@@ -90,7 +109,7 @@ impl Images {
             writes: Rate::default(),
         };
         let mut images = BTreeMap::new();
-        for (namespace, (_, names)) in &self.names {
+        for (namespace, Directory { names, .. }) in &self.directories {
             images.extend(
                 names.iter().map(|(id, name)| ((namespace, id), idle(namespace, name.as_str()))),
             );

@@ -9,13 +9,15 @@ use crate::services::Services;
 use maps::OsdMap;
 use messenger::messages::qos::{RULE_PREFIX, Rule};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 const TARGET: &str = "osd";
+/// The most rules that one tick changes. Their entry makes the next tick continue.
+const CHANGES_PER_TICK: usize = 500;
 
 /// The rules by number, with the changes that wait for the log.
-pub fn all(config: &ConfigService) -> BTreeMap<u64, Rule> {
-    let options = config.latest_options(TARGET, RULE_PREFIX);
-    options.iter().filter_map(|(name, text)| Rule::of_option(name, text)).collect()
+pub fn all(config: &ConfigService) -> BTreeMap<u64, Rc<Rule>> {
+    config.latest_rules()
 }
 
 /// Stages a rule, or with `None` its removal.
@@ -36,17 +38,20 @@ pub fn spec(map: &OsdMap, rule: &Rule) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join("/")
 }
 
-/// Gives a rule the new name of its image. If that image is gone or was never known, the rule takes the one of its name.
-pub fn bind(rule: &mut Rule, images: &Images) {
+/// The rule with the new name of its image. If that image is gone or was never known, with the ID of the one of its name.
+/// `None` if the rule stays as it is.
+pub fn rebound(rule: &Rule, images: &Images) -> Option<Rule> {
+    let image = rule.image.as_ref()?;
     let namespace = (rule.pool, rule.namespace.clone().unwrap_or_default());
-    let Some((image, names)) = rule.image.as_mut().zip(images.directory(&namespace)) else {
-        return;
+    let names = images.directory(&namespace)?;
+    let (id, name) = match rule.image_id.as_ref().and_then(|id| names.get_key_value(id)) {
+        Some((_, name)) if name == image => return None,
+        Some(renamed) => renamed,
+        None => (images.id_of(&namespace, image)?, image),
     };
-    if let Some(name) = rule.image_id.as_ref().and_then(|id| names.get(id)) {
-        image.clone_from(name);
-    } else if let Some((id, _)) = names.iter().find(|(_, name)| *name == image) {
-        rule.image_id = Some(id.clone());
-    }
+    let mut rule = rule.clone();
+    (rule.image, rule.image_id) = (Some(name.clone()), Some(id.clone()));
+    Some(rule)
 }
 
 /// Keeps the rules with their images, and removes those of deleted pools.
@@ -57,14 +62,12 @@ pub fn follow_images(s: &mut Services) {
         return;
     }
     s.qos.rules_fitted_to = inputs;
-    for (number, rule) in all(&s.config) {
-        let mut bound = rule.clone();
-        bind(&mut bound, &s.stats.images);
-        if s.osd.view().pool(rule.pool).is_none() {
-            store(&mut s.config, number, None);
-        } else if bound != rule {
-            store(&mut s.config, number, Some(&bound));
-        }
+    let change = |(number, rule): (u64, Rc<Rule>)| match s.osd.view().pool(rule.pool) {
+        Some(_) => Some((number, Some(rebound(&rule, &s.stats.images)?))),
+        None => Some((number, None)),
+    };
+    for (number, rule) in all(&s.config).into_iter().filter_map(change).take(CHANGES_PER_TICK) {
+        store(&mut s.config, number, rule.as_ref());
     }
 }
 

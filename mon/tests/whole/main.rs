@@ -13,6 +13,7 @@ mod fullness;
 mod guards;
 mod health;
 mod keys;
+mod large_maps;
 mod manager;
 mod nvmeof;
 mod pg_num;

@@ -95,13 +95,16 @@ fn a_list_of_pgs_takes_turns_in_proportion_to_its_length() {
         let dump: Value = serde_json::from_str(&compact).unwrap();
         assert_eq!(dump["pg_map"]["pg_stats"].as_array().unwrap().len(), pgs);
         assert!(indented == maps::json::pretty(&dump) + "\n");
-        cluster.w.unfinished_turns
+        let json_turns = std::mem::take(&mut cluster.w.unfinished_turns);
+        let xml = cluster.ok(json!({"prefix": "pg ls", "format": "xml"}));
+        assert_eq!(xml.matches("<pg_stat>").count(), pgs);
+        [json_turns, cluster.w.unfinished_turns]
     });
-    assert!(turns[1] >= turns[0] + 8, "{turns:?}");
+    assert!((0..2).all(|format| turns[1][format] >= turns[0][format] + 8), "{turns:?}");
 }
 
 #[test]
-fn a_snapshot_each_second_leaves_the_store_and_the_map_at_a_constant_size() {
+fn a_snapshot_each_second_leaves_the_store_the_map_and_the_work_constant() {
     const KEPT: usize = 10;
     let (mut w, mut live) = (World::new(1), VecDeque::new());
     let (admin, osd) = (w.add_client(), boot(&mut w, 0));
@@ -112,8 +115,9 @@ fn a_snapshot_each_second_leaves_the_store_and_the_map_at_a_constant_size() {
         assert_eq!(w.command(admin, &command.to_string()).0, 0);
     }
     let sizes = [40, 360].map(|seconds| {
-        let mut largest = [0; 3];
+        let mut largest = [0; 4];
         for _ in 0..seconds {
+            w.allocations_per_turn = vec![0];
             w.pool_op(admin, POOL, pool_op::CREATE_UNMANAGED_SNAP, Ok(0));
             w.run();
             live.push_back(w.monitor().services().osd.map().pools[&POOL].snap_seq);
@@ -130,12 +134,13 @@ fn a_snapshot_each_second_leaves_the_store_and_the_map_at_a_constant_size() {
             report(&mut w, &[osd], |stat| stat.purged = queue.unwrap_or_default());
             w.after(Duration::from_secs(1));
             let bytes = w.store.iter().map(|(key, value)| key.len() + value.len()).sum();
-            let now = [w.store.len(), bytes, w.monitor().services().osd.full().len()];
+            let work = w.allocations_per_turn.iter().sum::<u64>() as usize;
+            let now = [w.store.len(), bytes, w.monitor().services().osd.full().len(), work];
             largest = std::array::from_fn(|at| largest[at].max(now[at]));
         }
         largest
     });
-    assert!((0..3).all(|at| sizes[1][at] * 4 <= sizes[0][at] * 5), "{sizes:?}");
+    assert!((0..4).all(|at| sizes[1][at] * 4 <= sizes[0][at] * 5), "{sizes:?}");
     assert_eq!(w.crush_runs_per_turn.iter().sum::<u64>(), 1);
 }
 

@@ -104,6 +104,8 @@ pub struct World {
     crush_runs: u64,
     /// The turns that have left work for the next one.
     pub unfinished_turns: usize,
+    /// The allocations of the monitor in each turn, which stand for its work. The last turn has not ended.
+    pub allocations_per_turn: Vec<u64>,
     pipes: Vec<Pipe>,
     tokens: VecDeque<Token>,
     starts: u8,
@@ -156,6 +158,7 @@ impl World {
             crush_runs_per_turn: Vec::new(),
             crush_runs: 0,
             unfinished_turns: 0,
+            allocations_per_turn: vec![0],
             pipes: Vec::new(),
             tokens: VecDeque::new(),
             starts: 0,
@@ -465,7 +468,8 @@ impl World {
         let now = self.monitor_now();
         let Some(monitor) = &mut self.monitor else { return };
         let mut fx = Vec::new();
-        monitor.handle(now, input, &mut fx);
+        let counted = allocation_counter::measure(|| monitor.handle(now, input, &mut fx));
+        *self.allocations_per_turn.last_mut().unwrap() += counted.count_total;
         self.perform(None, fx);
     }
 
@@ -473,7 +477,9 @@ impl World {
         let now = self.monitor_now();
         let Some(monitor) = &mut self.monitor else { return };
         let mut fx = Vec::new();
-        monitor.end_of_turn(now, &mut fx);
+        let counted = allocation_counter::measure(|| monitor.end_of_turn(now, &mut fx));
+        *self.allocations_per_turn.last_mut().unwrap() += counted.count_total;
+        self.allocations_per_turn.push(0);
         let total = monitor.services().osd.placements().computed();
         let in_turn = total.saturating_sub(std::mem::replace(&mut self.crush_runs, total));
         self.unfinished_turns += usize::from(monitor.has_deferred_work());

@@ -1,18 +1,22 @@
 //! Where a monitor serves metrics and its web page, and what it answers there.
 
 use crate::admin;
-use crate::asker::What;
+use crate::asker::{Question, What};
 use crate::http::Site;
 use anyhow::Context;
 use client::conf::{Conf, Entity};
 use mon::Monitor;
-use mon::exporter;
+use mon::exporter::{self, Reading, Scrape, Snapshot};
+use runtime::tokio_driver::Handle;
 use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+use tokio::sync::oneshot;
 use types::node::LogLevel;
-use types::time::Now;
 
 /// In ceph.conf, as for OSDs.
 const METRICS: &str = "metrics_listen";
+/// The pause between two steps of a reading. The thread polls its sockets only when it has nothing else to do.
+const STEP_PAUSE: Duration = Duration::from_millis(1);
 
 /// Listens where the command line, ceph.conf or the central configuration says, the first that does.
 ///
@@ -49,10 +53,32 @@ pub fn listen(
     Ok(listener.map(|listener| (listener, Site::Page)))
 }
 
-pub fn answer(mon: &mut Monitor, now: Now, what: &What) -> String {
+/// Passes a question to the monitor, and does not wait for the answer. A client that has left gets none.
+pub fn answer(handle: &Handle<Monitor>, Question { what, answer }: Question) {
     match what {
-        What::Command(text) => mon.local_command(now, text),
-        What::Metrics => exporter::metrics(mon.services()),
-        What::Status => exporter::snapshot(mon.services(), now.wall).to_string(),
+        What::Command(text) => {
+            handle.call(move |mon, now, _| drop(answer.send(mon.local_command(now, &text))))
+        }
+        What::Metrics => drop(tokio::spawn(read::<Scrape>(handle.clone(), answer))),
+        What::Status => drop(tokio::spawn(read::<Snapshot>(handle.clone(), answer))),
     }
+}
+
+/// Takes each step in a turn of its own.
+async fn read<R: Reading>(handle: Handle<Monitor>, answer: oneshot::Sender<String>) {
+    let mut reading = R::default();
+    loop {
+        let (stepped, step) = oneshot::channel();
+        handle.call(move |mon, now, _| {
+            let is_done = reading.advance(mon.services(), now.wall);
+            drop(stepped.send((reading, is_done)));
+        });
+        let Ok((advanced, is_done)) = step.await else { return };
+        reading = advanced;
+        if is_done {
+            break;
+        }
+        tokio::time::sleep(STEP_PAUSE).await;
+    }
+    tokio::task::spawn_blocking(move || answer.send(reading.into_text()));
 }
