@@ -327,7 +327,17 @@ fn a_command_makes_one_epoch_although_its_leader_is_replaced_while_drafting() {
         );
         assert_eq!(osd.crush().item_weight(2), Some(9 << 16));
     }
+    // When it leads again, nothing of its draft is left.
+    for _ in 0..6 {
+        let current = (0..3).find(|at| quorum.monitors[*at].services().mon.leads()).unwrap();
+        if current != leader {
+            quorum.hosts[current].busy_until = quorum.now.mono + Duration::from_secs(12);
+            quorum.run(Duration::from_secs(14));
+        }
+    }
+    assert!(quorum.monitors[leader].services().mon.leads());
     quorum.send(leader, r#"{"prefix":"osd set","key":"noout"}"#.into());
     quorum.run(Duration::from_secs(1));
     assert_eq!(quorum.unanswered(), 0, "the former leader serves again");
+    assert_eq!(quorum.monitors[leader].services().osd.epoch(), epoch.next().next());
 }
