@@ -164,7 +164,11 @@ fn disks(s: &Services, out: &mut Vec<Check>) {
             big.push((name, format!("mon.{name} is {size} >= mon_data_size_warn ({most})")));
         }
     }
+    let stuck = s.mon.stuck_disks.iter().map(|(name, delay)| {
+        (name, format!("mon.{name} has waited {} s for a write to its store", delay.as_secs()))
+    });
     for (code, severity, found, what) in [
+        ("MON_DISK_STUCK", Severity::Warn, stuck.collect(), "waiting for a stuck disk"),
         ("MON_DISK_CRIT", Severity::Err, critical, "very low on available space"),
         ("MON_DISK_LOW", Severity::Warn, low, "low on available space"),
         ("MON_DISK_BIG", Severity::Warn, big, "using a lot of disk space"),

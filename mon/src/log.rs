@@ -8,10 +8,12 @@
 use crate::kv::KvMap;
 pub(crate) use crate::kv::apply;
 pub(crate) use crate::quorum::committed_in;
+use crate::quorum::disks::Disks;
 use crate::quorum::{Entry as QuorumEntry, Members, Quorum, committed_change};
 use bytes::Bytes;
 use messenger::messages::quorum::LogMessage;
 use std::collections::VecDeque;
+use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::node::{Effect, IoError, KvChange};
 use types::{DecodeError, Instant};
@@ -95,6 +97,7 @@ pub struct Log {
     is_reserved: bool,
     writes: VecDeque<(u64, Write)>,
     next_write: u64,
+    disks: Disks,
     /// Committed changes that the disk does not have yet. They go with the next write, or with the next tick:
     /// a majority has them.
     later: Vec<KvChange>,
@@ -120,6 +123,7 @@ impl Log {
             is_reserved: false,
             writes: VecDeque::new(),
             next_write: committed + 1,
+            disks: Disks::default(),
             later: Vec::new(),
             parting: Vec::new(),
             entries: Vec::new(),
@@ -236,16 +240,23 @@ impl Log {
         changes.push(committed_change(index));
         match &mut self.quorum {
             Some(quorum) => quorum.propose(now, changes.clone()),
-            None => self.write(Write::Entry(changes.clone()), changes.clone(), fx),
+            None => self.write(now, Write::Entry(changes.clone()), changes.clone(), fx),
         }
         self.proposed = Some(changes);
         self.settle(now, fx)
     }
 
-    fn write<H>(&mut self, what: Write, changes: Vec<KvChange>, fx: &mut Vec<Effect<H>>) {
+    fn write<H>(
+        &mut self,
+        now: Instant,
+        what: Write,
+        changes: Vec<KvChange>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
         let id = self.next_write;
         self.next_write += 1;
         self.writes.push_back((id, what));
+        self.disks.on_write(now);
         fx.push(Effect::Persist { id, changes });
     }
 
@@ -259,6 +270,7 @@ impl Log {
     ) -> Result<(), LogError> {
         result.map_err(LogError::Store)?;
         let begun = self.writes.pop_front().filter(|(begun, _)| *begun == id);
+        self.disks.on_durable(now);
         match begun.ok_or(LogError::NotWritten { id })?.1 {
             Write::Entry(changes) => self.commit(now, changes)?,
             Write::Member => {
@@ -268,7 +280,8 @@ impl Log {
             }
             Write::Later => {}
             Write::State(store) => {
-                *self = Self { next_write: self.next_write, ..Self::load(store, &self.name)? };
+                let (next_write, disks) = (self.next_write, std::mem::take(&mut self.disks));
+                *self = Self { next_write, disks, ..Self::load(store, &self.name)? };
                 self.start_quorum(now, false)?;
                 self.replaced = true;
             }
@@ -294,16 +307,37 @@ impl Log {
         if now < quorum.next_deadline() {
             return Ok(());
         }
+        let withdraws = self.disks.must_withdraw(now, &self.members.names, quorum.is_withdrawn());
+        quorum.set_withdrawn(withdraws);
         quorum.on_tick(now);
         self.settle(now, fx)?;
-        self.write_later(fx);
+        self.write_later(now, fx);
+        if withdraws && self.writes.is_empty() {
+            // Only a write can show that the disk works again. The store flushes an empty one too.
+            self.write(now, Write::Later, Vec::new(), fx);
+        }
         Ok(())
     }
 
-    fn write_later<H>(&mut self, fx: &mut Vec<Effect<H>>) {
+    /// Whether this monitor has left the quorum because its disk is stuck.
+    pub fn is_withdrawn(&self) -> bool {
+        self.quorum.as_ref().is_some_and(Quorum::is_withdrawn)
+    }
+
+    /// How long the writes of this monitor and of the others take.
+    pub fn disks(&self) -> &Disks {
+        &self.disks
+    }
+
+    /// Takes the delay that another monitor has reported for its disk.
+    pub fn on_disk_report(&mut self, now: Instant, name: &str, delay: Duration) {
+        self.disks.on_report(now, name, delay);
+    }
+
+    fn write_later<H>(&mut self, now: Instant, fx: &mut Vec<Effect<H>>) {
         if !self.later.is_empty() {
             let changes = std::mem::take(&mut self.later);
-            self.write(Write::Later, changes, fx);
+            self.write(now, Write::Later, changes, fx);
         }
     }
 
@@ -344,9 +378,9 @@ impl Log {
         if !changes.is_empty() {
             let mut all = std::mem::take(&mut self.later);
             all.extend(changes);
-            self.write(Write::Member, all, fx);
+            self.write(now, Write::Member, all, fx);
         } else if self.quorum.is_none() {
-            self.write_later(fx);
+            self.write_later(now, fx);
         }
         Ok(())
     }
@@ -419,7 +453,12 @@ impl Log {
     }
 
     /// Takes another monitor's state in place of this one's.
-    pub fn install<H>(&mut self, snapshot: &[u8], fx: &mut Vec<Effect<H>>) -> Result<(), LogError> {
+    pub fn install<H>(
+        &mut self,
+        now: Instant,
+        snapshot: &[u8],
+        fx: &mut Vec<Effect<H>>,
+    ) -> Result<(), LogError> {
         if self.writes.iter().any(|(_, write)| matches!(write, Write::State(_))) {
             return Ok(());
         }
@@ -433,7 +472,7 @@ impl Log {
         self.later.clear();
         // Until it is durable this monitor is a member of nothing.
         self.members = Members::default();
-        self.write(Write::State(store), all, fx);
+        self.write(now, Write::State(store), all, fx);
         Ok(())
     }
 }

@@ -91,6 +91,8 @@ pub struct MonService {
     pub clocks: Clocks,
     /// Room for the stores: this monitor's, and at the leader the others' too.
     pub rooms: Rooms,
+    /// Soft state: the monitors whose disks are stuck, and how long a write takes there.
+    pub stuck_disks: BTreeMap<String, std::time::Duration>,
     /// Soft state: the version that each other monitor reported last, empty if its release reports none.
     pub versions: BTreeMap<String, String>,
     /// Soft state: the [`level`] that each other monitor reported last.
@@ -134,6 +136,7 @@ impl MonService {
             term: term?,
             clocks: Clocks::default(),
             rooms: Rooms::new(),
+            stuck_disks: BTreeMap::new(),
             versions: BTreeMap::new(),
             levels: BTreeMap::new(),
             hosts: BTreeMap::new(),

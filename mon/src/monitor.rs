@@ -163,7 +163,7 @@ impl Monitor {
             cx.services.mon.rooms.insert(cx.config.name.clone(), room);
             if let Some(why) = disk_room::shortage(&room).filter(|_| !cx.has_exited()) {
                 // The leader's health check then explains why this monitor is down.
-                peers::report_to_leader(cx);
+                peers::report_to_all(cx);
                 cx.fail(why);
             }
         });
@@ -218,7 +218,9 @@ impl Monitor {
             }
             Input::Tick => {
                 self.on_connection(input);
+                let was_withdrawn = self.cx.log.is_withdrawn();
                 self.drive_log(|log, fx| log.on_tick(now.mono, fx));
+                self.review_withdrawal(was_withdrawn);
             }
             _ => {
                 if let Some(input) = self.hold_proof(input) {
@@ -297,7 +299,7 @@ impl Monitor {
             }
             kind::MON_STATE => {
                 if let Some(state) = transfer.on_part(cx, conn, TypedMessage::from_message(&msg)?) {
-                    self.drive_log(|log, fx| log.install(&state, fx));
+                    self.drive_log(|log, fx| log.install(now, &state, fx));
                 }
             }
             // Only a leader can grant a wish, and the sender repeats it.
@@ -351,7 +353,8 @@ impl Monitor {
         cx.is_mds_check_due = true;
         self.peers.dial(cx);
         self.peers.send_wish(cx);
-        peers::report_to_leader(cx);
+        peers::report_to_all(cx);
+        peers::note_stuck_disks(cx);
         self.expire_reads();
         // This repeats a barrier that the leader has dropped, and measures how far this monitor lags.
         self.barriers.begin();
@@ -384,6 +387,26 @@ impl Monitor {
         }
         tick_services(cx);
         self.health.on_tick(cx);
+    }
+
+    /// A monitor that withdraws from the quorum closes its sessions, because it gets no new maps for them.
+    fn review_withdrawal(&mut self, was_withdrawn: bool) {
+        let cx = &mut self.cx;
+        match (was_withdrawn, cx.log.is_withdrawn()) {
+            (false, true) => {
+                let seconds = cx.log.disks().delay(cx.now.mono).as_secs();
+                let text = format!(
+                    "a write to the store has not completed in {seconds} s; leaving the quorum until the disk works"
+                );
+                cx.log_line(LogLevel::Warn, text);
+                self.forget_callers();
+                for conn in self.cx.sessions.keys().copied().collect::<Vec<_>>() {
+                    self.close_session(conn);
+                }
+            }
+            (true, false) => cx.log_line(LogLevel::Info, "returning to the quorum".into()),
+            _ => {}
+        }
     }
 
     /// Calls the log, and acts on the result.

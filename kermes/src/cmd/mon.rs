@@ -278,12 +278,12 @@ fn disk_room(data: &Path) -> DiskRoom {
     DiskRoom { total, available, store }
 }
 
-async fn watch_disk(data: PathBuf, monitor: tokio_driver::Handle<mon::Monitor>) {
-    let mut ticks = tokio::time::interval(DISK_EVERY);
+/// Reports the free space to the monitor. It needs a thread of its own, because a file system that hangs blocks it.
+fn watch_disk(data: &Path, monitor: &tokio_driver::Handle<mon::Monitor>) {
     loop {
-        ticks.tick().await;
-        let room = disk_room(&data);
+        let room = disk_room(data);
         monitor.call(move |mon, now, fx| mon.on_disk_room(now, room, fx));
+        std::thread::sleep(DISK_EVERY);
     }
 }
 
@@ -371,7 +371,10 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     runtime.block_on(async {
         let (asker, mut questions) = asker::asker();
         admin::spawn(served, &asker)?;
-        tokio::spawn(watch_disk(data.to_owned(), handle.clone()));
+        let (data, monitor) = (data.to_owned(), handle.clone());
+        std::thread::Builder::new()
+            .name("disk".into())
+            .spawn(move || watch_disk(&data, &monitor))?;
         let mut legacy_port = legacy_port::LegacyPort::new(handle.clone(), &required);
         // Whether there is a quorum is up to others.
         notify::when_ready(&asker, "version", |_| true);

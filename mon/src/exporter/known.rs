@@ -75,6 +75,8 @@ pub const KNOWN: &[Known] = &[
         "A monitor's file system is almost full, and the monitor will stop to protect its store. Free some space there."),
     known("MON_DISK_LOW", Warn,
         "A monitor's file system is filling up. Free some space before the monitor has to stop."),
+    known("MON_DISK_STUCK", Warn,
+        "A write to a monitor's store has taken 5 s or more. The monitor leaves the quorum if the others can do without it. Check or replace its disk. Ceph has no such check."),
     known("MON_DOWN", Warn,
         "A monitor is out of quorum. The cluster runs while a majority is in quorum. Restart the monitor."),
     known("MON_MAP_UNCONFIRMED", Warn,

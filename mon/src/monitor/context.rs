@@ -107,6 +107,7 @@ impl Context {
         new.catch_up.keep_confirmation(&old.catch_up);
         new.mon.sessions = std::mem::take(&mut old.mon.sessions);
         new.mon.rooms = std::mem::take(&mut old.mon.rooms);
+        new.mon.stuck_disks = std::mem::take(&mut old.mon.stuck_disks);
         new.mon.levels = std::mem::take(&mut old.mon.levels);
         new.mon.hosts = std::mem::take(&mut old.mon.hosts);
         new.longest_turn = old.longest_turn;

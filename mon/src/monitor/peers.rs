@@ -9,6 +9,7 @@ use crate::addresses::{self, Addresses};
 use crate::auth_service::pending_keys::UsedKeys;
 use crate::log_service::priority;
 use crate::mon_service::level;
+use crate::quorum::disks::STUCK;
 use messenger::Message;
 use messenger::auth::{AuthMethod, AuthName, ClientAuth};
 use messenger::messages::TypedMessage;
@@ -16,6 +17,7 @@ use messenger::messages::quorum::{Standing, Wish};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::SocketAddr;
+use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityAddr, EntityAddrVec, EntityKind};
@@ -96,6 +98,7 @@ impl Peers {
         let (theirs, mon) = (Standing::from_message(msg)?, &mut cx.services.mon);
         mon.clocks.on_time(&theirs.name, theirs.now, cx.now.wall);
         mon.rooms.insert(theirs.name.clone(), theirs.room);
+        cx.log.on_disk_report(cx.now.mono, &theirs.name, Duration::from_millis(msg.tid));
         mon.levels.insert(theirs.name.clone(), msg.version);
         mon.hosts.insert(theirs.name.clone(), Decode::from_slice(&msg.middle).unwrap_or_default());
         mon.versions.insert(theirs.name, theirs.version);
@@ -180,14 +183,23 @@ pub fn grant_wish(cx: &mut Context, msg: &Message) {
     }
 }
 
-/// Reports this monitor's clock and free space to the leader.
-pub fn report_to_leader(cx: &mut Context) {
-    if let Some(conn) = cx.log.leader(cx.now.mono).and_then(|leader| cx.peer(leader)) {
+/// Reports this monitor's clock and disk to the others.
+pub fn report_to_all(cx: &mut Context) {
+    for conn in cx.peer_names.keys().copied().collect::<Vec<_>>() {
         send_standing(cx, conn);
     }
 }
 
-/// Sends this monitor's name, version and position in the log.
+/// Gives the health check the monitors whose disks are stuck.
+pub fn note_stuck_disks(cx: &mut Context) {
+    let (now, disks) = (cx.now.mono, cx.log.disks());
+    let all = disks.reported(now).chain([(&cx.config.name, disks.delay(now))]);
+    let stuck = all.filter(|(_, delay)| *delay >= STUCK);
+    cx.services.mon.stuck_disks = stuck.map(|(name, delay)| (name.clone(), delay)).collect();
+}
+
+/// Sends this monitor's name, version and position in the log. The transaction ID of the message is the delay of its disk in
+/// milliseconds, which is 0 from releases before 0.4.0.
 pub fn send_standing(cx: &mut Context, conn: ConnId) {
     let mon = &cx.services.mon;
     let standing = Standing {
@@ -201,7 +213,8 @@ pub fn send_standing(cx: &mut Context, conn: ConnId) {
         version: crate::VERSION.to_owned(),
     };
     let middle = mon.hosts.get(&mon.name).map(Encode::to_vec).unwrap_or_default().into();
-    cx.send(conn, Message { middle, ..standing.into_message(0) });
+    let delay_ms = cx.log.disks().delay(cx.now.mono).as_millis() as u64;
+    cx.send(conn, Message { middle, ..standing.into_message(delay_ms) });
 }
 
 fn own_socket(cx: &Context) -> Option<SocketAddr> {

@@ -8,6 +8,7 @@
 //! meets. docs/design/0011-quorum.md
 
 pub mod catch_up;
+pub mod disks;
 mod entry;
 pub mod history;
 mod kept;
@@ -121,6 +122,8 @@ pub struct Quorum {
     out: Vec<LogMessage>,
     /// Between [`Quorum::take_changes`] and [`Quorum::durable`].
     writing: bool,
+    /// See [`Quorum::set_withdrawn`].
+    is_withdrawn: bool,
     next_round: Instant,
 }
 
@@ -170,6 +173,7 @@ impl Quorum {
             held: Vec::new(),
             out: Vec::new(),
             writing: false,
+            is_withdrawn: false,
             // The first heartbeats have to be answered by then: a leader that hears nothing steps back.
             next_round: now + ROUND,
         };
@@ -193,6 +197,7 @@ impl Quorum {
     pub fn is_leader(&self, now: Instant) -> bool {
         let ballot = self.promise();
         self.paxos.get_current_leader() == Some((self.me, true))
+            && !self.is_withdrawn
             && !self.leases.forbids(now, ballot)
             && self.leases.holds(now, ballot, self.others_needed())
     }
@@ -207,7 +212,17 @@ impl Quorum {
         let (leader, accepts) = self.paxos.get_current_leader()?;
         // A lease that holds was granted to it, so it was heard of within that time.
         let is_heard = leader != self.me && accepts && self.leases.forbids(now, Ballot::default());
-        is_heard.then_some(leader)
+        (is_heard && !self.is_withdrawn).then_some(leader)
+    }
+
+    /// A member that has withdrawn takes no part in heartbeats and leases, so the others treat it as down and it never stands
+    /// for election. It still stores the entries that it gets, and keeps all its promises.
+    pub fn set_withdrawn(&mut self, is_withdrawn: bool) {
+        self.is_withdrawn = is_withdrawn;
+    }
+
+    pub fn is_withdrawn(&self) -> bool {
+        self.is_withdrawn
     }
 
     /// Members that a leader hears, itself among them, in order.
@@ -241,6 +256,8 @@ impl Quorum {
         let leader = self.promise().member;
         self.patience.on_message(now, message.from, [message.from, self.me].contains(&leader));
         match message.body {
+            LogBody::HeartbeatRequest { .. } | LogBody::LeaseRequest { .. }
+                if self.is_withdrawn => {}
             LogBody::HeartbeatRequest { .. } => self.take(message)?,
             LogBody::HeartbeatReply { ref mut happy, .. } => {
                 if message.from == leader {
@@ -319,6 +336,9 @@ impl Quorum {
             return;
         }
         self.next_round = now + ROUND;
+        if self.is_withdrawn {
+            return;
+        }
         self.paxos.tick();
         self.ask_for_leases(now);
         self.collect(now);
@@ -326,7 +346,7 @@ impl Quorum {
 
     fn ask_for_leases(&mut self, now: Instant) {
         let ballot = self.promise();
-        if ballot.member == self.me {
+        if ballot.member == self.me && !self.is_withdrawn {
             for other in self.others.clone() {
                 self.say(other, LogBody::LeaseRequest { ballot, time: now.0 });
             }

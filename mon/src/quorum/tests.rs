@@ -24,6 +24,8 @@ struct Member {
     /// Of 1000: how far its clock runs in a second of the world.
     speed: u64,
     starts: u64,
+    /// No write completes before this time.
+    stuck_until: u64,
 }
 
 struct World {
@@ -179,7 +181,7 @@ impl World {
         let Some(mine) = config(self, to) else { return };
         if message.config > mine && config(self, from).is_some_and(|theirs| theirs > mine) {
             let state = self.members[from].log.as_ref().unwrap().snapshot();
-            return self.with(to, |log, _, fx| log.install(&state, fx));
+            return self.with(to, |log, now, fx| log.install(now, &state, fx));
         }
         self.with(to, |log, now, fx| log.handle(now, message, fx));
     }
@@ -189,6 +191,7 @@ impl World {
         self.now += MS;
         for name in self.names.clone() {
             while let Some(member) = self.members.get_mut(&name)
+                && member.stuck_until <= self.now
                 && member.writes.front().is_some_and(|(.., at)| *at <= self.now)
             {
                 let (id, changes, _) = member.writes.pop_front().unwrap();
@@ -508,4 +511,52 @@ fn a_member_that_takes_the_state_in_the_middle_of_a_log_follows_it() {
         world.run(Duration::from_secs(1));
         assert_eq!(world.members["a"].log.as_ref().unwrap().committed(), world.truth.len() as u64);
     }
+}
+
+impl World {
+    /// Each running member tells those that it reaches how long its writes take.
+    fn report_disks(&mut self) {
+        for from in self.names.clone() {
+            let Some(log) = &self.members[&from].log else { continue };
+            let delay = log.disks().delay(self.clock(&from));
+            for to in self.names.clone() {
+                let is_reached = to != from && self.cut.contains(&from) == self.cut.contains(&to);
+                let now = self.clock(&to);
+                if let (true, Some(log)) = (is_reached, &mut self.members.get_mut(&to).unwrap().log)
+                {
+                    log.on_disk_report(now, &from, delay);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn members_agree_while_disks_get_stuck() {
+    let mut withdrawn_steps = 0;
+    for seed in 500..504 {
+        let mut world = World::new(seed, if seed % 2 == 0 { 5 } else { 3 });
+        for step in 0..40_000 {
+            world.step();
+            if step % 1000 == 0 {
+                world.report_disks();
+            }
+            let name = world.some();
+            match world.below(10_000) {
+                0 | 1 => {
+                    let (name, time) = (world.leader().unwrap_or(name), 4000 + world.below(6000));
+                    world.members.get_mut(&name).unwrap().stuck_until = world.now + time * MS;
+                }
+                2 if world.members[&name].log.is_some() => world.crash(&name),
+                3..20 if world.members[&name].log.is_none() => world.start(&name),
+                20..200 => drop(world.propose(|_| {})),
+                _ => {}
+            }
+            let mut logs = world.members.values().filter_map(|member| member.log.as_ref());
+            withdrawn_steps += u32::from(logs.any(Log::is_withdrawn));
+        }
+        world.members.values_mut().for_each(|member| member.stuck_until = 0);
+        world.heal();
+    }
+    assert!(withdrawn_steps > 10_000, "{withdrawn_steps}");
 }

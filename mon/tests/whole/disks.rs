@@ -1,4 +1,4 @@
-//! Disks of monitors that fill.
+//! Disks of monitors that fill or hang.
 
 use crate::world::World;
 use messenger::messages::quorum::DiskRoom;
@@ -39,4 +39,18 @@ fn health_warns_of_a_full_disk_before_the_monitor_stops() {
     // As much as its store takes has to be free.
     assert!(tell(&mut w, DiskRoom { total: GIB, available: 201 << 20, store: 200 << 20 }));
     assert!(!tell(&mut w, DiskRoom { total: GIB, available: 199 << 20, store: 200 << 20 }));
+}
+
+#[test]
+fn the_only_monitor_reports_its_stuck_disk_and_keeps_its_clients() {
+    let mut w = World::new(1);
+    let admin = w.add_client();
+    w.slow_disk = true;
+    let request = w.ask(admin, r#"{"prefix":"osd set","key":"noout"}"#);
+    w.after(std::time::Duration::from_secs(8));
+    let health = w.command(admin, r#"{"prefix":"health","detail":"detail"}"#).1;
+    assert!(health.contains("mon.a has waited 8 s for a write to its store"), "{health}");
+    w.slow_disk = false;
+    w.write_all();
+    assert!(w.position_of_answer(admin, request).is_some());
 }

@@ -1,4 +1,4 @@
-//! Three whole monitors whose turns take long, each with one client. A node reads nothing during a turn, and the effects
+//! Three whole monitors whose turns or writes take long, each with one client. A node reads nothing during a turn, and the effects
 //! of the turn happen at its end.
 
 use crate::world::{apply, key};
@@ -29,6 +29,7 @@ struct Client {
     messenger: Messenger,
     mon: MonClient,
     unanswered: usize,
+    lost_sessions: usize,
 }
 
 impl Client {
@@ -46,6 +47,7 @@ impl Client {
             "{heard:?}"
         );
         self.unanswered -= heard.iter().filter(|e| matches!(e, MonEvent::Command { .. })).count();
+        self.lost_sessions += heard.iter().filter(|e| matches!(e, MonEvent::Lost)).count();
     }
 }
 
@@ -54,6 +56,10 @@ struct Host {
     inputs: VecDeque<Input<()>>,
     effects: Effects,
     busy_until: Instant,
+    /// How long a write takes.
+    disk_time: Duration,
+    /// The writes in flight, and when each was submitted.
+    writes: VecDeque<(u64, Instant)>,
 }
 
 struct Socket {
@@ -125,7 +131,7 @@ impl Quorum {
             };
             let seed = [0x80 | at as u8; 32];
             let (messenger, mon) = (Messenger::new(config, seed), MonClient::new(mon, seed));
-            Client { messenger, mon, unanswered: 0 }
+            Client { messenger, mon, unanswered: 0, lost_sessions: 0 }
         };
         let mut quorum = Self {
             now: Now { mono: Instant(1_000_000_000), wall: START },
@@ -167,6 +173,27 @@ impl Quorum {
         self.monitors.iter().map(|monitor| monitor.services().mon.term.number).max().unwrap()
     }
 
+    /// The monitor that leads the latest term.
+    fn leader(&self) -> usize {
+        let terms = self.monitors.iter().map(|monitor| &monitor.services().mon.term);
+        let leader = &terms.max_by_key(|term| term.number).unwrap().leader;
+        NAMES.iter().position(|name| name == leader).unwrap()
+    }
+
+    /// The leader's health checks about monitors, each as its code and its summary.
+    fn health(&self) -> Vec<String> {
+        let checks = mon::health::checks(self.monitors[self.leader()].services());
+        let of_monitors = checks.iter().filter(|check| check.code.starts_with("MON_D"));
+        of_monitors.map(|check| format!("{}: {}", check.code, check.summary)).collect()
+    }
+
+    /// Every client sends a command. Returns how many have no reply after this many seconds.
+    fn unanswered_after(&mut self, seconds: u64) -> usize {
+        (0..3).for_each(|client| self.ask(client));
+        self.run(Duration::from_secs(seconds));
+        self.unanswered()
+    }
+
     fn run(&mut self, time: Duration) {
         let end = self.now.mono + time;
         while self.now.mono < end {
@@ -184,6 +211,11 @@ impl Quorum {
             self.perform(node, effect);
         }
         let (now, host) = (self.now, &mut self.hosts[node]);
+        while let Some((id, _)) =
+            host.writes.pop_front_if(|(_, at)| *at + host.disk_time <= now.mono)
+        {
+            host.inputs.push_back(Input::Persisted { id, result: Ok(()) });
+        }
         for (&(_, conn), socket) in self.sockets.iter_mut().filter(|((of, _), _)| *of == node) {
             if let Some(mut buf) = socket.lent.take_if(|_| !socket.bytes.is_empty()) {
                 let count = socket.bytes.len().min(buf.capacity() - buf.len());
@@ -245,9 +277,7 @@ impl Quorum {
                     self.hosts[other.0].inputs.push_back(closed);
                 }
             }
-            Effect::Persist { id, .. } => {
-                self.hosts[node].inputs.push_back(Input::Persisted { id, result: Ok(()) });
-            }
+            Effect::Persist { id, .. } => self.hosts[node].writes.push_back((id, self.now.mono)),
             Effect::Log { .. } => {}
             other => panic!("{other:?}"),
         }
@@ -340,4 +370,58 @@ fn a_command_makes_one_epoch_although_its_leader_is_replaced_while_drafting() {
     quorum.run(Duration::from_secs(1));
     assert_eq!(quorum.unanswered(), 0, "the former leader serves again");
     assert_eq!(quorum.monitors[leader].services().osd.epoch(), epoch.next().next());
+}
+
+const HUNG: Duration = Duration::from_secs(1000);
+
+#[test]
+fn a_leader_with_a_stuck_disk_is_replaced_once_and_returns_when_the_disk_works() {
+    let mut quorum = Quorum::new();
+    let (stuck, term) = (quorum.leader(), quorum.term());
+    quorum.hosts[stuck].disk_time = HUNG;
+    assert_eq!(quorum.unanswered_after(10), 0);
+    let health = quorum.health();
+    assert_eq!(
+        health[0],
+        format!("MON_DISK_STUCK: mon {} is waiting for a stuck disk", NAMES[stuck])
+    );
+    assert!(health[1].starts_with("MON_DOWN: 1/3"), "{health:?}");
+
+    // Writes that complete, but late, do not bring it back.
+    quorum.hosts[stuck].disk_time = Duration::from_secs(6);
+    for _ in 0..15 {
+        assert_eq!((quorum.unanswered_after(1), quorum.health()), (0, health.clone()));
+    }
+    quorum.hosts[stuck].disk_time = Duration::ZERO;
+    assert_eq!((quorum.unanswered_after(5), quorum.health()), (0, vec![]));
+    let epochs: Vec<_> = quorum.monitors.iter().map(|mon| mon.services().osd.epoch()).collect();
+    assert_eq!((epochs[stuck], quorum.term()), (epochs[quorum.leader()], term + 1));
+}
+
+#[test]
+fn a_follower_with_a_stuck_disk_loses_its_clients_and_returns_to_an_idle_quorum() {
+    let mut quorum = Quorum::new();
+    let (stuck, term) = ((quorum.leader() + 1) % 3, quorum.term());
+    quorum.hosts[stuck].disk_time = HUNG;
+    assert_eq!([1, 8].map(|seconds| quorum.unanswered_after(seconds)), [1, 0]);
+    let lost: Vec<usize> = quorum.clients.iter().map(|client| client.lost_sessions).collect();
+    assert_eq!(lost, [0, 1, 2].map(|at| usize::from(at == stuck)));
+    assert_eq!(quorum.health().len(), 2);
+    quorum.hosts[stuck].disk_time = Duration::ZERO;
+    quorum.run(Duration::from_secs(5));
+    assert_eq!((quorum.health(), quorum.term()), (vec![], term));
+}
+
+#[test]
+fn no_monitor_withdraws_unless_a_majority_has_working_disks() {
+    for slow in [2, 3] {
+        let mut quorum = Quorum::new();
+        let (leader, term) = (quorum.leader(), quorum.term());
+        (0..slow).for_each(|at| quorum.hosts[(leader + at) % 3].disk_time = Duration::from_secs(7));
+        quorum.ask(leader);
+        quorum.run(Duration::from_secs(25));
+        let lost: usize = quorum.clients.iter().map(|client| client.lost_sessions).sum();
+        assert_eq!((quorum.unanswered(), quorum.term(), lost), (0, term, 0), "{slow} slow disks");
+        assert!(quorum.health()[0].starts_with("MON_DISK_STUCK: mons "));
+    }
 }

@@ -42,6 +42,8 @@ enum Of {
     Erasure,
     /// The fence, the leases, the reservations and the IDs of NVMe-oF gateways, and object maps.
     Nvmeof,
+    /// The withdrawal of a monitor whose disk is stuck.
+    Mon,
 }
 
 impl Of {
@@ -52,6 +54,7 @@ impl Of {
             Self::Osd => "xtask/testdata/mutants-osd.txt",
             Self::Erasure => "xtask/testdata/mutants-erasure.txt",
             Self::Nvmeof => "xtask/testdata/mutants-nvmeof.txt",
+            Self::Mon => "xtask/testdata/mutants-mon.txt",
         }
     }
 
@@ -60,6 +63,7 @@ impl Of {
             Self::Seastore => "kermes-seastore",
             Self::Messenger => "kermes-messenger",
             Self::Osd => "kermes-osd",
+            Self::Mon => "kermes-mon",
             Self::Erasure | Self::Nvmeof => "kermes-sim",
         }
     }
@@ -81,6 +85,7 @@ impl Of {
                 ("--package kermes-rbd --lib", "disk::"),
                 ("--package kermes-mon --test whole", "nvmeof::"),
             ],
+            Self::Mon => &[("--test whole", "stalls::")],
         }
     }
 }
