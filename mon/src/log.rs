@@ -1,9 +1,16 @@
-//! The replicated log and the state that it makes. Services propose batches of changes and act only on
-//! what comes back committed, so they cannot tell one monitor from a quorum.
+//! The monitors' replicated log, and the key-value state that results from it.
 //!
-//! One monitor commits an entry when its own disk has it; several do it together ([`crate::quorum`]).
-//! Entries are proposed one at a time; what arrives meanwhile goes into the next one, so a batch is as
-//! large as the log is slow.
+//! An *entry* is a batch of changes to keys. The leader proposes one, and every monitor applies it once it is *committed*:
+//! durable on a majority, or on the only monitor. The services act only on committed entries, so they are the same code for
+//! one monitor and for several. With several, [`crate::quorum`] runs Paxos and this module connects it to the store.
+//!
+//! One entry is in flight at a time. Requests that arrive meanwhile share the next one, so batches grow with the load.
+//!
+//! A *configuration* is a set of monitors with a vote ([`Members`]). Each has a Paxos log of its own, which ends with the entry
+//! that names the next configuration.
+//!
+//! [`Log`] does no I/O. It appends [`Effect::Persist`]s, whose completions the caller passes to [`Log::persisted`] in order.
+//! After each call, the caller collects the results with the `take_*` methods.
 
 use crate::kv::KvMap;
 pub(crate) use crate::kv::apply;
@@ -18,28 +25,29 @@ use types::enc::{Decode, Encode};
 use types::node::{Effect, IoError, KvChange};
 use types::{DecodeError, Instant};
 
-/// Entries after which a quorum's log begins anew. A member that missed that gets the state instead.
+/// After this many entries the same monitors begin a new configuration, which is how the Paxos log is trimmed. A monitor that
+/// misses the change fetches a [`Log::snapshot`].
 const ENTRIES_MAX: usize = 2048;
 
-/// In a new store: the configuration in which this monitor must not vote. It may have had a store before, and has
-/// forgotten what it promised and accepted then.
+/// The key under which a new store names the configuration in which its monitor must not vote. The monitor may have voted in
+/// it with an earlier store, and could otherwise break the promises that it made then.
 const ABSTAINS: &[u8] = b"paxos/abstains";
 
-/// One committed entry.
+/// A committed entry. Indexes count from 1, across all configurations.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
     pub index: u64,
     pub changes: Vec<KvChange>,
 }
 
-/// Why the monitor cannot go on: nothing may be assumed about what the store holds.
+/// An error after which the contents of the store are unknown, so the monitor has to exit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogError {
-    /// The store failed to write.
+    /// A write to the store has failed.
     Store(IoError),
-    /// The driver confirmed what was not written.
+    /// The driver has completed a write that is not the oldest one in flight.
     NotWritten { id: u64 },
-    /// What the store or another monitor holds of the log cannot be read.
+    /// A record of the log, from the store or from another monitor, cannot be decoded.
     Decode(DecodeError),
 }
 
@@ -61,54 +69,61 @@ impl From<DecodeError> for LogError {
     }
 }
 
-/// What a write of the store was for.
+/// The purpose of a write in flight, which decides what happens when it is durable.
 #[derive(Debug)]
 enum Write {
-    /// The entry of a monitor that is alone: committed with this.
+    /// An entry of the only monitor, which this write commits.
     Entry(Vec<KvChange>),
-    /// What a member of a quorum has to keep before it goes on.
+    /// Paxos promises and accepted entries. The quorum holds its replies until they are durable.
     Member,
-    /// What is known already to a majority.
+    /// A write that nothing waits for, such as the changes in [`Log::later`].
     Later,
-    /// The state of another monitor in place of this one's.
+    /// Another monitor's snapshot. The log is loaded again from these contents.
     State(KvMap),
 }
 
-/// What became of the entry that was proposed last.
+/// The outcome of the entry that this monitor has proposed or reserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proposal {
     Committed,
-    /// Another leader did not have it.
+    /// Another leader has dropped or replaced it, so its requests have to run again.
     Lost,
 }
 
+/// One monitor's copy of the log.
 pub struct Log {
+    /// This monitor's name.
     name: String,
-    /// The committed state, without what belongs to this monitor alone.
+    /// The committed state, which is the same on all monitors. It excludes the Paxos records.
     state: KvMap,
-    /// What the store has of the quorum's log, until this monitor takes part in it.
+    /// The Paxos records that were in the store. They move into `quorum` when this monitor has a vote.
     kept: KvMap,
+    /// The index of the last entry in `state`.
     committed: u64,
     members: Members,
+    /// `None` if this monitor is the only one, or has no vote.
     quorum: Option<Quorum>,
-    /// What was proposed here and is not committed.
+    /// The entry that this monitor has proposed, until its outcome is known.
     proposed: Option<Vec<KvChange>>,
     /// See [`Log::reserve`].
     is_reserved: bool,
+    /// The writes in flight with their IDs, oldest first.
     writes: VecDeque<(u64, Write)>,
     next_write: u64,
     disks: Disks,
-    /// Committed changes that the disk does not have yet. They go with the next write, or with the next tick:
-    /// a majority has them.
+    /// Committed changes that are not yet applied to the store. They join the next write, or are written at the next tick. That
+    /// saves a flush for each entry, and is safe because a majority has the entry in its Paxos log.
     later: Vec<KvChange>,
-    /// The last messages of a configuration that has ended.
+    /// The unsent messages of the previous configuration, from which its members learn that its last entry is committed.
     parting: Vec<(String, LogMessage)>,
+    /// This field and the next two wait for the `take_*` methods.
     entries: Vec<Entry>,
     outcome: Option<Proposal>,
     replaced: bool,
 }
 
 impl Log {
+    /// Loads the log of the monitor `name` from the whole contents of its store.
     pub fn load(store: KvMap, name: &str) -> Result<Self, DecodeError> {
         let members = Members::load(&store, name)?;
         let committed = committed_in(&store);
@@ -133,12 +148,14 @@ impl Log {
         })
     }
 
-    /// Time begins: a member of a quorum looks for the others.
+    /// Starts the heartbeats and elections, if this monitor is one of several with a vote.
     pub fn start<H>(&mut self, now: Instant, fx: &mut Vec<Effect<H>>) -> Result<(), LogError> {
         self.start_quorum(now, false)?;
         self.settle(now, fx)
     }
 
+    /// Starts Paxos for the current configuration. With `first`, this monitor has led the previous one and stands for election
+    /// at once.
     fn start_quorum(&mut self, now: Instant, first: bool) -> Result<(), DecodeError> {
         let me =
             self.members.number_of(&self.name).filter(|_| self.is_member() && !self.is_alone());
@@ -149,7 +166,7 @@ impl Log {
         Ok(())
     }
 
-    /// Index of the last committed entry.
+    /// The index of the last committed entry.
     pub fn committed(&self) -> u64 {
         self.committed
     }
@@ -163,10 +180,12 @@ impl Log {
         &self.members
     }
 
+    /// Whether this monitor has the only vote.
     pub fn is_alone(&self) -> bool {
         self.members.names.len() == 1 && self.is_member()
     }
 
+    /// Whether this monitor has a vote.
     pub fn is_member(&self) -> bool {
         let abstains = self
             .kept
@@ -175,10 +194,10 @@ impl Log {
         self.members.number_of(&self.name).is_some() && !abstains
     }
 
-    /// This monitor may answer for all and propose.
+    /// Whether this monitor leads and has every committed entry. It may then propose, and serve reads from its own state.
     pub fn leads(&self, now: Instant) -> bool {
         match &self.quorum {
-            // What it has proposed itself is all that may be undecided.
+            // An undecided entry of an earlier leader may be committed already, so only its own proposal may be open.
             Some(quorum) => {
                 quorum.is_leader(now) && (quorum.is_settled() || self.proposed.is_some())
             }
@@ -186,7 +205,7 @@ impl Log {
         }
     }
 
-    /// Who leads, as far as this monitor knows.
+    /// The name of the leader, or `None` if this monitor hears none.
     pub fn leader(&self, now: Instant) -> Option<&str> {
         if self.leads(now) {
             return Some(&self.name);
@@ -195,7 +214,7 @@ impl Log {
         self.members.names.get(&leader).map(String::as_str)
     }
 
-    /// Monitors that answer the leader, which is this one.
+    /// This monitor, and the others that have recently renewed its lease. Only a leader hears any.
     pub fn present(&self, now: Instant) -> Vec<String> {
         match &self.quorum {
             Some(quorum) => {
@@ -206,12 +225,12 @@ impl Log {
         }
     }
 
-    /// Nothing is in flight: a leader may propose.
+    /// Whether no entry is in flight or reserved, so that a leader may propose one.
     pub fn is_idle(&self) -> bool {
         self.proposed.is_none() && !self.is_reserved
     }
 
-    /// Keeps the next place for an entry that takes several turns to make. It counts as in flight, and is
+    /// Reserves the next index for an entry that takes several turns to make. It counts as in flight, and is
     /// [lost](Proposal::Lost) if another entry is committed first.
     pub fn reserve(&mut self) {
         self.is_reserved = true;
@@ -221,8 +240,8 @@ impl Log {
         self.is_reserved = false;
     }
 
-    /// Proposes one entry. This monitor leads, the log is idle, and `changes` are not empty unless there are
-    /// new `members`.
+    /// Proposes an entry, which with `members` also begins a new configuration. This monitor must lead, and the log must be
+    /// idle. [`Log::take_outcome`] reports the result.
     pub fn propose<H>(
         &mut self,
         now: Instant,
@@ -260,7 +279,7 @@ impl Log {
         fx.push(Effect::Persist { id, changes });
     }
 
-    /// A write is durable.
+    /// Takes the completion of the oldest write in flight.
     pub fn persisted<H>(
         &mut self,
         now: Instant,
@@ -289,7 +308,7 @@ impl Log {
         self.settle(now, fx)
     }
 
-    /// Another monitor's message about the log.
+    /// Takes a message of another monitor in the same configuration.
     pub fn handle<H>(
         &mut self,
         now: Instant,
@@ -302,6 +321,7 @@ impl Log {
         self.settle(now, fx)
     }
 
+    /// Runs a round of heartbeats if one is due, and withdraws from the quorum while this monitor's disk is stuck.
     pub fn on_tick<H>(&mut self, now: Instant, fx: &mut Vec<Effect<H>>) -> Result<(), LogError> {
         let Some(quorum) = &mut self.quorum else { return Ok(()) };
         if now < quorum.next_deadline() {
@@ -345,7 +365,7 @@ impl Log {
         self.quorum.as_ref().map_or(Instant::NEVER, Quorum::next_deadline)
     }
 
-    /// A monitor's process is another one.
+    /// Takes the news that the session with a monitor is new, so messages to it or from it may have been lost.
     pub fn reconnected<H>(
         &mut self,
         now: Instant,
@@ -358,7 +378,7 @@ impl Log {
         self.settle(now, fx)
     }
 
-    /// Takes what the quorum has decided, and writes what it has to keep.
+    /// Commits the entries that Paxos has decided, and writes its new records. Every input ends with this.
     fn settle<H>(&mut self, now: Instant, fx: &mut Vec<Effect<H>>) -> Result<(), LogError> {
         while let Some(quorum) = &mut self.quorum {
             let decided = quorum.take_decided();
@@ -370,7 +390,7 @@ impl Log {
                 self.commit(now, changes.to_vec())?;
             }
         }
-        // Another leader has cut it off, and has put nothing in its place.
+        // The proposal is neither committed nor in the Paxos log, so another leader has truncated it.
         if self.quorum.as_ref().is_some_and(Quorum::is_settled) && self.proposed.take().is_some() {
             self.outcome = Some(Proposal::Lost);
         }
@@ -385,6 +405,7 @@ impl Log {
         Ok(())
     }
 
+    /// Applies the next entry to the state, and changes the configuration if the entry names a new one.
     fn commit(&mut self, now: Instant, changes: Vec<KvChange>) -> Result<(), LogError> {
         let leads = self.leads(now);
         self.committed += 1;
@@ -403,7 +424,7 @@ impl Log {
                 self.later.extend(quorum.clearing_changes());
             }
             self.members = members;
-            // The end of these says nothing of what the next log has to keep.
+            // These writes are the old quorum's. The new one must not take their completion for that of its own records.
             for (_, write) in
                 self.writes.iter_mut().filter(|(_, write)| matches!(write, Write::Member))
             {
@@ -415,22 +436,22 @@ impl Log {
         Ok(())
     }
 
-    /// Entries that have been committed since this was asked last, in order.
+    /// Returns the entries that have been committed since the last call, in order.
     pub fn take_entries(&mut self) -> Vec<Entry> {
         std::mem::take(&mut self.entries)
     }
 
-    /// What became of the last proposal, once.
+    /// Returns the outcome of this monitor's proposal, if it has become known since the last call.
     pub fn take_outcome(&mut self) -> Option<Proposal> {
         self.outcome.take()
     }
 
-    /// The state is another monitor's, once.
+    /// Returns whether a snapshot has replaced the state since the last call. The services then have to be loaded again.
     pub fn take_replaced(&mut self) -> bool {
         std::mem::take(&mut self.replaced)
     }
 
-    /// What is to be said, and to which monitor.
+    /// Returns the messages to send, each with the name of its receiver.
     pub fn take_messages(&mut self) -> Vec<(String, LogMessage)> {
         let messages = self.quorum.as_mut().map(Quorum::take_messages).unwrap_or_default();
         let name = |m: &LogMessage| self.members.names.get(&m.to).cloned();
@@ -439,9 +460,9 @@ impl Log {
         all
     }
 
-    /// The committed state for another monitor.
+    /// Encodes the committed state and the decided entries of this configuration, for a monitor that is new or far behind.
     pub fn snapshot(&self) -> Bytes {
-        // A monitor without a vote has decided entries alone.
+        // A monitor without a vote has its entries in `kept`. They came with a snapshot, so all of them are decided.
         let entries = self.kept.iter().filter(|(key, _)| key.starts_with(b"paxos/entry"));
         let state = self.state.iter().chain(entries);
         let mut all: Vec<KvChange> = state
@@ -452,7 +473,8 @@ impl Log {
         QuorumEntry(all.into()).to_vec().into()
     }
 
-    /// Takes another monitor's state in place of this one's.
+    /// Replaces the store's contents with another monitor's [`Log::snapshot`], in one write. It is ignored while an earlier
+    /// snapshot is being written.
     pub fn install<H>(
         &mut self,
         now: Instant,
@@ -470,14 +492,14 @@ impl Log {
         let gone = old.map(|key| KvChange::Delete { key: key.clone() });
         let all = own.into_iter().chain(gone).chain(changes).collect();
         self.later.clear();
-        // Until it is durable this monitor is a member of nothing.
+        // This monitor must neither vote nor lead until the snapshot is durable.
         self.members = Members::default();
         self.write(now, Write::State(store), all, fx);
         Ok(())
     }
 }
 
-/// What a new store begins with, from a [`Log::snapshot`]. Its monitor asks the others for a new vote.
+/// Returns the contents of a new store, made from a [`Log::snapshot`]. Its monitor has no vote until the others grant one.
 pub fn state_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
     let mut changes = changes_in(snapshot)?;
     let config = Members::in_changes(&changes).transpose()?.map_or(0, |members| members.config);
