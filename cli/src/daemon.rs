@@ -17,8 +17,9 @@ const PORT_PATIENCE: Duration = Duration::from_secs(3);
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 512;
 
-/// Writes log lines to standard error: time, level, daemon, text.
+/// Writes log lines to standard error: time, level, daemon, text. They are queued, so a blocked output stops no caller.
 pub fn logger(name: String, level_max: LogLevel) -> runtime::LogSink {
+    runtime::stderr::start_queue();
     Box::new(move |now, level, text| {
         if level > level_max {
             return;

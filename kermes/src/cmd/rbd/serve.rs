@@ -87,6 +87,7 @@ impl ServeArgs {
 /// The client runs on this thread, so it does not share the connection of the other commands.
 pub async fn serve(connect: &ConnectArgs, place: Place, args: ServeArgs) -> Result<()> {
     args.prepare_process();
+    runtime::stderr::start_queue();
     let config = client_config(connect)?;
     let rdma = args.transport.config(connect, &config)?;
     let log = connect.log();
