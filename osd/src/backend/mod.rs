@@ -85,6 +85,8 @@ pub(crate) trait Backend {
 pub(crate) enum Event {
     Message(PgId, OsdId, ChunkMessage),
     Tick,
+    /// The time of [`Backends::wake_at`] has come.
+    Wake,
     PeerReset(OsdId),
     /// The shard's PGs have seen a new map.
     Map,
@@ -120,6 +122,10 @@ impl Backends {
         result: ReadResult,
     ) -> Option<ReadResult> {
         self.erasure.on_read(cx, token, result)
+    }
+
+    pub fn wake_at(&self) -> types::Instant {
+        self.erasure.wake_at()
     }
 
     /// All tasks of the shard wait.

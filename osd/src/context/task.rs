@@ -24,7 +24,7 @@ use types::{Epoch, HObject, Instant, OsdId, PgId};
 
 type Job = Box<dyn FnOnce(&mut Context<'_>)>;
 
-/// A read that has no reply after this long is tried elsewhere. Its OSD may hang and not be marked
+/// A read that has no reply after this long counts as failed. Its OSD may hang and not be marked
 /// down yet.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 

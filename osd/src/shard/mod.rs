@@ -328,12 +328,15 @@ impl Shard {
         let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
         let others = others.min(self.shared.store.wake_at());
         let others = others.min(self.parts.scanner.next_deadline());
-        others.min(self.shared.tasks.wake_at())
+        others.min(self.shared.tasks.wake_at()).min(self.parts.backends.wake_at())
     }
 
     pub fn on_wake(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         if now.mono >= self.parts.requests.watchers.next_deadline() {
             self.with(now, view, out, |parts, cx| parts.requests.watchers.expire(cx));
+        }
+        if now.mono >= self.parts.backends.wake_at() {
+            self.with(now, view, out, |parts, cx| parts.on_backend_event(cx, Event::Wake));
         }
         if now.mono >= self.shared.tasks.wake_at() {
             self.shared.tasks.give_turn();

@@ -321,7 +321,7 @@ async fn digest(io: &Io, pool: PoolId, chunk: ChunkId) -> Reply {
     data_reply([(chunk, read(io, pool, chunk, 0..CHUNK_BYTES_MAX).await.map(xor_of_blocks))])
 }
 
-fn data_reply(results: impl IntoIterator<Item = (ChunkId, Result<Bytes, ReadError>)>) -> Reply {
+pub fn data_reply(results: impl IntoIterator<Item = (ChunkId, Result<Bytes, ReadError>)>) -> Reply {
     let (mut chunks, mut unreadable) = (Vec::new(), 0);
     for (chunk, result) in results {
         match result {

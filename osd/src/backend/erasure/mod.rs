@@ -8,7 +8,7 @@
 //!
 //! The OSD uses this directory only through `Backend`. The public names are the stored format, for tools and tests.
 //!
-//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`,
+//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`, `hedge`,
 //! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
 //! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild` and `moves`, `census`.
 //! They run as tasks of the shard (`context::task`).
@@ -18,6 +18,7 @@ mod census;
 mod fold;
 mod garbage;
 mod health;
+mod hedge;
 mod holder;
 mod ledger;
 mod lost;
@@ -53,6 +54,7 @@ use crate::pg::replicate::NewWrite;
 use crate::pg::{Pg, Verdict};
 use census::Census;
 use health::Health;
+use hedge::Hedges;
 use holder::Holder;
 pub use holder::{CHUNK_POOLS, KEPT_MARK, chunk_of, chunk_pool};
 use kermes_erasure::{Code, Order};
@@ -71,7 +73,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 pub use stripe::Encoded;
-use types::{OsdId, PgId, SnapId};
+use types::{Instant, OsdId, PgId, SnapId};
 
 /// The sizes and times of encoding. Only the simulator changes them, to have small objects encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,6 +109,7 @@ pub(super) struct Erasure {
     pub tuning: Tuning,
     primaries: BTreeMap<PgId, Rc<Primary>>,
     shortcuts: Shortcuts,
+    hedges: Hedges,
     parked: Parked,
     fold_reservations: Reservations,
     rebuild_reservations: Reservations,
@@ -274,6 +277,7 @@ impl Erasure {
         match event {
             Event::Message(pg, from, message) => self.receive(cx, (pg, from), message),
             Event::Tick => self.on_tick(cx),
+            Event::Wake => self.shortcuts.hand_over_late_reads(cx),
             Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
             Event::Map => self.on_map(cx),
             Event::PagesDropped => self.on_pages_dropped(cx),
@@ -293,8 +297,14 @@ impl Erasure {
             (cx.pg, &cx.view.map),
             (code, self.tuning),
             reservations,
+            self.hedges.clone(),
         );
         Some(self.primaries.entry(pg).or_insert(Rc::new(primary)).clone())
+    }
+
+    /// When [`Event::Wake`] is due.
+    pub fn wake_at(&self) -> Instant {
+        self.shortcuts.wake_at()
     }
 
     /// The writes that wait for folds, or for the first survey of their PG.
@@ -382,6 +392,7 @@ impl Erasure {
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
         self.fail_requests(cx, None);
+        self.hedges.add_credit();
         if self.is_in_use {
             self.holder.receipts.on_tick(cx);
         }
@@ -394,7 +405,7 @@ impl Erasure {
     /// Fails the requests that will get no reply: those whose time is up, and those to `lost`, whose session has ended.
     fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
         cx.tasks.fail_requests(cx.now.mono, lost);
-        self.shortcuts.fail_requests(cx.now.mono, lost);
+        self.shortcuts.fail_requests(cx, lost);
         let limit = STRIPES_IN_FLIGHT.saturating_mul(cx.settings.backfills.max(1));
         self.rebuild_reservations.set_limit(cx.tasks, limit);
     }

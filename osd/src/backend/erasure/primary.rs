@@ -6,6 +6,7 @@
 use super::Tuning;
 use super::fold::Watches;
 use super::garbage::Garbage;
+use super::hedge::Hedges;
 use super::ledger::Ledger;
 use super::moves::Moves;
 use super::policy::FoldPolicy;
@@ -71,6 +72,7 @@ pub struct Primary {
     /// These are shared by all PGs of the shard.
     pub fold_reservations: Reservations,
     pub rebuild_reservations: Reservations,
+    pub hedges: Hedges,
 }
 
 /// The stripes whose chunks must stay although no layout may name them: those that are being read or
@@ -143,6 +145,7 @@ impl Primary {
         (slot, map): (&PgSlot, &OsdMap),
         (code, tuning): (Code, Tuning),
         (fold_reservations, rebuild_reservations): (Reservations, Reservations),
+        hedges: Hedges,
     ) -> Self {
         let members = &slot.mapping().positions;
         let osd_at =
@@ -173,6 +176,7 @@ impl Primary {
             given_up: RefCell::default(),
             fold_reservations,
             rebuild_reservations,
+            hedges,
         }
     }
 

@@ -1,11 +1,11 @@
 //! Reads an object's data: the live ranges of its stripes from their chunks, and the rest from the
 //! overlay.
 //!
-//! A chunk is first requested from the OSD of its position. If that is down, does not have the chunk
-//! or cannot read it, the same range of k other positions is read and decoded. If that fails too, every
+//! A chunk is first requested from the OSD of its position. If that is down, is late (see `hedge`), does not have
+//! the chunk or cannot read it, the same range of k other positions is read and decoded. If that fails too, every
 //! holder is asked for any chunk. A request names the stripe's tag, so no reply can be of other contents.
 
-use super::primary::{Pin, Primary, encoded};
+use super::primary::{self, Primary, encoded};
 use super::stripe::{ALL_POSITIONS, Encoded, Positions, bit, decode};
 use super::survey;
 use crate::context::Context;
@@ -14,10 +14,12 @@ use crate::ops::layout::{Layout, relative};
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{ChunkId, Reply, Request};
 use seastore::{Piece, ReadData, ReadError};
+use std::cell::RefCell;
 use std::ops::Range;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{HObject, OsdId};
+use types::{HObject, Instant, OsdId};
 
 /// The chunks that one read requests at a time.
 const IN_FLIGHT_MAX: usize = 16;
@@ -66,38 +68,43 @@ impl Gathered {
         requests: &[(OsdId, Positions)],
         wanted: Positions,
     ) {
-        let code = primary.code;
-        let get = |(osd, positions): &(OsdId, Positions)| {
-            let (offset, len) = (range.start, range.end - range.start);
-            primary.request(
-                *osd,
-                Request::Get { stripe: stripe.id, positions: *positions, offset, len },
-            )
-        };
-        // A chunk that is too short must not be mistaken for one that ends in zeros.
-        let is_valid = |position: u8, data: &Bytes| {
-            usize::from(position) < code.chunk_count() && {
-                let end = stripe.chunk_len(code, position).min(range.end);
-                data.len() == end.saturating_sub(range.start) as usize
-            }
-        };
+        let part = (stripe, range);
+        let get =
+            |(osd, positions): &(OsdId, Positions)| primary.request(*osd, get(&part, *positions));
         let take = |index: usize, reply| {
-            let Reply::Data { chunks, mut unreadable } = reply else {
-                self.has_silent_osd = true;
-                return true;
-            };
-            for (position, data) in chunks {
-                if !is_valid(position, &data) {
-                    unreadable |= bit(position);
-                } else if !self.has(position) {
-                    self.chunks.push((position, data));
-                }
-            }
-            let own = primary.present().find(|(_, osd)| *osd == requests[index].0);
-            self.unreadable |= own.map_or(0, |(position, _)| unreadable & bit(position));
+            self.take(primary, &part, requests[index].0, reply);
             !self.suffices(primary, wanted)
         };
         for_each(requests.iter().map(get), usize::MAX, take).await;
+    }
+
+    fn take(
+        &mut self,
+        primary: &Primary,
+        (stripe, range): &StripeRange,
+        from: OsdId,
+        reply: Reply,
+    ) {
+        let Reply::Data { chunks, mut unreadable } = reply else {
+            self.has_silent_osd = true;
+            return;
+        };
+        // A chunk that is too short must not be mistaken for one that ends in zeros.
+        let is_valid = |position: u8, data: &Bytes| {
+            usize::from(position) < primary.code.chunk_count() && {
+                let end = stripe.chunk_len(primary.code, position).min(range.end);
+                data.len() == end.saturating_sub(range.start) as usize
+            }
+        };
+        for (position, data) in chunks {
+            if !is_valid(position, &data) {
+                unreadable |= bit(position);
+            } else if !self.has(position) {
+                self.chunks.push((position, data));
+            }
+        }
+        let own = primary.present().find(|(_, osd)| *osd == from);
+        self.unreadable |= own.map_or(0, |(position, _)| unreadable & bit(position));
     }
 
     /// The same from every holder, for all positions but those in `distrusted`.
@@ -128,36 +135,144 @@ impl Gathered {
     }
 }
 
-/// Reads a range of one chunk, or decodes it. Chunks that turn out to be unreadable are repaired.
-async fn read_chunk(
-    primary: &Rc<Primary>,
-    stripe: Encoded,
-    (position, range): (u8, Range<u32>),
-    silent: Option<OsdId>,
-) -> Result<Bytes, Unavailable> {
-    let (mut found, wanted) = (Gathered::default(), bit(position));
-    if let Some(osd) = primary.osd_at(position).filter(|osd| Some(*osd) != silent) {
-        found.add(primary, (stripe, range.clone()), &[(osd, wanted)], wanted).await;
+/// A range of the chunks of a stripe.
+type StripeRange = (Encoded, Range<u32>);
+
+fn get((stripe, range): &StripeRange, positions: Positions) -> Request {
+    Request::Get { stripe: stripe.id, positions, offset: range.start, len: range.end - range.start }
+}
+
+/// The request for a chunk to the OSD of its position.
+pub struct Sent {
+    pub osd: OsdId,
+    pub since: Instant,
+    pub reply: Pin<Box<dyn Future<Output = Reply>>>,
+}
+
+/// One attempt to read a range of one chunk, or to decode it.
+struct ChunkRead<'a> {
+    primary: &'a Rc<Primary>,
+    part: StripeRange,
+    position: u8,
+    /// The requests that run side by side all add to it.
+    found: RefCell<Gathered>,
+}
+
+impl ChunkRead<'_> {
+    /// `sent` is the first request, if the caller has made it. Chunks that turn out to be unreadable are repaired.
+    async fn run(self, sent: Option<Sent>) -> Result<Bytes, Unavailable> {
+        if let Some(sent) = sent.or_else(|| self.request_own()) {
+            self.await_own(sent).await;
+        }
+        if !self.suffices() {
+            self.gather_others().await;
+        }
+        let (len, suffices) = (self.len(), self.suffices());
+        let Self { primary, part: (stripe, range), position, found } = self;
+        let mut found = found.into_inner();
+        if !suffices {
+            found.add_any(primary, (stripe, range), 0, bit(position)).await;
+        }
+        let data = decode(primary.code, &found.chunks, position, len);
+        if data.is_some() && found.unreadable != 0 {
+            survey::repair_soon(primary, stripe, found.unreadable);
+        }
+        data.ok_or_else(|| found.shortage(primary))
     }
-    if !found.has(position) {
-        let others = primary.present().filter(|(at, _)| *at != position);
-        let requests: Vec<_> =
-            others.map(|(at, osd)| (osd, bit(at))).take(primary.code.data_count()).collect();
-        found.add(primary, (stripe, range.clone()), &requests, wanted).await;
+
+    fn len(&self) -> u32 {
+        self.part.1.end - self.part.1.start
     }
-    if !found.suffices(primary, wanted) {
-        found.add_any(primary, (stripe, range.clone()), 0, wanted).await;
+
+    fn suffices(&self) -> bool {
+        self.found.borrow().suffices(self.primary, bit(self.position))
     }
-    let data = decode(primary.code, &found.chunks, position, range.end - range.start);
-    if data.is_some() && found.unreadable != 0 {
-        survey::repair_soon(primary, stripe, found.unreadable);
+
+    /// The other positions whose OSDs keep up.
+    fn others(&self) -> impl Iterator<Item = (u8, OsdId)> {
+        let is_other =
+            |(at, osd): &(u8, OsdId)| *at != self.position && !self.primary.hedges.is_behind(*osd);
+        self.primary.present().filter(is_other)
     }
-    data.ok_or_else(|| found.shortage(primary))
+
+    fn can_decode(&self) -> bool {
+        self.others().count() >= self.primary.code.data_count()
+    }
+
+    /// Requests the chunk itself, unless its OSD is down, or is behind and not needed.
+    fn request_own(&self) -> Option<Sent> {
+        let osd = self.primary.osd_at(self.position)?;
+        if self.primary.hedges.is_behind(osd) && self.can_decode() {
+            return None;
+        }
+        let (primary, request) = (self.primary.clone(), get(&self.part, bit(self.position)));
+        let reply = Box::pin(async move { primary.request(osd, request).await });
+        Some(Sent { osd, since: self.primary.io.now(), reply })
+    }
+
+    async fn await_own(&self, Sent { osd, since, mut reply }: Sent) {
+        let (primary, mut has_replied) = (self.primary, false);
+        let own = async {
+            self.take((osd, since), reply.as_mut().await);
+            has_replied = true;
+        };
+        if !self.can_decode() {
+            return own.await;
+        }
+        let decoding = async {
+            self.gather_others().await;
+            self.suffices()
+        };
+        primary.hedges.run(&primary.io, (since, self.len()), own, decoding).await;
+        if !has_replied {
+            let behind = primary.hedges.mark_behind(osd);
+            primary.spawn(async move {
+                reply.await;
+                drop(behind);
+            });
+        }
+    }
+
+    /// Requests k other chunks, and the remaining ones if those are late.
+    async fn gather_others(&self) {
+        let (primary, others) = (self.primary, self.others().collect::<Vec<_>>());
+        let (first, spare) = others.split_at(primary.code.data_count().min(others.len()));
+        if spare.is_empty() {
+            return self.gather(first).await;
+        }
+        let hedge = async {
+            self.gather(spare).await;
+            self.suffices()
+        };
+        primary
+            .hedges
+            .run(&primary.io, (primary.io.now(), self.len()), self.gather(first), hedge)
+            .await;
+    }
+
+    /// Requests the chunks of these positions, and waits until there are enough or all have replied.
+    async fn gather(&self, places: &[(u8, OsdId)]) {
+        let since = self.primary.io.now();
+        let request =
+            |(at, osd): &(u8, OsdId)| self.primary.request(*osd, get(&self.part, bit(*at)));
+        let take = |index: usize, reply| {
+            self.take((places[index].1, since), reply);
+            !self.suffices()
+        };
+        for_each(places.iter().map(request), usize::MAX, take).await;
+    }
+
+    fn take(&self, (from, since): (OsdId, Instant), reply: Reply) {
+        if matches!(&reply, Reply::Data { chunks, .. } if !chunks.is_empty()) {
+            self.primary.hedges.on_reply(self.len(), self.primary.io.now().since(since));
+        }
+        self.found.borrow_mut().take(self.primary, &self.part, from, reply);
+    }
 }
 
 /// What a read needs of one data chunk.
 struct Part {
-    pin: Pin,
+    pin: primary::Pin,
     position: u8,
     /// The offset in the object at which the chunk begins.
     base: u64,
@@ -174,18 +289,13 @@ impl Part {
         &self,
         primary: &Rc<Primary>,
         waits: bool,
-        mut silent: Option<OsdId>,
+        mut sent: Option<Sent>,
     ) -> Result<Bytes, Failure> {
         let (mut pause, mut unreadable_tries) = (RETRY_MIN, 0);
         loop {
-            match read_chunk(
-                primary,
-                self.pin.stripe,
-                (self.position, self.extent()),
-                silent.take(),
-            )
-            .await
-            {
+            let (part, position) = ((self.pin.stripe, self.extent()), self.position);
+            let read = ChunkRead { primary, part, position, found: RefCell::default() };
+            match read.run(sent.take()).await {
                 Ok(data) => return Ok(data),
                 Err(Unavailable::Unreadable) => unreadable_tries += 1,
                 Err(Unavailable::Unfound) => {}
@@ -206,8 +316,8 @@ pub struct Read {
     range: Range<u64>,
     overlay: Option<Pending>,
     parts: Vec<Part>,
-    /// An OSD that has just failed to reply, and is not asked first.
-    pub silent: Option<OsdId>,
+    /// The request for [`Read::only_chunk`], if a shortcut has made it.
+    pub sent: Option<Sent>,
 }
 
 impl Read {
@@ -237,7 +347,7 @@ impl Read {
         }
         let needs_overlay = live_bytes < range.end - range.start;
         let overlay = needs_overlay.then(|| primary.io.read(cx, object, range.clone()));
-        Self { range, overlay, parts, silent: None }
+        Self { range, overlay, parts, sent: None }
     }
 
     /// The chunk and its range, if they are all that the read needs.
@@ -259,8 +369,9 @@ impl Read {
     }
 
     /// With `waits`, the read waits for chunks that are unfound.
-    pub async fn finish(self, primary: &Rc<Primary>, waits: bool) -> Result<ReadData, Failure> {
-        let reads = self.parts.iter().map(|part| part.read(primary, waits, self.silent));
+    pub async fn finish(mut self, primary: &Rc<Primary>, waits: bool) -> Result<ReadData, Failure> {
+        let mut sent = self.sent.take();
+        let reads = self.parts.iter().map(|part| part.read(primary, waits, sent.take()));
         let chunks = join(reads, IN_FLIGHT_MAX).await;
         let overlay = match self.overlay {
             Some(pending) => pending.data().await.map_err(Failure::Overlay)?,

@@ -1,29 +1,42 @@
 //! Reads that one chunk serves alone, which is almost every small read of encoded data.
 //!
 //! Such a read needs no task: it is one read of the local store, or one request and its reply. If
-//! that brings anything but the data, the read continues as an ordinary [`Read`].
+//! that is late or brings anything but the data, the read continues as an ordinary [`Read`].
 
-use super::holder::object_of;
+use super::hedge::PATIENCE_MIN;
+use super::holder::{data_reply, object_of};
 use super::primary::Primary;
-use super::read::Read;
+use super::read::{Read, Sent};
 use super::stripe::bit;
-use crate::context::task::{READ_TIMEOUT, Token};
+use crate::context::task::{Answer, Io, READ_TIMEOUT, Token};
 use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadResult, ReadTarget};
-use messenger::messages::peer::chunks::{ChunkMessage, Reply, Request, RequestId};
+use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, Request, RequestId};
 use seastore::{Piece, ReadData};
 use std::rc::Rc;
 use types::{Epoch, FixedMap, Instant, OsdId, PgId};
 
 #[derive(Default)]
-pub struct Shortcuts(FixedMap<Token, InFlight>);
+pub struct Shortcuts {
+    in_flight: FixedMap<Token, InFlight>,
+    /// No read is late before this time. It is not moved when a read ends, so that most reads set no timer.
+    check_at: Option<Instant>,
+}
 
 struct InFlight {
-    read: ClientRead,
-    position: u8,
+    waiter: Waiter,
+    chunk: ChunkId,
     len: u32,
+    pg: PgId,
     osd: OsdId,
     epoch: Epoch,
-    deadline: Instant,
+    since: Instant,
+}
+
+/// What gets the reply.
+enum Waiter {
+    Read(ClientRead),
+    /// The task in which a late read has continued, under the token of its call.
+    Task(Token),
 }
 
 /// A read, and the part of the request that gets its result.
@@ -48,11 +61,58 @@ impl ClientRead {
     }
 }
 
+impl InFlight {
+    /// Takes the data that the request was for.
+    fn succeed(self, cx: &mut Context<'_>, data: ReadData) {
+        match self.waiter {
+            Waiter::Read(read) => {
+                read.primary.hedges.on_reply(self.len, cx.now.mono.since(self.since));
+                read.complete(cx, data);
+            }
+            Waiter::Task(_) => {
+                let reply = data_reply([(self.chunk, Ok(data.into_bytes()))]);
+                self.pass_to_task(cx.tasks, reply);
+            }
+        }
+    }
+
+    fn pass_to_task(mut self, io: &Io, reply: Reply) {
+        io.answer(self.hand_over(io), Answer::Reply(reply));
+    }
+
+    /// Continues the read in a task, unless it is in one. Returns the call by which that waits for the reply.
+    fn hand_over(&mut self, io: &Io) -> Token {
+        if let Waiter::Task(token) = self.waiter {
+            return token;
+        }
+        let pending = io.pending();
+        let token = pending.token();
+        if let Waiter::Read(mut read) = std::mem::replace(&mut self.waiter, Waiter::Task(token)) {
+            let reply = Box::pin(async move {
+                match pending.await {
+                    Answer::Reply(reply) => reply,
+                    other => unreachable!("a request is answered with {other:?}"),
+                }
+            });
+            read.read.sent = Some(Sent { osd: self.osd, since: self.since, reply });
+            read.continue_in_task();
+        }
+        token
+    }
+
+    /// When the read is late, unless it has continued in a task.
+    fn late_at(&self) -> Option<Instant> {
+        let Waiter::Read(read) = &self.waiter else { return None };
+        Some(self.since + read.primary.hedges.patience(self.len))
+    }
+}
+
 impl Shortcuts {
     /// Returns the data if they are in memory. Otherwise `Progress::Read` follows.
     pub fn start(&mut self, cx: &mut PgContext<'_>, read: ClientRead) -> Option<ReadData> {
         let only = read.read.only_chunk();
         let osd = only.as_ref().and_then(|(chunk, _)| read.primary.osd_at(chunk.position));
+        let osd = osd.filter(|osd| !read.primary.hedges.is_behind(*osd));
         let (Some((chunk, range)), Some(osd)) = (only, osd) else {
             read.continue_in_task();
             return None;
@@ -79,8 +139,10 @@ impl Shortcuts {
                 ChunkMessage::Request(RequestId { epoch, number: token }, get),
             );
         }
-        let deadline = cx.now.mono + READ_TIMEOUT;
-        self.0.insert(token, InFlight { read, position, len, osd, epoch, deadline });
+        let (waiter, since) = (Waiter::Read(read), cx.now.mono);
+        let sent = InFlight { waiter, chunk, len, pg, osd, epoch, since };
+        self.check_at = self.check_at.into_iter().chain(sent.late_at()).min();
+        self.in_flight.insert(token, sent);
         None
     }
 
@@ -91,10 +153,13 @@ impl Shortcuts {
         token: Token,
         result: ReadResult,
     ) -> Option<ReadResult> {
-        let Some(InFlight { read, len, .. }) = self.0.remove(&token) else { return Some(result) };
+        let Some(sent) = self.in_flight.remove(&token) else { return Some(result) };
         match result {
-            Ok(data) if data.len() == u64::from(len) => read.complete(cx, data),
-            _ => read.continue_in_task(),
+            Ok(data) if data.len() == u64::from(sent.len) => sent.succeed(cx, data),
+            other => {
+                let reply = data_reply([(sent.chunk, other.map(ReadData::into_bytes))]);
+                sent.pass_to_task(cx.tasks, reply);
+            }
         }
         None
     }
@@ -106,35 +171,64 @@ impl Shortcuts {
         (from, id): (OsdId, RequestId),
         reply: Reply,
     ) -> Option<Reply> {
-        if self.0.get(&id.number).is_none_or(|sent| (sent.osd, sent.epoch) != (from, id.epoch)) {
+        if self
+            .in_flight
+            .get(&id.number)
+            .is_none_or(|sent| (sent.osd, sent.epoch) != (from, id.epoch))
+        {
             return Some(reply);
         }
-        let InFlight { read, position, len, .. } = self.0.remove(&id.number)?;
-        let found = if let Reply::Data { mut chunks, .. } = reply { chunks.pop() } else { None };
-        match found.filter(|(at, data)| *at == position && data.len() == len as usize) {
-            Some((_, data)) => {
-                read.complete(cx, ReadData { pieces: vec![Piece::Data(data)], crc: None })
+        let sent = self.in_flight.remove(&id.number)?;
+        let is_wanted = |at: u8, len: usize| at == sent.chunk.position && len == sent.len as usize;
+        match reply {
+            Reply::Data { mut chunks, .. } if matches!(&chunks[..], [(at, data)] if is_wanted(*at, data.len())) =>
+            {
+                let (_, data) = chunks.pop()?;
+                sent.succeed(cx, ReadData { pieces: vec![Piece::Data(data)], crc: None });
             }
-            None => read.continue_in_task(),
+            other => sent.pass_to_task(cx.tasks, other),
         }
         None
     }
 
-    /// Continues without their OSD the reads whose time is up, and those from `lost`, whose session
-    /// has ended.
-    pub fn fail_requests(&mut self, now: Instant, lost: Option<OsdId>) {
-        let has_failed = |sent: &InFlight| sent.deadline <= now || Some(sent.osd) == lost;
-        let failed = self.0.iter().filter(|(_, sent)| has_failed(sent));
-        let mut tokens: Vec<Token> = failed.map(|(token, _)| *token).collect();
-        tokens.sort_unstable();
-        for InFlight { mut read, osd, .. } in tokens.iter().filter_map(|token| self.0.remove(token))
+    /// When [`Shortcuts::hand_over_late_reads`] is due.
+    pub fn wake_at(&self) -> Instant {
+        self.check_at.unwrap_or(Instant::NEVER)
+    }
+
+    /// Continues the late reads in tasks, which may hedge. Their requests stay in flight.
+    pub fn hand_over_late_reads(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now.mono;
+        for token in self.tokens(|sent| sent.late_at().is_some_and(|at| at <= now)) {
+            if let Some(sent) = self.in_flight.get_mut(&token) {
+                sent.hand_over(cx.tasks);
+            }
+        }
+        let next = self.in_flight.values().filter_map(InFlight::late_at).min();
+        self.check_at = next.map(|at| at.max(now + PATIENCE_MIN / 2));
+        super::run_if_ready(cx);
+    }
+
+    /// Fails the requests whose time is up, and those to `lost`, whose session has ended.
+    pub fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
+        let now = cx.now.mono;
+        for token in self.tokens(|sent| sent.since + READ_TIMEOUT <= now || Some(sent.osd) == lost)
         {
-            read.read.silent = Some(osd);
-            read.continue_in_task();
+            if let Some(sent) = self.in_flight.remove(&token) {
+                sent.pass_to_task(cx.tasks, Reply::Failed);
+            }
         }
     }
 
     pub fn end_interval(&mut self, pg: PgId) {
-        self.0.retain(|_, sent| sent.read.primary.pg != pg);
+        self.in_flight.retain(|_, sent| sent.pg != pg);
+    }
+
+    /// The selected requests, in the order in which they were made.
+    fn tokens(&self, is_selected: impl Fn(&InFlight) -> bool) -> Vec<Token> {
+        let selected = self.in_flight.iter().filter(|(_, sent)| is_selected(sent));
+        let mut tokens: Vec<Token> = selected.map(|(token, _)| *token).collect();
+        tokens.sort_unstable();
+        tokens
     }
 }
