@@ -14,7 +14,7 @@ use objecter::{
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Context;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
@@ -38,7 +38,6 @@ struct Shared {
     post: Arc<Post>,
     in_flight: Semaphore,
     timeout: Option<Duration>,
-    local_options: Mutex<BTreeMap<String, String>>,
 }
 
 impl Drop for Shared {
@@ -128,9 +127,7 @@ impl Cluster {
         let started = engine::start(config, post.clone(), log);
         let (line, notices) = started.map_err(|e| Error::Thread(e.to_string()))?;
         let in_flight = Semaphore::new(PERMITS as usize);
-        let local_options = Mutex::default();
-        let cluster =
-            Self(Arc::new(Shared { line, notices, post, in_flight, timeout, local_options }));
+        let cluster = Self(Arc::new(Shared { line, notices, post, in_flight, timeout }));
         match cluster.request(Request::Connect).await {
             Ok(_) => Ok(cluster),
             Err(failure) => Err(Error::Connect(failure)),
@@ -209,7 +206,7 @@ impl Cluster {
 
     /// Sets the options that override the monitors' for images. [`crate::Builder::connect`] sets [`crate::Builder::local_options`].
     pub fn set_local_options(&self, options: BTreeMap<String, String>) {
-        *self.0.local_options.lock().unwrap_or_else(PoisonError::into_inner) = options;
+        self.0.line.ask(Ask::SetLocalOptions(options));
     }
 
     async fn look_at_client<T: Send + 'static>(
@@ -289,9 +286,7 @@ impl cluster::Cluster for Cluster {
     }
 
     async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
-        let mut options = self.central_options().await?;
-        options.extend(self.0.local_options.lock().unwrap_or_else(PoisonError::into_inner).clone());
-        Ok(options)
+        self.look_at_client(ClientNode::options).await
     }
 
     fn now(&self) -> UTime {

@@ -32,6 +32,7 @@ pub(crate) enum Ask {
     /// Some future was dropped: requests whose answers have no receiver are given up.
     GiveUp,
     Look(Look),
+    SetLocalOptions(BTreeMap<String, String>),
     Stop,
 }
 
@@ -110,6 +111,7 @@ impl Engine {
                 }
                 Ask::GiveUp => self.give_up(),
                 Ask::Look(look) => look(&self.client),
+                Ask::SetLocalOptions(options) => self.client.set_local_options(options),
                 Ask::Stop => self.client.on_input(now, Input::Stop, fx),
             }
         }

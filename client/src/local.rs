@@ -49,7 +49,6 @@ struct State {
     clock: Clock,
     waits: Waits,
     op_timeout: Option<Duration>,
-    local_options: BTreeMap<String, String>,
     /// The task of [`LocalCluster::drive`], while it waits for work.
     driver: Option<Waker>,
 }
@@ -85,7 +84,6 @@ impl LocalCluster {
             clock: Clock::new(),
             waits: Waits::default(),
             op_timeout,
-            local_options: BTreeMap::new(),
             driver: None,
         };
         state.node.use_socket_budget(&crate::transport::SOCKET_BUDGET);
@@ -110,7 +108,7 @@ impl LocalCluster {
 
     /// Sets the options that override the monitors' in [`Cluster::options`], from [`crate::Builder::local_options`].
     pub fn set_local_options(&self, options: BTreeMap<String, String>) {
-        self.0.borrow_mut().local_options = options;
+        self.0.borrow_mut().node.set_local_options(options);
     }
 
     /// Replaces the `op_timeout` of [`LocalCluster::new`] for later operations.
@@ -378,10 +376,7 @@ impl Cluster for LocalCluster {
     }
 
     async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
-        let state = self.0.borrow();
-        let mut options = state.node.central_options().clone();
-        options.extend(state.local_options.clone());
-        Ok(options)
+        Ok(self.0.borrow().node.options())
     }
 
     fn now(&self) -> UTime {

@@ -53,6 +53,11 @@ impl Gateway {
         }
     }
 
+    /// Sets the client options of the configuration file, such as `crush_location`.
+    pub fn set_client_options(&self, options: std::collections::BTreeMap<String, String>) {
+        self.client.set_local_options(options);
+    }
+
     /// Takes an input of NVMe/RDMA. The IDs of those connections differ from those of TCP.
     pub fn on_rdma(&mut self, now: Now, conn: ConnId, arrival: rdma::Arrival) {
         self.target.advance(now.mono);

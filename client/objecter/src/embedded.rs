@@ -50,6 +50,11 @@ impl EmbeddedClient {
         self.0.borrow_mut().node.use_receive_memory(memory);
     }
 
+    /// See [`ClientNode::set_local_options`].
+    pub fn set_local_options(&self, options: BTreeMap<String, String>) {
+        self.0.borrow_mut().node.set_local_options(options);
+    }
+
     /// Reads the client's state, such as its map.
     pub fn inspect<T>(&self, read: impl FnOnce(&ClientNode) -> T) -> T {
         read(&self.0.borrow().node)
@@ -173,7 +178,7 @@ impl Cluster for EmbeddedClient {
     }
 
     async fn options(&self) -> Result<BTreeMap<String, String>, Failure> {
-        Ok(self.inspect(|node| node.central_options().clone()))
+        Ok(self.inspect(ClientNode::options))
     }
 
     fn now(&self) -> UTime {

@@ -237,6 +237,7 @@ pub struct ClientNode {
     completions: VecDeque<(RequestId, Completion)>,
     notices: VecDeque<(WatchId, Heard)>,
     central_options: BTreeMap<String, String>,
+    local_options: BTreeMap<String, String>,
     connect_by: Instant,
     connect_timeout: Duration,
     /// The monitors refused us before anything worked.
@@ -305,6 +306,7 @@ impl ClientNode {
             completions: VecDeque::new(),
             notices: VecDeque::new(),
             central_options: BTreeMap::new(),
+            local_options: BTreeMap::new(),
             connect_by: Instant::NEVER,
             connect_timeout: config.connect_timeout,
             dead: None,
@@ -321,6 +323,23 @@ impl ClientNode {
     /// The options that the monitors' configuration database sets for this client. They arrive before the first map.
     pub fn central_options(&self) -> &BTreeMap<String, String> {
         &self.central_options
+    }
+
+    /// Sets the options of the configuration file and the environment, which override the monitors'.
+    pub fn set_local_options(&mut self, options: BTreeMap<String, String>) {
+        self.local_options = options;
+        self.follow_options();
+    }
+
+    /// The monitors' options for this client, overridden by its own.
+    pub fn options(&self) -> BTreeMap<String, String> {
+        let all = self.central_options.iter().chain(&self.local_options);
+        all.map(|(name, value)| (name.clone(), value.clone())).collect()
+    }
+
+    fn follow_options(&mut self) {
+        let location = self.options().remove("crush_location").unwrap_or_default();
+        self.objecter.set_crush_location(&location);
     }
 
     /// This client's address, for other clients of the process to use too, so that one blocklist entry fences them all.
@@ -643,7 +662,10 @@ impl ClientNode {
                 }
                 self.answer(id, Completion::Failed(Failure::Errno(errno)))
             }
-            MonEvent::Config(update) => self.central_options = update.options,
+            MonEvent::Config(update) => {
+                self.central_options = update.options;
+                self.follow_options();
+            }
             MonEvent::Lost | MonEvent::MonMap(_) | MonEvent::MgrMap(_) | MonEvent::Other(_) => {}
         }
     }

@@ -10,6 +10,7 @@
 //!   or room; paused; held back by the OSD).
 
 mod cores;
+mod location;
 mod replicas;
 mod sessions;
 mod tokens;
@@ -27,7 +28,7 @@ use messenger::messages::{
     Backoff, OsdMapUpdate, OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify, kind,
 };
 use messenger::table::Messenger;
-use replicas::Replica;
+use replicas::{Replica, Replicas};
 use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -137,24 +138,17 @@ struct OpState {
     bytes: usize,
     /// Newest epoch that is known to exist: without the pool in that map, the pool does not exist.
     pool_bound: Option<Epoch>,
-    /// It is a balanced read for this replica.
-    replica: Option<Replica>,
+    /// It is a read for this replica, until this time.
+    replica: Option<(Replica, Instant)>,
 }
 
 impl OpState {
-    /// Where it is to go: the primary, or for a balanced read the member whose turn it is.
-    fn osd(&self, tid: Tid) -> Option<OsdId> {
-        if let Some(replica) = self.replica {
-            return replica.osd(&self.target.mapping);
+    /// Where it is to go: its replica, or the primary.
+    fn osd(&self) -> Option<OsdId> {
+        match self.replica {
+            Some((replica, _)) => replica.osd(&self.target.mapping),
+            None => self.target.osd(),
         }
-        let acting = &self.target.mapping.acting;
-        if self.flags & flag::BALANCE_READS == 0
-            || acting.is_empty()
-            || self.target.is_erasure_coded
-        {
-            return self.target.osd();
-        }
-        u32::try_from(acting[tid.0 as usize % acting.len()]).ok().map(OsdId)
     }
 }
 
@@ -189,9 +183,7 @@ pub struct Objecter {
     tokens: Tokens,
     auth: Option<ClientAuth>,
     tid_next: u64,
-    /// An operation has been submitted for a pool whose replicas serve reads.
-    uses_replicas: bool,
-    stripe_bytes: u64,
+    replicas: Replicas,
     in_flight_bytes: usize,
     asked_newest: bool,
     /// Every send, in order.
@@ -220,8 +212,7 @@ impl Objecter {
             tokens: Tokens::default(),
             auth: None,
             tid_next: 1,
-            uses_replicas: false,
-            stripe_bytes: replicas::STRIPE_BYTES,
+            replicas: Replicas::default(),
             in_flight_bytes: 0,
             asked_newest: false,
             #[cfg(test)]
@@ -282,7 +273,7 @@ impl Objecter {
         };
         self.ops.insert(tid, Box::new(state));
         self.homeless.insert(tid);
-        match self.choose_replica(tid) {
+        match self.choose_replica(now.mono, tid) {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
@@ -362,7 +353,7 @@ impl Objecter {
         }
         let in_flight = self.ops.len() - self.homeless.len();
         let op = &self.ops[&tid];
-        let (Some(osd), false) = (op.osd(tid), op.target.paused) else { return };
+        let (Some(osd), false) = (op.osd(), op.target.paused) else { return };
         let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
         let room = in_flight < IN_FLIGHT_OPS_MAX
             && (in_flight == 0 || self.in_flight_bytes + op.bytes <= IN_FLIGHT_BYTES_MAX);
@@ -672,7 +663,7 @@ impl Objecter {
             // A reply to an earlier attempt: the answer to the last one is on its way.
             return false;
         }
-        if reply.result == EAGAIN && op.flags & flag::BALANCE_READS != 0 {
+        if reply.result == EAGAIN && op.replica.is_some() {
             op.set_replica(None);
             self.recall(tid);
             return true;
@@ -724,7 +715,9 @@ impl Objecter {
 
     pub fn next_deadline(&self) -> Instant {
         let op = self.deadlines.first().map_or(Instant::NEVER, |(at, _)| *at);
-        op.min(self.sessions_deadline()).min(self.standing_deadline())
+        op.min(self.replicas.next_deadline())
+            .min(self.sessions_deadline())
+            .min(self.standing_deadline())
     }
 
     pub fn on_tick<H>(
@@ -739,6 +732,9 @@ impl Objecter {
                 break;
             }
             self.finish(tid, Err(OpFailure::TimedOut), out);
+        }
+        if self.recall_late_reads(now.mono) {
+            self.place_homeless(now, m, out, fx);
         }
         self.sessions_tick(now, m, out, fx);
         self.standing_tick(now, m, out, fx);

@@ -142,6 +142,7 @@ fn run_core(
 ) -> anyhow::Result<i32> {
     let (core, cpus) = (port.core(), std::thread::available_parallelism().map_or(1, usize::from));
     let node = Gateway::new(core, options.cores, options.client, runtime::clock::seed()?);
+    node.set_client_options(options.client_options);
     let resources = Resources {
         listeners: Vec::new(),
         device: None,

@@ -4,7 +4,6 @@ use super::{Disk, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
-use crate::object_map::ObjectMap;
 use crate::{Cluster, Image, IoError, found};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -38,7 +37,7 @@ impl<C: Cluster> Disk<C> {
         let image = &layers[0];
         Ok(match (image.layout().single_run(offset, len), &image.parent) {
             (Some((object, run)), None) => self.read_run(image, object, run, buffer).await?.0,
-            _ => read_layers(&layers, Some(&self.0.map), offset, len).await?,
+            _ => read_layers(&layers, Some(self), offset, len).await?,
         })
     }
 
@@ -93,8 +92,8 @@ impl<C: Cluster> Disk<C> {
     ) -> Result<(Bytes, Option<u64>), Failure> {
         let mut reply = None;
         if !self.0.map.is_absent(object) {
-            reply =
-                found(image.data.cluster.op_into(read_spec(image, object, &[run]), buffer).await)?;
+            let spec = read_spec(image, object, &[run], self.0.header.read_flags());
+            reply = found(image.data.cluster.op_into(spec, buffer).await)?;
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
         let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
@@ -113,10 +112,10 @@ fn padded(data: Bytes, len: usize) -> Bytes {
     all.freeze()
 }
 
-fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run]) -> OpSpec {
+fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32) -> OpSpec {
     let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
     let name = image.data_object(object);
-    OpSpec { name, flags: flag::READ, snap: image.at, ..image.data.spec("", ops) }
+    OpSpec { name, flags: flag::READ | flags, snap: image.at, ..image.data.spec("", ops) }
 }
 
 /// How many bytes from the start of the first layer may come from its parent.
@@ -129,19 +128,20 @@ pub(super) fn parent_runs<C: Cluster>(layers: &Layers<C>, object: u64) -> Vec<Ru
     layers[0].layout().bytes_of(object, overlap(layers))
 }
 
-/// Reads a range of the first layer, to which `map` belongs.
+/// Reads a range of the first layer, which is that of `disk` if there is one.
 fn read_layers<'a, C: Cluster>(
     layers: &'a [Rc<Image<C>>],
-    map: Option<&'a ObjectMap>,
+    disk: Option<&'a Disk<C>>,
     offset: u64,
     len: u64,
 ) -> LocalBoxFuture<'a, Result<Bytes, Failure>> {
     // Returns the data of each run, which is short if the object or the parent ends within it.
     let read_object = move |object: u64, runs: Vec<Run>| async move {
         let image = &layers[0];
-        if !map.is_some_and(|map| map.is_absent(object))
+        let flags = disk.map_or(0, |disk| disk.0.header.read_flags());
+        if !disk.is_some_and(|disk| disk.0.map.is_absent(object))
             && let Some(reply) =
-                found(image.data.cluster.op(read_spec(image, object, &runs)).await)?
+                found(image.data.cluster.op(read_spec(image, object, &runs, flags)).await)?
         {
             return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
         }

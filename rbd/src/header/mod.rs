@@ -24,6 +24,7 @@ pub type Layers<C> = Vec<Rc<Image<C>>>;
 pub struct Header<C> {
     state: Shared<State<C>>,
     limits: RefCell<Limits>,
+    read_flags: Cell<u32>,
 }
 
 struct State<C> {
@@ -38,8 +39,9 @@ impl<C: Cluster> Header<C> {
     pub async fn load(image: Image<C>, waiters: &Waiters) -> Result<Self, IoError> {
         let (layers, settings) = read(image, &[]).await?;
         let limits = RefCell::new(Limits::read(&settings));
+        let read_flags = Cell::new(settings.read_flags());
         let state = State { layers, settings, is_stale: false, is_refreshing: false };
-        Ok(Self { state: Shared::new(state, waiters), limits })
+        Ok(Self { state: Shared::new(state, waiters), limits, read_flags })
     }
 
     /// The current headers. Concurrent callers share one refresh.
@@ -62,6 +64,11 @@ impl<C: Cluster> Header<C> {
 
     pub fn settings(&self) -> Rc<Settings> {
         self.state.read(|state| state.settings.clone())
+    }
+
+    /// [`Settings::read_flags`], without a lookup for each read.
+    pub fn read_flags(&self) -> u32 {
+        self.read_flags.get()
     }
 
     pub fn expire(&self) {
@@ -112,6 +119,7 @@ impl<C: Cluster> Header<C> {
         image.refresh().await?;
         let (layers, settings) = read(image, &old).await?;
         self.limits.borrow_mut().replace(Limits::read(&settings));
+        self.read_flags.set(settings.read_flags());
         self.state.change(|state| (state.layers, state.settings) = (layers.clone(), settings));
         is_read.set(true);
         Ok(layers)

@@ -6,6 +6,7 @@
 use super::image::{self, At, Image, ImageRef, OpenError, Stripe};
 use crate::calls::features;
 use crate::{Cluster, Pool, pool};
+use messenger::messages::osd_op::flag;
 use objecter::Failure;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -158,6 +159,16 @@ impl Settings {
 
     pub fn blocklists_on_break_lock(&self) -> Result<bool> {
         Ok(self.flag("rbd_blocklist_on_break_lock")?.unwrap_or(true))
+    }
+
+    /// The flag that `rbd_read_from_replica_policy` gives to reads of data. An invalid value is ignored, because the primary
+    /// has the same data.
+    pub(crate) fn read_flags(&self) -> u32 {
+        match self.text("rbd_read_from_replica_policy") {
+            Some("balance") => flag::BALANCE_READS,
+            Some("localize") => flag::LOCALIZE_READS,
+            _ => 0,
+        }
     }
 
     /// Whether a program has promised to leave the buffer of a write alone until the write completes.

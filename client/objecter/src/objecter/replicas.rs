@@ -1,22 +1,92 @@
 //! Operations that involve an OSD other than the primary.
 //!
 //! In a pool with chain or splay replication, the tail serves reads and replies to writes. In an erasure-coded pool, a
-//! position that has both the log and the data chunk serves reads. A replica serves a read only if the primary would give
-//! the same reply, and otherwise the read is sent to the primary.
+//! position that has both the log and the data chunk serves reads. In any replicated pool, a caller may ask for the next
+//! replica in turn (`BALANCE_READS`) or the nearest (`LOCALIZE_READS`). A replica serves a read only if the primary would
+//! give the same reply. If it declines or is late, the read is sent to the primary.
 //!
 //! No operation of a client overtakes its earlier write to the same object, and no write overtakes its earlier read: a
 //! replica takes part only while nothing but plain reads of that object is in flight.
 
-use super::{Objecter, OpSpec, OpState, Tid};
+use super::location::Location;
+use super::{Objecter, OpSpec, OpState, Placed, Tid};
 use maps::replication::Scheme;
-use maps::{Mapping, PgPool};
+use maps::{Mapping, OsdMap, PgPool};
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::flag;
+use std::collections::BTreeMap;
+use std::time::Duration;
 use types::node::BLOCK_SIZE;
-use types::{OsdId, SnapId};
+use types::{Instant, OsdId, SnapId};
 
 /// The span of the stripes that OSDs encode. A wrong value only costs redirected reads.
-pub(super) const STRIPE_BYTES: u64 = 1 << 20;
+const STRIPE_BYTES: u64 = 1 << 20;
+/// A read goes to the primary if its replica has not replied after this long.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Such a replica gets no reads for this long. Few reads then wait for one that hangs, and overload repeats few.
+const AVOIDED_FOR: Duration = Duration::from_secs(30);
+/// The flags that let an OSD other than the primary serve a read.
+const ANY_REPLICA: u32 = flag::BALANCE_READS | flag::LOCALIZE_READS;
+
+/// What a client knows for its choice of replicas.
+#[derive(Debug)]
+pub(super) struct Replicas {
+    /// An operation has been submitted that a replica may take part in.
+    are_used: bool,
+    stripe_bytes: u64,
+    location: Location,
+    /// The replicas that were late, and when they get reads again.
+    avoided: BTreeMap<OsdId, Instant>,
+    /// No read is late, and no avoidance ends, before this time. It is not moved when a read ends, so most reads set no timer.
+    check_at: Instant,
+}
+
+impl Default for Replicas {
+    fn default() -> Self {
+        Self {
+            are_used: false,
+            stripe_bytes: STRIPE_BYTES,
+            location: Location::default(),
+            avoided: BTreeMap::new(),
+            check_at: Instant::NEVER,
+        }
+    }
+}
+
+impl Replicas {
+    /// When [`Objecter::recall_late_reads`] is due.
+    pub fn next_deadline(&self) -> Instant {
+        self.check_at
+    }
+
+    /// The replica for a plain read, or `None` for the primary.
+    fn choose(
+        &mut self,
+        map: &OsdMap,
+        placed: &mut Placed,
+        tid: Tid,
+        op: &OpState,
+    ) -> Option<Replica> {
+        let pool = map.pool(op.spec.locator.pool)?;
+        let mut mapping = || Objecter::calculate(map, placed, &op.spec, op.flags).mapping;
+        let is_avoided = |osd: &OsdId| self.avoided.contains_key(osd);
+        if pool.is_replicated() && op.flags & ANY_REPLICA != 0 {
+            let mapping = mapping();
+            let candidates = || mapping.acting_osds().filter(|osd| !is_avoided(osd));
+            let osd = match op.flags & flag::BALANCE_READS {
+                0 => self.location.nearest(map, mapping.primary()?, candidates()),
+                _ => candidates().nth(tid.0.checked_rem(candidates().count() as u64)? as usize)?,
+            };
+            return (Some(osd) != mapping.primary()).then_some(Replica::Osd(osd));
+        }
+        let replica = match pool.has_data_first() {
+            true => Replica::Position(position_of(pool, &op.spec, self.stripe_bytes)?),
+            false => (Scheme::of(pool) != Scheme::PrimaryCopy).then_some(Replica::Tail)?,
+        };
+        let is_usable = self.avoided.is_empty() || !is_avoided(&replica.osd(&mapping())?);
+        is_usable.then_some(replica)
+    }
+}
 
 /// The replica that a read goes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +95,8 @@ pub(super) enum Replica {
     Tail,
     /// This position of an erasure-coded PG.
     Position(usize),
+    /// This OSD, while it is in the acting set.
+    Osd(OsdId),
 }
 
 impl Replica {
@@ -39,17 +111,10 @@ impl Replica {
                 let osd = mapping.acting.get(at).filter(has_chunks);
                 osd.filter(|osd| **osd != maps::OSD_NONE).map(|osd| OsdId(*osd as u32))
             }
+            Self::Osd(chosen) => mapping.acting_osds().find(|osd| *osd == chosen),
         };
         replica.or(mapping.primary())
     }
-}
-
-/// Whether a replica can serve `spec`, and its caller has not chosen otherwise.
-fn is_plain_read(spec: &OpSpec) -> bool {
-    let is_read = |code| matches!(code, OpCode::READ | OpCode::SPARSE_READ | OpCode::STAT);
-    let is_ordinary = spec.snap == SnapId::HEAD
-        && spec.flags & (flag::RWORDERED | flag::BALANCE_READS | flag::WRITE) == 0;
-    is_ordinary && !spec.ops.is_empty() && spec.ops.iter().all(|op| is_read(op.code))
 }
 
 /// The log position, other than the first, whose chunk has all that `spec` reads if its stripe is a whole one.
@@ -68,9 +133,19 @@ impl OpState {
         self.spec.name == spec.name && self.spec.locator == spec.locator
     }
 
-    pub(super) fn set_replica(&mut self, replica: Option<Replica>) {
+    /// Whether a replica can serve it: it reads an object's data, or is any read whose caller has asked for a replica.
+    fn is_plain_read(&self) -> bool {
+        let Self { spec, flags, .. } = self;
+        let reads_data = |code| matches!(code, OpCode::READ | OpCode::SPARSE_READ | OpCode::STAT);
+        spec.snap == SnapId::HEAD
+            && flags & (flag::RWORDERED | flag::WRITE | flag::PGOP) == 0
+            && !spec.ops.is_empty()
+            && (spec.flags & ANY_REPLICA != 0 || spec.ops.iter().all(|op| reads_data(op.code)))
+    }
+
+    pub(super) fn set_replica(&mut self, replica: Option<(Replica, Instant)>) {
         self.replica = replica;
-        self.flags &= !flag::BALANCE_READS;
+        self.flags &= !ANY_REPLICA;
         self.flags |= replica.map_or(0, |_| flag::BALANCE_READS);
     }
 }
@@ -78,43 +153,82 @@ impl OpState {
 impl Objecter {
     /// For the simulator, whose OSDs encode small stripes.
     pub fn assume_stripe_bytes(&mut self, bytes: u64) {
-        self.stripe_bytes = bytes;
+        self.replicas.stripe_bytes = bytes;
+    }
+
+    /// Sets the client's place in the CRUSH map, such as `host=a rack=b`, to which localized reads stay close.
+    pub fn set_crush_location(&mut self, text: &str) {
+        self.replicas.location = Location::parse(text);
     }
 
     /// Decides whether a replica takes part in a new operation. Returns true if it has recalled earlier reads of the same
     /// object from replicas, which have to reach the primary first.
-    pub(super) fn choose_replica(&mut self, tid: Tid) -> bool {
+    pub(super) fn choose_replica(&mut self, now: Instant, tid: Tid) -> bool {
         let Some(op) = self.ops.get(&tid) else { return false };
         let pool = self.map.as_ref().and_then(|map| map.pool(op.spec.locator.pool));
         let has_tail = pool.is_some_and(|pool| Scheme::of(pool) != Scheme::PrimaryCopy);
-        let is_data_first = pool.is_some_and(PgPool::has_data_first);
-        self.uses_replicas |= has_tail || is_data_first;
-        if !self.uses_replicas {
+        self.replicas.are_used |=
+            has_tail || pool.is_some_and(PgPool::has_data_first) || op.flags & ANY_REPLICA != 0;
+        if !self.replicas.are_used {
             return false;
         }
         let mut earlier =
             self.ops.iter().filter(|(id, other)| **id < tid && other.is_on_object_of(&op.spec));
-        if is_plain_read(&op.spec) {
-            let replica = match pool.filter(|_| is_data_first) {
-                Some(pool) => position_of(pool, &op.spec, self.stripe_bytes).map(Replica::Position),
-                None => has_tail.then_some(Replica::Tail),
-            };
-            let replica = replica.filter(|_| earlier.all(|(_, other)| is_plain_read(&other.spec)));
-            self.ops.entry(tid).and_modify(|op| op.set_replica(replica));
+        if op.is_plain_read() {
+            let is_free = earlier.all(|(_, other)| other.is_plain_read());
+            let map = self.map.as_ref().filter(|_| is_free);
+            let replica = map.and_then(|map| self.replicas.choose(map, &mut self.placed, tid, op));
+            let late_at = now + PATIENCE;
+            self.replicas.check_at =
+                self.replicas.check_at.min(replica.map_or(Instant::NEVER, |_| late_at));
+            self.ops
+                .entry(tid)
+                .and_modify(|op| op.set_replica(replica.map(|replica| (replica, late_at))));
             return false;
         }
         let mut earlier = earlier.peekable();
         let tail_replies = has_tail && op.flags & flag::WRITE != 0 && earlier.peek().is_none();
         let reads: Vec<Tid> =
             earlier.filter(|(_, other)| other.replica.is_some()).map(|(tid, _)| *tid).collect();
-        if tail_replies {
-            self.ops.entry(tid).and_modify(|op| op.flags |= flag::TAIL_REPLIES);
-        }
+        self.ops.entry(tid).and_modify(|op| {
+            op.set_replica(None);
+            op.flags |= if tail_replies { flag::TAIL_REPLIES } else { 0 };
+        });
         for read in &reads {
             self.ops.entry(*read).and_modify(|op| op.set_replica(None));
             self.recall(*read);
         }
         !reads.is_empty()
+    }
+
+    /// Takes the reads that are late back from their replicas. Returns whether there are any, which have to be placed.
+    pub(super) fn recall_late_reads(&mut self, now: Instant) -> bool {
+        if now < self.replicas.check_at {
+            return false;
+        }
+        let (avoided, mut late, mut next) =
+            (&mut self.replicas.avoided, Vec::new(), Instant::NEVER);
+        for (tid, op) in &mut self.ops {
+            let Some((_, late_at)) = op.replica else { continue };
+            if now < late_at {
+                next = next.min(late_at);
+                continue;
+            }
+            // A read that is at the primary already stays there.
+            let osd = op.osd();
+            if op.sent.is_none() || osd != op.target.osd() {
+                op.set_replica(None);
+                // A read that has only waited in this client says nothing about its replica.
+                avoided.extend(
+                    osd.filter(|_| op.waits_at.is_some()).map(|osd| (osd, now + AVOIDED_FOR)),
+                );
+                late.push(*tid);
+            }
+        }
+        avoided.retain(|_, until| now < *until);
+        self.replicas.check_at = avoided.values().copied().fold(next, Instant::min);
+        late.iter().for_each(|tid| self.recall(*tid));
+        !late.is_empty()
     }
 }
 

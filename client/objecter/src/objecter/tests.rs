@@ -250,8 +250,8 @@ fn an_operation_times_out() {
     assert!(w.out.iter().any(late));
 }
 
-#[test]
-fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight() {
+/// A world whose object has a second replica, and its acting set.
+fn with_two_replicas(scheme: maps::replication::Scheme) -> (World, [OsdId; 2]) {
     let mut w = World::with_map();
     let (id, map) = (w.pool, w.o.map().unwrap());
     let mut pool = map.pools[&id].clone();
@@ -261,7 +261,7 @@ fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight()
     };
     let acting = [map.pg_to_up_acting(pg).primary().unwrap(), OsdId(map.max_osd())];
     let addrs = map.client_addrs(acting[0]).unwrap().clone();
-    maps::replication::Scheme::Chain.set(&mut pool);
+    scheme.set(&mut pool);
     w.incremental(|inc| {
         inc.new_pools.insert(id, pool);
         inc.new_max_osd = Some(acting[1].0 + 1);
@@ -275,7 +275,14 @@ fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight()
         }
         inc.new_pg_temp.insert(pg, acting.iter().map(|osd| osd.0 as i32).collect());
     });
-    let osd = |w: &World, tid| w.o.ops[&tid].osd(tid);
+    (w, acting)
+}
+
+#[test]
+fn a_read_goes_to_the_tail_unless_another_operation_on_its_object_is_in_flight() {
+    let (mut w, acting) = with_two_replicas(maps::replication::Scheme::Chain);
+    let id = w.pool;
+    let osd = |w: &World, tid| w.o.ops[&tid].osd();
     let read = w.submit(id, Op::read(0, 1));
     assert_eq!(osd(&w, read), acting.last().copied());
     let write = w.write();

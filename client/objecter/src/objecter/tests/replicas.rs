@@ -50,10 +50,48 @@ fn only_the_first_write_in_flight_to_an_object_takes_the_reply_of_the_tail() {
 fn reads_share_the_tail_until_a_write_recalls_them_all() {
     let mut w = splay();
     let reads = [0, 1].map(|_| w.submit(w.pool, Op::read(0, 1)));
-    assert_eq!(reads.map(|tid| w.o.ops[&tid].replica), [Some(Replica::Tail); 2]);
+    assert_eq!(reads.map(|tid| w.o.ops[&tid].replica.map(|(to, _)| to)), [Some(Replica::Tail); 2]);
     w.o.sends.clear();
     let write = w.write();
     let later = w.submit(w.pool, Op::read(0, 1));
     assert_eq!(w.o.sends, [reads[0], reads[1], write, later]);
     assert!(w.o.ops.values().all(|op| op.replica.is_none()));
+}
+
+fn read_with(w: &mut World, flags: u32, snap: types::SnapId) -> Tid {
+    let spec = OpSpec { flags, snap, ..OpSpec::new(w.pool, "", "object", vec![Op::read(0, 1)]) };
+    w.o.submit(w.now, spec, &mut w.m, &mut w.out, &mut w.fx)
+}
+
+/// Submits six balanced reads, and returns the OSDs that they go to.
+fn balanced(w: &mut World) -> BTreeSet<OsdId> {
+    let reads = [0; 6].map(|_| read_with(w, flag::BALANCE_READS, types::SnapId::HEAD));
+    reads.iter().map(|tid| w.o.conns[&w.sent(*tid).0.unwrap()].osd).collect()
+}
+
+fn tick_after(w: &mut World, seconds: u64) {
+    w.now.mono = w.now.mono + std::time::Duration::from_secs(seconds);
+    assert!(w.o.next_deadline() <= w.now.mono);
+    w.o.on_tick(w.now, &mut w.m, &mut w.out, &mut w.fx);
+}
+
+#[test]
+fn a_balanced_read_passes_no_write_and_reads_no_snapshot_from_a_replica() {
+    let (mut w, [primary, _]) = with_two_replicas(Scheme::PrimaryCopy);
+    let of_snapshot = read_with(&mut w, flag::BALANCE_READS, types::SnapId(4));
+    assert_eq!(w.o.ops[&of_snapshot].flags & flag::BALANCE_READS, 0);
+    w.o.cancel(of_snapshot);
+    w.write();
+    assert_eq!(balanced(&mut w), [primary].into());
+}
+
+#[test]
+fn late_replicas_lose_their_reads_to_the_primary_for_a_while() {
+    let (mut w, all @ [primary, _]) = with_two_replicas(Scheme::PrimaryCopy);
+    assert_eq!(balanced(&mut w), all.into());
+    tick_after(&mut w, 1);
+    assert!(w.o.ops.values().all(|op| w.o.conns[&op.sent.unwrap()].osd == primary));
+    assert_eq!(balanced(&mut w), [primary].into());
+    tick_after(&mut w, 30);
+    assert_eq!(balanced(&mut w), all.into());
 }
