@@ -19,14 +19,19 @@ const AWAY: usize = 30;
 /// Objects of 4 MiB that a new OSD gets.
 const FILLED: u64 = 512;
 
-/// Ends when all PGs are clean. `ceph` itself takes a third of a second of CPU each time.
-const WAIT_CLEAN: &str = r#"/usr/bin/python3 -c '
-import json, rados, time
+/// Polls the PGs' states in one process, because `ceph` takes a third of a second of CPU each time.
+const WAIT_FOR_PGS: &str = r#"/usr/bin/python3 -c '
+import json, rados, sys, time
 with rados.Rados(conffile="ceph.conf") as cluster:
     ask = lambda: json.loads(cluster.mon_command(json.dumps({"prefix": "status", "format": "json"}), b"")[1])
-    while any("active+clean" not in pgs["state_name"] for pgs in ask()["pgmap"]["pgs_by_state"]):
+    while str(all("active+clean" in pgs["state_name"] for pgs in ask()["pgmap"]["pgs_by_state"])).lower() != sys.argv[1]:
         time.sleep(0.05)
 '"#;
+
+/// Returns a script that ends when all PGs are clean, or else when one is not.
+pub fn wait_for_pgs(are_clean: bool) -> String {
+    format!("{WAIT_FOR_PGS} {are_clean}")
+}
 
 #[derive(Debug, Args)]
 pub struct FailoverArgs {
@@ -56,7 +61,7 @@ pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
     let at = Folder(c.dir.clone());
     killed(args, &at, pids[2], 20, || daemons.start("osd.2"))?;
     hung(args, &at, pids[1], 12)?;
-    c.ok(WAIT_CLEAN)?;
+    c.ok(&wait_for_pgs(true))?;
     c.ok(&format!("rados -p p1 ls | xargs rados -p p1 rm && rados -p p1 bench 100 write --no-cleanup --max-objects {FILLED}"))?;
     replaced(&daemons, &args.dir)?;
     replaced(&daemons, &args.disk)?;
@@ -139,7 +144,7 @@ fn killed(
     sleep(Duration::from_secs(AWAY as u64));
     let begin = Instant::now();
     start()?;
-    ensure!(at.run_within(600, WAIT_CLEAN)?.status.success(), "it does not become clean");
+    ensure!(at.run_within(600, &wait_for_pgs(true))?.status.success(), "it does not become clean");
     let took = begin.elapsed().as_secs_f64();
     let run = load.end()?;
     let (calm, healing) = (1..BEFORE - 1, back..back + (took.ceil() as usize).min(after));
@@ -183,7 +188,7 @@ fn replaced(daemons: &Daemons<'_>, folder: &Path) -> anyhow::Result<()> {
     std::os::unix::fs::symlink(&file, c.dir.join("osd.2/block"))?;
     daemons.end(&Fault::DiskLost(2))?;
     let begin = Instant::now();
-    c.ok(WAIT_CLEAN)?;
+    c.ok(&wait_for_pgs(true))?;
     let rate = mib as f64 / begin.elapsed().as_secs_f64();
     std::fs::remove_file(file)?;
     println!(

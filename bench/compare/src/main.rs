@@ -53,6 +53,12 @@ enum With {
     Ceph(ceph::CephArgs),
     /// One OSD of three dies, comes back, hangs and is replaced, on our cluster and on real Ceph.
     Failover(failover::FailoverArgs),
+    /// One chart of client latency while an OSD is killed, returns, restarts, is replaced, hangs or is slow.
+    ///
+    /// It needs root, and takes about four minutes for each system.
+    ///
+    /// Example: cargo xtask compare faults --start kermes,ceph other.json --out results/faults
+    Faults(systems::FaultsArgs),
     /// Block images with fio and librbd, on our cluster and on real Ceph.
     Images(images::ImagesArgs),
     /// The NVMe-oF gateway beside SPDK's target and beside a client of the cluster, in interleaved rounds.
@@ -76,12 +82,14 @@ fn compare(args: &CompareArgs) -> anyhow::Result<()> {
     match (&args.program, &args.with) {
         (Some(program), _) => harness::program::choose(program)?,
         (None, With::Systems(args)) if !args.starts_kermes() => {}
+        (None, With::Faults(args)) if !args.starts_kermes() => {}
         (None, _) => harness::program::build_dist()?,
     }
     match &args.with {
         With::Systems(args) => systems::compare(args),
         With::Ceph(args) => ceph::compare(args),
         With::Failover(args) => failover::compare(args),
+        With::Faults(args) => systems::compare_faults(args),
         With::Images(args) => images::compare(args),
         With::Nvmeof(args) => systems::compare_nvmeof(args),
         With::Store(args) => store::compare(args),

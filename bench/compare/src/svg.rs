@@ -11,7 +11,7 @@ const BAR_HEIGHT: u32 = 22;
 /// The height of the image's title, and of a panel's title with its margins.
 const TITLE_HEIGHT: u32 = 44;
 const NAME_WIDTH: u32 = 130;
-const COLOURS: [RGBColor; 4] = [
+pub const COLOURS: [RGBColor; 4] = [
     RGBColor(34, 119, 204),
     RGBColor(150, 150, 150),
     RGBColor(214, 140, 60),

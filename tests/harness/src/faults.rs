@@ -160,20 +160,21 @@ impl<'a> Daemons<'a> {
             Fault::LeaderKilled(mon) => self.start(mon),
             Fault::Out(n) => self.cluster.ok(&format!("ceph osd in {n}")).map(drop),
             Fault::DiskLost(n) => {
-                self.new_disk(*n)?;
+                self.cluster.ok(&format!("truncate -s 4G osd.{n}/block"))?;
+                self.new_disk(*n, &format!("osd.{n}/block"))?;
                 self.start(&osd(*n))
             }
         }
     }
 
     /// Does what docs/operating.md says of a disk that has died.
-    fn new_disk(&self, n: u32) -> anyhow::Result<()> {
+    pub fn new_disk(&self, n: u32, device: &str) -> anyhow::Result<()> {
         let kermes = kermes();
         let done = self.cluster.ok(&format!(
             "set -e; ceph osd destroy {n} --yes-i-really-mean-it; uuid=$(cat /proc/sys/kernel/random/uuid); \
              ceph osd new $uuid {n}; ceph auth get-or-create osd.{n} mon 'allow profile osd' osd 'allow *' \
-             -o osd.{n}/keyring; truncate -s 4G osd.{n}/block; \
-             {} osd mkfs --device osd.{n}/block --id {n} --osd-uuid $uuid --fsid $(ceph fsid)",
+             -o osd.{n}/keyring; \
+             {} osd mkfs --device {device} --id {n} --osd-uuid $uuid --fsid $(ceph fsid)",
             kermes.display()
         ));
         done.map(drop).with_context(|| format!("a new disk for osd.{n}"))

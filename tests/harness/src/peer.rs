@@ -76,11 +76,16 @@ pub fn missing() -> Option<String> {
 impl Peer {
     /// Starts a cluster in `dir`, which must not exist, and waits until its PGs are clean.
     pub fn up(dir: &Path, options: &PeerOptions<'_>) -> anyhow::Result<Self> {
+        Self::up_on(dir, options, &[])
+    }
+
+    /// The same with block devices instead of the first OSDs' files.
+    pub fn up_on(dir: &Path, options: &PeerOptions<'_>, devices: &[&str]) -> anyhow::Result<Self> {
         let dir = std::path::absolute(dir)?;
         std::fs::create_dir(&dir).with_context(|| dir.display().to_string())?;
         // From here on an error drops `peer`, which removes what there is.
         let mut peer = Self { dir, daemons: Vec::new() };
-        peer.start(options).context("real Ceph")?;
+        peer.start(options, devices).context("real Ceph")?;
         Ok(peer)
     }
 
@@ -99,6 +104,24 @@ impl Peer {
         osds.map(|(_, child)| child.id()).collect()
     }
 
+    pub fn osd_pid(&self, id: u32) -> Option<u32> {
+        self.daemons
+            .iter()
+            .find(|(name, _)| *name == format!("osd.{id}"))
+            .map(|(_, child)| child.id())
+    }
+
+    /// Creates a new OSD under the ID and with the key of one that is down, and whose device has been wiped.
+    pub fn replace_osd(&mut self, id: u32) -> anyhow::Result<()> {
+        let (uuid, osd) = (uuid()?, program("ceph-osd"));
+        self.ok(&format!(
+            "set -e; ceph osd destroy {id} --yes-i-really-mean-it; ceph osd new {uuid} {id}; \
+             ceph auth import -i osd/{id}/keyring; find osd/{id} -type f ! -name keyring -delete; \
+             {osd} -i {id} --mkfs --osd-uuid {uuid}"
+        ))?;
+        self.restart_osd(id)
+    }
+
     /// Starts an OSD again that was killed.
     pub fn restart_osd(&mut self, id: u32) -> anyhow::Result<()> {
         let name = format!("osd.{id}");
@@ -108,7 +131,7 @@ impl Peer {
         self.spawn(&name, "ceph-osd", &id.to_string())
     }
 
-    fn start(&mut self, options: &PeerOptions<'_>) -> anyhow::Result<()> {
+    fn start(&mut self, options: &PeerOptions<'_>, devices: &[&str]) -> anyhow::Result<()> {
         for folder in ["mon", "mgr", "osd", "log", "run"] {
             std::fs::create_dir(self.dir.join(folder))?;
         }
@@ -135,7 +158,9 @@ impl Peer {
             let uuid = uuid()?;
             let given = self.ok(&format!("ceph osd new {uuid} {id}"))?;
             ensure!(given == id.to_string(), "OSD number {given} instead of {id}");
-            if options.preallocate {
+            if let Some(device) = devices.get(id as usize) {
+                std::os::unix::fs::symlink(device, self.dir.join(format!("osd/{id}/block")))?;
+            } else if options.preallocate {
                 let bytes = options.osd_gib << 30;
                 // The writeback of these pages would otherwise stall a measurement half a minute later.
                 self.ok(&format!(

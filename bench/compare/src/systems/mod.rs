@@ -2,9 +2,10 @@
 //!
 //! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
 //! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs,
-//! `neighbours` those of two loads at once, and `fleet` those of many images.
+//! `neighbours` those of two loads at once, and `fleet` those of many images. `faults` measures latency while OSDs fail.
 
 mod client_cpu;
+mod faults;
 mod fleet;
 mod job;
 mod load;
@@ -15,6 +16,7 @@ mod spdk;
 mod started;
 mod system;
 
+pub use faults::{FaultsArgs, compare as compare_faults};
 pub use nvmeof::{NvmeofArgs, compare as compare_nvmeof};
 
 use super::short;

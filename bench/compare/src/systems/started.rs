@@ -207,7 +207,7 @@ pub fn with_own_library(
 }
 
 /// Creates an image with the default features, and describes it as a disk of fio's engine `rbd`.
-fn with_image(
+pub fn with_image(
     name: &str,
     cluster: &dyn Shell,
     pids: Vec<u32>,

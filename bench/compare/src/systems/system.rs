@@ -20,6 +20,9 @@ pub struct System {
     /// The same for the small disks of `--fleet`, with `{}` for their numbers.
     #[serde(default)]
     pub fleet: Vec<String>,
+    /// The command with which `compare faults` starts the system and controls its OSDs.
+    #[serde(default)]
+    pub control: Vec<String>,
     /// A command that runs fio, such as `kermes run --`.
     #[serde(default)]
     pub prefix: Vec<String>,
