@@ -123,15 +123,26 @@ impl Cluster {
         timeout: Option<Duration>,
         log: Log,
     ) -> Result<Self, Error> {
+        let cluster = Self::start_without_map(config, timeout, log)?;
+        cluster.request(Request::Connect).await.map_err(Error::Connect)?;
+        Ok(cluster)
+    }
+
+    /// As [`Self::start`], for a key that may give commands but not read the OSDMap. Without a map, requests fail
+    /// once the configuration's connect timeout has passed.
+    ///
+    /// # Errors
+    /// [`Error::Thread`].
+    pub fn start_without_map(
+        config: ClientConfig,
+        timeout: Option<Duration>,
+        log: Log,
+    ) -> Result<Self, Error> {
         let post = Arc::<Post>::default();
         let started = engine::start(config, post.clone(), log);
         let (line, notices) = started.map_err(|e| Error::Thread(e.to_string()))?;
         let in_flight = Semaphore::new(PERMITS as usize);
-        let cluster = Self(Arc::new(Shared { line, notices, post, in_flight, timeout }));
-        match cluster.request(Request::Connect).await {
-            Ok(_) => Ok(cluster),
-            Err(failure) => Err(Error::Connect(failure)),
-        }
+        Ok(Self(Arc::new(Shared { line, notices, post, in_flight, timeout })))
     }
 
     /// The default time limit of an operation on an object.
