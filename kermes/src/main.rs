@@ -39,6 +39,7 @@ struct Kermes {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Cluster(cmd::cluster::ClusterArgs),
     Mon(cmd::mon::MonArgs),
     Osd(cmd::osd::OsdArgs),
     Nvmeof(cmd::nvmeof::NvmeofArgs),
@@ -62,6 +63,7 @@ fn main() -> ExitCode {
         runtime::limits::raise();
     }
     let result = match command {
+        Command::Cluster(args) => cmd::cluster::run(&args).map(exit_code),
         Command::Mon(args) => cmd::mon::run(&args).map(exit_code),
         Command::Osd(args) => cmd::osd::run(&args).map(exit_code),
         Command::Nvmeof(args) => cmd::nvmeof::run(&args).map(exit_code),

@@ -49,7 +49,7 @@ struct Export {
 }
 
 pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -> Result<i32> {
-    let (device, sb) = crate::open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     let readers = Readers::new(device);
     let open = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let file = open.with_context(|| format!("cannot make {}", path.display()))?;

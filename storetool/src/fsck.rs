@@ -32,7 +32,7 @@ struct Fsck {
 }
 
 pub fn fsck(args: &DeviceArgs, deep: bool) -> Result<i32> {
-    let (device, superblock) = crate::open_store(&args.device, None)?;
+    let (device, superblock) = args.open()?;
     let mut fsck = Fsck {
         args_format: args.format,
         out: Lines::new(),

@@ -3,7 +3,7 @@
 //! Growth cannot be undone, so an OSD never does it by itself. It only reports the unused space.
 
 use crate::shard::write;
-use crate::{DeviceArgs, check_not_reused, open_store, print_json, upgrade_store};
+use crate::{DeviceArgs, check_not_reused, print_json, upgrade_store};
 use anyhow::{Context, Result};
 use cli::connect::{Format, human_bytes};
 use runtime::device::Device;
@@ -12,7 +12,7 @@ use seastore::format::{Growth, GrowthLimit};
 use serde_json::json;
 
 pub(crate) fn command(args: &DeviceArgs) -> Result<i32> {
-    let (device, old) = open_store(&args.device, None)?;
+    let (device, old) = args.open()?;
     let mut log: runtime::LogSink = Box::new(|_, _, text| runtime::reportln!("kermes: {text}"));
     let growth = grow(&device, old, &mut log).with_context(|| args.device.display().to_string())?;
     let [before, after] = [old, growth.superblock()].map(|sb| sb.segments_bytes());

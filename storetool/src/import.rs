@@ -31,7 +31,7 @@ struct Verified {
 }
 
 pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
-    let (device, sb) = crate::open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     crate::check_not_reused(&device, &sb)?;
     ensure!(!sb.is_resharding(), "resharding is unfinished; `kermes store reshard` continues it");
     let at = || format!("{}", path.display());

@@ -8,6 +8,8 @@
 
 mod chunks;
 mod device;
+pub mod disk_keys;
+mod erase;
 mod export;
 mod file;
 mod found;
@@ -15,6 +17,8 @@ mod fsck;
 mod grow;
 mod host;
 mod import;
+mod label;
+pub mod luks;
 mod mkfs;
 mod reshard;
 mod scan;
@@ -24,12 +28,14 @@ mod upgrade;
 mod writer;
 
 pub use device::{check_not_reused, open_store, repair_superblock};
+pub use erase::erase;
 pub use found::found;
 pub use grow::unused_space;
 pub use host::{Host, parse_cpu_list};
-pub use mkfs::{MkfsArgs, check_unused, mkfs};
+pub use label::Label;
+pub use mkfs::{Blank, MkfsArgs, check_unused, mkfs};
 pub use reshard::{Moved, reshard};
-pub use scan::device_of;
+pub use scan::{device_of, disks_of, must_not_be_read};
 pub use upgrade::upgrade_store;
 
 use anyhow::{Result, bail};
@@ -169,8 +175,19 @@ struct DeviceArgs {
     /// Block device or file that `kermes osd mkfs` has prepared
     #[arg(long, value_name = "PATH")]
     device: PathBuf,
+    /// For an encrypted disk: a file of `kermes osd export-keys`. Without it, the monitors are asked for the key
+    #[arg(long, value_name = "FILE")]
+    disk_keys: Option<PathBuf>,
     #[arg(long, value_enum, default_value_t = Format::Plain)]
     format: Format,
+}
+
+impl DeviceArgs {
+    fn open(&self) -> Result<(runtime::device::Device, seastore::Superblock)> {
+        let file = self.disk_keys.as_deref().map(disk_keys::Source::File);
+        let source = file.unwrap_or_else(|| disk_keys::Source::admin(None));
+        open_store(&disk_keys::unlock(&self.device, &source)?, None)
+    }
 }
 
 #[derive(Debug, Args)]

@@ -53,10 +53,7 @@ pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
         },
         store_uuid: daemon::new_uuid()?,
         device_bytes: device.size(),
-        shards: args.shards.unwrap_or_else(|| match device.zones() {
-            Some(zones) => MkfsParams::shards_for(&zones, device.size()),
-            None => default_shards(&args.device, device.size()),
-        }),
+        shards: args.shards.unwrap_or_else(|| default_shards(&args.device, &device)),
         zones: device.zones(),
     };
     let plan = seastore::mkfs_plan(&params).with_context(|| format!("{path}"))?;
@@ -82,7 +79,11 @@ pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
     device.flush().with_context(failed)
 }
 
-fn default_shards(path: &Path, device_bytes: u64) -> u16 {
+fn default_shards(path: &Path, device: &Device) -> u16 {
+    let device_bytes = device.size();
+    if let Some(zones) = device.zones() {
+        return MkfsParams::shards_for(&zones, device_bytes);
+    }
     // A shard of a small device would spend most of its space on reserves.
     let fitting = 1 << (device_bytes >> 28).clamp(1, 256).ilog2();
     let cores = crate::Host::current().default_cores(path);
@@ -94,30 +95,72 @@ pub fn check_unused(path: &Path) -> anyhow::Result<()> {
     refuse_if_used(&open_device(path)?, path)
 }
 
-/// # Errors
-/// If anything is on the device, by name, or if it cannot be told.
 fn refuse_if_used(device: &Device, path: &Path) -> anyhow::Result<()> {
+    contents(device, path)?.map_or(Ok(()), |found| bail!("{found}; --force overwrites it"))
+}
+
+/// Names what is on the device, or says why that cannot be told. `None` if it is blank.
+fn contents(device: &Device, path: &Path) -> anyhow::Result<Option<String>> {
     let path = path.display();
     let own: ProbeError = match read_superblock(device) {
-        Ok(sb) => bail!(
-            "{path} holds the store of osd.{} of cluster {}; --force overwrites it",
-            sb.osd,
-            sb.cluster
-        ),
+        Ok(sb) => {
+            let (osd, cluster) = (sb.osd, sb.cluster);
+            return Ok(Some(format!("{path} holds the store of osd.{osd} of cluster {cluster}")));
+        }
         Err(why) => why.downcast()?,
     };
     match own {
         // Nothing fits there, and nothing is written: the plan says what would do.
-        ProbeError::TooSmall { .. } if device.size() < 2 * BLOCK_SIZE as u64 => return Ok(()),
+        ProbeError::TooSmall { .. } if device.size() < 2 * BLOCK_SIZE as u64 => return Ok(None),
         ProbeError::Blank | ProbeError::Foreign => {}
-        _ => bail!("{path}: {own}; --force overwrites it"),
+        _ => return Ok(Some(format!("{path}: {own}"))),
     }
-    let found = signatures::find(device)
-        .with_context(|| format!("cannot tell what {path} holds, which --force overwrites"))?;
-    if !found.is_empty() {
-        let found: Vec<_> = found.iter().map(Signature::to_string).collect();
-        bail!("{path} holds {}; --force overwrites it", found.join(" and "));
+    Ok(match signatures::find(device) {
+        Err(why) => Some(format!("cannot tell what {path} holds: {why}")),
+        Ok(found) if found.is_empty() => {
+            (own != ProbeError::Blank).then(|| format!("{path}: {own}"))
+        }
+        Ok(found) => {
+            let found: Vec<_> = found.iter().map(Signature::to_string).collect();
+            Some(format!("{path} holds {}", found.join(" and ")))
+        }
+    })
+}
+
+/// A blank disk on which a store fits.
+#[derive(Debug, Clone, Copy)]
+pub struct Blank {
+    pub bytes: u64,
+    /// The number of cores that its OSD would run on.
+    pub cores: u16,
+}
+
+impl Blank {
+    /// Writes nothing.
+    ///
+    /// # Errors
+    /// A sentence that names the disk, and what is on it or why it does not fit.
+    pub fn examine(path: &Path, is_to_be_encrypted: bool) -> anyhow::Result<Self> {
+        let device = open_device(path)?;
+        contents(&device, path)?.map_or(Ok(()), |found| Err(anyhow::Error::msg(found)))?;
+        ensure!(
+            !is_to_be_encrypted || device.zones().is_none(),
+            "{} is a zoned device, which cannot hold a LUKS header",
+            path.display()
+        );
+        let header = if is_to_be_encrypted { crate::label::HEADER_BYTES } else { 0 };
+        let (none, device_bytes) = (Fsid::default(), device.size().saturating_sub(header));
+        let params = MkfsParams {
+            cluster: none,
+            osd: OsdId(0),
+            osd_uuid: none,
+            store_uuid: none,
+            device_bytes,
+            shards: default_shards(path, &device),
+            zones: device.zones(),
+        };
+        seastore::format::superblock_for(&params).with_context(|| path.display().to_string())?;
+        let cores = crate::Host::current().default_cores(path).min(params.shards);
+        Ok(Self { bytes: device.size(), cores })
     }
-    ensure!(own == ProbeError::Blank, "{path}: {own}; --force overwrites it");
-    Ok(())
 }

@@ -4,6 +4,8 @@
 //! wait for this very OSD, and a guest can write anything into its image, a superblock included.
 
 use super::device::probe;
+use super::label::Label;
+use super::luks;
 use anyhow::{Context, bail};
 use seastore::Superblock;
 use std::fs::File;
@@ -15,6 +17,7 @@ use std::time::{Duration, Instant};
 use types::Fsid;
 use types::node::BLOCK_SIZE;
 
+const SYS: &str = "/sys/class/block";
 const SECTOR: u64 = 512;
 /// The kernel's names for images and other network devices, RAM disks, and optical and floppy drives.
 const NEVER_READ: [&str; 7] = ["rbd", "nbd", "ublkb", "drbd", "zram", "sr", "fd"];
@@ -22,50 +25,83 @@ const NEVER_READ: [&str; 7] = ["rbd", "nbd", "ublkb", "drbd", "zram", "sr", "fd"
 const PATIENCE: Duration = Duration::from_secs(60);
 const PATIENCE_ONCE_FOUND: Duration = Duration::from_secs(3);
 
-/// The block device that holds the store of osd.`id`, of this cluster if it is given.
+/// The block device that holds the store of osd.`id`, of this cluster if it is given. Among several, one with
+/// this `uuid` wins: a replaced disk may still be attached.
 ///
 /// # Errors
 /// If there is none, or more than one, as when a disk was copied.
-pub fn device_of(id: u32, cluster: Option<Fsid>) -> anyhow::Result<PathBuf> {
-    scan(Path::new("/sys/class/block"), Path::new("/dev"), id, cluster)
+pub fn device_of(id: u32, cluster: Option<Fsid>, uuid: Option<Fsid>) -> anyhow::Result<PathBuf> {
+    scan(Path::new(SYS), Path::new("/dev"), id, cluster, uuid)
 }
 
-fn scan(sys: &Path, dev: &Path, id: u32, cluster: Option<Fsid>) -> anyhow::Result<PathBuf> {
+/// The disks that have the label of the OSD with this UUID. Of an encrypted one it returns the disk, not its mapping.
+pub fn disks_of(uuid: Fsid) -> anyhow::Result<Vec<(PathBuf, Label)>> {
+    let mut found = search(Path::new(SYS), Path::new("/dev"), |label| label.uuid == uuid)?.found;
+    let is_encrypted = found.iter().any(|(_, label, _)| label.is_encrypted);
+    found.retain(|(by, label, _)| *by == FoundBy::First && label.is_encrypted == is_encrypted);
+    Ok(found.into_iter().map(|(_, label, path)| (path, label)).collect())
+}
+
+#[derive(Default)]
+struct Search {
+    found: Vec<(FoundBy, Label, PathBuf)>,
+    refused: Vec<PathBuf>,
+    silent: Vec<PathBuf>,
+}
+
+fn search(sys: &Path, dev: &Path, is_wanted: impl Fn(&Label) -> bool) -> anyhow::Result<Search> {
     let (sender, results) = mpsc::channel();
-    let mut silent = Vec::new();
+    let mut search = Search::default();
     for entry in sys.read_dir().with_context(|| sys.display().to_string())? {
         let about = entry?.path();
         // A device that the device mapper holds is reached through it: the paths of a multipath device, for one.
-        if entries(&about.join("holders")).next().is_some() || must_not_be_read(&about) {
+        // Our encrypted disks have a label of their own.
+        let is_foreign = |holder: PathBuf| !attribute(&holder, "dm/name").starts_with(luks::PREFIX);
+        if entries(&about.join("holders")).any(is_foreign) || must_not_be_read(&about) {
             continue;
         }
         let path = dev.join(name(&about).replace('!', "/"));
-        silent.push(path.clone());
+        search.silent.push(path.clone());
         // Each device has a thread, so that one that hangs does not hold up the others.
         let sender = sender.clone();
         std::thread::Builder::new()
-            .spawn(move || drop(sender.send((superblock(&about, &path), path))))?;
+            .spawn(move || drop(sender.send((label(&about, &path), path))))?;
     }
     drop(sender);
 
-    let (mut found, mut refused) = (Vec::new(), Vec::new());
     let mut deadline = Instant::now() + PATIENCE;
     while let Ok((read, path)) =
         results.recv_timeout(deadline.saturating_duration_since(Instant::now()))
     {
-        silent.retain(|other| *other != path);
+        search.silent.retain(|other| *other != path);
         match read {
-            Ok(Some((sb, copy))) if sb.osd.0 == id && cluster.is_none_or(|c| c == sb.cluster) => {
-                found.push((copy, path));
+            Ok(Some((label, copy))) if is_wanted(&label) => {
+                search.found.push((copy, label, path));
                 deadline = deadline.min(Instant::now() + PATIENCE_ONCE_FOUND);
             }
-            Err(e) if e.kind() == ErrorKind::PermissionDenied => refused.push(path),
+            Err(e) if e.kind() == ErrorKind::PermissionDenied => search.refused.push(path),
             _ => {}
         }
     }
+    Ok(search)
+}
+
+fn scan(
+    sys: &Path,
+    dev: &Path,
+    id: u32,
+    cluster: Option<Fsid>,
+    uuid: Option<Fsid>,
+) -> anyhow::Result<PathBuf> {
+    let is_wanted = |label: &Label| label.osd.0 == id && cluster.is_none_or(|c| c == label.cluster);
+    let Search { found, refused, silent } = search(sys, dev, is_wanted)?;
+    let (locked, found): (Vec<_>, Vec<_>) =
+        found.into_iter().partition(|(_, label, _)| label.is_encrypted);
+    let locked: Vec<PathBuf> = locked.into_iter().map(|(.., path)| path).collect();
     // A replaced disk that was wiped still has its last superblock; it counts only if nothing else does.
-    let best = found.iter().map(|(copy, _)| *copy).min();
-    let found = found.into_iter().filter(|(copy, _)| Some(*copy) == best).map(|(_, path)| path);
+    let rank = |(copy, label, _): &(FoundBy, Label, PathBuf)| (*copy, Some(label.uuid) != uuid);
+    let best = found.iter().map(rank).min();
+    let found = found.into_iter().filter(|one| Some(rank(one)) == best).map(|(.., path)| path);
     let mut found: Vec<PathBuf> = found.collect();
 
     let list = |paths: &[PathBuf]| {
@@ -77,7 +113,8 @@ fn scan(sys: &Path, dev: &Path, id: u32, cluster: Option<Fsid>) -> anyhow::Resul
     match found.len() {
         1 => Ok(found.remove(0)),
         0 => {
-            let unread = [("permission denied", refused), ("no response", silent)];
+            let unread =
+                [("encrypted", locked), ("permission denied", refused), ("no response", silent)];
             let unread = unread.iter().filter(|(_, paths)| !paths.is_empty());
             let unread: String =
                 unread.map(|(why, paths)| format!("; {why}: {}", list(paths))).collect();
@@ -101,9 +138,9 @@ fn attribute(about: &Path, name: &str) -> String {
     std::fs::read_to_string(about.join(name)).unwrap_or_default().trim().to_owned()
 }
 
-/// Whether a device is one of [`NEVER_READ`], a partition of one, or stacked on one. `about` is its
+/// Whether a device is an image or the like, a partition of one, or stacked on one. `about` is its
 /// directory in sysfs.
-fn must_not_be_read(about: &Path) -> bool {
+pub fn must_not_be_read(about: &Path) -> bool {
     let is_excluded = |name: &str| {
         let number = |kind: &&str| name.strip_prefix(*kind);
         NEVER_READ
@@ -127,8 +164,8 @@ enum FoundBy {
     LastOnly,
 }
 
-/// Reads a device's superblock without claiming the device.
-fn superblock(about: &Path, path: &Path) -> io::Result<Option<(Superblock, FoundBy)>> {
+/// Reads a device's label without claiming the device.
+fn label(about: &Path, path: &Path) -> io::Result<Option<(Label, FoundBy)>> {
     let sectors = |name| attribute(about, name).parse::<u64>().unwrap_or(0);
     let bytes = sectors("size") * SECTOR;
     if bytes < 2 * BLOCK_SIZE as u64 {
@@ -146,9 +183,12 @@ fn superblock(about: &Path, path: &Path) -> io::Result<Option<(Superblock, Found
         // One readable copy is enough.
         if device.read_exact_at(&mut block, offset).is_ok() { block } else { vec![0; BLOCK_SIZE] }
     });
+    if let Some(label) = Label::decode(&first).filter(|label| label.is_encrypted) {
+        return Ok(Some((label, FoundBy::First)));
+    }
     let by = if Superblock::decode(&first).is_ok() { FoundBy::First } else { FoundBy::LastOnly };
     // A device that has shrunk is found too, so that the OSD can name the fault.
-    Ok(probe(u64::MAX, &first, (offsets[1], &last)).ok().map(|sb| (sb, by)))
+    Ok(probe(u64::MAX, &first, (offsets[1], &last)).ok().map(|sb| (Label::of_store(&sb), by)))
 }
 
 #[cfg(test)]
@@ -171,7 +211,7 @@ mod tests {
             self.add(name, STORE_BYTES)
         }
         fn find(&self, osd: u32) -> Result<String, String> {
-            let found = scan(&self.0.0.join("sys"), &self.0.0, osd, None);
+            let found = scan(&self.0.0.join("sys"), &self.0.0, osd, None, None);
             found.map(|path| name(&path)).map_err(|e| e.to_string())
         }
     }
@@ -217,6 +257,8 @@ mod tests {
         assert_eq!(host.find(0).as_deref(), Ok("sdb"));
         host.with_store("sdc", 0);
         assert!(host.find(0).unwrap_err().contains("sdc each hold the store of osd.0"));
+        let uuid = Label::read(&host.0.0.join("sdc")).unwrap().map(|label| label.uuid);
+        assert!(scan(&host.0.0.join("sys"), &host.0.0, 0, None, uuid).unwrap().ends_with("sdc"));
     }
 
     #[test]

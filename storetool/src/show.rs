@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use types::{HObject, PgId};
 
 pub fn info(args: &DeviceArgs) -> Result<i32> {
-    let (device, sb) = crate::open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     let readers = Readers::new(device);
     let mut shards = Vec::new();
     let mut lines = vec![
@@ -102,7 +102,7 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
 }
 
 pub fn list(args: &DeviceArgs, only: Option<PgId>) -> Result<i32> {
-    let (device, sb) = crate::open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     let readers = Readers::new(device);
     let mut out = Lines::new();
     let (mut code, mut met) = (0, false);
@@ -218,7 +218,7 @@ pub fn find<'a>(
 }
 
 pub fn dump(args: &DeviceArgs, wanted: &str) -> Result<i32> {
-    let (device, sb) = crate::open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     let readers = Readers::new(device);
     let (mut one, o, info) = find(&readers, sb, Mode::Look, wanted)?;
     let damaged = one.damaged_journal();

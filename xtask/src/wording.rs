@@ -10,6 +10,7 @@ pub const READ_BY_USERS: &[&str] = &[
     "bench/src/*.rs",
     "cli/src/*.rs",
     "kermes/src/*.rs",
+    "provision/src/*.rs",
     "storetool/src/*.rs",
 ];
 

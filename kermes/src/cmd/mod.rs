@@ -1,5 +1,6 @@
 //! One module for each command.
 
+pub mod cluster;
 pub mod daemon;
 pub mod demo;
 pub mod dev;

@@ -223,6 +223,17 @@ async fn order(cluster: &Cluster, command: serde_json::Value) -> anyhow::Result<
 }
 
 async fn join(args: &JoinArgs) -> anyhow::Result<()> {
+    fetch_store(args).await?;
+    println!(
+        "mon.{name} has a store: start it with `kermes mon --name {name} --data {}`",
+        args.data.display(),
+        name = args.name
+    );
+    Ok(())
+}
+
+/// Adds a monitor to the MonMap, and writes its store.
+pub async fn fetch_store(args: &JoinArgs) -> anyhow::Result<()> {
     let path = store_path(&args.data);
     ensure!(
         args.force || !path.exists(),
@@ -249,13 +260,7 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
     }
     let state = order(&cluster, json!({"prefix": mon::STATE_COMMAND})).await?;
     let changes = mon::log::state_in(&state)?;
-    store::write(&args.data, &changes)?;
-    println!(
-        "mon.{name} has a store: start it with `kermes mon --name {name} --data {}`",
-        args.data.display(),
-        name = args.name
-    );
-    Ok(())
+    store::write(&args.data, &changes)
 }
 
 fn alone(args: &AloneArgs) -> anyhow::Result<()> {

@@ -27,6 +27,7 @@ use osd::OsdConfig;
 use runtime::cpu_latency::Wanted;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use storetool::disk_keys::{self, Source};
 use storetool::{PROTECTED_FILE, open_store};
 use threads::run_cores;
 use types::EntityKind;
@@ -34,7 +35,8 @@ use types::node::{CoreId, LogLevel};
 
 /// Serve placement groups from one device.
 ///
-/// `kermes osd mkfs` creates the store once. `kermes osd --device PATH` then serves it until SIGTERM or
+/// With the package, `kermes osd add DEVICE` does everything. Without it, `kermes osd mkfs` creates the
+/// store once. `kermes osd --device PATH` then serves it until SIGTERM or
 /// Ctrl-C. The OSD's ID is read from the device, the monitors' addresses from ceph.conf, and its key
 /// from a keyring.
 ///
@@ -72,6 +74,8 @@ pub struct OsdArgs {
 enum OsdCommand {
     /// Create an empty store on a block device or file.
     Mkfs(MkfsArgs),
+    #[command(flatten)]
+    Provision(provision::OsdCommand),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -154,6 +158,7 @@ pub struct RunArgs {
 pub fn run(args: &OsdArgs) -> anyhow::Result<i32> {
     match &args.command {
         Some(OsdCommand::Mkfs(args)) => mkfs(args).map(|()| 0),
+        Some(OsdCommand::Provision(command)) => command.run().map(|()| 0),
         None => serve(&args.run),
     }
 }
@@ -167,8 +172,11 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         None => None,
     };
     let path = match (&args.device, args.id) {
-        (Some(path), _) => path.clone(),
-        (None, id) => storetool::device_of(id.expect("clap requires one of them"), cluster)?,
+        (Some(path), _) => disk_keys::unlock(path, &Source::admin(args.conf.as_deref()))?,
+        (None, id) => {
+            let id = id.expect("clap requires one of them");
+            storetool::device_of(id, cluster, provision::host::OsdDirectory(id).uuid())?
+        }
     };
     let path = path.as_path();
     let (mut device, superblock) = open_store(path, cluster)?;

@@ -27,7 +27,7 @@ fn empty_store(scratch: &Scratch, name: &str) -> DeviceArgs {
     let fsid = Fsid([1; 16]);
     let args = MkfsArgs { device, id: 0, fsid, osd_uuid: None, shards: Some(1), force: true };
     mkfs(&args).unwrap();
-    DeviceArgs { device: args.device, format: Format::Json }
+    DeviceArgs { device: args.device, disk_keys: None, format: Format::Json }
 }
 
 fn head() -> HObject {

@@ -15,7 +15,7 @@ mod segments;
 use crate::device::write_superblock;
 use crate::shard::{Readers, write};
 use crate::writer::Writer;
-use crate::{DeviceArgs, check_not_reused, open_store, print_json, range_of, upgrade_store};
+use crate::{DeviceArgs, check_not_reused, print_json, range_of, upgrade_store};
 use anyhow::{Context, Result};
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
@@ -53,7 +53,7 @@ impl std::fmt::Display for Moved {
 
 /// `kermes store reshard`.
 pub(crate) fn command(args: &DeviceArgs, shards: u16) -> Result<i32> {
-    let (device, sb) = open_store(&args.device, None)?;
+    let (device, sb) = args.open()?;
     check_not_reused(&device, &sb)?;
     sb.upgraded().check_shard_count(shards)?;
     let mut log: runtime::LogSink = Box::new(|_, _, text| runtime::reportln!("kermes: {text}"));

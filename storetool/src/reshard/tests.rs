@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::device::tests::Scratch;
+use crate::open_store;
 use crate::shard::{Mode, Next, Shard, WRITES_LEFT};
 use crate::{MkfsArgs, mkfs};
 use bytes::Bytes;
@@ -166,7 +167,7 @@ fn large_values_survive_resharding_and_export_and_are_checked() {
     assert_eq!(reshard_file(&path, 2).unwrap().version(), 14);
     assert!(contents(&path, 2).objects == before.objects);
 
-    let args = DeviceArgs { device: path.clone(), format: Format::Json };
+    let args = DeviceArgs { device: path.clone(), disk_keys: None, format: Format::Json };
     let what = crate::What { pg: None, object: Some(crate::shown(&head(1))) };
     let export = |name| crate::export::export(&args, &what, &scratch.0.join(name), true).unwrap();
     let import = |name| crate::import::import(&args, &scratch.0.join(name), true).unwrap();

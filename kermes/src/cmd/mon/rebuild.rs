@@ -2,12 +2,16 @@
 
 use super::{new_key, store_path};
 use crate::daemon;
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
-use messenger::auth::keyring::Keyring;
+use messenger::auth::AuthName;
+use messenger::auth::crypto::CryptoKey;
+use messenger::auth::keyring::{Keyring, KeyringEntry};
 use mon::rebuild::{Rebuild, rebuild};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use storetool::disk_keys::{self, DiskKey, Source};
+use storetool::{Label, luks};
 use types::{EntityAddrVec, OsdId};
 
 #[derive(Debug, Args)]
@@ -27,6 +31,30 @@ pub struct RebuildArgs {
     /// Devices or files of all OSDs that are available.
     #[arg(long, value_name = "PATH", required = true, num_args = 1..)]
     pub device: Vec<PathBuf>,
+    /// A file of `kermes osd export-keys`. It opens encrypted disks, and the new monitor gets its keys.
+    #[arg(long, value_name = "FILE")]
+    pub disk_keys: Option<PathBuf>,
+}
+
+/// Returns the device that holds the store. An encrypted disk needs `keys` unless it is still open.
+fn unlock(disk: &Path, keys: Option<&Path>) -> anyhow::Result<PathBuf> {
+    if let Some(file) = keys {
+        return disk_keys::unlock(disk, &Source::File(file));
+    }
+    match Label::read(disk)?.filter(|label| label.is_encrypted) {
+        None => Ok(disk.to_owned()),
+        Some(label) if luks::is_open(disk, &label) => Ok(luks::mapping(&label)),
+        Some(_) => bail!("{} is encrypted; give its key with --disk-keys", disk.display()),
+    }
+}
+
+/// The entity that may read this passphrase, as `osd new` creates it.
+fn lockbox(key: &DiskKey) -> Option<(AuthName, KeyringEntry)> {
+    let secret = CryptoKey::from_base64(key.cephx_lockbox_secret.as_ref()?).ok()?;
+    let name = disk_keys::config_key(&key.uuid);
+    let caps = [("mon".into(), format!(r#"allow command "config-key get" with key="{name}""#))];
+    let entry = KeyringEntry { key: secret, caps: caps.into() };
+    Some((AuthName::parse(&disk_keys::lockbox(&key.uuid))?, entry))
 }
 
 fn names(osds: &[OsdId]) -> String {
@@ -42,8 +70,18 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         let one = Keyring::parse(&text).with_context(|| path.display().to_string())?;
         keyring.entries.extend(one.entries);
     }
-    let found = args.device.iter().map(|path| storetool::found(path)).collect::<Result<_, _>>()?;
-    let rebuilt = rebuild(Rebuild {
+    let keys = args.disk_keys.as_deref().map(disk_keys::read).transpose()?.unwrap_or_default();
+    keyring.entries.extend(keys.iter().filter_map(lockbox));
+    let (mut found, mut without_passphrase) = (Vec::new(), Vec::new());
+    for disk in &args.device {
+        let device = unlock(disk, args.disk_keys.as_deref())?;
+        let one = storetool::found(&device)?;
+        if device != *disk && !keys.iter().any(|key| key.uuid == one.uuid.to_string()) {
+            without_passphrase.push(one.osd);
+        }
+        found.push(one);
+    }
+    let mut rebuilt = rebuild(Rebuild {
         now: daemon::wall_now(),
         name: args.name.clone(),
         addrs: EntityAddrVec::of_monitor(args.listen),
@@ -51,6 +89,9 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         keyring,
         new_key: new_key()?,
     })?;
+    rebuilt.changes.extend(keys.into_iter().map(|key| {
+        mon::kv::put("config-key", &disk_keys::config_key(&key.uuid), key.dmcrypt_key.into_bytes())
+    }));
     super::store::write(&args.data, &rebuilt.changes)?;
     println!(
         "cluster {}: the map of epoch {} is epoch {} now",
@@ -58,6 +99,12 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
     );
     if !rebuilt.without_key.is_empty() {
         println!("no keyring has the keys of {}", names(&rebuilt.without_key));
+    }
+    if !without_passphrase.is_empty() {
+        println!(
+            "WARNING: the disk keys of {} are lost; replace these OSDs before their hosts restart",
+            names(&without_passphrase)
+        );
     }
     if !rebuilt.unseen.is_empty() {
         println!(

@@ -1,0 +1,98 @@
+//! Encrypted disks: LUKS2 volumes, made and opened by `cryptsetup`.
+//!
+//! A passphrase reaches `cryptsetup` through a pipe, and is never written to this host's disks.
+
+use crate::label::Label;
+use anyhow::{Context, ensure};
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// How the names of our devices in /dev/mapper begin.
+pub(crate) const PREFIX: &str = "kermes-";
+
+fn name(label: &Label) -> String {
+    format!("{PREFIX}{}", label.uuid)
+}
+
+/// The device that shows the store while the disk is open.
+pub fn mapping(label: &Label) -> PathBuf {
+    Path::new("/dev/mapper").join(name(label))
+}
+
+/// Whether the label's mapping is on this disk. One that outlives an unplugged disk is not.
+pub fn is_open(disk: &Path, label: &Label) -> bool {
+    let Ok(metadata) = disk.metadata() else { return false };
+    let (major, minor) = runtime::device_class::split_device_number(metadata.rdev());
+    let holders = std::fs::read_dir(format!("/sys/dev/block/{major}:{minor}/holders"));
+    holders.into_iter().flatten().flatten().any(|holder| {
+        std::fs::read_to_string(holder.path().join("dm/name"))
+            .is_ok_and(|text| text.trim() == name(label))
+    })
+}
+
+/// Fails if this host cannot open encrypted disks.
+pub fn check_available() -> anyhow::Result<()> {
+    run(Command::new("cryptsetup").arg("--version"), b"")?;
+    let devices = std::fs::read_to_string("/proc/misc").unwrap_or_default();
+    let loads = || Command::new("modprobe").args(["-q", "dm-crypt"]).status();
+    ensure!(
+        devices.contains("device-mapper") || loads().is_ok_and(|status| status.success()),
+        "this kernel has no device mapper, which encrypted disks need"
+    );
+    Ok(())
+}
+
+/// Writes a new header, whatever the disk holds.
+pub fn format(disk: &Path, label: &Label, passphrase: &[u8]) -> anyhow::Result<()> {
+    use std::io::{Seek, SeekFrom};
+    let bytes = std::fs::File::open(disk)?.seek(SeekFrom::End(0))?;
+    let mut command = Command::new("cryptsetup");
+    command.args(["luksFormat", "--batch-mode", "--type=luks2", "--key-file=-"]);
+    // XTS encrypts each 16 bytes by themselves, so a torn write still leaves old or new data.
+    command.args(["--cipher=aes-xts-plain64", "--key-size=512"]);
+    command.arg(format!("--sector-size={}", if bytes.is_multiple_of(4096) { 4096 } else { 512 }));
+    // The passphrase has 256 random bits, so a slow derivation would only delay each boot.
+    command.args(["--pbkdf=pbkdf2", "--pbkdf-force-iterations=1000"]);
+    command.arg(format!("--uuid={}", label.uuid)).arg(format!("--label=osd.{}", label.osd));
+    run(command.arg(format!("--subsystem=kermes:{}", label.cluster)).arg(disk), passphrase)
+}
+
+/// Fails unless the passphrase opens the disk's header.
+pub fn check_passphrase(disk: &Path, passphrase: &[u8]) -> anyhow::Result<()> {
+    let arguments = ["open", "--test-passphrase", "--key-file=-"];
+    run(Command::new("cryptsetup").args(arguments).arg(disk), passphrase)
+}
+
+/// Creates the label's [`mapping`], in place of one that is left from an unplugged disk.
+pub fn open(disk: &Path, label: &Label, passphrase: &[u8]) -> anyhow::Result<()> {
+    close(label)?;
+    let mut command = Command::new("cryptsetup");
+    command.args(["open", "--key-file=-", "--allow-discards"]);
+    // Without its work queues, dm-crypt hands no request to another thread.
+    command.args(["--perf-no_read_workqueue", "--perf-no_write_workqueue"]);
+    run(command.arg(disk).arg(name(label)), passphrase)
+}
+
+/// Removes the label's mapping if there is one. Fails while that is in use.
+pub fn close(label: &Label) -> anyhow::Result<()> {
+    if !mapping(label).exists() {
+        return Ok(());
+    }
+    run(Command::new("cryptsetup").arg("close").arg(name(label)), b"")
+}
+
+fn run(command: &mut Command, input: &[u8]) -> anyhow::Result<()> {
+    let verb = command.get_args().next().unwrap_or_default().to_string_lossy().into_owned();
+    // The input is in the pipe before cryptsetup starts, so it never reads a part of a passphrase.
+    let (reader, mut writer) = std::io::pipe()?;
+    ensure!(input.len() <= 4096, "a passphrase of {} bytes is too long", input.len());
+    writer.write_all(input)?;
+    drop(writer);
+    let output = command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::piped()).output();
+    let output = output.context("cannot run cryptsetup (Debian's package is cryptsetup-bin)")?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "cryptsetup {verb}: {}", said.trim().replace('\n', " "));
+    Ok(())
+}
