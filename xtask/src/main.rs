@@ -41,7 +41,7 @@ enum Xtask {
     Rdma(Forwarded),
     /// Test soft RoCE between two virtual machines, over a network that loses packets.
     RdmaTwoVms(Forwarded),
-    /// Build a Debian package with the profile `dist`, and print its path.
+    /// Build a Debian package or an RPM with the profile `dist`, and print its path.
     Package(Forwarded),
     /// Check dependency direction, file lengths, leftovers, links and wording.
     Tidy,

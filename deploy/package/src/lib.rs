@@ -1,6 +1,9 @@
-//! `cargo xtask package`: a Debian package of the optimised binary, made of what lies in `deploy/`.
+//! `cargo xtask package`: a Debian package or an RPM of the optimised binary, made of what lies in `deploy/`.
 
 mod pgo;
+mod rpm;
+
+pub use rpm::make_rpm;
 
 use anyhow::{Context, ensure};
 use clap::Parser;
@@ -19,6 +22,9 @@ pub struct PackageArgs {
     /// Version of the package: that of the workspace unless given.
     #[arg(long, value_name = "VERSION")]
     version: Option<String>,
+    /// Build an RPM of the same files instead, for Enterprise Linux 9 and newer. It needs rpmbuild.
+    #[arg(long)]
+    rpm: bool,
     /// Take the program and the library that are in target/dist already.
     #[arg(long)]
     no_build: bool,
@@ -50,12 +56,9 @@ const FILES: &[(&str, &str, u32)] = &[
     ("ceph.conf", "usr/share/doc/kermes/examples/ceph.conf", 0o644),
     ("container/seccomp.json", "usr/share/doc/kermes/examples/seccomp.json", 0o644),
     ("debian/copyright", "usr/share/doc/kermes/copyright", 0o644),
-    ("debian/postinst", "DEBIAN/postinst", 0o755),
-    ("debian/prerm", "DEBIAN/prerm", 0o755),
-    ("debian/postrm", "DEBIAN/postrm", 0o755),
 ];
 const LIBRARY: &str = "libkermes_rbd.so";
-const SETTINGS: &str = "/etc/default/kermes\n";
+const SETTINGS: &str = "/etc/default/kermes";
 
 pub fn package(args: &PackageArgs) -> anyhow::Result<()> {
     match (args.no_build, args.no_pgo) {
@@ -64,7 +67,8 @@ pub fn package(args: &PackageArgs) -> anyhow::Result<()> {
         (false, false) => build_with_profile()?,
     }
     let version = args.version.as_deref().unwrap_or(env!("CARGO_PKG_VERSION"));
-    println!("{}", make(version)?.display());
+    let package = if args.rpm { make_rpm(version) } else { make(version) };
+    println!("{}", package?.display());
     Ok(())
 }
 
@@ -81,9 +85,8 @@ fn build_with_profile() -> anyhow::Result<()> {
     }
 }
 
-/// Packages the binary that is built, and says where the package is.
-pub fn make(version: &str) -> anyhow::Result<PathBuf> {
-    let directory = target().join("package");
+/// Lays out the files of both packages below `directory`, and returns their root.
+fn stage(directory: &Path) -> anyhow::Result<PathBuf> {
     let root = directory.join("root");
     let _ = std::fs::remove_dir_all(&root);
     let program = root.join("usr/bin/kermes");
@@ -102,12 +105,23 @@ pub fn make(version: &str) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(root.join("etc/ceph"))?;
     run(Command::new(&program).arg("help-files").arg(root.join("usr/share")))?;
     run(Command::new("sh").args(["-c", "gzip -9n usr/share/man/man1/*"]).current_dir(&root))?;
+    Ok(root)
+}
 
+/// Makes a Debian package of the binary that is built, and says where it is.
+pub fn make(version: &str) -> anyhow::Result<PathBuf> {
+    let directory = target().join("package");
+    let root = stage(&directory)?;
+    let program = root.join("usr/bin/kermes");
+    for script in ["postinst", "prerm", "postrm"] {
+        let bytes = std::fs::read(Path::new("deploy/debian").join(script)).context(script)?;
+        put(&root.join("DEBIAN").join(script), &bytes, 0o755)?;
+    }
     let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
     let control =
         control(version, &architecture, &libraries(&directory, &program)?, size_kib(&root)?)?;
     put(&root.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
-    put(&root.join("DEBIAN/conffiles"), SETTINGS.as_bytes(), 0o644)?;
+    put(&root.join("DEBIAN/conffiles"), format!("{SETTINGS}\n").as_bytes(), 0o644)?;
     let package = directory.join(format!("kermes_{version}_{architecture}.deb"));
     // Debian 12 reads zstd only in part; xz is what its own packages have.
     run(Command::new("dpkg-deb")
@@ -131,7 +145,7 @@ fn control(
         ("Maintainer", "The developers of Kermes <kermes@localhost>"),
         ("Installed-Size", &size_kib.to_string()),
         ("Depends", &format!("{libraries}, adduser, libblkid1")),
-        ("Recommends", "ceph-common"),
+        ("Recommends", "ceph-common, cryptsetup-bin"),
         ("Suggests", "ceph-mds, python3-cephfs, ibverbs-providers, librdmacm1"),
         ("Section", "admin"),
         ("Priority", "optional"),
