@@ -68,6 +68,8 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("package", |_| package::run()),
     ("page", |_| page::run()),
     ("pg-num", |_| pg_num::run()),
+    ("provision", |_| package::provision()),
+    ("provision-vm", |_| scripts::run_alone("tests/provision/encryption.sh", &[])),
     ("quorum", |_| quorum::run()),
     ("quorum-cut", |_| quorum::cut::run()),
     ("rdma-two-vms", |_| rdma_two::step()),

@@ -1,4 +1,4 @@
-//! Hosts for trying packages: systemd in a container each, with a network card, a disk and a root folder of
+//! Hosts for trying packages: systemd in a container each, with a network card, disks and a root folder of
 //! its own, which begins as this machine's and takes what is changed.
 
 use crate::cluster::{describe, has};
@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 const BOOT_PATIENCE: Duration = Duration::from_secs(90);
 const COMMAND_SECONDS: u32 = 180;
-/// What the manual calls the disk.
-const DISK: &str = "/dev/nvme0n1";
+/// A host's names for its disks. The manual uses the first.
+const DISKS: [&str; 3] = ["/dev/nvme0n1", "/dev/nvme1n1", "/dev/nvme2n1"];
 const DISK_BYTES: &str = "2G";
 /// Services of this machine, and its clusters, are not the hosts'.
 const EMPTY: &str = "
@@ -28,7 +28,7 @@ pub struct Host {
     /// Its root folder.
     pub root: PathBuf,
     net: String,
-    disk: String,
+    disks: Vec<String>,
     machine: Option<Machine>,
 }
 
@@ -92,13 +92,17 @@ impl Hosts {
              ip -n {switch} link set dev to-{name} master br0 up
              ip -n {net} address add 10.0.0.{number}/24 dev eth0
              ip -n {net} link set dev lo up
-             ip -n {net} link set dev eth0 up
-             truncate -s {DISK_BYTES} {at}/disk"
+             ip -n {net} link set dev eth0 up"
         ))?;
-        let disk = shell(&format!("losetup --find --show {at}/disk"))?;
-        // As udev does it.
-        shell(&format!("chgrp disk {disk}; chmod 660 {disk}"))?;
-        Ok(Host { name: name.into(), root: dir.join("root"), net, disk, machine: None })
+        // The group and the mode are those that udev gives.
+        let attach = |index| {
+            shell(&format!(
+                "truncate -s {DISK_BYTES} {at}/disk{index}; disk=$(losetup --find --show {at}/disk{index})
+                 chgrp disk $disk; chmod 660 $disk; echo $disk"
+            ))
+        };
+        let disks = (0..DISKS.len()).map(attach).collect::<Result<_, _>>()?;
+        Ok(Host { name: name.into(), root: dir.join("root"), net, disks, machine: None })
     }
 }
 
@@ -107,9 +111,9 @@ impl Drop for Hosts {
         let at = self.dir.display();
         for host in &mut self.all {
             host.cut_power();
-            let (root, net, disk) = (host.root.display(), &host.net, &host.disk);
+            let (root, net, disks) = (host.root.display(), &host.net, host.disks.join(" "));
             for end in [
-                format!("losetup --detach {disk}"),
+                format!("losetup --detach {disks}"),
                 format!("ip netns delete {net}"),
                 format!("umount {root}"),
             ] {
@@ -133,8 +137,8 @@ impl Host {
             .args(["--timezone=off", "--link-journal=no", "--system-call-filter=@aio @memlock"])
             .arg(format!("--hostname={}", self.name))
             .arg(format!("--network-namespace-path=/run/netns/{}", self.net))
-            .arg(format!("--bind={}", self.disk))
-            .arg(format!("--bind={}:{DISK}", self.disk))
+            .args(self.disks.iter().map(|disk| format!("--bind={disk}")))
+            .args(self.disks.iter().zip(DISKS).map(|(disk, name)| format!("--bind={disk}:{name}")))
             .arg("--directory")
             .arg(&self.root)
             .stdin(Stdio::null())
@@ -173,7 +177,8 @@ impl Host {
         let _ = machine.nspawn.wait();
     }
 
-    fn init(&self) -> anyhow::Result<&str> {
+    /// The ID of its process 1, whose namespaces `nsenter` can enter.
+    pub fn init(&self) -> anyhow::Result<&str> {
         Ok(&self.machine.as_ref().context("the host does not run")?.init)
     }
 

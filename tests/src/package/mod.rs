@@ -75,6 +75,24 @@ pub fn run() -> anyhow::Result<Outcome> {
     Ok(Outcome::Passed(format!("up in {took} s; upgraded while {objects} objects were written")))
 }
 
+/// Runs `tests/provision/hosts.py` on three hosts that have both packages of the test profile in /root.
+pub fn provision() -> anyhow::Result<Outcome> {
+    if let Some(why) = hosts::missing() {
+        return Ok(Outcome::Skipped(why));
+    }
+    let version = env!("CARGO_PKG_VERSION");
+    let packages = [("deb", packaging::make(version)?), ("rpm", packaging::make_rpm(version)?)];
+    let hosts = Hosts::up(&directory("provision"), 3)?;
+    let mut inits = Vec::new();
+    for host in &hosts.all {
+        for (kind, package) in &packages {
+            std::fs::copy(package, host.root.join(format!("root/kermes.{kind}")))?;
+        }
+        inits.push(host.init()?);
+    }
+    crate::scripts::run_alone("tests/provision/hosts.py", &inits)
+}
+
 fn follow_manual(hosts: &Hosts) -> anyhow::Result<()> {
     let blocks = blocks(&std::fs::read_to_string(MANUAL).context(MANUAL)?);
     ensure!(!blocks.is_empty(), "{MANUAL} has no commands");
@@ -143,7 +161,7 @@ fn upgrade(hosts: &Hosts) -> anyhow::Result<String> {
     let new = packaging::make(concat!(env!("CARGO_PKG_VERSION"), "+1"))?;
     let first = &hosts.all[0];
     let writer = first.start(WRITER)?;
-    for (id, host) in hosts.all.iter().enumerate() {
+    for host in &hosts.all {
         std::fs::copy(&new, host.root.join("root/new.deb"))?;
         let pids = "systemctl show -p MainPID --value 'kermes-*@*'";
         let before = host.ok(pids)?;
@@ -153,10 +171,14 @@ fn upgrade(hosts: &Hosts) -> anyhow::Result<String> {
             "the package should tell what to do: {said}"
         );
         ensure!(host.ok(pids)? == before, "installing the package has restarted daemons");
-        host.ok(&format!("systemctl restart kermes-mon@{}", host.name))?;
-        host.ok(&format!("systemctl restart kermes-osd@{id}"))?;
-        wait_healthy(first)?;
     }
+    let upgrades: Vec<_> =
+        hosts.all.iter().map(|host| host.start("kermes cluster upgrade")).collect();
+    for (id, (host, upgrade)) in hosts.all.iter().zip(upgrades).enumerate() {
+        let said = ended(upgrade?)?;
+        ensure!(said == format!("restarted: mon.{}, osd.{id}", host.name), "{said}");
+    }
+    wait_healthy(first)?;
     first.ok("touch end")?;
     ended(writer)
 }
@@ -164,7 +186,7 @@ fn upgrade(hosts: &Hosts) -> anyhow::Result<String> {
 fn ended(mut child: Child) -> anyhow::Result<String> {
     let mut text = String::new();
     child.stdout.take().context("a pipe")?.read_to_string(&mut text)?;
-    ensure!(child.wait()?.success(), "the client has failed: {text}");
+    ensure!(child.wait()?.success(), "a command has failed: {text}");
     Ok(text.trim().to_owned())
 }
 
