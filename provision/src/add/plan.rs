@@ -68,8 +68,10 @@ impl Resources {
     }
 }
 
-fn default_memory(_device: &Path) -> anyhow::Result<u64> {
-    Ok(types::options::find("osd_memory_target").expect("OSDs read it").default.parse()?)
+fn default_memory(device: &Path) -> anyhow::Result<u64> {
+    let option = types::options::find("osd_memory_target").expect("OSDs read it");
+    let share = storetool::Host::current().memory_share(device);
+    Ok(share.unwrap_or(0).max(option.default.parse()?))
 }
 
 pub fn print(plans: &[Plan], format: Format) {
