@@ -42,8 +42,8 @@ enum Of {
     Erasure,
     /// The fence, the leases, the reservations and the IDs of NVMe-oF gateways, and object maps.
     Nvmeof,
-    /// The withdrawal of a monitor whose disk is stuck.
-    Mon,
+    /// How slow and stuck OSDs and monitors are found and taken out of service.
+    Sick,
 }
 
 impl Of {
@@ -54,7 +54,7 @@ impl Of {
             Self::Osd => "xtask/testdata/mutants-osd.txt",
             Self::Erasure => "xtask/testdata/mutants-erasure.txt",
             Self::Nvmeof => "xtask/testdata/mutants-nvmeof.txt",
-            Self::Mon => "xtask/testdata/mutants-mon.txt",
+            Self::Sick => "xtask/testdata/mutants-sick.txt",
         }
     }
 
@@ -63,8 +63,7 @@ impl Of {
             Self::Seastore => "kermes-seastore",
             Self::Messenger => "kermes-messenger",
             Self::Osd => "kermes-osd",
-            Self::Mon => "kermes-mon",
-            Self::Erasure | Self::Nvmeof => "kermes-sim",
+            Self::Erasure | Self::Nvmeof | Self::Sick => "kermes-sim",
         }
     }
 
@@ -85,7 +84,12 @@ impl Of {
                 ("--package kermes-rbd --lib", "disk::"),
                 ("--package kermes-mon --test whole", "nvmeof::"),
             ],
-            Self::Mon => &[("--test whole", "stalls::")],
+            Self::Sick => &[
+                ("--package kermes-mon --lib", "sick::"),
+                ("--package kermes-mon --test whole", "stalls::"),
+                ("--package kermes-osd --lib", "node::"),
+                ("--test sim-tests", "sick::"),
+            ],
         }
     }
 }

@@ -329,7 +329,7 @@ pub const STEPS: &[Step] = &[
     Step::mutants("mutants-osd", "each broken rule of peering and replication fails a test"),
     Step::mutants("mutants-erasure", "each broken rule of erasure coding fails a test"),
     Step::mutants("mutants-nvmeof", "each broken rule of NVMe-oF gateways fails a test"),
-    Step::mutants("mutants-mon", "each broken rule for a monitor's stuck disk fails a test"),
+    Step::mutants("mutants-sick", "each broken rule for slow and stuck parts fails a test"),
 ];
 
 pub fn named(name: &str) -> anyhow::Result<&'static Step> {
