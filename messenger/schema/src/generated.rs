@@ -28059,6 +28059,8 @@ mod root {
             pub disk_available: u64,
             /// The field `store_bytes` in the table `MonStanding`
             pub store_bytes: u64,
+            /// The field `disk_delay_ms` in the table `MonStanding`
+            pub disk_delay_ms: u64,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -28075,6 +28077,7 @@ mod root {
                     disk_total: 0,
                     disk_available: 0,
                     store_bytes: 0,
+                    disk_delay_ms: 0,
                 }
             }
         }
@@ -28099,6 +28102,7 @@ mod root {
                 field_disk_total: impl ::planus::WriteAsDefault<u64, u64>,
                 field_disk_available: impl ::planus::WriteAsDefault<u64, u64>,
                 field_store_bytes: impl ::planus::WriteAsDefault<u64, u64>,
+                field_disk_delay_ms: impl ::planus::WriteAsDefault<u64, u64>,
             ) -> ::planus::Offset<Self> {
                 let prepared_name = field_name.prepare(builder);
                 let prepared_config = field_config.prepare(builder, &0);
@@ -28110,8 +28114,9 @@ mod root {
                 let prepared_disk_total = field_disk_total.prepare(builder, &0);
                 let prepared_disk_available = field_disk_available.prepare(builder, &0);
                 let prepared_store_bytes = field_store_bytes.prepare(builder, &0);
+                let prepared_disk_delay_ms = field_disk_delay_ms.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<24> =
+                let mut table_writer: ::planus::table_writer::TableWriter<26> =
                     ::core::default::Default::default();
                 if prepared_committed.is_some() {
                     table_writer.write_entry::<u64>(2);
@@ -28124,6 +28129,9 @@ mod root {
                 }
                 if prepared_store_bytes.is_some() {
                     table_writer.write_entry::<u64>(9);
+                }
+                if prepared_disk_delay_ms.is_some() {
+                    table_writer.write_entry::<u64>(10);
                 }
                 if prepared_name.is_some() {
                     table_writer.write_entry::<::planus::Offset<str>>(0);
@@ -28164,6 +28172,11 @@ mod root {
                             prepared_store_bytes
                         {
                             object_writer.write::<_, _, 8>(&prepared_store_bytes);
+                        }
+                        if let ::core::option::Option::Some(prepared_disk_delay_ms) =
+                            prepared_disk_delay_ms
+                        {
+                            object_writer.write::<_, _, 8>(&prepared_disk_delay_ms);
                         }
                         if let ::core::option::Option::Some(prepared_name) = prepared_name {
                             object_writer.write::<_, _, 4>(&prepared_name);
@@ -28225,6 +28238,7 @@ mod root {
                     self.disk_total,
                     self.disk_available,
                     self.store_bytes,
+                    self.disk_delay_ms,
                 )
             }
         }
@@ -28464,6 +28478,34 @@ mod root {
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9>
             MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
+            /// Setter for the [`disk_delay_ms` field](MonStanding#structfield.disk_delay_ms).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn disk_delay_ms<T10>(
+                self,
+                value: T10,
+            ) -> MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10)>
+            where
+                T10: ::planus::WriteAsDefault<u64, u64>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9) = self.0;
+                MonStandingBuilder((v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, value))
+            }
+
+            /// Sets the [`disk_delay_ms` field](MonStanding#structfield.disk_delay_ms) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn disk_delay_ms_as_default(
+                self,
+            ) -> MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, ::planus::DefaultValue)>
+            {
+                self.disk_delay_ms(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10>
+            MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10)>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [MonStanding].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonStanding>
@@ -28485,8 +28527,9 @@ mod root {
             T7: ::planus::WriteAsDefault<u64, u64>,
             T8: ::planus::WriteAsDefault<u64, u64>,
             T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAs<::planus::Offset<MonStanding>>
-            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10)>
         {
             type Prepared = ::planus::Offset<MonStanding>;
 
@@ -28507,8 +28550,9 @@ mod root {
             T7: ::planus::WriteAsDefault<u64, u64>,
             T8: ::planus::WriteAsDefault<u64, u64>,
             T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOptional<::planus::Offset<MonStanding>>
-            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10)>
         {
             type Prepared = ::planus::Offset<MonStanding>;
 
@@ -28532,13 +28576,14 @@ mod root {
             T7: ::planus::WriteAsDefault<u64, u64>,
             T8: ::planus::WriteAsDefault<u64, u64>,
             T9: ::planus::WriteAsDefault<u64, u64>,
+            T10: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOffset<MonStanding>
-            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+            for MonStandingBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<MonStanding> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9) = &self.0;
-                MonStanding::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9)
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10) = &self.0;
+                MonStanding::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10)
             }
         }
 
@@ -28618,6 +28663,14 @@ mod root {
                     self.0.access(9, "MonStanding", "store_bytes")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`disk_delay_ms` field](MonStanding#structfield.disk_delay_ms).
+            #[inline]
+            pub fn disk_delay_ms(&self) -> ::planus::Result<u64> {
+                ::core::result::Result::Ok(
+                    self.0.access(10, "MonStanding", "disk_delay_ms")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for MonStandingRef<'a> {
@@ -28637,6 +28690,7 @@ mod root {
                 f.field("disk_total", &self.disk_total());
                 f.field("disk_available", &self.disk_available());
                 f.field("store_bytes", &self.store_bytes());
+                f.field("disk_delay_ms", &self.disk_delay_ms());
                 f.finish()
             }
         }
@@ -28657,6 +28711,7 @@ mod root {
                     disk_total: ::core::convert::TryInto::try_into(value.disk_total()?)?,
                     disk_available: ::core::convert::TryInto::try_into(value.disk_available()?)?,
                     store_bytes: ::core::convert::TryInto::try_into(value.store_bytes()?)?,
+                    disk_delay_ms: ::core::convert::TryInto::try_into(value.disk_delay_ms()?)?,
                 })
             }
         }

@@ -244,6 +244,8 @@ pub struct Standing {
     /// By its clock.
     pub now: UTime,
     pub room: DiskRoom,
+    /// How long a write to its store takes. Releases before 0.4.0 report zero.
+    pub disk_delay: std::time::Duration,
     /// As `ceph versions` shows it; empty from release 0.1.0. It travels as the data segment.
     pub version: String,
 }
@@ -265,6 +267,7 @@ impl TypedMessage for Standing {
             disk_total: self.room.total,
             disk_available: self.room.available,
             store_bytes: self.room.store,
+            disk_delay_ms: self.disk_delay.as_millis() as u64,
         };
         build(&table, out);
     }
@@ -282,6 +285,7 @@ impl TypedMessage for Standing {
                 available: t.disk_available,
                 store: t.store_bytes,
             },
+            disk_delay: std::time::Duration::from_millis(t.disk_delay_ms),
             version: String::from_utf8_lossy(&data.into_bytes()).into_owned(),
         })
     }

@@ -56,6 +56,7 @@ fn what_monitors_say_to_each_other_arrives_as_it_was() {
     }
     let now = UTime { sec: 4, nsec: 5 };
     round_trip(Standing {
+        disk_delay: std::time::Duration::from_millis(5300),
         version: "ceph version 16.2.15 (kermes 0.2.0) pacific (stable)".into(),
         name: "a".into(),
         config: 1,

@@ -17,7 +17,6 @@ use messenger::messages::quorum::{Standing, Wish};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::SocketAddr;
-use std::time::Duration;
 use types::enc::{Decode, Encode};
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityAddr, EntityAddrVec, EntityKind};
@@ -98,7 +97,7 @@ impl Peers {
         let (theirs, mon) = (Standing::from_message(msg)?, &mut cx.services.mon);
         mon.clocks.on_time(&theirs.name, theirs.now, cx.now.wall);
         mon.rooms.insert(theirs.name.clone(), theirs.room);
-        cx.log.on_disk_report(cx.now.mono, &theirs.name, Duration::from_millis(msg.tid));
+        cx.log.on_disk_report(cx.now.mono, &theirs.name, theirs.disk_delay);
         mon.levels.insert(theirs.name.clone(), msg.version);
         mon.hosts.insert(theirs.name.clone(), Decode::from_slice(&msg.middle).unwrap_or_default());
         mon.versions.insert(theirs.name, theirs.version);
@@ -198,8 +197,7 @@ pub fn note_stuck_disks(cx: &mut Context) {
     cx.services.mon.stuck_disks = stuck.map(|(name, delay)| (name.clone(), delay)).collect();
 }
 
-/// Sends this monitor's name, version and position in the log. The transaction ID of the message is the delay of its disk in
-/// milliseconds, which is 0 from releases before 0.4.0.
+/// Sends this monitor's name, version and position in the log.
 pub fn send_standing(cx: &mut Context, conn: ConnId) {
     let mon = &cx.services.mon;
     let standing = Standing {
@@ -210,11 +208,11 @@ pub fn send_standing(cx: &mut Context, conn: ConnId) {
         fsid: mon.map.fsid,
         now: cx.now.wall,
         room: mon.room(),
+        disk_delay: cx.log.disks().delay(cx.now.mono),
         version: crate::VERSION.to_owned(),
     };
     let middle = mon.hosts.get(&mon.name).map(Encode::to_vec).unwrap_or_default().into();
-    let delay_ms = cx.log.disks().delay(cx.now.mono).as_millis() as u64;
-    cx.send(conn, Message { middle, ..standing.into_message(delay_ms) });
+    cx.send(conn, Message { middle, ..standing.into_message(0) });
 }
 
 fn own_socket(cx: &Context) -> Option<SocketAddr> {
