@@ -32,11 +32,13 @@ fails() { # REASON COMMAND..
 }
 # Runs a command to its end, and kills it each time that it begins a second step.
 killed() {
-    local code=137
+    local code=137 line=2
     while ((code == 137)); do
         code=0
         : >steps
-        strace -o /dev/null -P /root/steps -e trace=write -e inject=write:signal=KILL:when=2 "$@" 2>>steps || code=$?
+        strace -o /dev/null -P /root/steps -e trace=write -e "inject=write:signal=KILL:when=$line" "$@" 2>>steps || code=$?
+        # A run that has only waited gets one more line next time.
+        if grep -qv '^waiting' steps; then line=2; else line=$((line + 1)); fi
         cat steps
     done 2>/dev/null
     ((code == 0))
