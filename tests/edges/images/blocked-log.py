@@ -2,14 +2,12 @@
 
 import contextlib
 import os
-import select
-import signal
 import subprocess
 from pathlib import Path
 
 from _clients import connect
 from _nvme import Disk, Target
-from harness import PATIENCE, until
+from harness import Cluster, until
 
 import rbd
 
@@ -24,12 +22,7 @@ os.set_blocking(writer, True)
 
 
 def restart(name):
-    pid = int((PIDS / f"{name}.pid").read_text())
-    words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
-    handle = os.pidfd_open(pid)
-    os.kill(pid, signal.SIGTERM)
-    assert select.select([handle], [], [], PATIENCE)[0], f"{name} does not exit"
-    daemon = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=writer)
+    daemon = subprocess.Popen(Cluster().stop(name), stdout=subprocess.DEVNULL, stderr=writer)
     (PIDS / f"{name}.pid").write_text(f"{daemon.pid}\n")
 
 
