@@ -15,7 +15,7 @@ use messenger::messages::sickness::{Condition, Finding, Findings, Symptom};
 use proptest::prelude::*;
 use schema::Builder;
 use types::enc::DecodeError;
-use types::{Epoch, HObject};
+use types::{Epoch, HObject, OsdId};
 
 #[test]
 fn every_kind_round_trips() {
