@@ -4,6 +4,7 @@
 //! replication, and [`ops`] what a request does to an object. `shard` passes each input to the part that handles it:
 //! `request`, `backend`, `recovery`, `scrub`, `snaps` or `audit`. `context` has what those parts share.
 
+mod ack_times;
 mod audit;
 pub mod auth;
 pub mod backend;

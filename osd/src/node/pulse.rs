@@ -1,7 +1,7 @@
 //! The pulse that each core sends to core 0. It shows that the core runs, and says what it has done since the last one.
 
 use super::device::Device;
-use crate::context::AckTimesByOsd;
+use crate::ack_times::AckTimesByOsd;
 use crate::observe::Average;
 use crate::shard::Shard;
 use std::time::Duration;

@@ -2,6 +2,7 @@
 //! operations that took longest. All of it is bounded when it is made.
 
 use super::stage::{KINDS, Kind, STAGES, Stage, Stamps, Track};
+use crate::ack_times::AckTimesByOsd;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -203,7 +204,7 @@ pub struct Recorder {
     pub probes: Option<Rc<dyn StageProbes>>,
     pub tracking: Tracking,
     /// Since the core has last passed them on.
-    pub ack_times: crate::context::AckTimesByOsd,
+    pub ack_times: AckTimesByOsd,
     stats: Stats,
     /// As the input at hand came: what happens in a turn happens then.
     pub now: Now,

@@ -3,7 +3,6 @@
 //! `effects.rs` performs the state machine's effects, `acks.rs` sends a replica's acknowledgements, `ack_times.rs`
 //! compares them at the primary, and `index.rs` adds to the clone index.
 
-pub mod ack_times;
 mod acks;
 mod effects;
 mod index;
@@ -70,7 +69,7 @@ struct IntervalState {
     refusal_logged: bool,
     list_failure_logged: bool,
     chores: Chores,
-    timed_write: ack_times::TimedWrite,
+    timed_write: crate::ack_times::TimedWrite,
 }
 
 /// The background tasks that a PG has in one interval, and how far trimming has come.

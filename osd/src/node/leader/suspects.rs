@@ -3,7 +3,7 @@
 //! A peer whose heartbeats or device requests take much longer than those of others is a *suspect*. It gets more heartbeats,
 //! or probes its device. If the difference is confirmed and no load explains it, it is a finding for the monitors.
 
-use crate::context::{AckTimes, AckTimesByOsd};
+use crate::ack_times::{AckTimes, AckTimesByOsd};
 use maps::OsdMap;
 use messenger::messages::sickness::{Condition, Finding, Symptom};
 use std::collections::{BTreeMap, VecDeque};
