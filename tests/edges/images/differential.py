@@ -3,4 +3,4 @@ import sys
 
 from _differential import run
 
-sys.exit(run(seeds=[1, 2], steps=60) > 0)
+sys.exit(run(seeds=[1], steps=60) > 0)

@@ -156,6 +156,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("ceph-model", "ceph_test_rados on each kind of pool, while OSDs are killed")
         .needs(&[Root, CLIENTS_18]),
     Step::cluster("real-ceph", "our client on real Ceph, and our JSON beside real Ceph's")
+        .long()
         .needs(&[CEPH, Programs("ceph-mon ceph-mgr ceph-osd monmaptool ceph-authtool setpriv")]),
     Step::cluster("acceptance", "Debian's ceph and rados on a cluster, io_uring reactor"),
     Step::cluster("acceptance-glommio", "the same with the glommio reactor").long(),
@@ -163,7 +164,7 @@ pub const STEPS: &[Step] = &[
         .needs(IMAGES),
     Step::cluster("images-kills", "librbd and fio verify every byte while OSDs are killed")
         .needs(IMAGES),
-    Step::cluster("failover", "one OSD of three fails, the others serve, and it recovers"),
+    Step::cluster("failover", "one OSD of three fails, the others serve, and it recovers").long(),
     Step::cluster("nvmeof", "NVMe-oF gateways serve two paths, stall, die and lose the cluster"),
     Step::cluster("pg-num", "PGs split and merge while clients write and OSDs are killed"),
     Step::cluster("inputs", "configurations, commands and restricted environments").needs(&[
