@@ -24,12 +24,12 @@ with contextlib.ExitStack() as cleanup:
         pass
     for name in "abc":
         data = DIR / f"mon.{name}"
-        shutil.move(data, name)
+        shutil.move(data, f"{name}.saved")
         data.mkdir()
         run("mkfs.ext4", "-q", f"{name}.img", "256M")
         run("mount", "-o", "loop", f"{name}.img", data)
         cleanup.callback(run, "umount", data)
-        shutil.copytree(name, data, dirs_exist_ok=True)
+        shutil.copytree(f"{name}.saved", data, dirs_exist_ok=True)
     cleanup.enter_context(cluster)
     client = cluster.connect(rados_osd_op_timeout=str(PATIENCE))
     pool = cleanup.enter_context(client.open_ioctx("p"))
