@@ -1,4 +1,4 @@
-"""_writer.py THREADS PAUSE: appends to objects of the pool rbd and verifies them, until standard input ends.
+"""_writer.py PAUSE POOL..: appends to objects, with a thread for each pool, and verifies them, until standard input ends.
 
 For each line of input it prints the number of writes and the longest one in milliseconds, since the line before.
 """
@@ -18,7 +18,7 @@ waits = []
 
 def write(pool, name):
     expected = {f"{name}-{n}": b"" for n in range(16)}
-    while not ending.wait(float(sys.argv[2])):
+    while not ending.wait(float(sys.argv[1])):
         # An append shows a write that was lost as well as one that was applied twice.
         key, data, begin = random.choice(list(expected)), random.randbytes(64), time.monotonic()
         pool.append(key, data)
@@ -35,8 +35,8 @@ def fail(hook):
 
 
 threading.excepthook = fail
-with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx("rbd") as pool:
-    threads = [threading.Thread(target=write, args=(pool, f"{os.getpid()}-{n}")) for n in range(int(sys.argv[1]))]
+with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster:
+    threads = [threading.Thread(target=write, args=(cluster.open_ioctx(pool), f"{os.getpid()}-{n}")) for n, pool in enumerate(sys.argv[2:])]
     for thread in threads:
         thread.start()
     for _ in sys.stdin:

@@ -7,6 +7,7 @@ kermes.deb and kermes.rpm in /root. tests/src/package/hosts.rs makes them.
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -239,10 +240,14 @@ def removing():
     assert on("a", f"kermes osd add --dry-run {THIRD} >/dev/null; kermes osd remove 3") == "there is no osd.3"
 
 
-def ansible():
-    """The role makes a cluster of bare hosts, and then changes nothing."""
+def make_bare():
     wipe = f"for disk in {FIRST} {SECOND} {THIRD}; do blkdiscard --force $disk; done"
     on_all(lambda host: on(host, f"dpkg --purge kermes; rm -rf /var/lib/kermes /etc/ceph; {wipe}"))
+
+
+def ansible():
+    """The role makes a cluster of bare hosts, and then changes nothing."""
+    make_bare()
     with tempfile.TemporaryDirectory() as scratch:
         variables = {
             "kermes_package": shutil.copy(root("a") / "root/kermes.deb", scratch),
@@ -266,6 +271,36 @@ def ansible():
     assert [osd["up"] for osd in osds().values()] == [1, 1, 1] and len(ceph("quorum_status")["quorum"]) == 3
 
 
+def released():
+    """Makes a cluster with the program, the unit and the manual of 0.3.0. It has a replicated and an erasure-coded pool."""
+    make_bare()
+    unit = "/usr/lib/systemd/system/kermes-osd@.service"
+    on_all(lambda host: on(host, f"dpkg --install kermes.deb; sed -i /ExecStartPre/d {unit}; systemctl daemon-reload; mkdir -p /etc/ceph"))
+    for host in "abc":
+        shutil.copy(Path(os.environ["KERMES_RELEASES"], "3076fe0/kermes"), root(host) / "usr/bin/kermes")
+    manual = subprocess.check_output(["git", "-C", HERE, "show", "3076fe0:docs/install.md"], text=True)
+    for hosts, script in re.findall(r"^```sh ([abc ]+)\n(.*?)^```", manual, re.DOTALL | re.MULTILINE)[1:]:
+        for host in hosts.split():
+            if not (root(host) / "etc/ceph/ceph.conf").exists() and host != "a":
+                shutil.copytree(root("a") / "etc/ceph", root(host) / "etc/ceph", dirs_exist_ok=True)
+            on(host, script)
+    on("a", "ceph osd erasure-code-profile set small k=2 m=1; ceph osd pool create coded 8 8 erasure small")
+    on("a", "ceph osd pool set coded allow_ec_overwrites true; ceph osd pool application enable coded rbd")
+    wait_until_clean()
+    assert all("kermes 0.3.0" in version for version in ceph("versions")["overall"])
+
+
+def upgrading_released():
+    before = settings()
+    on_all(lambda host: on(host, "dpkg --install kermes.deb"))
+    for host, said in zip("abc", on_all(lambda host: on(host, UPGRADE)), strict=True):
+        assert said.startswith(f"restarted: mon.{host}, osd."), said
+    ((version, daemons),) = ceph("versions")["overall"].items()
+    assert on("a", "kermes --version").split()[1] in version and daemons >= 6, (version, daemons)
+    assert settings() == before
+    wait_until_clean()
+
+
 def run(*parts, after=lambda: None):
     for part in parts:
         if part.__name__ in sys.argv[4:] or not sys.argv[4:]:
@@ -274,9 +309,9 @@ def run(*parts, after=lambda: None):
             after()
 
 
-def under_load(*parts):
+def under_load(pools, *parts):
     shutil.copy(HERE / "_writer.py", root("a") / "root")
-    writer = subprocess.Popen(entering("a", "exec /usr/bin/python3 _writer.py 1 0.1")[2:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    writer = subprocess.Popen(entering("a", f"exec /usr/bin/python3 _writer.py 0.1 {pools}")[2:], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def has_progressed():
         print(file=writer.stdin, flush=True)
@@ -291,6 +326,8 @@ def under_load(*parts):
 
 run(rpm, monitors, refusals, disks)
 if on("a", "ls /etc/systemd/system/*.wants/kermes-osd@* || true"):
-    under_load(other_names, moving, replacing, upgrading, failing, removing)
-run(ansible)
+    under_load("rbd", other_names, moving, replacing, upgrading, failing, removing)
+run(ansible, released)
+if "released" in sys.argv[4:] or not sys.argv[4:]:
+    under_load("rbd coded", upgrading_released)
 print("all commands survive a kill at each step")
