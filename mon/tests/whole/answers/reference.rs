@@ -87,7 +87,7 @@ fn command_section(
             None => assert!(ours.contains_key(words), "{scope}: implement or refuse `{words}`"),
         }
     }
-    let mut out = String::from("| command | status | difference |\n| --- | --- | --- |\n");
+    let (mut supported, mut different, mut added) = (String::new(), String::new(), String::new());
     for (words, arguments) in ours.iter().filter(|(words, _)| refusal(words).is_none()) {
         let difference = differences.remove(words);
         for name in ceph.get(words).into_iter().flat_map(|names| names.split_whitespace()) {
@@ -96,16 +96,20 @@ fn command_section(
                 "`{words}` lacks Ceph's argument {name}: add it, or explain in differences-{scope}.txt"
             );
         }
-        let status = match (ceph.contains_key(words), &difference) {
-            (false, _) => "Kermes only",
-            (true, Some(_)) => "different",
-            (true, None) => "supported",
-        };
-        let (usage, difference) = (usage(words, arguments), cell(&difference.unwrap_or_default()));
-        writeln!(out, "| `{usage}` | {status} | {difference} |").unwrap();
+        let usage = usage(words, arguments);
+        match difference {
+            Some(text) => writeln!(different, "| `{usage}` | {} |", cell(&text)).unwrap(),
+            None if ceph.contains_key(words) => writeln!(supported, "{usage}").unwrap(),
+            None => writeln!(added, "{usage}").unwrap(),
+        }
     }
     assert!(differences.is_empty(), "{scope}: differences of no command: {differences:?}");
-    out += "\nThese commands are refused:\n\n| reason | commands |\n| --- | --- |\n";
+    let mut out = format!(
+        "### Supported\n\n```\n{supported}```\n\n\
+         ### Different\n\n| command | difference |\n| --- | --- |\n{different}\n\
+         ### Added by Kermes\n\n```\n{added}```\n\n\
+         ### Refused\n\n| reason | commands |\n| --- | --- |\n"
+    );
     for (why, commands) in refused {
         writeln!(out, "| {why} | {} |", commands.join(", ")).unwrap();
     }
