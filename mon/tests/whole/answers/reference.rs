@@ -288,10 +288,20 @@ fn every_option_of_ceph_that_the_code_names_is_on_the_page() {
     }
 }
 
-/// A table of the metrics in Prometheus's text format.
+/// The description of a metric's row. The metrics of PG states share one, and so do those of flags.
+fn shared_help(help: &str) -> &str {
+    if help.starts_with("Placement groups whose state includes ") {
+        "Placement groups whose state includes the one in the metric's name."
+    } else if help.starts_with("1 while the flag ") {
+        "1 while the flag in the metric's name is set."
+    } else {
+        help
+    }
+}
+
+/// A table of the metrics in Prometheus's text format. Those that differ only in name share a row.
 fn metrics_table(exposition: &str) -> String {
-    let mut out =
-        String::from("| metric | type | labels | description |\n| --- | --- | --- | --- |\n");
+    let mut rows = Vec::<(String, String)>::new();
     for metric in exposition.split("# HELP ").skip(1) {
         let mut lines = metric.lines();
         let (name, help) = lines.next().and_then(|line| line.split_once(' ')).expect("a help line");
@@ -300,7 +310,16 @@ fn metrics_table(exposition: &str) -> String {
         let labels =
             sample[..sample.len() - 1].iter().filter_map(|text| text.rsplit([',', '{']).next());
         let labels = labels.collect::<Vec<_>>().join(", ");
-        writeln!(out, "| `{name}` | {kind} | {labels} | {} |", cell(help)).unwrap();
+        let rest = format!("{kind} | {labels} | {}", cell(shared_help(help)));
+        match rows.iter().position(|(_, other)| *other == rest) {
+            Some(at) => write!(rows[at].0, ", `{name}`").unwrap(),
+            None => rows.push((format!("`{name}`"), rest)),
+        }
+    }
+    let mut out =
+        String::from("| metric | type | labels | description |\n| --- | --- | --- | --- |\n");
+    for (names, rest) in rows {
+        writeln!(out, "| {names} | {rest} |").unwrap();
     }
     out
 }
@@ -317,7 +336,8 @@ fn every_metric_is_listed() {
     let files = with_files.split("# HELP ").filter(is_of_files);
     let files: String = files.map(|metric| format!("# HELP {metric}")).collect();
     let with_gateways = crate::nvmeof::metrics();
-    let nvmeof = with_gateways.find("# HELP kermes_nvmeof").map_or("", |at| &with_gateways[at..]);
+    let nvmeof = with_gateways.split("# HELP ").filter(|text| text.starts_with("kermes_nvmeof"));
+    let nvmeof: String = nvmeof.map(|metric| format!("# HELP {metric}")).collect();
     let osd = std::fs::read_to_string(in_crate("../osd/testdata/metrics.txt"))
         .expect("the OSD's metrics");
     let page = format!(
@@ -328,7 +348,7 @@ fn every_metric_is_listed() {
          ## From each OSD\n\n{}\nAn OSD that uses RDMA adds [`kermes_rdma_*`](../rdma.md#metrics).\n",
         metrics_table(&monitor),
         metrics_table(&files),
-        metrics_table(nvmeof),
+        metrics_table(&nvmeof),
         metrics_table(&osd),
     );
     check_page("metrics.md", &page);
