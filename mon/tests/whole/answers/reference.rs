@@ -238,7 +238,7 @@ fn every_option_has_a_description_and_every_number_a_unit() {
             writeln!(clients, "| {cells} | {central} | {description} |").unwrap();
             continue;
         }
-        let changes = if option.when == When::AnyTime { "at run time" } else { "at start" };
+        let changes = if option.when == When::AnyTime { "yes" } else { "no" };
         let readers = [(By::MON, "mon"), (By::OSD, "osd"), (By::CLIENTS, "clients")].into_iter();
         let readers: Vec<_> =
             readers.filter(|(by, _)| option.by.meets(*by)).map(|(_, n)| n).collect();
@@ -248,14 +248,14 @@ fn every_option_has_a_description_and_every_number_a_unit() {
     let page = format!(
         "# Options\n\n\
          These options take effect. Kermes also accepts, checks and stores the other options of Ceph 16, 18 and 20, and passes\n\
-         it on to Ceph's clients, metadata servers and gateways, which use theirs as they do with Ceph.\n\n\
+         them on to Ceph's clients, metadata servers and gateways, which use theirs as they do with Ceph.\n\n\
          The later source wins: default, `ceph config set`, ceph.conf, `ceph tell DAEMON config set`. Within\n\
          `ceph config set` the more specific section wins: `global`, `client`, `client.rgw`, `client.rgw.host1`. Within a\n\
          section, a mask for a nearer bucket wins (`osd/host:a` over `osd/rack:r1`), then one for a class (`osd/class:ssd`).\n\n\
          Sizes take binary units (`64K` is 65536), other integers decimal ones (`64K` is 64000).\n\n\
          ## Monitors and OSDs\n\n\
-         An option that changes *at start* is read from ceph.conf or the command line only.\n\n\
-         | option | default | unit | allowed | changes | read by | description |\n\
+         An option that cannot change at run time is read at the start, from ceph.conf or the command line only.\n\n\
+         | option | default | unit | allowed | changes at run time | read by | description |\n\
          | --- | --- | --- | --- | --- | --- | --- |\n\
          {daemons}\n\
          ## Kermes's clients\n\n\
