@@ -6,9 +6,6 @@ import subprocess
 from pathlib import Path
 
 REFERENCE = Path(__file__).parents[3] / "docs/reference/programs.md"
-ROW = re.compile(
-    r"^\| (?:`(rados|rbd) (.+?)`)? \| (\w*) \|.*\| (?:`(.+)`)? \|$", re.MULTILINE
-)
 # The arguments of the refused commands, where they are more than an object.
 ARGUMENTS = {
     "set-redirect": "o --target-pool rbd target",
@@ -20,6 +17,11 @@ ARGUMENTS = {
 
 def run(*command):
     return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def quoted(program, text):
+    """Returns the commands of a program that stand between backticks, without its name."""
+    return set(re.findall(rf"`{program} ([^`]+)`", text))
 
 
 def rados_commands():
@@ -44,23 +46,25 @@ def kermes_commands(*words):
 
 
 def main():
-    rows = ROW.findall(REFERENCE.read_text())
+    page = REFERENCE.read_text()
     for program, commands in (("rados", rados_commands()), ("rbd", rbd_commands())):
-        listed = {command for name, command, _, _ in rows if name == program}
+        listed = quoted(program, page)
         assert listed == commands, f"{program}: {sorted(listed ^ commands)}"
-    listed = {ours for *_, ours in rows if ours}
+    listed = {f"kermes {command}" for command in quoted("kermes", page)}
     commands = kermes_commands("rados") | kermes_commands("rbd")
     assert listed == commands, sorted(listed ^ commands)
 
     for name in ("o", "target"):
         assert run("rados", "-p", "rbd", "put", name, __file__).returncode == 0
-    for program, command, status, _ in rows:
-        if status == "refused":
+    refused = page.partition("\n## Refused\n")[2]
+    assert quoted("rados", refused), "the page lists no refused commands"
+    for program in ("rados", "rbd"):
+        for command in sorted(quoted(program, refused)):
             done = run(
                 program, "-p", "rbd", command, *ARGUMENTS.get(command, "o").split()
             )
             assert done.returncode and "(95)" in done.stderr, (command, done.stderr)
-    print(f"the reference has all {len(rows)} commands")
+    print("the reference has all commands")
 
 
 if __name__ == "__main__":
