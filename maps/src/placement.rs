@@ -47,8 +47,12 @@ impl Mapping {
     }
 
     /// The OSDs that keep the PG, and serve it once they are up to date: the held set, or else the up set.
-    pub fn home(&self) -> &[i32] {
+    pub fn keepers(&self) -> &[i32] {
         if self.held.is_empty() { &self.up } else { &self.held }
+    }
+    #[deprecated = "renamed to `keepers`"]
+    pub fn home(&self) -> &[i32] {
+        self.keepers()
     }
     /// Every OSD that the map names for the PG. One may come several times.
     pub fn named_osds(&self) -> impl Iterator<Item = OsdId> + '_ {
@@ -139,9 +143,16 @@ impl OsdMap {
         self.pools.get(&pg.pool).is_some_and(|pool| pool.seed_of_hash(hash) == pg.seed)
     }
 
-    /// The PG whose store shard `pg` has in every OSD ([`crate::PgPool::home_seed`]).
+    #[deprecated = "renamed to `shard_root_of`"]
     pub fn home_of(&self, pg: PgId) -> PgId {
-        self.pools.get(&pg.pool).map_or(pg, |pool| PgId { seed: pool.home_seed(pg.seed), ..pg })
+        self.shard_root_of(pg)
+    }
+
+    /// The PG whose store shard `pg` has in every OSD ([`crate::PgPool::shard_root_seed`]).
+    pub fn shard_root_of(&self, pg: PgId) -> PgId {
+        self.pools
+            .get(&pg.pool)
+            .map_or(pg, |pool| PgId { seed: pool.shard_root_seed(pg.seed), ..pg })
     }
 
     /// Where `pg` lies. Empty for a pool or PG that does not exist.
@@ -329,8 +340,13 @@ impl OsdMap {
         }
     }
 
-    /// Where `pg` is kept while all its OSDs are up: on its held set, or else where CRUSH and the upmaps put it.
+    #[deprecated = "renamed to `pg_to_keepers`"]
     pub fn pg_to_home(&self, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
+        self.pg_to_keepers(pg, scratch)
+    }
+
+    /// Where `pg` is kept while all its OSDs are up: on its held set, or else where CRUSH and the upmaps put it.
+    pub fn pg_to_keepers(&self, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
         match self.pg_temp_of(pg).held {
             [] => self.pg_to_wanted(pg, scratch),
             held => held.to_vec(),

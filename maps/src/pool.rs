@@ -130,8 +130,8 @@ pub struct StretchPool {
     pub mandatory_member: i32,
 }
 
-/// Among the properties of a pool, which Ceph keeps and does not look at: see [`PgPool::home_seed`].
-const HOME_PG_NUM: &str = "kermes_home_pg_num";
+/// Among the properties of a pool, which Ceph keeps and does not look at: see [`PgPool::shard_root_seed`].
+const ROOT_PG_NUM: &str = "kermes_home_pg_num";
 
 /// `pg_pool_t`.
 ///
@@ -296,11 +296,16 @@ impl PgPool {
         stable_mod(hash, self.pg_num, pg_mask(self.pg_num))
     }
 
+    #[deprecated = "renamed to `shard_root_seed`"]
+    pub fn home_seed(&self, seed: u32) -> u32 {
+        self.shard_root_seed(seed)
+    }
+
     /// The PG with which this one shares a store shard in every OSD: itself, or the one that it was split from when the
     /// pool had fewer PGs than OSDs have store shards.
-    pub fn home_seed(&self, seed: u32) -> u32 {
-        let home = || self.properties.get(HOME_PG_NUM)?.parse().ok();
-        match home().filter(|pg_num| *pg_num > 0) {
+    pub fn shard_root_seed(&self, seed: u32) -> u32 {
+        let roots = || self.properties.get(ROOT_PG_NUM)?.parse().ok();
+        match roots().filter(|pg_num| *pg_num > 0) {
             Some(pg_num) => parent_seed(seed, pg_num),
             None => seed,
         }
@@ -309,8 +314,8 @@ impl PgPool {
     /// From now on the pool has `pg_num` PGs, more than before. `store_shards`: of the OSD that has most.
     pub fn grow(&mut self, pg_num: u32, store_shards: u32) {
         // Otherwise the rule of `types::shard` has children with their parents already.
-        if self.pg_num < store_shards && !self.properties.contains_key(HOME_PG_NUM) {
-            self.properties.insert(HOME_PG_NUM.into(), self.pg_num.to_string());
+        if self.pg_num < store_shards && !self.properties.contains_key(ROOT_PG_NUM) {
+            self.properties.insert(ROOT_PG_NUM.into(), self.pg_num.to_string());
         }
         self.pg_num = pg_num;
         self.pg_num_pending = pg_num;
@@ -324,14 +329,15 @@ impl PgPool {
         // Where a pool has at least as many PGs as there are shards, a PG has the shard of its parent.
         (fewer.pg_num..more.pg_num.min(store_shards)).all(|seed| {
             let parent = parent_seed(seed, fewer.pg_num);
-            more.home_seed(seed) % store_shards == fewer.home_seed(parent) % store_shards
+            more.shard_root_seed(seed) % store_shards
+                == fewer.shard_root_seed(parent) % store_shards
         })
     }
 
     /// The fewest PGs that merges can leave: the two of a pair must lie in one store shard.
     pub fn pg_num_least(&self, store_shards: u32) -> u32 {
-        let home = self.properties.get(HOME_PG_NUM).and_then(|text| text.parse().ok());
-        home.unwrap_or(u32::MAX).min(store_shards).min(self.pg_num).max(1)
+        let roots = self.properties.get(ROOT_PG_NUM).and_then(|text| text.parse().ok());
+        roots.unwrap_or(u32::MAX).min(store_shards).min(self.pg_num).max(1)
     }
 
     /// From `epoch` on the PGs that are merged to leave `pg_num` take no requests.
@@ -465,7 +471,7 @@ mod tests {
                     let before = pool.clone();
                     pool.grow(after, shards as u32);
                     let place = |pool: &PgPool, seed| {
-                        shard_of(PgId { pool: PoolId(4), seed: pool.home_seed(seed) }, shards)
+                        shard_of(PgId { pool: PoolId(4), seed: pool.shard_root_seed(seed) }, shards)
                     };
                     for seed in 0..after {
                         let parent = parent_seed(seed, before.pg_num);

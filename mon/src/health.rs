@@ -279,7 +279,7 @@ fn pg_lines(s: &Services, test: impl Fn(u64) -> bool) -> Vec<String> {
 /// Names the OSDs that an erasure-coded PG below its `min_size` is missing.
 fn missing_positions(map: &OsdMap, pg: PgId) -> Option<String> {
     let pool = map.pool(pg.pool).filter(|pool| !pool.is_replicated())?;
-    let wanted = map.pg_to_home(pg, &mut maps::Scratch::new());
+    let wanted = map.pg_to_keepers(pg, &mut maps::Scratch::new());
     let missing = |position: usize| match wanted.get(position) {
         None | Some(&OSD_NONE) => Some(format!("CRUSH finds no OSD for position {position}")),
         Some(&osd) => map.is_down(OsdId(osd as u32)).then(|| format!("osd.{osd} is down")),

@@ -226,7 +226,7 @@ impl MapView for View {
             Some(Member { osd, up_from })
         };
         let mut mapping = Mapping {
-            up: found.home().iter().filter_map(member).collect(),
+            up: found.keepers().iter().filter_map(member).collect(),
             acting: found.acting.iter().filter_map(member).collect(),
             primary: found.primary(),
             size: pool.size as u32,
@@ -243,8 +243,8 @@ impl MapView for View {
         if let Some((k, m)) = pool.erasure_shape() {
             let log = |set: &[i32]| set.iter().take(m + 1).filter_map(member).collect();
             mapping.positions =
-                (0..k + m).map(|at| found.home().get(at).and_then(member)).collect();
-            (mapping.up, mapping.acting) = (log(found.home()), log(&found.acting));
+                (0..k + m).map(|at| found.keepers().get(at).and_then(member)).collect();
+            (mapping.up, mapping.acting) = (log(found.keepers()), log(&found.acting));
             mapping.primary = mapping.primary.filter(|primary| mapping.contains(*primary));
             mapping.size = m as u32 + 1;
             // With `min_size` positions, at least this many are log positions. With fewer, no number suffices.

@@ -129,8 +129,8 @@ pub fn shard_of_pg(readers: &Readers, superblock: Superblock, pg: PgId) -> Resul
         }
     }
     let mut first = Shard::mount(readers, superblock, 0, Mode::Look)?;
-    let home = first.look(osd::boot::stored_map)?.map_or(pg, |map| map.home_of(pg));
-    Ok(shard_of(home, superblock.shards))
+    let root = first.look(osd::boot::stored_map)?.map_or(pg, |map| map.shard_root_of(pg));
+    Ok(shard_of(root, superblock.shards))
 }
 
 impl<'a> Shard<'a> {

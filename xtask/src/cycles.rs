@@ -49,11 +49,11 @@ fn imports(sources: &[(&Path, String)]) -> Imports {
         |file: &Path| Some(Path::new(file.iter().next()?).file_stem()?.to_str()?.to_owned());
     let is_root = |module: &str| matches!(module, "lib" | "main");
     // Each name in the crate's root, and the module that defines it.
-    let mut homes: BTreeMap<String, String> = BTreeMap::new();
+    let mut owners: BTreeMap<String, String> = BTreeMap::new();
     for module in sources.iter().filter_map(|(file, _)| module_of(file)).filter(|m| !is_root(m)) {
-        homes.insert(module.clone(), module);
+        owners.insert(module.clone(), module);
     }
-    let modules: BTreeSet<String> = homes.keys().cloned().collect();
+    let modules: BTreeSet<String> = owners.keys().cloned().collect();
     for (_, text) in sources.iter().filter(|(file, _)| module_of(file).is_some_and(|m| is_root(&m)))
     {
         for statement in code(text).split("use ").skip(1).filter_map(|rest| rest.split(';').next())
@@ -61,7 +61,7 @@ fn imports(sources: &[(&Path, String)]) -> Imports {
             let mut names = words(statement).filter(|word| *word != "crate");
             if let Some(module) = names.next().filter(|name| modules.contains(*name)) {
                 for name in names {
-                    homes.entry(name.into()).or_insert_with(|| module.into());
+                    owners.entry(name.into()).or_insert_with(|| module.into());
                 }
             }
         }
@@ -74,11 +74,11 @@ fn imports(sources: &[(&Path, String)]) -> Imports {
         let code = code(text);
         for root in ["crate::".to_owned(), "super::".repeat(depth)] {
             for name in code.split(&root).skip(1).flat_map(first_segments) {
-                if let Some(home) = homes.get(name).filter(|home| **home != module) {
+                if let Some(owner) = owners.get(name).filter(|owner| **owner != module) {
                     imports
                         .entry(module.clone())
                         .or_default()
-                        .insert(home.clone(), file.to_path_buf());
+                        .insert(owner.clone(), file.to_path_buf());
                 }
             }
         }

@@ -212,7 +212,7 @@ fn card_interrupts(host: &Host, card: &Card) -> Verdict {
     }
     let is_far = |cpus: &&BTreeSet<usize>| {
         let mut receivers = host.nodes.iter().filter(|node| !node.cpus.is_disjoint(cpus));
-        node_of(host, device).is_some_and(|home| receivers.all(|n| is_remote(host, home, n.id)))
+        node_of(host, device).is_some_and(|node| receivers.all(|n| is_remote(host, node, n.id)))
     };
     let (far, all) = (device.interrupts.iter().filter(is_far).count(), device.interrupts.len());
     // A driver that makes a queue for every CPU of two sockets has half of them in the other one.

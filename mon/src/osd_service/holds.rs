@@ -164,7 +164,7 @@ fn settle(
     let temp = next.pg_temp_of(pg);
     // An edit of the serving set alone may have replaced the whole entry. A new PG lies where its parent did.
     let earlier = || match (temp.held, last.pg_temp_of(pg).held) {
-        ([], []) => placed_before.home(before, before.fold_pg(pg)),
+        ([], []) => placed_before.keepers(before, before.fold_pg(pg)),
         ([], held) | (held, _) => held.to_vec(),
     };
     let held = if pool.is_replicated() {

@@ -68,8 +68,8 @@ impl OsdService {
             return false;
         };
         let now = self.placer().mapping(pg);
-        let home: Vec<i32> = pool.log_osds(now.home()).collect();
-        let then = if osds.is_empty() { &home } else { osds };
+        let keepers: Vec<i32> = pool.log_osds(now.keepers()).collect();
+        let then = if osds.is_empty() { &keepers } else { osds };
         // The serving set of an erasure-coded PG has only the OSDs of its log.
         (pool.is_replicated() || is_lent(map, pg))
             && now.acting_osds().count() + pool.data_chunk_count() > usize::from(pool.min_size)
@@ -102,7 +102,7 @@ impl OsdService {
                 pool.is_some_and(|pool| pg.seed < pool.pg_num && osds.len() <= pool.size as usize)
                     && osds.iter().all(is_up)
             })
-            .map(|(pg, osds)| match placer.mapping(pg).home() == osds {
+            .map(|(pg, osds)| match placer.mapping(pg).keepers() == osds {
                 true => (pg, Vec::new()),
                 false => (pg, osds),
             })

@@ -162,8 +162,8 @@ impl Placements {
         osds
     }
 
-    /// As [`OsdMap::pg_to_home`].
-    pub fn home(&self, map: &OsdMap, pg: PgId) -> Vec<i32> {
+    /// As [`OsdMap::pg_to_keepers`].
+    pub fn keepers(&self, map: &OsdMap, pg: PgId) -> Vec<i32> {
         match map.pg_temp_of(pg).held {
             [] => self.wanted(map, pg),
             held => held.to_vec(),

@@ -94,7 +94,7 @@ impl OsdNode {
                         self.on_device_failed(now, fx);
                         return Ok(());
                     }
-                    self.placed.begin(map, |pg| self.core.is_home_in(map, pg));
+                    self.placed.begin(map, |pg| self.core.serves_in(map, pg));
                 }
                 next
             }
@@ -234,7 +234,7 @@ impl OsdNode {
         let mut mine = Vec::new();
         let mut neighbours = BTreeSet::new();
 
-        for pg in self.placed.candidates(&view.map, |pg| self.core.is_home_in(&view.map, pg)) {
+        for pg in self.placed.candidates(&view.map, |pg| self.core.serves_in(&view.map, pg)) {
             let mapping = view.map.pg_to_up_acting_with(pg, &mut scratch);
             // The PG computes its mapping once more.
             self.intake.spend(2 * mapping.up.len());

@@ -47,16 +47,16 @@ impl Core {
 
     /// The core and local index of a PG's shard.
     pub fn place_of(&self, pg: PgId) -> (CoreId, usize) {
-        self.place_of_home(self.view.as_ref().map_or(pg, |view| view.map.home_of(pg)))
+        self.place_of_root(self.view.as_ref().map_or(pg, |view| view.map.shard_root_of(pg)))
     }
 
     /// Whether `map` gives the PG to a shard of this core.
-    pub fn is_home_in(&self, map: &maps::OsdMap, pg: PgId) -> bool {
-        self.is_core(self.place_of_home(map.home_of(pg)).0)
+    pub fn serves_in(&self, map: &maps::OsdMap, pg: PgId) -> bool {
+        self.is_core(self.place_of_root(map.shard_root_of(pg)).0)
     }
 
-    fn place_of_home(&self, home: PgId) -> (CoreId, usize) {
-        let shard = shard_of(home, self.config.superblock.shards);
+    fn place_of_root(&self, root: PgId) -> (CoreId, usize) {
+        let shard = shard_of(root, self.config.superblock.shards);
         (CoreId(core_of(shard, self.config.cores)), (shard / self.config.cores) as usize)
     }
 

@@ -326,8 +326,8 @@ impl Peers {
         bytes: usize,
         fx: &mut Fx,
     ) -> Option<ConnId> {
-        let home = core.view.as_ref().map_or(pg, |view| view.map.home_of(pg));
-        let conn = match self.next(to, home)? {
+        let root = core.view.as_ref().map_or(pg, |view| view.map.shard_root_of(pg));
+        let conn = match self.next(to, root)? {
             Next::Session(conn) => conn,
             Next::Dial(index) => self.dial_core(core, now, to, index, fx)?,
             Next::Nowhere => return None,

@@ -96,7 +96,7 @@ impl Parts {
         let waited = |pg: &PgId| {
             let is_later = pg.seed > parent.seed && !cx.pgs.contains_key(pg);
             let is_ours = || cx.view.mapping(*pg).is_some_and(|mapping| mapping.names(cx.me));
-            is_later && reshape::is_home_of(cx, *pg) && is_ours()
+            is_later && reshape::belongs_here(cx, *pg) && is_ours()
         };
         let waited: Vec<PgId> = all.filter(waited).collect();
         for pg in waited {

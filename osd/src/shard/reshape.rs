@@ -20,8 +20,8 @@ pub fn target_of(view: &View, id: PgId) -> PgId {
 }
 
 /// Whether this shard is where a copy of the PG belongs.
-pub fn is_home_of(cx: &Context<'_>, id: PgId) -> bool {
-    shard_of(cx.view.map.home_of(id), cx.store.shards) == cx.store.index
+pub fn belongs_here(cx: &Context<'_>, id: PgId) -> bool {
+    shard_of(cx.view.map.shard_root_of(id), cx.store.shards) == cx.store.index
 }
 
 /// Creates a PG that this OSD serves and has no copy of. No later map may come that would do so.

@@ -74,7 +74,7 @@ impl Placed {
         // PGs are not held beside OSDs of earlier releases.
         let mut pgs = self.pgs.iter().filter(|_| map.flags & REQUIRE_0_3 != 0);
         pgs.find_map(|(pg, after)| {
-            let (from, to) = (last.pgs.get(&last.map.fold_pg(*pg))?.home(), after.home());
+            let (from, to) = (last.pgs.get(&last.map.fold_pg(*pg))?.keepers(), after.keepers());
             (count_up(to) < count_up(from).min(map.pools[&pg.pool].size.into()))
                 .then(|| format!("epoch {} moves pg {pg} from {from:?} to {to:?}", map.epoch))
         })

@@ -48,7 +48,7 @@ impl Placement {
 
     /// Returns the shard in which an OSD with this many shards looks for the PG.
     pub fn shard_of(&self, pg: PgId, shards: u16) -> u16 {
-        types::shard::shard_of(self.map.as_ref().map_or(pg, |map| map.home_of(pg)), shards)
+        types::shard::shard_of(self.map.as_ref().map_or(pg, |map| map.shard_root_of(pg)), shards)
     }
 
     /// Returns the shard in which an OSD with this many shards looks for a chunk that is in the shard `source`.

@@ -66,11 +66,11 @@ struct Marks {
 impl Marks {
     fn new(dir: &Path, name: &str) -> Self {
         let kind = name.split('.').next().unwrap_or_default().to_owned();
-        let home = dir.join(name);
+        let own_dir = dir.join(name);
         let (store, told) = match kind.as_str() {
-            "mon" => (crate::cmd::mon::store_path(&home), home),
-            "osd" => (home.join("block"), home.join("block")),
-            _ => (home.join("keyring"), home.join("keyring")),
+            "mon" => (crate::cmd::mon::store_path(&own_dir), own_dir),
+            "osd" => (own_dir.join("block"), own_dir.join("block")),
+            _ => (own_dir.join("keyring"), own_dir.join("keyring")),
         };
         let open = [store, dir.join("log").join(format!("{name}.log"))];
         let open = open.iter().filter_map(|path| FileId::of(path)).collect();

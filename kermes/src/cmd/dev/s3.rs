@@ -110,18 +110,18 @@ async fn start(
             "the S3 gateway cannot listen at {address}; choose a new gateway's port with --s3 PORT"
         )
     })?;
-    let home = dir.join(DAEMON);
-    std::fs::create_dir_all(&home)?;
+    let own_dir = dir.join(DAEMON);
+    std::fs::create_dir_all(&own_dir)?;
     let cluster = ConnectArgs::admin(&dir.join("ceph.conf"), UP_PATIENCE).connect().await?;
-    write_keyring(&cluster, ENTITY, &CAPS, &home.join("keyring")).await?;
+    write_keyring(&cluster, ENTITY, &CAPS, &own_dir.join("keyring")).await?;
     let mut gateway = Command::new(RGW.find()?);
     // Without `tcp_nodelay`, the body of a small response waits 40 ms for the acknowledgement of its headers.
     let frontend = format!("beast endpoint={address} tcp_nodelay=1");
     gateway.args(["-f", "--name", ENTITY, "--rgw-frontends", &frontend]);
     for option in ["--rgw-data", "--run-dir", "--crash-dir"] {
-        gateway.arg(option).arg(&home);
+        gateway.arg(option).arg(&own_dir);
     }
-    gateway.arg("--keyring").arg(home.join("keyring"));
+    gateway.arg("--keyring").arg(own_dir.join("keyring"));
     gateway.arg("--log-file").arg(dir.join(format!("log/{DAEMON}.log")));
     Started::add_to(started, || process::spawn(dir, DAEMON, gateway))
 }

@@ -44,12 +44,12 @@ pub fn create(dir: &Path) -> anyhow::Result<()> {
 }
 
 pub async fn start(cluster: &Cluster, dir: &Path, started: Option<&Started>) -> anyhow::Result<()> {
-    let home = dir.join(NAME);
+    let own_dir = dir.join(NAME);
     for (name, text) in SOURCES {
-        std::fs::write(home.join(name), text)?;
+        std::fs::write(own_dir.join(name), text)?;
     }
-    write_keyring(cluster, ENTITY, &CAPS, &home.join("keyring")).await?;
+    write_keyring(cluster, ENTITY, &CAPS, &own_dir.join("keyring")).await?;
     let mut server = Command::new(VOLUMES.find()?);
-    server.arg(&home).args(["--name", ENTITY, "--keyring"]).arg(home.join("keyring"));
+    server.arg(&own_dir).args(["--name", ENTITY, "--keyring"]).arg(own_dir.join("keyring"));
     Started::add_to(started, || process::spawn(dir, NAME, server)).map(drop)
 }

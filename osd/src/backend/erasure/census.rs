@@ -60,7 +60,7 @@ impl Census {
                 pause = PAUSE_MIN;
             }
             has_strays = count(&io).await;
-            receipts::sweep(&io).await;
+            receipts::remove_unused(&io).await;
             let until = io.now() + pause;
             while has_strays && !self.is_wanted.get() && io.now() < until {
                 io.sleep(PAUSE_MIN).await;
@@ -126,7 +126,7 @@ pub async fn notify_all(io: Io, map: Rc<OsdMap>) {
     for (count, pg) in (1usize..).zip(pgs) {
         let notify = move |cx: &mut Context<'_>| {
             let map = &cx.view.map;
-            let is_here = shard_of(map.home_of(pg), cx.store.shards) == cx.store.index;
+            let is_here = shard_of(map.shard_root_of(pg), cx.store.shards) == cx.store.index;
             if is_here && position_of(map, pg, cx.me).is_some() {
                 notify_primary(cx, cx.tasks, pg);
             }

@@ -75,7 +75,7 @@ fn list(store: &Store, start: &HObject, end: &HObject, most: usize) -> Result<Ve
 
 /// The position that `map` gives to an OSD.
 pub fn position_of(map: &OsdMap, pg: PgId, osd: OsdId) -> Option<usize> {
-    map.pg_to_up_acting(pg).home().iter().position(|member| *member == osd.0 as i32)
+    map.pg_to_up_acting(pg).keepers().iter().position(|member| *member == osd.0 as i32)
 }
 
 /// Serves primaries' requests for the chunks of one shard.

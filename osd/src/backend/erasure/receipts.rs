@@ -168,15 +168,15 @@ pub async fn load(io: &Io, pg: PgId, trusted_from: Epoch) -> Option<Receipt> {
 }
 
 /// Removes what is stored for the PGs in which this OSD has no position.
-pub async fn sweep(io: &Io) {
+pub async fn remove_unused(io: &Io) {
     let mut after = None;
-    while let Ok(Some(pg)) = io.look_up(move |cx| sweep_next(cx, after)).await {
+    while let Ok(Some(pg)) = io.look_up(move |cx| remove_next_unused(cx, after)).await {
         after = Some(pg);
         io.take_turn(Class::Removal, 0).await;
     }
 }
 
-fn sweep_next(cx: &mut Context<'_>, after: Option<PgId>) -> Result<Option<PgId>, Miss> {
+fn remove_next_unused(cx: &mut Context<'_>, after: Option<PgId>) -> Result<Option<PgId>, Miss> {
     let (after, mut next) = (after.map(|pg| key(pg, END)), None);
     cx.store.omap_scan_lengths(&object(), after.as_deref(), b"", &mut |key, _| {
         next = pg_of(key);
