@@ -102,7 +102,7 @@ impl Evidence {
             let others = findings.iter().map(|(observer, _)| domains.of(*observer));
             let others: BTreeSet<&str> = others.filter(|other| *other != domain).collect();
             let others_up = up_domains.len() - usize::from(up_domains.contains(domain));
-            // Silence on which so many agree is an ordinary failure.
+            // An OSD that this many peers cannot reach is left to the failure reports, which mark it down.
             let is_agreed = findings.len() >= OBSERVERS_MIN
                 && others.len() >= OBSERVERS_MIN.min(others_up)
                 && symptom != Symptom::Silent;

@@ -46,7 +46,7 @@ pub enum Obstacle {
     Needed,
 }
 
-/// The times of a record. They begin anew with each leader.
+/// When a record last changed, and when its OSD was last found sick. They are not stored, so a new leader restarts the waits.
 #[derive(Debug, Clone, Copy)]
 struct Times {
     changed_at: Instant,

@@ -70,7 +70,7 @@ pub fn next(facts: &Facts) -> Result<Step, String> {
             Ok(()) => Step::Destroy,
         },
         _ if is_enabled => Step::Disable,
-        // Whoever purged it may have forced that, and may still need the disk.
+        // Another command has purged the OSD, perhaps with `--force`, so the disk may hold the last copy of some data.
         Entry::Absent if facts.has_directory => Step::CleanUp { erases: false },
         Entry::Absent => Step::Done,
         Entry::Destroyed if facts.has_directory => {

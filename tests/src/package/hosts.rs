@@ -1,5 +1,5 @@
-//! Hosts for trying packages: systemd in a container each, with a network card, disks and a root folder of
-//! its own, which begins as this machine's and takes what is changed.
+//! Hosts on which packages are tested. Each is a container with systemd, a network card, disks, and an overlay of this
+//! machine's root directory.
 
 use crate::cluster::{describe, has};
 use anyhow::{Context, bail, ensure};
