@@ -196,7 +196,7 @@ fn count_metadata(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer_json(args, json!(counts))
 }
 
-/// OSDs are not bound to NUMA nodes, so that only their hosts can be told.
+/// OSDs do not report their NUMA nodes, so this lists only their hosts.
 fn numa_status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     use crate::text::Align::{Left, Right};
     use crate::text::Table;
