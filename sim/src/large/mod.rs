@@ -12,6 +12,7 @@ use crate::plan::{Plan, Racks};
 use crate::scenario::{check, check_stores, heal};
 use crate::workload::{Habits, SharedHistory};
 use crate::world::{ProcessId, TurnMeter};
+use messenger::messages::internal::pg_state::ACTIVE;
 use mon::pg_stats::present;
 use site::{Checked, REPLICAS, Site};
 use std::collections::BTreeSet;
@@ -78,10 +79,11 @@ struct Story {
 
 type Event = fn(&mut Story) -> Checked;
 
-const EVENTS: [(&str, Event); 8] = [
+const EVENTS: [(&str, Event); 9] = [
     ("all boot, a pool is made", Story::boot),
     ("a host fails, is marked out", Story::lose_host),
     ("the host returns", Story::return_host),
+    ("two hosts lose their link", Story::cut_link),
     ("a rack fails and returns", Story::lose_rack),
     ("a rack is added", Story::add_rack),
     ("pg_num doubles", Story::double_pgs),
@@ -157,6 +159,38 @@ impl Story {
         self.wait_until_one_is(true, host.clone())?;
         self.site.mark("osd in", host)?;
         self.change_leader()
+    }
+
+    /// All other hosts still reach both, so no OSD has failed. The OSDs of one end have to be set aside, and no others.
+    fn cut_link(&mut self) -> Checked {
+        let ends = [self.racks.host(2), self.racks.host(3)];
+        let cluster = &mut self.site.cluster;
+        let began = cluster.world.now();
+        for (a, b) in ends[0].clone().flat_map(|a| ends[1].clone().map(move |b| (a, b))) {
+            let (a, b) = (cluster.osds[a as usize].host, cluster.osds[b as usize].host);
+            cluster.world.cut.extend([(a, b), (b, a)]);
+        }
+        let aside = |leader: &mon::services::Services| -> Vec<u32> {
+            let map = leader.osd.map();
+            map.osds().filter(|osd| map.is_aside(*osd)).map(|osd| osd.0).collect()
+        };
+        self.site.wait("set aside", |_, leader| !aside(leader).is_empty())?;
+        self.change_leader()?;
+        self.site.wait("serving around the link", |_, leader| {
+            let spans = |acting: &[OsdId]| {
+                ends.iter().all(|end| acting.iter().any(|osd| end.contains(&osd.0)))
+            };
+            let mut stats = leader.stats.all(leader.osd.map()).filter_map(|(_, stat)| stat);
+            site::are_all(leader, ACTIVE) && !stats.any(|stat| spans(&stat.acting))
+        })?;
+        let took = self.site.cluster.world.now().since(began);
+        let aside = aside(self.site.leader().expect("each wait ends with a leader").1);
+        let is_one_end = ends.iter().any(|end| aside.iter().all(|osd| end.contains(osd)));
+        if took > crate::sick::WAIT_MAX || !is_one_end {
+            return Err(vec![format!("all PGs serve after {took:?}, with {aside:?} set aside")]);
+        }
+        self.site.cluster.world.cut.clear();
+        Ok(())
     }
 
     /// The rack's switch fails too, so no connection is refused, and only heartbeats detect the failure.

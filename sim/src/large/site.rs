@@ -157,7 +157,7 @@ impl Site {
 }
 
 /// Whether there are PGs, and each is reported to be in this state on OSDs that are up.
-fn are_all(leader: &Services, state: u64) -> bool {
+pub(super) fn are_all(leader: &Services, state: u64) -> bool {
     let map = leader.osd.map();
     !map.pools.is_empty()
         && leader.stats.all(map).all(|(_, stat)| {

@@ -14,6 +14,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use types::{Instant, OsdId};
 
+/// The longest time for which a broken disk or link may make a client wait.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(15);
 const SECOND: Duration = Duration::from_secs(1);
 /// The time between two looks at the map. A limping OSD stands still for [`LIMP`] of it.
 const STEP: Duration = Duration::from_millis(104);

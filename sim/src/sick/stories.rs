@@ -1,6 +1,6 @@
 //! One part of a loaded cluster turns sick. The seed chooses the story, the part and the shape of the cluster.
 
-use super::{SECOND, Service, Ward};
+use super::{SECOND, Service, WAIT_MAX, Ward};
 use crate::chance::Chance;
 use crate::cluster::Outcome;
 use crate::faults::pool_set;
@@ -205,8 +205,8 @@ impl Patient<'_> {
                 self.host.iter().for_each(|osd| self.ward.host(*osd).has_small_mtu = true)
             }
         }
-        let first = self.ward.pass(15 * SECOND).longest.as_secs_f64();
-        self.ward.shares.expect("the first wait in seconds", first, 0.0..=15.0);
+        let first = self.ward.pass(WAIT_MAX).longest.as_secs_f64();
+        self.ward.shares.expect("the first wait in seconds", first, 0.0..=WAIT_MAX.as_secs_f64());
         let later = self.ward.pass(30 * SECOND).longest.as_secs_f64();
         self.ward.shares.expect("the longest later wait in seconds", later, 0.0..=0.5);
         match part {
