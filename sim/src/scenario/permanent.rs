@@ -8,6 +8,7 @@ use crate::operator::SharedReport;
 use crate::plan::{Fault, Plan};
 use crate::probe::{Probe, names};
 use crate::rare::Rare;
+use crate::sick::WAIT_MAX;
 use crate::workload::SharedHistory;
 use crate::world::{ProcessId, Weather};
 use serde_json::json;
@@ -73,7 +74,7 @@ pub(super) fn demand_progress(
         c.world.run_for(std::time::Duration::from_millis(500));
     }
     let result = match is_served(c) {
-        true => Probe::start(c).and_then(|probe| probe.first_wrong_reply(c, &names("majority"))),
+        true => Probe::start(c).and_then(|probe| first_wrong_or_late_reply(c, &probe)),
         false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
     };
     let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, OsdId(id)));
@@ -98,6 +99,18 @@ pub(super) fn demand_progress(
         }
     }
     result
+}
+
+/// Writes and reads an object in every PG, twice. The first round may wait until PGs have peered without the broken parts.
+/// In the second, those parts must delay nobody any more.
+fn first_wrong_or_late_reply(c: &mut Cluster, probe: &Probe) -> Result<Option<String>, String> {
+    if let Some(wrong) = probe.first_wrong_reply(c, &names("majority"))? {
+        return Ok(Some(wrong));
+    }
+    let began = c.world.now();
+    let wrong = probe.first_wrong_reply(c, &names("majority"))?;
+    let took = c.world.now().since(began);
+    Ok(wrong.or_else(|| (took > WAIT_MAX).then(|| format!("a client waits again, for {took:?}"))))
 }
 
 /// Whether some PGs are `down`, and each has to be: `victim` was the whole acting set of an interval, or may have been in
