@@ -24,8 +24,10 @@ use types::{Fsid, OsdId};
 
 /// Create and start an OSD on each of these disks.
 ///
-/// A disk must be blank. If one has anything on it, the command names it and changes nothing; `wipefs -a` clears
-/// signatures. A disk that holds an OSD of this cluster is started as it is, so this also takes in a disk from another host.
+/// A disk must be blank. If one has anything on it, the command names it and changes nothing. To erase a used
+/// disk, run `blkdiscard --force --zeroout DEVICE`; `wipefs` is not enough.
+///
+/// A disk that holds an OSD of this cluster is started as it is, so this also takes in a disk from another host.
 ///
 /// It needs the package, and /etc/ceph with the keyring of client.admin. After an interruption, run it again.
 #[derive(Debug, Args)]
