@@ -33,13 +33,14 @@ fails() { # REASON COMMAND..
 # Runs a command to its end, and kills it each time that it begins a second step.
 killed() {
     local code=137 line=2
-    while ((code == 137)); do
+    for _ in {1..30}; do
         code=0
         : >steps
         strace -o /dev/null -P /root/steps -e trace=write -e "inject=write:signal=KILL:when=$line" "$@" 2>>steps || code=$?
         # A run that has only waited gets one more line next time.
         if grep -qv '^waiting' steps; then line=2; else line=$((line + 1)); fi
         cat steps
+        ((code == 137)) || break
     done 2>/dev/null
     ((code == 0))
 }
@@ -75,7 +76,7 @@ kermes rados -p p put name-that-is-secret object
 on_disk "$first"
 
 echo '== an encrypted OSD, killed after each step'
-wipefs -qa "$second"
+blkdiscard --force --zeroout --length 1M "$second"
 fails 'without encryption' kermes osd add --encrypt "$first"
 killed kermes osd add --encrypt "$second"
 until kermes status | grep -q ' 4 active+clean$'; do sleep 2; done

@@ -69,7 +69,10 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("page", |_| page::run()),
     ("pg-num", |_| pg_num::run()),
     ("provision", |_| package::provision()),
-    ("provision-vm", |_| scripts::run_alone("tests/provision/encryption.sh", &[])),
+    ("provision-vm", |_| {
+        program::choose(&program::target().join("release/kermes"))?;
+        scripts::run_alone("tests/provision/encryption.sh", &[])
+    }),
     ("quorum", |_| quorum::run()),
     ("quorum-cut", |_| quorum::cut::run()),
     ("rdma-two-vms", |_| rdma_two::step()),
