@@ -163,6 +163,7 @@ pub fn run_alone(program: &str, args: &[&str]) -> anyhow::Result<Outcome> {
     let status = Command::new(program)
         .args(args)
         .env("KERMES", kermes())
+        .env("KERMES_RELEASES", target().join("releases"))
         .env("PORT", ports::at(ports::SECOND).to_string())
         .env("PYTHONPATH", Path::new("tests/harness").canonicalize()?)
         .env("PYTHONDONTWRITEBYTECODE", "1")

@@ -296,6 +296,7 @@ pub const STEPS: &[Step] = &[
         .needs(&[Root, CEPH, Programs("systemd-nspawn nsenter ip losetup dpkg-shlibdeps strip")]),
     Step::cluster("provision", "host commands killed at each step, the RPM, and the Ansible role")
         .long()
+        .after(&["build", "releases"])
         .load(Load::Hosts)
         .needs(&[
             Root,
@@ -303,6 +304,7 @@ pub const STEPS: &[Step] = &[
             Programs("systemd-nspawn dpkg-shlibdeps rpmbuild ansible-playbook strace"),
         ]),
     Step::vm("provision-vm", "encrypted disks under systemd, in a virtual machine")
+        .after(&["build", "build-release"])
         .needs(&[VirtualMachine, Programs("qemu-system-x86_64 cryptsetup udevadm jq")]),
     Step::cpu("pgo", "the package's second build uses the profile of its training", |job| {
         unit::run_ignored(job, &["packaging"])
