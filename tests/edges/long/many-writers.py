@@ -17,10 +17,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import rados
-from harness import KERMES, run, until
+from harness import KERMES, Cluster, run, until
 
 WRITERS = int(os.environ.get("WRITERS", "500"))
-HOME = Path("cluster").resolve()
 DATA = os.urandom(4 << 20)
 # Twice the shared budget of a core. The allocator keeps some of what is free.
 GROWTH_MIB_MAX = 512
@@ -33,7 +32,7 @@ def ask(send, prefix):
 
 
 def peaks_mib():
-    pids = [(HOME / f"pids/osd.{osd}.pid").read_text().split()[0] for osd in range(3)]
+    pids = [daemons.pid(f"osd.{osd}") for osd in range(3)]
     lines = [Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1] for pid in pids]
     return [int(line.split()[0]) >> 10 for line in lines]
 
@@ -72,10 +71,9 @@ def watch_lease():
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 with ExitStack() as cleanup:
-    cleanup.callback(run, KERMES, "dev", "down", "--dir", HOME, "--wipe")
-    run(KERMES, "dev", "up", "--dir", HOME, "--port", os.environ["PORT"], "--cpu-latency", "off", "--osds", 3,
-        "--cores-per-osd", 1, "--osd-size", f"{4 * WRITERS + 1024}MiB", "--pool", "p:3:1")
-    os.environ["CEPH_CONF"] = str(HOME / "ceph.conf")
+    layout = ["--osds", 3, "--cores-per-osd", 1, "--osd-size", f"{4 * WRITERS + 1024}MiB", "--pool", "p:3:1"]
+    daemons = cleanup.enter_context(Cluster("cluster", "--port", os.environ["PORT"], *layout))
+    os.environ["CEPH_CONF"] = daemons.conf
     admin = cleanup.enter_context(rados.Rados(conffile=os.environ["CEPH_CONF"]))
     probe = cleanup.enter_context(admin.open_ioctx("p"))
     run("ceph", "osd", "pool", "set", "p", "pg_autoscale_mode", "off")
