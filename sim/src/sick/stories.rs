@@ -214,7 +214,11 @@ impl Patient<'_> {
                 self.ward.demand_health(&["OSD_STUCK", &format!("osd.{} on", self.victim)])?
             }
             Broken::Link => self.ward.demand_health(&["OSD_LINK_DOWN", "it is set aside"])?,
-            Broken::Mtu => {}
+            // The clients' writes fit into any packet, so only padded heartbeats can show the fault.
+            Broken::Mtu => self.ward.demand(
+                "its OSDs go down once and stay down",
+                self.host.iter().all(|osd| self.services(*osd) == [Service::Down]),
+            )?,
         }
         let changed = || self.ward.changes.iter().map(|(_, osd, _)| osd);
         let is_within = |host: &[OsdId]| changed().all(|osd| host.contains(osd));
