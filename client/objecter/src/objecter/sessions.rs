@@ -83,7 +83,8 @@ impl Objecter {
         let plain = Door { osd, core: None };
         let Some(book) = &mut self.cores else { return Some(plain) };
         let map = self.map.as_ref();
-        let Some((up_from, pg)) = map.and_then(|map| Some((up_from(map, osd)?, map.home_of(pg))))
+        let Some((up_from, pg)) =
+            map.and_then(|map| Some((up_from(map, osd)?, map.shard_root_of(pg))))
         else {
             return Some(plain);
         };
