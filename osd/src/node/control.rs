@@ -95,6 +95,7 @@ impl OsdNode {
                         return Ok(());
                     }
                     self.placed.begin(map, |pg| self.core.serves_in(map, pg));
+                    self.intake.spend_on_copy(map);
                 }
                 next
             }

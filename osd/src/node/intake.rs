@@ -4,6 +4,7 @@
 //! epoch. Finding them can take several turns, during which the core serves with the map that it has.
 
 use crate::map::Next;
+use maps::OsdMap;
 use messenger::messages::OsdMapUpdate;
 use std::collections::{BTreeMap, VecDeque};
 use types::{Epoch, Instant, OsdId};
@@ -19,7 +20,7 @@ pub(super) struct Intake {
     received: Epoch,
     /// The epoch of the first update whose PGs are being placed.
     pub next: Option<Next>,
-    /// The OSDs that CRUSH has chosen in this turn.
+    /// The OSDs that CRUSH has chosen in this turn, and the same measure of other work on maps.
     spent: usize,
     /// Leases that core 0 has granted on the strength of maps that may still be in the queue.
     leases: Option<BTreeMap<OsdId, Instant>>,
@@ -51,6 +52,11 @@ impl Intake {
 
     pub fn spend(&mut self, choices: usize) {
         self.spent += choices;
+    }
+
+    /// Charges for building a map. Copying the entries of two OSDs takes about as long as one choice.
+    pub fn spend_on_copy(&mut self, map: &OsdMap) {
+        self.spend(map.state.len() / 2);
     }
 
     pub fn end_of_turn(&mut self) {

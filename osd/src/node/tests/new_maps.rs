@@ -106,3 +106,29 @@ fn no_lease_is_granted_or_used_across_a_map_that_waits() {
     catch_up(&mut w);
     assert!(has_lease(&w));
 }
+
+#[test]
+fn a_turn_copies_fewer_maps_in_a_larger_cluster() {
+    let applied = [400, 4000].map(|osds| {
+        let mut w = World::before_start(1);
+        w.map.set_max_osd(osds);
+        w.start();
+        let first = w.map.epoch;
+        let mut incrementals = BTreeMap::new();
+        for weight in 1..=50 {
+            let mut inc = Incremental::new(w.map.fsid, w.map.epoch.next(), w.now.wall);
+            inc.new_weight.insert(OsdId(0), maps::WEIGHT_IN - weight);
+            w.map.apply(&inc).unwrap();
+            incrementals.insert(inc.epoch, inc.encode().into());
+        }
+        let (fsid, fulls, newest) = (w.map.fsid, BTreeMap::new(), w.map.epoch);
+        let update = OsdMapUpdate { fsid, incrementals, fulls, oldest: first, newest };
+        let mut fx = Vec::new();
+        w.nodes[0].on_osd_maps(w.now, update, &mut fx);
+        let applied = w.nodes[0].epoch().0 - first.0;
+        w.perform(0, fx);
+        catch_up(&mut w);
+        applied
+    });
+    assert!(applied[0] <= 11 && applied[1] <= 2, "{applied:?}");
+}
