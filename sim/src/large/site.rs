@@ -87,7 +87,10 @@ impl Site {
             if self.cluster.world.now() > patience {
                 let mut failures = vec![format!("not {what}: {}", self.report.borrow().last)];
                 self.cluster.exited(&mut failures);
-                failures.extend(self.cluster.unclean().into_iter().take(PGS_SHOWN));
+                let mut unclean = self.cluster.unclean();
+                // The few PGs that do not serve say more than the many that are degraded.
+                unclean.sort_by_key(|pg| !pg.contains(": pg ") || pg.contains(" Active "));
+                failures.extend(unclean.into_iter().take(PGS_SHOWN));
                 return Err(failures);
             }
             self.cluster.world.run_for(STEP);
