@@ -92,6 +92,8 @@ pub struct PgStats {
     pub osds: BTreeMap<u32, OsdStat>,
     /// Each is shared with the snapshots that have it.
     pgs: BTreeMap<PgId, Rc<PgStat>>,
+    /// The last report of each PG that has stopped serving. A new primary may not know where its data is.
+    last_active: BTreeMap<PgId, Rc<PgStat>>,
     /// What clients did, as the OSD that leads the PG counted it last: it begins anew when that starts,
     /// what `pgs` has does not.
     counters: BTreeMap<PgId, (OsdId, ClientIo)>,
@@ -238,10 +240,21 @@ impl PgStats {
         *count = *count + u32::from(new.is_some()) - u32::from(old.is_some());
         self.index.replace(pg, old, new.as_ref());
         self.shares.replace(pg.pool, old, new.as_ref());
-        match new {
+        let is_inactive = new.as_ref().is_some_and(|stat| stat.state & pg_state::ACTIVE == 0);
+        let old = match new {
             Some(stat) => self.pgs.insert(pg, Rc::new(stat)),
             None => self.pgs.remove(&pg),
         };
+        if !is_inactive {
+            self.last_active.remove(&pg);
+        } else if let Some(old) = old.filter(|old| old.state & pg_state::ACTIVE != 0) {
+            self.last_active.insert(pg, old);
+        }
+    }
+
+    /// The last report in which a PG that is not active was, if this monitor has had one.
+    pub fn last_active(&self, pg: PgId) -> Option<&PgStat> {
+        self.last_active.get(&pg).map(Rc::as_ref)
     }
 
     /// What clients do in one pool, or in all, per second.

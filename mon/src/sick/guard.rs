@@ -8,7 +8,7 @@ use pg_state::{
     STALE, UNDERSIZED,
 };
 use std::collections::BTreeSet;
-use types::OsdId;
+use types::{Epoch, OsdId};
 
 /// Whether some PG cannot serve for want of an OSD. Any OSD that is set aside may be the one.
 pub fn lacks_osds(map: &OsdMap, stats: &PgStats) -> bool {
@@ -38,35 +38,53 @@ pub fn dispensable(
         let Some(stat) = stat else { return Vec::new() };
         if stat.acting.iter().chain(&stat.up).any(|member| wanted.contains(member)) {
             let is_current = is_placed_as(&stat, &placer.mapping(stat.pgid));
-            affected.push((is_current && is_complete(map, &stat, is_cut), stat));
+            let complete = is_current.then(|| complete_osds(map, stats, &stat, is_cut));
+            affected.push((complete.unwrap_or_default(), stat));
         }
     }
     let mut gone: BTreeSet<OsdId> = map.osds().filter(|osd| map.is_aside(*osd)).collect();
     let may_go = |candidate: &OsdId| {
-        let serves = |(is_complete, stat): &&(bool, std::rc::Rc<PgStat>)| {
-            let left = present(&stat.acting).filter(|osd| osd != candidate && !gone.contains(osd));
-            *is_complete && left.count() >= map.members_needed(&map.pools[&stat.pgid.pool]) as usize
+        let serves = |(complete, stat): &(Vec<OsdId>, std::rc::Rc<PgStat>)| {
+            let left = |osds| present(osds).filter(|o| o != candidate && !gone.contains(o)).count();
+            let needed = map.members_needed(&map.pools[&stat.pgid.pool]) as usize;
+            left(complete).min(left(&stat.acting)) >= needed
         };
         let names = |stat: &PgStat| stat.acting.contains(candidate) || stat.up.contains(candidate);
-        let is_safe = affected.iter().filter(|(_, stat)| names(stat)).all(|pg| serves(&pg));
+        let is_safe = affected.iter().filter(|(_, stat)| names(stat)).all(serves);
         is_safe && gone.insert(*candidate)
     };
     wanted.iter().copied().filter(may_go).collect()
 }
 
-/// Whether every OSD of the reported acting set has all of its part of the PG.
-fn is_complete(map: &OsdMap, stat: &PgStat, is_cut: bool) -> bool {
-    let booted_by = |epoch| {
-        present(&stat.acting).all(|osd| map.info_of(osd).is_some_and(|info| info.up_from <= epoch))
+/// The OSDs that are known to be up, and to have all of their part of the PG.
+fn complete_osds(map: &OsdMap, stats: &PgStats, stat: &PgStat, is_cut: bool) -> Vec<OsdId> {
+    let up_since = |osds: &[OsdId], epoch: Epoch| -> Vec<OsdId> {
+        let has_booted = |osd| map.info_of(osd).is_some_and(|info| info.up_from <= epoch);
+        present(osds).filter(|osd| map.is_up(*osd) && has_booted(*osd)).collect()
     };
     // A position of an erasure-coded PG may be missing chunks until the PG is clean.
     let active = if map.erasure_shape(stat.pgid.pool).is_some() { ACTIVE | CLEAN } else { ACTIVE };
-    if stat.state & active == active {
-        return booted_by(stat.reported_epoch);
+    let serving = |stat: &PgStat| match stat.state & active == active {
+        true => up_since(&stat.acting, stat.reported_epoch),
+        false => Vec::new(),
+    };
+    // Over a cut link a PG cannot peer until an OSD goes, so the OSDs with which it last served count.
+    if !is_cut || stat.state != PEERING {
+        return serving(stat);
     }
-    // It cannot peer until an OSD goes. All of its OSDs have been up since it last served, and none is being filled.
-    is_cut
-        && stat.state == PEERING
-        && booted_by(stat.last_clean_epoch)
-        && !map.pg_temp.contains_key(&stat.pgid)
+    let served_in = stat.last_clean_epoch;
+    if let Some(last) = stats.last_active(stat.pgid).filter(|last| last.reported_epoch >= served_in)
+    {
+        return serving(last);
+    }
+    // Those are not known. If it has replaced none that went down since, and none is being filled, it has lost no copy.
+    let has_failed = |osd: OsdId| {
+        map.is_down(osd)
+            && !map.is_aside(osd)
+            && map.info_of(osd).is_some_and(|info| info.down_at > served_in)
+    };
+    match map.osds().any(has_failed) || map.pg_temp.contains_key(&stat.pgid) {
+        true => Vec::new(),
+        false => up_since(&stat.acting, served_in),
+    }
 }

@@ -163,3 +163,36 @@ fn a_pg_that_cannot_peer_over_a_cut_link_loses_one_osd_if_the_others_are_complet
     c.served_in = None;
     assert_eq!(c.pass(1, &findings), [(a.min(b), Stage::Aside)]);
 }
+
+/// Lets the PG serve, moves it to the two other OSDs, and cuts the link between its first OSD and one of those.
+fn move_over_a_cut_link(c: &mut Cluster) -> (Vec<OsdId>, [(OsdId, OsdId, Symptom); 2]) {
+    let before = c.acting();
+    let mut others = (0..5).map(OsdId).filter(|osd| !before.contains(osd));
+    let after = [before[0], others.next().unwrap(), others.next().unwrap()];
+    c.w.osd.edit().pg_upmap.insert(PG, after.map(|osd| osd.0 as i32).into());
+    c.w.commit(at(c.seconds));
+    c.state = pg_state::PEERING;
+    (before, [(after[0], after[1], Symptom::Silent), (after[1], after[0], Symptom::Silent)])
+}
+
+#[test]
+fn a_pg_that_moves_over_a_cut_link_counts_the_osds_with_which_it_last_served() {
+    let mut c = Cluster::new();
+    c.pass(1, &[]);
+    let (_, findings) = move_over_a_cut_link(&mut c);
+    c.served_in = Some(types::Epoch(0));
+    assert_eq!(c.pass(1, &findings).len(), 1, "its new primary has never served it");
+}
+
+#[test]
+fn osds_that_have_replaced_failed_ones_do_not_count_over_a_cut_link() {
+    for has_seen_it_serve in [true, false] {
+        let mut c = Cluster::new();
+        c.pass(has_seen_it_serve.into(), &[]);
+        c.served_in = Some(c.w.osd.epoch());
+        let (before, findings) = move_over_a_cut_link(&mut c);
+        before[1..].iter().for_each(|osd| c.w.osd.mark_down(at(c.seconds), *osd));
+        c.w.commit(at(c.seconds));
+        assert_eq!(c.pass(3, &findings), [], "{has_seen_it_serve}");
+    }
+}
