@@ -31,14 +31,14 @@ pub struct CloneChange {
 
 impl CloneChange {
     /// The object as it is becomes a clone.
-    fn made(id: u64, head: &ObjectInfo, overlap: Option<Vec<u8>>, after: Usage) -> Self {
+    fn made(id: u64, head: &ObjectInfo, overlap: Option<Vec<u8>>, usage: UsageChange) -> Self {
         Self {
             snap: SnapId(id),
             kind: EntryKind::Modify,
             prior: EVersion::default(),
             info: Some(ObjectInfo { has_clones: false, ..head.clone() }),
             overlap: overlap.map(Bytes::from),
-            usage: UsageChange { after, ..UsageChange::default() },
+            usage,
         }
     }
     /// A clone that has `info` follows another older clone than before, and has `overlap` in common with that.
@@ -54,10 +54,7 @@ impl CloneChange {
     }
     fn removed(object: &dyn ObjectReader, id: u64) -> Result<Self, Miss> {
         let (snap, kind, prior) = (SnapId(id), EntryKind::Delete, EVersion::default());
-        let before = match object.clone_info(snap)? {
-            Some(info) => object.usage(snap, &info)?.of_clone(),
-            None => Usage::default(),
-        };
+        let before = usage_of_clone(object, snap)?;
         Ok(Self {
             snap,
             kind,
@@ -89,6 +86,14 @@ impl CloneChange {
         let set_overlap = |value| Change::SetXattr { name: name(OVERLAP_XATTR), value };
         changes.extend(self.overlap.clone().map(set_overlap));
         changes
+    }
+}
+
+/// The usage of the stored clone `snap`, which is zero if there is none.
+fn usage_of_clone(object: &dyn ObjectReader, snap: SnapId) -> Result<Usage, Miss> {
+    match object.clone_info(snap)? {
+        Some(info) => Ok(object.usage(snap, &info)?.of_clone()),
+        None => Ok(Usage::default()),
     }
 }
 
@@ -155,7 +160,11 @@ pub(super) fn keep_snapshots(
         let (id, size) = (context.seq, before.size);
         let overlap = Overlap::Here(whole(size));
         let older_overlap = clones.add(Clone { id, size, snaps: newer, overlap });
-        let usage = cx.object.usage(SnapId::HEAD, before)?.of_clone();
+        // The clone exists already if an interval ended between its log entry and that of the head.
+        let usage = UsageChange {
+            before: usage_of_clone(cx.object, SnapId(id))?,
+            after: cx.object.usage(SnapId::HEAD, before)?.of_clone(),
+        };
         made = Some(CloneChange::made(id, before, older_overlap, usage));
     }
     let mut is_changed = made.is_some() || context.seq > clones.seq;

@@ -270,3 +270,17 @@ fn a_clone_that_is_stored_after_its_snapshot_was_purged_is_trimmed() {
     w.do_chores(NOW);
     assert_eq!(w.clone_count(), 0);
 }
+
+#[test]
+fn a_clone_that_is_made_again_counts_once() {
+    let mut w = World::with_count(1);
+    let o = Rc::new(HObject::head(PG.pool, "", "", "o0"));
+    let value = w.look(|store| Ok(store.xattr(&o, INFO_XATTR)?.map(Bytes::copy_from_slice)));
+    w.clone_objects(2, 0..1);
+    // The interval ended after the clone's log entry, so the head is as it was.
+    let undo = TxnOp::SetXattr { o, name: INFO_XATTR.into(), value: value.unwrap() };
+    w.shard.submit_raw(vec![undo].into());
+    let mut w = w.restarted();
+    w.clone_objects(2, 0..1);
+    assert_eq!((w.usage_of(PG).objects, w.findings()), (2, vec![]));
+}
