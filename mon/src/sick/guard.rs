@@ -32,13 +32,16 @@ pub fn dispensable(
     is_cut: bool,
 ) -> Vec<OsdId> {
     let (map, placer) = (osd.view(), osd.placer());
+    let failed = map.osds().filter(|osd| map.is_down(*osd) && !map.is_aside(*osd));
+    let last_failure = failed.filter_map(|osd| Some(map.info_of(osd)?.down_at)).max();
     let mut affected = Vec::new();
     for (_, stat) in stats.all(map) {
         // A PG that has not reported may be anywhere.
         let Some(stat) = stat else { return Vec::new() };
         if stat.acting.iter().chain(&stat.up).any(|member| wanted.contains(member)) {
             let is_current = is_placed_as(&stat, &placer.mapping(stat.pgid));
-            let complete = is_current.then(|| complete_osds(map, stats, &stat, is_cut));
+            let complete =
+                is_current.then(|| complete_osds(map, stats, &stat, is_cut, last_failure));
             affected.push((complete.unwrap_or_default(), stat));
         }
     }
@@ -57,7 +60,15 @@ pub fn dispensable(
 }
 
 /// The OSDs that are known to be up, and to have all of their part of the PG.
-fn complete_osds(map: &OsdMap, stats: &PgStats, stat: &PgStat, is_cut: bool) -> Vec<OsdId> {
+///
+/// `last_failure` is the latest epoch in which an OSD went down that is still down and not set aside.
+fn complete_osds(
+    map: &OsdMap,
+    stats: &PgStats,
+    stat: &PgStat,
+    is_cut: bool,
+    last_failure: Option<Epoch>,
+) -> Vec<OsdId> {
     let up_since = |osds: &[OsdId], epoch: Epoch| -> Vec<OsdId> {
         let has_booted = |osd| map.info_of(osd).is_some_and(|info| info.up_from <= epoch);
         present(osds).filter(|osd| map.is_up(*osd) && has_booted(*osd)).collect()
@@ -78,12 +89,7 @@ fn complete_osds(map: &OsdMap, stats: &PgStats, stat: &PgStat, is_cut: bool) -> 
         return serving(last);
     }
     // Those are not known. If it has replaced none that went down since, and none is being filled, it has lost no copy.
-    let has_failed = |osd: OsdId| {
-        map.is_down(osd)
-            && !map.is_aside(osd)
-            && map.info_of(osd).is_some_and(|info| info.down_at > served_in)
-    };
-    match map.osds().any(has_failed) || map.pg_temp.contains_key(&stat.pgid) {
+    match last_failure > Some(served_in) || map.pg_temp.contains_key(&stat.pgid) {
         true => Vec::new(),
         false => up_since(&stat.acting, served_in),
     }
