@@ -332,8 +332,8 @@ impl Log {
         quorum.on_tick(now);
         self.settle(now, fx)?;
         self.write_later(now, fx);
-        if withdraws && self.writes.is_empty() {
-            // Only a write can show that the disk works again. The store flushes an empty one too.
+        if self.disks.needs_probe() {
+            // The store flushes an empty write too.
             self.write(now, Write::Later, Vec::new(), fx);
         }
         Ok(())

@@ -45,6 +45,11 @@ impl Disks {
         self.last.max(self.wait(now))
     }
 
+    /// Whether the monitor has to make an empty write, because only a write can show that a slow disk works again.
+    pub fn needs_probe(&self) -> bool {
+        self.in_flight.is_empty() && self.last >= WORKING
+    }
+
     /// The delays that other monitors have reported recently.
     pub fn reported(&self, now: Instant) -> impl Iterator<Item = (&String, Duration)> {
         let recent = self.reports.iter().filter(move |(_, (_, at))| now < *at + REPORT_LIFETIME);

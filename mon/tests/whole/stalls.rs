@@ -425,3 +425,14 @@ fn no_monitor_withdraws_unless_a_majority_has_working_disks() {
         assert!(quorum.health()[0].starts_with("MON_DISK_STUCK: mons "));
     }
 }
+
+#[test]
+fn an_idle_quorum_notices_that_its_slow_disks_work_again() {
+    let mut quorum = Quorum::new();
+    quorum.hosts.iter_mut().for_each(|host| host.disk_time = Duration::from_secs(7));
+    assert_eq!(quorum.unanswered_after(120), 0);
+    assert!(quorum.health()[0].starts_with("MON_DISK_STUCK: mons "));
+    quorum.hosts.iter_mut().for_each(|host| host.disk_time = Duration::ZERO);
+    quorum.run(Duration::from_secs(3));
+    assert_eq!(quorum.health(), Vec::<String>::new());
+}
