@@ -170,8 +170,9 @@ pub(crate) fn heal(
     cluster.world.weather = Weather::calm();
     cluster.restart_some(1);
     plan.restore(report);
-    // A report from before does not count.
-    let healed = cluster.world.now();
+    // A report from before the last hung disk has answered does not count.
+    let hung_until = cluster.world.hosts.iter().map(|host| host.disk_hung_until);
+    let healed = hung_until.fold(cluster.world.now(), Ord::max);
     // PGs that were split go to their places in steps.
     let patience = healed + HEAL_PATIENCE * if plan.splits { 3 } else { 1 };
     let clean = |report: &SharedReport| {
