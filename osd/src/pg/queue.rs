@@ -71,6 +71,14 @@ impl<T> ObjectQueues<T> {
         slot.held &= !held;
         slot.waiting.push_front((false, op));
     }
+    /// Removes the waiting operations of this object that pass `test`, and returns them in order.
+    pub fn extract(&mut self, hash: u32, test: impl Fn(&T) -> bool) -> VecDeque<T> {
+        let Some(slot) = self.slots.get_mut(&hash) else { return VecDeque::new() };
+        let (taken, left): (VecDeque<_>, _) = slot.waiting.drain(..).partition(|(_, op)| test(op));
+        slot.waiting = left;
+        self.tidy(hash);
+        taken.into_iter().map(|(_, op)| op).collect()
+    }
     /// The next operation of this object that may run, if any.
     pub fn next(&mut self, hash: u32) -> Option<T> {
         let slot = self.slots.get_mut(&hash)?;

@@ -52,6 +52,8 @@ impl Copies {
         source: CopySource,
     ) {
         let bytes_max = cx.settings.limits.object_size_bytes_max.min(WRITE_DATA_BYTES_MAX);
+        let client = op.request.reqid.name;
+        let behind = cx.pg.queues().extract(op.hash, |other| other.request.reqid.name == client);
         self.copies.push(Copying {
             op,
             op_index,
@@ -59,7 +61,7 @@ impl Copies {
             request: None,
             sent_at: cx.now.mono,
             progress_at: cx.now.mono,
-            behind: VecDeque::new(),
+            behind,
         });
         self.send_copies(cx);
     }

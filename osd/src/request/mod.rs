@@ -188,10 +188,7 @@ impl Requests {
     /// Runs the requests that wait for an object, as far as they may run.
     pub fn run_next(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, hash: u32) {
         let Some(op) = cx.pg.queues().next(hash) else { return };
-        // The request before it may have started a copy-from.
-        if let Some(op) = self.copies.pass(op) {
-            self.run(cx, backend, op);
-        }
+        self.run(cx, backend, op);
         cx.run_waiting(hash);
     }
 

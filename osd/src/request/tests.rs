@@ -206,6 +206,26 @@ fn objects_copied_onto_each_other_do_not_wait_for_each_other() {
 }
 
 #[test]
+fn requests_that_were_queued_behind_a_copy_stay_behind_it() {
+    let mut w = World::new();
+    // The first read makes the others queue. When the copy begins, the second read waits for the write before it.
+    w.send(2, "b", Op::write_full(Bytes::from_static(b"b")));
+    w.send(3, "b", Op::stat());
+    w.send(4, "b", Op::write_full(Bytes::from_static(b"bb")));
+    w.copy(5, "a", "b");
+    w.send(6, "b", Op::stat());
+    w.send(7, "b", Op::write_full(Bytes::from_static(b"last")));
+    assert_eq!(w.shard.shared.pgs[&PG].waiting().count(), 5);
+    while w.fetches.is_empty() {
+        w.step();
+    }
+    let request = w.fetches[0].0;
+    w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(-2)));
+    w.settle();
+    assert_eq!(w.results(), [(2, 0), (3, 0), (5, -2), (4, 0), (6, 0), (7, 0)]);
+}
+
+#[test]
 fn a_source_that_is_missing_is_the_copy_s_error() {
     let mut w = World::new();
     w.copy(1, "nothing", "b");
