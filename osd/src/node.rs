@@ -12,6 +12,7 @@ mod control;
 mod core;
 mod device;
 mod fetch;
+mod gaps;
 mod intake;
 pub mod leader;
 mod log_queue;
@@ -265,7 +266,6 @@ pub struct OsdNode {
     broker: Option<Broker>,
     options: options::Options,
     scheduler: Scheduler<Work>,
-    ended: shares::Ended,
     receipts: receipts::Receipts,
     commands: admin::Commands,
     bench: Option<admin::Benching>,
@@ -336,7 +336,6 @@ impl OsdNode {
             broker: (config.core.0 == 0).then(|| Broker::new(config.superblock)),
             scheduler: Scheduler::new(XxHash64::oneshot(0, &config.seed)),
             options: options::Options::default(),
-            ended: shares::Ended::default(),
             receipts: receipts::Receipts::default(),
             commands: admin::Commands::default(),
             bench: None,
@@ -356,6 +355,7 @@ impl OsdNode {
                 history: MapHistory::default(),
                 view: None,
                 settings: Settings::new(By::OSD, &config.options),
+                gaps: gaps::Gaps::default(),
                 device_failed: false,
                 withheld_features: 0,
                 host: BTreeMap::new(),
@@ -444,11 +444,9 @@ impl OsdNode {
                     self.clients.dropped(&mut self.core, origin, fx)
                 }
                 Out::IntervalEnded(pg) => self.drop_waiting_of_pg(now, slot, pg, fx),
-                Out::Reset { core, conn } if self.core.is_core(core) => {
-                    self.clients.reset(&mut self.core, conn, fx)
-                }
+                Out::NotPrimary { pg, epoch } => self.core.gaps.on_not_primary(pg, epoch),
                 Out::Reset { core, conn } => {
-                    fx.push(Effect::Hop { to: core, msg: OsdHop::Reset { conn } })
+                    self.clients.reset_on(&mut self.core, now, (core, conn), fx)
                 }
                 Out::Peer { to, pg, message } => {
                     self.peers.send(&mut self.core, now, to, pg, message, fx)
@@ -712,7 +710,7 @@ impl OsdNode {
             return;
         }
         self.peers_tick(now, fx);
-        self.ended.on_tick(now.mono);
+        self.core.gaps.on_tick(now.mono, self.core.view.as_ref().map(|view| &*view.map));
         self.receipts.on_tick(now.mono);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
         let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());

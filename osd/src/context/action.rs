@@ -38,6 +38,11 @@ pub enum Out {
     Dropped {
         origin: Origin,
     },
+    /// A request was dropped because this OSD is not the primary of its PG in this epoch.
+    NotPrimary {
+        pg: PgId,
+        epoch: Epoch,
+    },
     /// Closes a client's connection, so that the client resends its requests.
     Reset {
         core: CoreId,

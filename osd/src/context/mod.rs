@@ -23,7 +23,7 @@ use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno};
 use crate::pg::scrub_record::Policy;
-use crate::pg::{Effect as PgEffect, Pg};
+use crate::pg::{Effect as PgEffect, MapView, Pg};
 use crate::scheduler::Class;
 pub use action::*;
 pub use continuation::*;
@@ -304,9 +304,11 @@ impl<All, One> Context<'_, All, One> {
     /// and resends when it gets the next one. A client that chose a replica on purpose needs EAGAIN to do so.
     pub fn redirect(&mut self, op: Box<ClientOp>) {
         if op.is_for_any_replica() {
-            self.reply(op, errno::EAGAIN);
-        } else {
-            self.out.push(Out::Dropped { origin: op.origin });
+            return self.reply(op, errno::EAGAIN);
+        }
+        self.out.push(Out::Dropped { origin: op.origin });
+        if self.view.mapping(op.pg).is_some_and(|mapping| mapping.primary != Some(self.me)) {
+            self.out.push(Out::NotPrimary { pg: op.pg, epoch: self.view.map.epoch });
         }
     }
 }

@@ -15,7 +15,7 @@ use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotif
 use messenger::table::{LARGE_BYTES, PeerInfo};
 use std::collections::{BTreeSet, VecDeque};
 use types::errno::{EIO, EPERM, ESHUTDOWN};
-use types::node::{ConnId, Effect, LogLevel};
+use types::node::{ConnId, CoreId, Effect, LogLevel};
 use types::time::Now;
 use types::{
     DecodeError, EntityAddr, EntityAddrVec, EntityName, Epoch, FixedMap, Instant, OsdId, ReqId,
@@ -231,7 +231,7 @@ impl Clients {
         // Before anything is dropped: the map that shows us as up may reach the client first (after
         // a start it may be the first one that comes here), and then it has no reason to send again.
         let Some(view) = core.view.as_ref().filter(|view| head.epoch <= view.map.epoch) else {
-            self.park(core, Parked::Client { conn, message, came }, fx);
+            self.park(core, now, Parked::Client { conn, message, came }, fx);
             return None;
         };
         let (epoch, booted) = (view.map.epoch, view.booted);
@@ -277,6 +277,10 @@ impl Clients {
         match verdict {
             Verdict::Run => return Some(op),
             Verdict::Drop => self.settle(core, origin, fx),
+            Verdict::Full => {
+                core.gaps.on_full(op.pg.pool, epoch);
+                self.settle(core, origin, fx)
+            }
             Verdict::Refuse(result) => {
                 let reply = op.reply(epoch, result, false, Default::default(), Vec::new());
                 self.reply(core, now, origin, reply, fx);
@@ -339,13 +343,13 @@ impl Clients {
             && is_paused_when_full(op.head.flags)
             && op.ops.iter().any(op_writes)
         {
-            return Verdict::Drop;
+            return Verdict::Full;
         }
         Verdict::Run
     }
 
     /// A client that would wait with more than its share is closed, and sends again.
-    pub fn park(&mut self, core: &mut Core, parked: Parked, fx: &mut Fx) {
+    pub fn park(&mut self, core: &mut Core, now: Now, parked: Parked, fx: &mut Fx) {
         let whose = |parked: &Parked| match parked {
             Parked::Client { conn, .. } => Some(*conn),
             Parked::Op(op) => (op.origin.conn != INTERNAL).then_some(op.origin.conn),
@@ -359,11 +363,7 @@ impl Clients {
         }
         match parked {
             Parked::Client { conn, .. } => self.reset(core, conn, fx),
-            Parked::Op(op) if core.is_core(op.origin.core) => self.reset(core, op.origin.conn, fx),
-            Parked::Op(op) => {
-                let msg = OsdHop::Reset { conn: op.origin.conn };
-                fx.push(Effect::Hop { to: op.origin.core, msg });
-            }
+            Parked::Op(op) => self.reset_on(core, now, (op.origin.core, op.origin.conn), fx),
             // The session sends it again when it is made anew, and peering asks again.
             Parked::Peer { .. } => {}
         }
@@ -415,6 +415,23 @@ impl Clients {
             core.messenger.release_shared(origin.conn, origin.charge, fx);
         } else if origin.charge >= LARGE_BYTES {
             fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Limited { origin } });
+        }
+    }
+
+    /// Resets a connection of any core, because a request of it has been dropped on this one.
+    pub fn reset_on(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        (to, conn): (CoreId, ConnId),
+        fx: &mut Fx,
+    ) {
+        if conn != INTERNAL {
+            core.gaps.on_ended(now.mono, to, conn);
+        }
+        match core.is_core(to) {
+            true => self.reset(core, conn, fx),
+            false => fx.push(Effect::Hop { to, msg: OsdHop::Reset { conn } }),
         }
     }
 
@@ -534,6 +551,8 @@ enum Verdict {
     Run,
     /// Silently: the client sends it again when its map says so.
     Drop,
+    /// The same, because its pool is full.
+    Full,
     Refuse(i32),
 }
 

@@ -1,13 +1,14 @@
 //! Routes messages: from sessions through the scheduler to the shard of their PG, on this core or another, and replies back.
 
 use super::clients::{Came, Closed, Parked};
+use super::core::Core;
 use super::shares::{
     REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, request_of, resume,
 };
 use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
 use crate::config;
-use crate::context::drop_all;
+use crate::context::{Out, drop_all};
 use crate::map::View;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::Op;
@@ -152,6 +153,10 @@ impl OsdNode {
 
     /// To the PG's shard, on this core or another.
     pub(super) fn run_op(&mut self, now: Now, op: Box<ClientOp>, fx: &mut Fx) {
+        let (Core { gaps, view, .. }, up_from) = (&self.core, self.core.up_from());
+        if view.as_ref().is_some_and(|view| gaps.may_precede(&op, &view.map, up_from)) {
+            return self.clients.dropped(&mut self.core, op.origin, fx);
+        }
         let (core, slot) = self.core.place_of(op.pg);
         if !self.core.is_core(core) {
             self.hops.ops += 1;
@@ -160,7 +165,7 @@ impl OsdNode {
         }
         // The landing core may have had the map first, or the first map.
         let Some(view) = self.core.view.clone().filter(|view| op.epoch <= view.map.epoch) else {
-            self.clients.park(&mut self.core, Parked::Op(op), fx);
+            self.clients.park(&mut self.core, now, Parked::Op(op), fx);
             return;
         };
         self.scheduler.on_client(now.mono);
@@ -216,6 +221,7 @@ impl OsdNode {
         if message.epoch > view.map.epoch {
             self.clients.park(
                 &mut self.core,
+                now,
                 Parked::Peer { from, message: Box::new(message) },
                 fx,
             );
@@ -369,10 +375,6 @@ impl OsdNode {
         mut op: Box<ClientOp>,
         fx: &mut Fx,
     ) -> Option<Box<ClientOp>> {
-        if self.ended.has(&op.origin) {
-            self.clients.dropped(&mut self.core, op.origin, fx);
-            return None;
-        }
         let mut request = request_of(&op);
         if self.receipts.redeem(&op, request.in_bytes) {
             return Some(op);
@@ -455,6 +457,9 @@ impl OsdNode {
                     (slot, None)
                 }
                 Work::Op(slot, op) => match resume(now.mono, view, op, ticket, limit_wait) {
+                    Ok(op) if self.core.gaps.has_ended(&op) => {
+                        (slot, Some(Out::Dropped { origin: op.origin }))
+                    }
                     Ok(op) => {
                         self.shards[slot].on_client_op(now, view, op, &mut self.outs);
                         (slot, None)
@@ -518,7 +523,7 @@ impl OsdNode {
     fn take_waiting(&mut self, now: Instant, test: impl Fn(&ClientOp) -> bool) -> Vec<Origin> {
         let taken = self.scheduler.extract(now, |work| work.op().is_some_and(&test));
         let origins: Vec<_> = taken.iter().filter_map(Work::op).map(|op| op.origin).collect();
-        origins.iter().for_each(|origin| self.ended.add(now, origin));
+        origins.iter().for_each(|origin| self.core.gaps.on_ended(now, origin.core, origin.conn));
         origins
     }
 

@@ -1,7 +1,7 @@
 //! What the [scheduler](crate::scheduler) needs to know of clients' requests: which tenant a request has, what it costs,
 //! and which requests may not wait.
 
-use crate::client_op::{ClientOp, Origin};
+use crate::client_op::ClientOp;
 use crate::context::{Out, Step};
 use crate::map::View;
 use crate::observe::{Kind, Stage};
@@ -9,14 +9,10 @@ use crate::ops::kinds::op_writes;
 use crate::scheduler::{Name, Request, Ticket};
 use messenger::messages::op::{Op, OpCode, watch_op};
 use messenger::messages::qos::NAME_BYTES_MAX;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use types::Instant;
 use types::errno::ESHUTDOWN;
-use types::node::{ConnId, CoreId};
 
-/// How long requests of a connection that has ended may still reach this core.
-const ENDED_MEMORY: Duration = Duration::from_secs(60);
 /// A waiting request keeps a receive buffer alive, so it counts as at least this much memory.
 pub(super) const REQUEST_MEMORY_MIN: usize = 16 << 10;
 /// The most that a request counts as reading or writing.
@@ -35,25 +31,6 @@ impl Work {
             Self::Op(_, op) => Some(op),
             Self::Step(..) => None,
         }
-    }
-}
-
-/// Connections of which waiting requests were dropped. Their later requests must not run ahead of the resent ones.
-#[derive(Debug, Default)]
-pub(super) struct Ended(BTreeMap<(CoreId, ConnId), Instant>);
-
-impl Ended {
-    pub fn add(&mut self, now: Instant, origin: &Origin) {
-        self.0.insert((origin.core, origin.conn), now + ENDED_MEMORY);
-    }
-
-    #[inline]
-    pub fn has(&self, origin: &Origin) -> bool {
-        !self.0.is_empty() && self.0.contains_key(&(origin.core, origin.conn))
-    }
-
-    pub fn on_tick(&mut self, now: Instant) {
-        self.0.retain(|_, until| now < *until);
     }
 }
 

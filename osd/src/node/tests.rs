@@ -3,6 +3,7 @@
 
 mod neighbours;
 mod new_maps;
+mod order;
 mod stuck;
 
 use super::*;
@@ -612,6 +613,11 @@ fn a_failed_read_and_a_rotten_block_fail_one_operation() {
 /// A client's session, and a request that writes an object of PG `seed`, as they come from it.
 fn client_writes(w: &mut World, core: usize, tid: u64, seed: u32) {
     let conn = ConnId(ConnId::ACCEPTED | 7);
+    accept_client(w, core, conn);
+    write_on(w, (core, conn), w.map.epoch, tid, seed);
+}
+
+fn accept_client(w: &mut World, core: usize, conn: ConnId) {
     let peer = messenger::table::PeerInfo {
         name: EntityName::client(8),
         auth_name: AuthName::new(EntityKind::Client, "a"),
@@ -626,12 +632,17 @@ fn client_writes(w: &mut World, core: usize, tid: u64, seed: u32) {
         policy: messenger::table::Policy::Lossy,
         accepted: true,
     };
+    w.nodes[core].clients.on_accepted(conn, peer);
+}
+
+/// Gives a core a write to the object of PG `seed`, from a client whose map has this epoch.
+fn write_on(w: &mut World, (core, conn): (usize, ConnId), epoch: Epoch, tid: u64, seed: u32) {
     let object = object_of(seed);
     let op = OsdOp {
         head: OsdOpHead {
             pgid: ShardedPgId::replicated(PgId { pool: POOL, seed }),
             hash: object.hash,
-            epoch: w.map.epoch,
+            epoch,
             flags: flag::WRITE,
         },
         reqid: ReqId::default(),
@@ -646,7 +657,6 @@ fn client_writes(w: &mut World, core: usize, tid: u64, seed: u32) {
         features: types::features::PACIFIC,
     };
     let mut fx = Vec::new();
-    w.nodes[core].on_ready(w.now, conn, peer, &mut fx);
     let came = Came { charge: 0, since: w.now.mono };
     w.nodes[core].on_client_message(w.now, conn, op.into_message(tid), came, &mut fx);
     w.perform(core, fx);
