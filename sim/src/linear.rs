@@ -75,11 +75,20 @@ pub struct Operation {
     pub refused: bool,
     /// It has taken effect before `returned`, or never does.
     pub is_optional: bool,
+    /// It takes effect after the ordered writes that its client has submitted before, even while those are in flight.
+    pub is_ordered: bool,
 }
 
 impl Operation {
     pub fn new(client: u32, action: Action, called: Instant) -> Self {
-        Self { client, action, called, returned: None, refused: false, is_optional: false }
+        let (refused, is_optional, is_ordered) = Default::default();
+        Self { client, action, called, returned: None, refused, is_optional, is_ordered }
+    }
+
+    /// Whether it has to take effect before `later`. A read need not, because it runs again if its reply is lost.
+    fn precedes(&self, later: &Self) -> bool {
+        let is_write = self.returned.is_some() && !matches!(self.action, Action::Read(_));
+        is_write && self.is_ordered && later.is_ordered && self.client == later.client
     }
 }
 
@@ -112,7 +121,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Checks one object's history, which begins with the object missing.
+/// Checks one object's history, which is in the order of submission and begins with the object missing.
 pub fn check(history: &[Operation]) -> Result<(), Violation> {
     // An unanswered read says nothing.
     let told =
@@ -127,6 +136,10 @@ fn search(history: &[Operation]) -> Result<(), Violation> {
     let all_answered: u128 = (0..history.len())
         .filter(|i| history[*i].returned.is_some())
         .fold(0, |set, i| set | 1 << i);
+    let predecessors = |i: usize| -> u128 {
+        (0..i).filter(|j| history[*j].precedes(&history[i])).fold(0, |set, j| set | 1 << j)
+    };
+    let predecessors: Vec<u128> = (0..history.len()).map(predecessors).collect();
     let mut seen: BTreeSet<(u128, Content)> = BTreeSet::new();
     let mut best: u128 = 0;
     let mut stack: Vec<(u128, Content)> = vec![(0, None)];
@@ -145,7 +158,7 @@ fn search(history: &[Operation]) -> Result<(), Violation> {
         let horizon = open.clone().filter_map(|i| history[i].returned).min();
         for i in open {
             let op = &history[i];
-            if horizon.is_some_and(|h| op.called > h) {
+            if horizon.is_some_and(|h| op.called > h) || predecessors[i] & !done != 0 {
                 continue;
             }
             // An optional operation is left out as late as possible, which keeps the search small.
@@ -220,6 +233,17 @@ mod tests {
             op(Read(Some(2)), 6, 7),
         ];
         assert!(check(&old_then_new).is_ok());
+    }
+
+    #[test]
+    fn the_writes_of_one_client_keep_their_order() {
+        let history = |client, read| {
+            let first = Operation { client, is_ordered: true, ..op(Write(1), 1, 5) };
+            let second = Operation { is_ordered: true, ..op(Write(2), 1, 4) };
+            [first, second, op(Read(Some(read)), 6, 7)]
+        };
+        assert!(check(&history(0, 2)).is_ok() && check(&history(1, 1)).is_ok());
+        assert!(check(&history(0, 1)).is_err());
     }
 
     #[test]

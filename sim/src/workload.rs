@@ -247,11 +247,6 @@ impl Workload {
 
     fn send(&mut self, now: Now, object: u32, action: Action, ops: Vec<Op>, fx: &mut Fx) {
         let Some(pool) = self.pool else { return };
-        let mut history = self.history.borrow_mut();
-        let list = history.objects.entry(object).or_default();
-        list.push(Operation::new(self.id, action, now.mono));
-        let index = list.len() - 1;
-        drop(history);
         let is_read = ops.iter().all(|op| !op.code.is_write());
         let mut spec = OpSpec::new(pool, "", &name(object), ops);
         if is_read && self.chance.once_in(2) {
@@ -261,6 +256,13 @@ impl Workload {
         // Client 0 never waits for space, so that someone is left to delete. The others mostly do.
         let tries = self.habits.full && !is_read && (self.id == 0 || self.chance.once_in(4));
         spec.flags |= if tries { flag::FULL_TRY } else { 0 };
+        // In a full pool, the requests that a client does not hold back pass those that it does.
+        let is_ordered = !self.habits.full || !(is_read || tries || action == Action::Remove);
+        let mut history = self.history.borrow_mut();
+        let list = history.objects.entry(object).or_default();
+        list.push(Operation { is_ordered, ..Operation::new(self.id, action, now.mono) });
+        let index = list.len() - 1;
+        drop(history);
         let request = self.client.submit(now, Request::Op(spec), fx);
         self.trying.extend(tries.then_some(request));
         self.under_way.insert(request, (object, index));
