@@ -76,7 +76,7 @@ impl Of {
                 ("--lib", "shard::"),
                 ("--lib", "scrub::reserver"),
                 ("--lib", "node::"),
-                ("--lib", "request::watchers"),
+                ("--lib", "request::"),
             ],
             Self::Erasure => &[("--lib", "erasure::"), ("--test sim-tests", "erasure_coded_pools")],
             Self::Nvmeof => &[

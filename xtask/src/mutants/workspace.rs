@@ -57,8 +57,14 @@ impl Workspace {
     pub fn build(&self, package: &str, target: &str) -> anyhow::Result<TestProgram> {
         let mut command = Command::new("cargo");
         command.args(["test", "--no-run", "--message-format=json-render-diagnostics"]);
-        if !target.starts_with("--package ") {
+        let other = target.strip_prefix("--package ").and_then(|rest| rest.split(' ').next());
+        if other.is_none() {
             command.args(["--package", package]);
+        }
+        // As in CI, optimising a library for its unit tests takes longer than they run, except for the simulator.
+        let package = other.unwrap_or(package);
+        if target.ends_with("--lib") && package != "kermes-sim" {
+            command.arg(format!("--config=profile.dev.package.{package}.opt-level=0"));
         }
         command.args(target.split(' '));
         command.current_dir(&self.source).env("CARGO_TARGET_DIR", &self.target);
