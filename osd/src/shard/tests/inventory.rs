@@ -280,7 +280,9 @@ fn a_clone_that_is_made_again_counts_once() {
     // The interval ended after the clone's log entry, so the head is as it was.
     let undo = TxnOp::SetXattr { o, name: INFO_XATTR.into(), value: value.unwrap() };
     w.shard.submit_raw(vec![undo].into());
+    w.settle();
     let mut w = w.restarted();
     w.clone_objects(2, 0..1);
+    assert_eq!(w.shard.shared.pgs[&PG].log().head().version, 5, "both writes have made the clone");
     assert_eq!((w.usage_of(PG).objects, w.findings()), (2, vec![]));
 }
