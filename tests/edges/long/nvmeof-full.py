@@ -4,7 +4,7 @@ import struct
 import sys
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", area) for area in ("images", "full")]
-from _cluster import DIR, cluster
+from _cluster import cluster
 from _nvme import BLOCK, CAPACITY_EXCEEDED, MIB, PORT, WRITE, Disk, Target
 from harness import run, until
 
@@ -33,7 +33,7 @@ def fill_devices(_):
 
 with cluster("rbd:3:4") as small:
     pool, images = small.client.open_ioctx("rbd"), rbd.RBD()
-    target = Target(small.client, "--conf", f"{DIR}/ceph.conf", port=PORT + 80)
+    target = Target(small.client, "--conf", small.conf, port=PORT + 80)
     for fill in (fill_quota, fill_devices):
         name = fill.__name__
         images.create(pool, f"{name}-parent", 16 * MIB)
@@ -64,7 +64,7 @@ with cluster("rbd:3:4") as small:
         # There is no space for an object map of this size.
         assert "left exclusive-lock, object-map, fast-diff disabled" in target.remove(large.nsid)
         assert "enabled" in target.remove(disk.nsid)
-        run("rbd", "--conf", f"{DIR}/ceph.conf", "rm", "--no-progress", f"{name}-16M")
+        run("rbd", "--conf", small.conf, "rm", "--no-progress", f"{name}-16M")
         assert target.command("osd pool set-quota", pool="rbd", field="max_objects", val="0")[0] == 0
         if fill is fill_quota:
             until("a write succeeds again", lambda idle=idle: idle.write(0, b"data") == 0)
