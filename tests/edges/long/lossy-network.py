@@ -14,8 +14,15 @@ KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 SKIPPED = 77
 # One monitor and three OSDs.
 DAEMONS = 4
+# fio runs in this group, which tells its connections from those between OSDs.
+CLIENT_GROUP = 65534
 LOSS = """
 table ip loss {
+    counter opened {}
+    chain output {
+        type filter hook output priority 0
+        meta skgid $client_group tcp flags == syn counter name opened
+    }
     chain input {
         type filter hook input priority 0
         ip length > 1000 numgen inc mod 100 0 drop
@@ -35,13 +42,13 @@ def tcp_counter(name):
 
 
 def write_and_verify():
-    """Returns the number of connections that were opened meanwhile."""
+    """Returns the number of connections that the client has opened."""
     job = "--name=job --ioengine=rbd --pool=rbd --rbdname=image --rw=randwrite --bsrange=128k-4M --iodepth=4"
     job += " --verify=crc32c --verify_state_save=0"
     zero_copy = {**os.environ, "CEPH_ARGS": "--rbd-disable-zero-copy-writes=false"}
-    before = tcp_counter("ActiveOpens")
-    run(f"{KERMES} run -- fio {job}", env=zero_copy, timeout=300)
-    return tcp_counter("ActiveOpens") - before
+    run(f"{KERMES} run -- fio {job}", env=zero_copy, timeout=300, group=CLIENT_GROUP)
+    words = run("nft list counter ip loss opened", capture_output=True).stdout.split()
+    return int(words[words.index("packets") + 1])
 
 
 if sys.argv[1:] != ["isolated"]:
@@ -55,9 +62,9 @@ run("ip link set lo up mtu 1500 gso_max_segs 1")
 os.environ["CEPH_CONF"] = "own/ceph.conf"
 with Cluster("own", "--port", PORT, "--osd-size", "1GiB", "--pool", "rbd:3:8"):
     run("rbd create --size 128M image")
-    run("nft --file -", input=LOSS)
+    run("nft --file -", input=f"define client_group = {CLIENT_GROUP}{LOSS}")
     connections = write_and_verify()
     retransmitted = tcp_counter("RetransSegs")
     assert retransmitted > 1000, f"only {retransmitted} packets were retransmitted"
     # After a frame with a wrong checksum the client connects and sends again, which would hide it from fio.
-    assert connections <= DAEMONS, f"{connections} connections to {DAEMONS} daemons"
+    assert connections == DAEMONS, f"{connections} connections to {DAEMONS} daemons"
