@@ -2,7 +2,6 @@
 
 use super::engine::{Context, DONE, OpResult, UNCHANGED};
 use super::*;
-use bytes::BytesMut;
 
 /// Returns the size at which a read ends because its client knows of a newer truncation than the object.
 fn pending_truncation(cx: &Context<'_>, extent: Extent) -> Option<u64> {
@@ -176,12 +175,8 @@ pub(super) fn write_same(
     }
     cx.check_range(offset, len)?;
     cx.check_written(len)?;
-    let mut all = BytesMut::with_capacity(len as usize);
-    for _ in 0..len / data.len() as u64 {
-        all.extend_from_slice(data);
-    }
     let extent = Extent { offset, length: len, truncate_size: 0, truncate_seq: 0 };
-    write(cx, extent, all.freeze())
+    write(cx, extent, data.repeat(len as usize / data.len()).into())
 }
 
 pub(super) fn truncate(cx: &mut Context<'_>, extent: Extent) -> OpResult {
