@@ -18,6 +18,8 @@ const EDGES: &str = "tests/edges";
 pub const LONG: &str = "tests/edges/long";
 /// A script that takes longer than this hangs.
 const HANG_SECONDS: &str = "1800";
+/// The same for one in a directory named `long`. Some of those take half an hour beside other steps.
+const LONG_HANG_SECONDS: &str = "10800";
 
 #[derive(Debug, Args)]
 pub struct ScriptsArgs {
@@ -93,10 +95,12 @@ impl Workspace {
     fn run(&self, script: &Path, (variable, value): (&str, &Path)) -> anyhow::Result<Outcome> {
         let (script, dir) = (script.canonicalize()?, &self.0);
         let is_python = script.extension().is_some_and(|extension| extension == "py");
+        let is_long = script.parent().is_some_and(|directory| directory.ends_with("long"));
+        let limit = if is_long { LONG_HANG_SECONDS } else { HANG_SECONDS };
         // The output goes to a file, because a daemon that the script starts would keep a pipe open.
         let out = File::create(dir.join("out"))?;
         let status = Command::new("timeout")
-            .args([HANG_SECONDS, if is_python { "/usr/bin/python3" } else { "bash" }])
+            .args([limit, if is_python { "/usr/bin/python3" } else { "bash" }])
             .arg(&script)
             .current_dir(dir)
             .env("KERMES", kermes())
