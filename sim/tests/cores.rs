@@ -58,7 +58,7 @@ fn hops(seeds: std::ops::Range<u64>, to_cores: bool) -> [f64; 2] {
             plan.weather = Weather::calm();
             plan.habits.full = false;
             plan.habits.read_errors = false;
-            plan.habits.rest_max = Duration::from_millis(20);
+            plan.habits.rest_max = Duration::from_millis(80);
             plan.calm_ms_max = 6_000;
             plan.only_restarts = true;
             plan.miss_one_in = 0;
