@@ -54,6 +54,12 @@ impl Inventory {
         self.start_from(None);
     }
 
+    /// The PG has gained the objects of others. The index lacks their keys, except those that an earlier split has left
+    /// here. These may be about to be removed as stale, and are needed again.
+    pub fn on_merged(&mut self) {
+        (self.is_indexed, self.stale) = (false, SnapSet::default());
+    }
+
     /// Adjusts the usage for a change of `object`.
     pub fn note(&mut self, object: &HObject, change: UsageChange) {
         if let Some(usage) = &mut self.exact {

@@ -110,7 +110,7 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: V
     let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
     add_meta_ops(slot.meta(), meta, &mut ops);
     // The clone indexes of the sources go with their meta objects.
-    slot.inventory.is_indexed = false;
+    slot.inventory.on_merged();
     ops.push(TxnOp::OmapRemove { o: slot.meta().clone(), keys: vec![COMPLETE_KEY.into()] });
     ops.push(TxnOp::CreateCollection { pg: id, bits: pool.split_bits(id.seed) as u8 });
     cx.store.submit_all(ops);

@@ -255,3 +255,24 @@ fn the_clones_of_a_merged_pg_are_trimmed_after_a_restart_before_its_audit() {
     // An audit of an index that is marked as complete reports the keys that it misses.
     assert_eq!((clones(&w), w.alarms), (0, Vec::new()));
 }
+
+#[test]
+fn a_merge_keeps_the_index_keys_that_a_split_has_made_stale() {
+    let mut w = World::new();
+    for snap in 0..2 {
+        w.snap_context = SnapContext { seq: snap, snaps: Vec::from_iter(1..=snap) };
+        for n in 0..20 {
+            w.send(100 * snap + n, &format!("o{n}"), Op::append(Bytes::from_static(b"x")));
+        }
+        w.do_chores(NOW);
+    }
+    w.grow(2);
+    w.change_pool(|pool, epoch| pool.seal(PG.pool, 1, epoch));
+    // An audit finds this if all objects of the snapshot have gone to the other PG.
+    w.shard.shared.pgs.get_mut(&PG).unwrap().inventory.stale.insert(1, 1);
+    w.change_pool(PgPool::merge);
+    w.do_chores(NOW);
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(1, 1);
+    w.do_chores(NOW);
+    assert_eq!(clones(&w), 0);
+}
