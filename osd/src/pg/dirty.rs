@@ -179,16 +179,21 @@ impl LocalCopy {
     }
 
     /// Marks the objects whose spare is missing as torn. An export does not contain spares.
+    ///
+    /// It goes on after an error, so that the caller can fetch the metadata of all spares at once.
     pub fn check_spares<E>(
         &mut self,
         exists: impl Fn(&HObject) -> Result<bool, E>,
     ) -> Result<(), E> {
+        let mut result = Ok(());
         for (object, dirt) in self.dirty.0.iter_mut().filter(|(_, dirt)| dirt.has_spare()) {
-            if !exists(&spare_of(object))? {
-                *dirt = Dirt::Torn;
+            match exists(&spare_of(object)) {
+                Ok(true) => {}
+                Ok(false) => *dirt = Dirt::Torn,
+                Err(error) => result = result.and(Err(error)),
             }
         }
-        Ok(())
+        result
     }
 
     /// Call this before the first chunk of `object` is stored. `becomes` is its new state, unless an earlier transfer has

@@ -108,21 +108,30 @@ impl Loader {
     pub fn load_map(&mut self, shared: &mut Shared, out: &mut Vec<Out>) {
         match self.try_load_map(shared) {
             Ok(()) => self.on_loaded(out),
-            Err(miss) => shared.store.wait_task(&miss, Work::LoadMap.into(), out),
+            Err(miss) => {
+                let miss = shared.store.widen_miss(miss, || drop(self.read_own_objects(shared)));
+                shared.store.wait_task(&miss, Work::LoadMap.into(), out)
+            }
         }
     }
 
     fn try_load_map(&mut self, shared: &mut Shared) -> Result<(), Miss> {
-        if shared.store.exists(&bench_object())? {
+        let (has_bench_object, hints) = self.read_own_objects(shared)?;
+        if has_bench_object {
             shared.store.submit_all([TxnOp::Remove { o: bench_object().into() }]);
         }
+        shared.hints = hints;
+        Ok(())
+    }
+
+    /// Reads the stored map. Returns whether a benchmark has left its object, and the hints.
+    fn read_own_objects(&mut self, shared: &Shared) -> Result<(bool, Hints), Miss> {
         // The first shard of all keeps what belongs to the OSD.
-        if shared.store.index == 0 {
+        if shared.store.index == 0 && self.stored_map.is_none() {
             self.stored_map =
                 shared.store.omap_get(&osd_object(), MAP_KEY)?.map(Bytes::copy_from_slice);
         }
-        shared.hints = Hints::load(&shared.store)?;
-        Ok(())
+        Ok((shared.store.exists(&bench_object())?, Hints::load(&shared.store)?))
     }
 
     /// The map that was stored last, once; empty if it cannot be read.
@@ -142,6 +151,7 @@ impl Loader {
         let id = loading.pg;
         match try_load(shared, &mut loading) {
             Err(miss) => {
+                let miss = shared.store.widen_miss(miss, || drop(try_load(shared, &mut loading)));
                 shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);
                 return None;
             }

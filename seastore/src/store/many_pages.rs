@@ -8,9 +8,6 @@ use crate::tree::pages::{MissingPage, Pages};
 use crate::tree::{Tree, TreeError};
 use types::HObject;
 
-/// The smallest cache keeps this many pages from one try of an access to the next.
-const FEW_PAGES: usize = 12;
-
 /// Keys of an omap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OmapPart<'a> {
@@ -75,11 +72,7 @@ impl Store {
             accesses();
             known.iter().for_each(|id| _ = pager.get(*id));
         });
-        if known.is_empty() && pages.len() <= FEW_PAGES {
-            miss
-        } else {
-            Miss::of_set(missed, pages)
-        }
+        Miss::of_set(missed, pages)
     }
 
     /// The miss of a scan from `first` on, which ends before `last` at the latest. It names the leaves that the scan has

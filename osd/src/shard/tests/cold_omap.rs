@@ -97,3 +97,26 @@ fn a_replica_holds_the_messages_of_a_pg_while_it_fetches_an_omap() {
     let stat = w.shard.store().stat(&HObject::head(PG.pool, "", "", "x"));
     assert_eq!(stat.unwrap().unwrap().omap_count, 1);
 }
+
+#[test]
+fn a_pg_is_loaded_although_its_spares_exceed_the_cache() {
+    let mut w = cold_primary();
+    let objects =
+        Vec::from_iter((0..1000).map(|n| HObject::head(PG.pool, "", "", &format!("{n:0200}"))));
+    for object in &objects {
+        let mut key = crate::pg::DIRTY_PREFIX.to_vec();
+        types::Encode::encode(object, &mut key);
+        let spared = vec![(key.into(), Bytes::from_static(&[2]))];
+        w.shard.shared.store.submit_all([
+            TxnOp::Touch { o: crate::pg::spare_of(object).into() },
+            TxnOp::OmapSet { o: crate::pg::meta_object(PG).into(), pairs: spared },
+        ]);
+        w.settle();
+    }
+    let mut w = World::start(w.disk, w.superblock, w.view, 0);
+    w.shard.store_mut().set_cache_bytes(CACHE_BYTES);
+    let steps = (0..10_000).take_while(|_| w.step()).count();
+    assert!(steps < 1000, "{steps} steps");
+    let local = &w.shard.shared.pgs[&PG].local;
+    assert!(objects.iter().all(|object| local.dirt(object) == Some(crate::pg::Dirt::Spared)));
+}
