@@ -397,10 +397,10 @@ impl OsdNode {
         self.shards.iter().flat_map(|shard| shard.unclean_pgs(view)).collect()
     }
 
-    /// For the simulator: the acting sets that each PG which is `down` waits for. An empty one stands for trimmed epochs.
-    pub fn down_pgs(&self) -> impl Iterator<Item = Vec<Vec<OsdId>>> {
+    /// For the simulator: what each PG that is `down` waits for.
+    pub fn down_pgs(&self) -> impl Iterator<Item = crate::pg::Awaited> {
         let pgs = self.shards.iter().flat_map(|shard| shard.shared.pgs.values());
-        pgs.filter_map(|slot| slot.awaited_acting_sets())
+        pgs.filter_map(|slot| slot.awaited())
     }
 
     fn on_start(&mut self, now: Now, fx: &mut Fx) {

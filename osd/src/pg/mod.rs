@@ -50,7 +50,7 @@ use messenger::message::Message;
 use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
 use peering::Peering;
-pub use peering::Progress;
+pub use peering::{Awaited, Progress};
 use replicate::{Parked, WriteId};
 use scheme::TailReplies;
 pub use scheme::TailReply;

@@ -106,6 +106,15 @@ impl Peering {
     }
 }
 
+/// Why a PG is `down`. The simulator checks with this that the PG has to be.
+#[derive(Debug)]
+pub struct Awaited {
+    /// The acting sets of the past intervals for which it waits. An empty set stands for epochs whose maps were trimmed.
+    pub acting_sets: Vec<Vec<OsdId>>,
+    /// The OSDs whose copies were activated with the others, and have since begun to replace an object.
+    pub in_repair: Vec<OsdId>,
+}
+
 /// How far a primary has got with peering and recovery, as reported to operators.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Progress {
@@ -643,13 +652,18 @@ impl Pg {
         fx.push(Effect::Active);
     }
 
-    /// If the PG is `down`, the acting sets of the past intervals for which it waits. An empty set stands for epochs
-    /// whose maps were trimmed.
-    pub fn awaited_acting_sets(&self) -> Option<Vec<Vec<OsdId>>> {
+    /// If the PG is `down`, what it waits for.
+    pub fn awaited(&self) -> Option<Awaited> {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return None };
         let survey = (p.state() == PgState::Down).then(|| p.survey(&self.local))?;
-        let unknown = survey.knowledge().past.unknown.then(Vec::new);
-        Some(survey.in_doubt().into_iter().map(|i| i.acting).chain(unknown).collect())
+        let known = survey.knowledge();
+        let unknown = known.past.unknown.then(Vec::new);
+        let acting_sets = survey.in_doubt().into_iter().map(|i| i.acting).chain(unknown).collect();
+        let in_repair = survey.copies().into_iter().filter_map(|(osd, copy)| {
+            (copy.state == CopyState::Recovering && copy.last_started == known.started)
+                .then_some(osd)
+        });
+        Some(Awaited { acting_sets, in_repair: in_repair.collect() })
     }
 
     /// Whether this primary serves no writes until the operator gives up the unfound objects with `mark_unfound_lost`.

@@ -77,7 +77,7 @@ pub(super) fn demand_progress(
         true => Probe::start(c).and_then(|probe| first_wrong_or_late_reply(c, &probe)),
         false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
     };
-    let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, OsdId(id)));
+    let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, plan, OsdId(id)));
     let result = match result {
         Ok(None) => {
             c.world.coverage.note(Rare::ServedByMajority);
@@ -114,12 +114,16 @@ fn first_wrong_or_late_reply(c: &mut Cluster, probe: &Probe) -> Result<Option<St
 }
 
 /// Whether some PGs are `down`, and each has to be: `victim` was the whole acting set of an interval, or may have been in
-/// epochs that are trimmed.
-fn must_wait_for(c: &Cluster, victim: OsdId) -> bool {
+/// epochs that are trimmed. Where disks are damaged, a member does not count while it waits for the repair of an object.
+fn must_wait_for(c: &Cluster, plan: &Plan, victim: OsdId) -> bool {
     let others = c.osds.iter().filter(|osd| osd.id != victim.0).flat_map(|osd| c.cores_of(osd));
-    let down: Vec<Vec<Vec<OsdId>>> = others.flat_map(|core| core.down_pgs()).collect();
-    let is_victim_alone = |acting: &Vec<OsdId>| acting.iter().all(|osd| *osd == victim);
-    !down.is_empty() && down.iter().all(|sets| sets.iter().any(is_victim_alone))
+    let down = Vec::from_iter(others.flat_map(|core| core.down_pgs()));
+    !down.is_empty()
+        && down.iter().all(|pg| {
+            let is_damaged = |osd: &OsdId| plan.habits.read_errors && pg.in_repair.contains(osd);
+            let is_of_no_help = |osd: &OsdId| *osd == victim || is_damaged(osd);
+            pg.acting_sets.iter().any(|acting| acting.iter().all(is_of_no_help))
+        })
 }
 
 fn afflict(c: &mut Cluster, victim: ProcessId, condition: Condition) {
