@@ -14,7 +14,7 @@ use bytes::Bytes;
 pub(super) const TURN_STEPS: u64 = 1024;
 /// Copying a pair takes one step, and one more for this many bytes.
 const STEP_BYTES: u64 = 512;
-const LEAF_REMOVAL_STEPS: u64 = 4;
+const LEAF_REMOVAL_STEPS: u64 = 16;
 
 /// Whether removing or copying these ranges may take more than one turn.
 pub(super) fn is_long(ranges: RangeSize) -> bool {
