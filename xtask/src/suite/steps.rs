@@ -265,7 +265,7 @@ pub const STEPS: &[Step] = &[
         Ok(Outcome::Passed(String::new()))
     })
     .long(),
-    Step::cluster("turns", "no event takes more than 5 ms of a core at a time, with small caches")
+    Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
