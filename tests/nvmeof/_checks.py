@@ -30,7 +30,7 @@ def controllers(guest, nqn):
 
 
 def disk(guest, uuid):
-    find = f"grep -lx {uuid} /sys/block/nvme*/uuid | cut -d/ -f4 | grep -v c"
+    find = f"grep -slx {uuid} /sys/block/nvme*/uuid | cut -d/ -f4 | grep -v c"
     return until("the disk appears", lambda: guest.attempt(find)[1])
 
 
