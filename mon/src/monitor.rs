@@ -399,6 +399,8 @@ impl Monitor {
                     "a write to the store has not completed in {seconds} s; leaving the quorum until the disk works"
                 );
                 cx.log_line(LogLevel::Warn, text);
+                // It may return and lead again before a follower has noticed.
+                self.needs_new_term = true;
                 self.forget_callers();
                 for conn in self.cx.sessions.keys().copied().collect::<Vec<_>>() {
                     self.close_session(conn);

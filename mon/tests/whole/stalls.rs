@@ -399,6 +399,24 @@ fn a_leader_with_a_stuck_disk_is_replaced_once_and_returns_when_the_disk_works()
 }
 
 #[test]
+fn a_leader_that_withdraws_for_a_moment_serves_the_clients_of_its_followers_again() {
+    // The leader returns when the last report of the paused monitor expires.
+    for pause_at in (2600..4600).step_by(250) {
+        let mut quorum = Quorum::new();
+        let leader = quorum.leader();
+        assert_eq!(quorum.unanswered_after(1), 0);
+        quorum.hosts[leader].disk_time = HUNG;
+        quorum.ask(leader);
+        quorum.run(Duration::from_millis(pause_at));
+        quorum.hosts[(leader + 1) % 3].busy_until = quorum.now.mono + Duration::from_secs(8);
+        quorum.run(Duration::from_secs(5));
+        quorum.hosts[leader].disk_time = Duration::ZERO;
+        quorum.run(Duration::from_secs(5));
+        assert_eq!(quorum.unanswered_after(5), 0, "paused after {pause_at} ms");
+    }
+}
+
+#[test]
 fn a_follower_with_a_stuck_disk_loses_its_clients_and_returns_to_an_idle_quorum() {
     let mut quorum = Quorum::new();
     let (stuck, term) = ((quorum.leader() + 1) % 3, quorum.term());
