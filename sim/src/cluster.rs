@@ -447,7 +447,11 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn outcome(self, seed: u64, answered: u64, failures: Vec<String>) -> Outcome {
+    pub(crate) fn outcome(mut self, seed: u64, answered: u64, failures: Vec<String>) -> Outcome {
+        // Monitors write their decisions to the cluster log, and not to their own.
+        let monitor = self.mons.iter().find_map(|mon| self.world.node::<mon::Monitor>(mon.host));
+        let entries = monitor.map(|monitor| monitor.services().log.since(0, 0));
+        entries.iter().flatten().for_each(|entry| self.world.coverage.note_line(&entry.text));
         Outcome {
             seed,
             trace_hash: self.world.trace_hash(),

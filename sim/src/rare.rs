@@ -10,7 +10,7 @@ pub const CAMPAIGN_SEEDS_MIN: u64 = 2000;
 pub enum Rare {
     /// The monitor has shown a PG in this state.
     PgState(&'static str),
-    /// A daemon has logged a line with this text.
+    /// A daemon's log or the cluster log has a line with this text.
     Logged(&'static str),
     /// The monitor has accepted this replication scheme.
     Scheme(&'static str),
