@@ -214,7 +214,7 @@ pub struct World {
     pub alarms: Vec<String>,
     /// What scrubs found that should not be.
     pub different: Vec<String>,
-    /// A write has met a block that could not be read.
+    /// A block could not be read, and only a deep scrub clears the error.
     pub has_spoiled_block: bool,
     pub coverage: crate::rare::Coverage,
     /// The last lines that processes logged.

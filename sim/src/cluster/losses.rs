@@ -136,6 +136,8 @@ impl Cluster {
         if std::mem::take(&mut self.losses.has_misdirected) {
             self.crash(self.osds[0].host);
             self.losses.disk = Loss::Happened(self.osds[0].host);
+            // The errors that were found on it stay in their PGs' records until the next deep scrub.
+            self.world.has_spoiled_block = true;
         }
     }
 
