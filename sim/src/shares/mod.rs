@@ -226,7 +226,8 @@ impl Shares {
         self.order(json!({ "prefix": "osd qos set", "scope": "pool", "spec": POOL, "settings": ["bps=5M"] }))?;
         self.set("image", "database", &["weight=300"])?;
         self.resume(5 * SECOND);
-        let [database, backup] = self.measure(20 * SECOND, |_| Ok(()))?;
+        // The backup completes about one write per second, so a shorter time would show chance.
+        let [database, backup] = self.measure(80 * SECOND, |_| Ok(()))?;
         let [database, backup] =
             [4.0 * database.iops, 256.0 * backup.iops].map(|blocks| blocks / 256.0);
         self.expect("the MiB/s of the pool", database + backup, 4.5..=5.5);
