@@ -219,14 +219,15 @@ impl Shares {
     }
 
     fn pool_limit(&mut self) -> Checked {
+        // Weights hold on each core. The depths are equal, because a deeper queue waits on more cores.
         self.start(vec![
             Stream::new("", "database", Writes(4), 16),
-            Stream::new("", "backup", Writes(256), 8),
+            Stream::new("", "backup", Writes(256), 16),
         ])?;
         self.order(json!({ "prefix": "osd qos set", "scope": "pool", "spec": POOL, "settings": ["bps=5M"] }))?;
         self.set("image", "database", &["weight=300"])?;
         self.resume(5 * SECOND);
-        // The backup completes about one write per second, so a shorter time would show chance.
+        // The backup completes only about one write per second.
         let [database, backup] = self.measure(80 * SECOND, |_| Ok(()))?;
         let [database, backup] =
             [4.0 * database.iops, 256.0 * backup.iops].map(|blocks| blocks / 256.0);
