@@ -126,7 +126,9 @@ class Cluster:
         return int((self.directory / f"pids/{name}.pid").read_text())
 
     def command_line(self, name):
-        return Path(f"/proc/{self.pid(name)}/cmdline").read_text().split("\0")[:-1]
+        # Popen returns during the exec, before the kernel shows the arguments.
+        arguments = Path(f"/proc/{self.pid(name)}/cmdline").read_text
+        return until(f"{name} has its arguments", arguments).split("\0")[:-1]
 
     def kill(self, name, number=signal.SIGKILL):
         """Ends a daemon with a signal, and waits until its process has ended. Returns its command line."""

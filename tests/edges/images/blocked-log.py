@@ -24,8 +24,6 @@ os.set_blocking(writer, True)
 def restart(name):
     daemon = subprocess.Popen(Cluster().stop(name), stdout=subprocess.DEVNULL, stderr=writer)
     (PIDS / f"{name}.pid").write_text(f"{daemon.pid}\n")
-    # Popen returns during the exec, before the kernel shows the arguments that the next restart reads.
-    until(f"{name} runs", Path(f"/proc/{daemon.pid}/cmdline").read_bytes)
 
 
 def has_all_lines():
