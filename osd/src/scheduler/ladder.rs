@@ -3,6 +3,9 @@
 //! Once in each period a core measures its throughput with the window open. It then starts at the least window, and raises
 //! it by half at a time, until the throughput is nearly the same with clearly fewer requests in flight. If no rung shows
 //! that, the window stays open. So a measurement that others disturb costs protection, and no throughput.
+//!
+//! The chosen rung is measured for the rest of the period, and is raised if it loses twice what it was allowed to. A window
+//! that was enough can cease to be: its requests may fall into one batch, for which the CPU and the device then take turns.
 
 use super::demand::Bounds;
 use super::window::{OPEN, Round};
@@ -41,16 +44,16 @@ impl Ladder {
     pub fn on_round(&mut self, now: UTime, round: &Round, bounds: Bounds) -> f64 {
         let period = (round.length * PERIOD_ROUNDS).as_secs().next_power_of_two();
         let second = u64::from(now.sec);
-        if self.is_climbing {
-            self.climb(round, bounds);
-        } else if self.began.is_none_or(|began| began / period != second / period) {
+        if !self.is_climbing && self.began.is_none_or(|began| began / period != second / period) {
             let rung = Rung { size: OPEN, ..Rung::default() };
             *self = Self { rung, open: None, is_climbing: true, began: Some(second) };
+        } else if self.is_climbing || self.rung.size != OPEN {
+            self.measure(round, bounds);
         }
         self.rung.size.max(bounds.least).min(bounds.most)
     }
 
-    fn climb(&mut self, round: &Round, bounds: Bounds) {
+    fn measure(&mut self, round: &Round, bounds: Bounds) {
         let rung = &mut self.rung;
         if (1..RUNG_ROUNDS - 1).contains(&rung.rounds) {
             rung.throughput = rung.throughput.max(round.throughput());
@@ -65,13 +68,51 @@ impl Ladder {
             return;
         };
         let next = STEP * rung.size.max(bounds.least);
-        let is_enough = rung.throughput >= bounds.throughput_kept * open.throughput;
-        if is_enough && rung.load <= LOAD_PART_MAX * open.load {
-            self.is_climbing = false;
+        let keeps = |part: f64| rung.throughput >= part * open.throughput;
+        let is_enough = if self.is_climbing {
+            keeps(bounds.throughput_kept) && rung.load <= LOAD_PART_MAX * open.load
+        } else {
+            keeps(2.0 * bounds.throughput_kept - 1.0)
+        };
+        if is_enough {
+            (*rung, self.is_climbing) = (Rung { size: rung.size, ..Rung::default() }, false);
         } else if next > LOAD_PART_MAX * open.load {
             (rung.size, self.is_climbing) = (OPEN, false);
         } else {
             *rung = Rung { size: next, ..Rung::default() };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::window::Window;
+    use super::*;
+    use std::time::Duration;
+    use types::Instant;
+
+    /// Returns the window after a second in which a queue of 512 is served, and `needed` in flight saturate the device.
+    fn after_a_second(ladder: &mut Ladder, mut size: f64, needed: f64) -> f64 {
+        let bounds = Bounds { least: 32.0, most: OPEN, throughput_kept: 0.95 };
+        for _ in 0..50 {
+            let (mut window, load) = (Window::default(), size.min(512.0));
+            let count = 1000.0 * (load / needed).min(1.0);
+            for _ in 0..count as u32 {
+                let slot = window.enter();
+                window.leave(slot, Some((1, (20_000.0 * load / count) as u64)));
+            }
+            let round = window.next_round(Instant::ZERO + Duration::from_millis(20));
+            size = ladder.on_round(UTime::default(), &round, bounds);
+        }
+        size
+    }
+
+    #[test]
+    fn a_window_that_ceases_to_be_enough_grows_before_the_next_climb() {
+        let (mut ladder, mut size) = (Ladder::default(), OPEN);
+        for (needed, expected) in [(48.0, 48.0), (52.0, 48.0), (100.0, 108.0), (500.0, OPEN)] {
+            size = after_a_second(&mut ladder, size, needed);
+            assert_eq!(size, expected, "{needed} are needed");
         }
     }
 }
