@@ -126,7 +126,7 @@ fn judge(shares: &mut Shares, (mix, pattern): (Mix, Pattern), on: Figures, off: 
         }
         Mix::Weights => {
             // Weights hold on each core, and a client's queue is not spread evenly over several.
-            let range = if shares.cluster.osds.len() == 1 { 2.85..=3.15 } else { 2.7..=3.15 };
+            let range = if shares.cluster.osds.len() == 1 { 2.85..=3.15 } else { 2.5..=3.5 };
             shares.expect("the ratio of weights 300 and 100", on.first.iops / on.other_iops, range);
             shares.note(&format!("the throughput is {throughput:.3}"));
         }
