@@ -9,6 +9,7 @@ use crate::procedure::Port;
 use crate::{Answer, Asked, Procedure, Question};
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use messenger::messages::fence::Fence;
 use messenger::messages::op::OpRequest;
 use messenger::messages::{Op, OpCode, Outcome};
 use objecter::{Completion, Request, WatchId};
@@ -52,6 +53,8 @@ struct Store {
     failing: BTreeMap<&'static str, i32>,
     /// The errors of the next fenced writes.
     refusals: Vec<i32>,
+    /// The fences of all writes that had one.
+    fences: Vec<Fence>,
 }
 
 impl Store {
@@ -71,6 +74,7 @@ impl Store {
             log: Vec::new(),
             failing: BTreeMap::new(),
             refusals: Vec::new(),
+            fences: Vec::new(),
         }
     }
 
@@ -78,6 +82,7 @@ impl Store {
         // The second would not see what the first has changed.
         let is_update = |op: &&Op| op.input.starts_with(b"rbdobject_map_update");
         assert!(spec.ops.iter().filter(is_update).count() <= 1);
+        self.fences.extend(Fence::of(&spec.ops));
         let mut outcomes = Vec::new();
         let mut result = 0;
         for op in &spec.ops {
@@ -568,6 +573,31 @@ fn a_refused_write_is_submitted_again_only_with_its_permit() {
         world.store = store;
         assert_eq!(world.run().result, Some(expected.clone()));
         assert_eq!(world.store.borrow().objects.len(), usize::from(expected.is_ok()));
+    }
+}
+
+#[test]
+fn a_fenced_write_expires_with_the_lease_or_an_earlier_permit() {
+    use std::task::{Context, Poll};
+    use std::time::Duration;
+    use types::Instant;
+    struct Until(Instant);
+    impl Permit for Until {
+        fn poll_permit(&self, _: &mut Context<'_>) -> Poll<bool> {
+            Poll::Ready(true)
+        }
+        fn expires_at(&self) -> Instant {
+            self.0
+        }
+    }
+    for (permit_ms, expected_ms) in [(60_000, 4500), (2000, 2000)] {
+        let permit = Rc::new(Until(Instant::ZERO + Duration::from_millis(permit_ms)));
+        let mut world = World::new(Store::new(), |disk| async move {
+            disk.fenced(permit).write(0, "one".into()).await
+        });
+        assert_eq!(world.run().result, Some(Ok(())));
+        let fences = &world.store.borrow().fences;
+        assert_eq!(Vec::from_iter(fences.iter().map(|f| f.valid_for.as_millis())), [expected_ms]);
     }
 }
 
