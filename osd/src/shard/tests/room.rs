@@ -208,6 +208,25 @@ fn a_replica_that_cannot_store_a_logged_write_reloads_and_then_takes_deletes() {
 }
 
 #[test]
+fn a_replica_stores_none_of_the_writes_behind_a_refused_one() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(activate(&[]));
+    w.shard.shared.store.refuse_in = 1;
+    let mut out = Vec::new();
+    for version in [1, 2] {
+        let message = PeerMessage { pg: PG, epoch: Epoch(3), body: rep_op(&entry(3, version)) };
+        w.shard.on_peer(NOW, &w.view, PRIMARY, message, &mut out);
+    }
+    assert_eq!(w.shard.shared.store.delayed_count(), 2);
+    w.take(out);
+    w.settle();
+    assert_eq!((w.failure, w.reloads), (None, 1));
+    w.settle();
+    assert_eq!(w.shard.shared.pgs[&PG].log().head().version, 0);
+    assert_eq!(w.shard.shared.store.exists(&entry(3, 2).object()), Ok(false));
+}
+
+#[test]
 fn a_pg_serves_without_a_member_that_has_no_space_for_the_last_writes() {
     let mut w = World::with_features(&[0, 1], 0, types::features::JOINS);
     w.told(Body::Info { info: None });
