@@ -66,8 +66,9 @@ fn filled(objects: usize) -> (Scripted, Vec<String>, Vec<i32>) {
     (pool, names, up)
 }
 
+/// Most of the bytes are heartbeats. A survey of all objects would add 8%.
 fn assert_alike(small: &[u64], large: &[u64]) {
-    let is_alike = |(small, large): (&u64, &u64)| *large <= small + small / 10;
+    let is_alike = |(small, large): (&u64, &u64)| *large <= small + small / 50;
     assert!(small.iter().zip(large).all(is_alike), "{small:?} and {large:?} bytes");
 }
 
