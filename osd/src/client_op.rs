@@ -166,6 +166,8 @@ pub struct Trim {
     pub seen: Vec<u64>,
     /// The call of the task that waits for the result.
     pub token: u64,
+    /// The request has been executed, and leaves clones for another one.
+    pub is_partial: bool,
 }
 
 impl ClientOp {

@@ -288,8 +288,12 @@ impl<All, One> Context<'_, All, One> {
     pub fn reply_with(&mut self, mut op: Box<ClientOp>, status: Status, outcomes: Vec<Outcome>) {
         let Status { result, executed, versions } = status;
         if let Some(trim) = &op.trims {
-            let has_failed = matches!(result, errno::EIO | errno::ENOSPC);
-            self.tasks.answer(trim.token, if has_failed { Answer::Refused } else { Answer::Done });
+            let answer = match result {
+                errno::EIO | errno::ENOSPC => Answer::Refused,
+                0 if trim.is_partial => Answer::Partial,
+                _ => Answer::Done,
+            };
+            self.tasks.answer(trim.token, answer);
             self.run_tasks_soon();
         }
         let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();

@@ -38,6 +38,8 @@ const DELAYED_PAUSE: Duration = Duration::from_millis(50);
 pub enum Answer {
     /// A job has run, a timer has expired, the scheduler allows a step, or a transaction is durable.
     Done,
+    /// An internal request has done a part of its work, and has to be repeated.
+    Partial,
     /// The store has not taken a transaction, or an internal request has failed.
     Refused,
     /// Data, or nothing for metadata that were fetched.
@@ -106,7 +108,7 @@ impl Pending {
         self.answer.token()
     }
 
-    /// Waits for a transaction or an internal request, and returns whether it has succeeded.
+    /// Waits for a transaction, and returns whether it has succeeded.
     pub async fn succeeded(self) -> bool {
         matches!(self.await, Answer::Done)
     }

@@ -265,16 +265,26 @@ pub(super) fn list_snaps(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
     DONE
 }
 
-/// Forgets removed snapshots of an object; `seen` are its clones that were found. Clones that show no
+/// The most clones that one trim takes off an object's list. Each is a log entry, and all are written in one turn.
+pub const TRIM_CLONES_MAX: usize = 16;
+
+/// The result of [`trim`].
+pub struct Trimmed {
+    pub execution: Execution,
+    /// Newer clones still show removed snapshots, so the object needs another trim.
+    pub is_partial: bool,
+}
+
+/// Forgets removed snapshots of an object, oldest first; `seen` are its clones that were found. Clones that show no
 /// other snapshot are removed, and a whiteout with its last clone.
-pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Result<Execution, Miss> {
+pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Result<Trimmed, Miss> {
     let stored = object.state()?.map(|state| state.info);
     let before = match &stored {
         Some(info) => clones_of(object, info)?,
         None => Clones::default(),
     };
     let mut list = Vec::from_iter(before.iter());
-    list.iter_mut().for_each(|clone| clone.snaps.retain(|snap| !removed.contains(*snap)));
+    let is_partial = forget_snapshots(&mut list, removed);
     let (kept, mut gone) = join_survivors(object, &list, before.is_packed)?;
     let clones = before.with(kept);
     // A clone that its head does not know was made for a write that did not come.
@@ -295,7 +305,7 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
         _ if gone.is_empty() => Disposition::Read,
         _ => Disposition::LogOnly,
     };
-    Ok(Execution {
+    let execution = Execution {
         result: 0,
         ops: Vec::new(),
         disposition,
@@ -303,7 +313,21 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
         usage,
         events: Vec::new(),
         clones: gone,
-    })
+    };
+    Ok(Trimmed { execution, is_partial })
+}
+
+/// Takes the removed snapshots out of `list`, until [`TRIM_CLONES_MAX`] clones have none left. Returns whether any remain.
+fn forget_snapshots(list: &mut [Clone], removed: &SnapSet) -> bool {
+    let mut emptied = 0;
+    for clone in list.iter_mut().filter(|c| c.snaps.iter().any(|snap| removed.contains(*snap))) {
+        if emptied == TRIM_CLONES_MAX {
+            return true;
+        }
+        clone.snaps.retain(|snap| !removed.contains(*snap));
+        emptied += usize::from(clone.snaps.is_empty());
+    }
+    false
 }
 
 /// Returns the clones of `list` that still show a snapshot, with the overlaps that hold once the others are gone, and

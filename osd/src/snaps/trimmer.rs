@@ -5,16 +5,17 @@
 //! index is complete the task searches the whole PG, because a full OSD has to trim in order to get space.
 
 use crate::client_op::{ClientOp, Trim};
-use crate::context::task::{Io, Pending, join};
+use crate::context::task::{Answer, Io, Pending, join};
 use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
-use crate::inventory::clone_index::{self, IndexKey};
+use crate::inventory::clone_index;
 use crate::ops::Disposition;
-use crate::ops::snaps::trim;
+use crate::ops::snaps::{Trimmed, trim};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::map_flags;
 use maps::snaps::SnapSet;
 use seastore::{Miss, ReadError};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 use types::{HObject, PgId, PoolId, SnapId};
@@ -49,14 +50,21 @@ pub fn start_if_needed(cx: &mut PgContext<'_>) {
 }
 
 /// Trims the object of an internal request that the object's queue has let through.
-pub fn trim_object(cx: &mut PgContext<'_>, op: Box<ClientOp>) {
+pub fn trim_object(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) {
     let (Some(removed), Some(Trim { seen, .. })) = (removed(cx), op.trims.as_deref()) else {
         return cx.reply(op, 0);
     };
-    match trim(&op.reader(cx.store, 0), removed, seen) {
-        Ok(done) if matches!(done.disposition, Disposition::Read) => cx.reply(op, 0),
-        Ok(done) => cx.pass_on(op, Next::Write(Box::new(done))),
-        Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
+    let trimmed = trim(&op.reader(cx.store, 0), removed, seen);
+    let Trimmed { execution, is_partial } = match trimmed {
+        Ok(trimmed) => trimmed,
+        Err(miss) => return cx.pass_on(op, Next::AwaitMetadata(miss)),
+    };
+    if let Some(trim) = &mut op.trims {
+        trim.is_partial = is_partial;
+    }
+    match execution.disposition {
+        Disposition::Read => cx.reply(op, 0),
+        _ => cx.pass_on(op, Next::Write(Box::new(execution))),
     }
 }
 
@@ -143,7 +151,9 @@ impl Pass {
                 clone_index::scan(cx.store, cx.pg.meta(), snaps.clone(), after, STEP_OBJECTS)
             };
             let keys = self.io.look_up_in(self.pg, scan).await?;
-            let ranges = keys.iter().map(|key| objects_of(self.pg.pool, *key));
+            // An object has a key for each of its snapshots, and one search covers them all.
+            let hashes = BTreeSet::from_iter(keys.iter().map(|key| key.hash));
+            let ranges = hashes.into_iter().map(|hash| objects_of(self.pg.pool, hash));
             // A PG that has been split keeps the keys of the objects that it gave away.
             let own = ranges.filter(|range| self.objects.contains(&range.start));
             for result in join(own.map(|range| self.search(range)), STEP_OBJECTS).await {
@@ -165,10 +175,16 @@ impl Pass {
             let step = self.io.look_up_in(self.pg, move |cx| start_trims(cx, &range));
             let Started { trims, next } = step.await?.ok_or(Stop::Later)?;
             started = trims.len() as u64;
+            let mut is_partial = false;
             for trim in trims {
-                is_whole &= trim.succeeded().await;
+                match trim.await {
+                    Answer::Done => {}
+                    Answer::Partial => is_partial = true,
+                    _ => is_whole = false,
+                }
             }
             match next {
+                _ if is_partial => {}
                 Some(next) => objects.start = next,
                 None => return Ok(is_whole),
             }
@@ -176,9 +192,9 @@ impl Pass {
     }
 }
 
-/// The objects that have the placement hash of `key`.
-fn objects_of(pool: PoolId, key: IndexKey) -> Range<HObject> {
-    HObject::lower_bound(pool, key.hash)..bound_after(pool, key.hash.reverse_bits())
+/// The objects that have this placement hash.
+fn objects_of(pool: PoolId, hash: u32) -> Range<HObject> {
+    HObject::lower_bound(pool, hash)..bound_after(pool, hash.reverse_bits())
 }
 
 /// The result of one step of a search.
@@ -208,7 +224,7 @@ fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Optio
     let next = found.get(STEP_OBJECTS - 1).map(|last| next_candidate(last, removed));
     let start = |(head, seen)| {
         let pending = cx.tasks.pending();
-        let trim = Trim { seen, token: pending.token() };
+        let trim = Trim { seen, token: pending.token(), is_partial: false };
         cx.pass_on(Box::new(ClientOp::to_trim(cx.pg.id(), head, trim, cx.now.mono)), Next::Admit);
         pending
     };

@@ -5,6 +5,7 @@ use crate::inventory::check::InventoryCheck;
 use crate::inventory::clone_index::{self, COMPLETE_KEY, IndexKey};
 use crate::inventory::tally::STEP_LOOKUPS;
 use crate::ops::clones::{CLONES_XATTR, Clones};
+use crate::ops::snaps::TRIM_CLONES_MAX;
 use crate::scrub::records;
 use types::Decode;
 
@@ -151,6 +152,32 @@ fn removing_a_snapshot_costs_in_proportion_to_its_clones() {
         (without_clones, with_clones)
     });
     assert!(large.0 <= 3 && large.1 <= 2 * small.1.max(15), "{small:?} and {large:?} pages");
+}
+
+/// The ID of a clone need not be one of its snapshots. Only the head then shows that the clone has to be removed.
+#[test]
+fn the_clones_of_one_object_are_removed_a_few_in_each_turn() {
+    for (clones, is_indexed) in [(40, true), (400, true), (40, false)] {
+        let mut w = World::with_count(1);
+        for snap in (1..=clones).map(|n| 2 * n) {
+            w.snap_context = SnapContext { seq: snap + 1, snaps: vec![snap] };
+            w.write_object(0);
+            w.settle();
+        }
+        let slot = w.shard.shared.pgs.get_mut(&PG).unwrap();
+        (slot.inventory.is_indexed, slot.chores_mut().is_auditing) = (is_indexed, true);
+        let queue = &mut Rc::make_mut(&mut w.view.map).removed_snaps_queue;
+        (2..=clones).for_each(|n| queue.entry(PG.pool).or_default().insert(2 * n, 1));
+        let version = |w: &World| w.shard.shared.pgs[&PG].log().head().version;
+        let mut before = version(&w);
+        w.with(NOW, |parts, cx| parts.start_chores(cx));
+        while w.step() {
+            let entries = version(&w) - std::mem::replace(&mut before, version(&w));
+            assert!(entries <= TRIM_CLONES_MAX as u64 + 2, "{entries} log entries in one turn");
+        }
+        assert!(w.shard.shared.pgs[&PG].chores().purged.contains(2 * clones));
+        assert_eq!((w.clone_count(), w.findings()), (1, vec![]));
+    }
 }
 
 #[test]
