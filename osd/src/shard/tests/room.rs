@@ -221,7 +221,6 @@ fn a_replica_stores_none_of_the_writes_behind_a_refused_one() {
     w.take(out);
     w.settle();
     assert_eq!((w.failure, w.reloads), (None, 1));
-    w.settle();
     assert_eq!(w.shard.shared.pgs[&PG].log().head().version, 0);
     assert_eq!(w.shard.shared.store.exists(&entry(3, 2).object()), Ok(false));
 }
