@@ -5,7 +5,7 @@
 //! that, the window stays open. So a measurement that others disturb costs protection, and no throughput.
 //!
 //! The chosen rung is measured for the rest of the period, and is raised if it loses twice what it was allowed to. A window
-//! that was enough can cease to be: its requests may fall into one batch, for which the CPU and the device then take turns.
+//! that was enough can cease to be, because the latency at one window does not stay the same.
 
 use super::demand::Bounds;
 use super::window::{OPEN, Round};
