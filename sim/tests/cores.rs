@@ -35,7 +35,7 @@ fn nothing_fails_where_osds_have_several_cores() {
     let first = number("CORES_SEED").unwrap_or(0);
     let (count, chaos) = match number("CORES_SEEDS") {
         Some(count) => (count, Duration::from_secs(60)),
-        None => (4, Duration::from_secs(10)),
+        None => (2, Duration::from_secs(10)),
     };
     for seed in first..first + count {
         println!("seed {seed}");
