@@ -6,6 +6,7 @@
 //! [`text`] (bytes of a file), [`ini`] (the syntax of ceph.conf and keyrings), [`options`].
 
 pub mod addr;
+pub mod bound;
 pub mod enc;
 pub mod errno;
 pub mod features;
