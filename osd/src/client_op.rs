@@ -48,11 +48,29 @@ pub fn is_paused_when_full(flags: u32) -> bool {
     flags & (flag::WRITE | flag::FULL_TRY | flag::FULL_FORCE) == flag::WRITE
 }
 
+/// A running client, across its connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ClientId {
+    pub global_id: u64,
+    /// Of its address.
+    pub nonce: u32,
+}
+
+/// The client at the other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Sender {
+    pub id: ClientId,
+    /// When the handshake ended. No request was sent on the connection before that.
+    pub connected: Instant,
+}
+
 /// Where a request came in, and what it holds there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Origin {
     pub core: CoreId,
     pub conn: ConnId,
+    /// `None` for an OSD, whose requests need no order.
+    pub sender: Option<Sender>,
     /// Bytes of the connection's budget.
     pub charge: usize,
     /// Bytes that the reply may come to, in the same connection's send queue.
@@ -65,7 +83,11 @@ pub struct Origin {
 impl Origin {
     /// The origin of a request that holds nothing of its connection.
     pub fn new(core: CoreId, conn: ConnId, tid: u64) -> Self {
-        Self { core, conn, charge: 0, promise: 0, tid, ticket: None }
+        Self { core, conn, sender: None, charge: 0, promise: 0, tid, ticket: None }
+    }
+
+    pub fn has_connection_of(&self, other: &Self) -> bool {
+        (self.core, self.conn) == (other.core, other.conn)
     }
 }
 
@@ -96,6 +118,8 @@ impl KeyName {
 pub struct ClientOp {
     pub origin: Origin,
     pub key: KeyName,
+    /// The addresses that the client has beside that of the request's caller. Only daemons have any.
+    pub other_addrs: Vec<EntityAddr>,
     pub pg: PgId,
     pub epoch: Epoch,
     pub hash: u32,
@@ -192,6 +216,7 @@ impl ClientOp {
         Self {
             origin,
             key: arrival.key,
+            other_addrs: Vec::new(),
             pg: op.head.pgid.pg,
             epoch: op.head.epoch,
             hash: op.head.hash,
@@ -235,6 +260,7 @@ impl ClientOp {
         Self {
             origin: Origin::new(CoreId(0), INTERNAL, 0),
             key: KeyName::NONE,
+            other_addrs: Vec::new(),
             pg,
             epoch: Epoch(0),
             hash: object.hash,

@@ -12,7 +12,6 @@ mod control;
 mod core;
 mod device;
 mod fetch;
-mod gaps;
 mod intake;
 pub mod leader;
 mod log_queue;
@@ -355,7 +354,6 @@ impl OsdNode {
                 history: MapHistory::default(),
                 view: None,
                 settings: Settings::new(By::OSD, &config.options),
-                gaps: gaps::Gaps::default(),
                 device_failed: false,
                 withheld_features: 0,
                 host: BTreeMap::new(),
@@ -444,9 +442,8 @@ impl OsdNode {
                     self.clients.dropped(&mut self.core, origin, fx)
                 }
                 Out::IntervalEnded(pg) => self.drop_waiting_of_pg(now, slot, pg, fx),
-                Out::NotPrimary { pg, epoch } => self.core.gaps.on_not_primary(pg, epoch),
                 Out::Reset { core, conn } => {
-                    self.clients.reset_on(&mut self.core, now, (core, conn), fx)
+                    self.clients.reset_on(&mut self.core, (core, conn), fx)
                 }
                 Out::Peer { to, pg, message } => {
                     self.peers.send(&mut self.core, now, to, pg, message, fx)
@@ -710,7 +707,6 @@ impl OsdNode {
             return;
         }
         self.peers_tick(now, fx);
-        self.core.gaps.on_tick(now.mono, self.core.view.as_ref().map(|view| &*view.map));
         self.receipts.on_tick(now.mono);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
         let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());

@@ -59,6 +59,9 @@ pub(crate) trait Backend {
         Some((op, execution))
     }
 
+    /// A write that was passed on to `Next::Commit` will not be logged. Releases its object, which has this hash.
+    fn abandon(&mut self, _: &mut PgContext<'_>, _hash: u32, _: types::ReqId) {}
+
     /// Logs, stores and replicates a write. `Progress::Replicated` follows when it is durable on the whole acting set.
     fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite);
 

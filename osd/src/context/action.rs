@@ -12,7 +12,6 @@ use messenger::messages::OsdOpReply;
 use messenger::messages::peer::{Place, Seen};
 use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
-use std::collections::BTreeSet;
 use std::ops::Range;
 use types::node::{ConnId, CoreId};
 use types::{Epoch, HObject, OsdId, PgId, ReqId};
@@ -37,11 +36,6 @@ pub enum Out {
     /// The request is dropped, and its client resends it to the primary in its next map.
     Dropped {
         origin: Origin,
-    },
-    /// A request was dropped because this OSD is not the primary of its PG in this epoch.
-    NotPrimary {
-        pg: PgId,
-        epoch: Epoch,
     },
     /// Closes a client's connection, so that the client resends its requests.
     Reset {
@@ -226,16 +220,4 @@ pub enum Queue {
     Pushes,
     Reservations,
     Repairs,
-}
-
-/// Drops requests so that their clients send them again.
-pub fn drop_all(origins: Vec<Origin>, out: &mut Vec<Out>) {
-    let mut reset = BTreeSet::new();
-    for origin in origins {
-        out.push(Out::Dropped { origin });
-        // The client's map may show it no reason to resend.
-        if reset.insert((origin.core, origin.conn)) {
-            out.push(Out::Reset { core: origin.core, conn: origin.conn });
-        }
-    }
 }

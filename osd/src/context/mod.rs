@@ -18,12 +18,13 @@ mod slot;
 mod store;
 pub mod task;
 
-use crate::client_op::{ClientOp, ReplyVersions};
+use crate::client_op::{ClientOp, Origin, ReplyVersions};
+use crate::gate::Gate;
 use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno};
 use crate::pg::scrub_record::Policy;
-use crate::pg::{Effect as PgEffect, MapView, Pg};
+use crate::pg::{Effect as PgEffect, Pg};
 use crate::scheduler::Class;
 pub use action::*;
 pub use continuation::*;
@@ -36,7 +37,7 @@ pub use objects::{OBJECTS_AT_HAND, objects_in};
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::StoreConfig;
 pub use slot::PgSlot;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 pub use store::{LocalStore, ReadResult, Refusal, add_meta_ops};
 use task::{Answer, Io};
 use types::time::Now;
@@ -96,6 +97,7 @@ pub struct Shared {
     pub pgs: Pgs,
     pub settings: Settings,
     pub lease: Lease,
+    pub gate: Gate,
     pub recorder: Recorder,
     pub images: Images,
     pub hints: Hints,
@@ -136,6 +138,7 @@ impl Shared {
                 clients_until: Instant::ZERO,
             },
             lease: Lease::default(),
+            gate: Gate::default(),
             recorder,
             images: Images::default(),
             hints: Hints::default(),
@@ -150,7 +153,7 @@ impl Shared {
         view: &'a View,
         out: &'a mut Vec<Out>,
     ) -> Context<'a> {
-        let Self { me, store, pgs, settings, lease, recorder, images, hints, tasks, pending } =
+        let Self { me, store, pgs, settings, lease, gate, recorder, images, hints, tasks, pending } =
             self;
         let (me, pg) = (*me, ());
         Context {
@@ -162,6 +165,7 @@ impl Shared {
             pg,
             settings,
             lease,
+            gate,
             recorder,
             images,
             hints,
@@ -182,6 +186,7 @@ pub struct Context<'a, All = &'a mut Pgs, One = ()> {
     pub pg: One,
     pub settings: &'a Settings,
     pub lease: &'a Lease,
+    pub gate: &'a mut Gate,
     pub recorder: &'a mut Recorder,
     pub images: &'a mut Images,
     pub hints: &'a mut Hints,
@@ -198,7 +203,7 @@ impl Context<'_> {
     #[inline]
     pub fn resolve(&mut self, id: PgId) -> Option<PgContext<'_>> {
         let Self { now, view, me, settings, lease, tasks, .. } = *self;
-        let Self { store, pgs, recorder, images, hints, out, pending, .. } = self;
+        let Self { store, pgs, gate, recorder, images, hints, out, pending, .. } = self;
         let (pgs, pg) = ((), pgs.get_mut(&id)?);
         Some(Context {
             now,
@@ -209,6 +214,7 @@ impl Context<'_> {
             pg,
             settings,
             lease,
+            gate,
             recorder,
             images,
             hints,
@@ -311,8 +317,18 @@ impl<All, One> Context<'_, All, One> {
             return self.reply(op, errno::EAGAIN);
         }
         self.out.push(Out::Dropped { origin: op.origin });
-        if self.view.mapping(op.pg).is_some_and(|mapping| mapping.primary != Some(self.me)) {
-            self.out.push(Out::NotPrimary { pg: op.pg, epoch: self.view.map.epoch });
+    }
+
+    /// Drops requests, and resets their connections, because a client's map may show it no reason to resend. No later
+    /// request of those connections runs.
+    pub fn drop_all(&mut self, origins: Vec<Origin>) {
+        let mut reset = BTreeSet::new();
+        for origin in origins {
+            self.out.push(Out::Dropped { origin });
+            if reset.insert((origin.core, origin.conn)) {
+                self.gate.connections.end(&origin);
+                self.out.push(Out::Reset { core: origin.core, conn: origin.conn });
+            }
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
 use super::{Core, Fx, OsdHop, log};
-use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin, is_paused_when_full};
+use crate::client_op::{Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Sender};
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
-use crate::ops::kinds::op_writes;
 use crate::ops::perm;
 use messenger::caps::{ObjectAccess, OsdCaps};
 use messenger::message::Message;
@@ -14,18 +13,20 @@ use messenger::messages::peer::PeerMessage;
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify};
 use messenger::table::{LARGE_BYTES, PeerInfo};
 use std::collections::{BTreeSet, VecDeque};
-use types::errno::{EIO, EPERM, ESHUTDOWN};
+use types::bound::Bound;
+use types::errno::{EIO, EPERM};
 use types::node::{ConnId, CoreId, Effect, LogLevel};
 use types::time::Now;
 use types::{
-    DecodeError, EntityAddr, EntityAddrVec, EntityName, Epoch, FixedMap, Instant, OsdId, ReqId,
+    DecodeError, EntityAddr, EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, Instant,
+    OsdId, ReqId,
 };
 
 /// Messages that wait for a newer map.
 const WAITING_FOR_MAP_MAX: usize = 8192;
 
 /// Of these, of one connection.
-const WAITING_OF_ONE_MAX: usize = 512;
+const WAITING_OF_ONE_MAX: Bound = Bound { name: "osd.requests_awaiting_map", value: 512, least: 2 };
 
 /// Waits for a newer map.
 #[derive(Debug)]
@@ -47,6 +48,7 @@ pub(super) struct Came {
 #[derive(Debug)]
 pub(super) struct Session {
     pub name: EntityName,
+    sender: Option<Sender>,
     key: KeyName,
     caps: OsdCaps,
     pub allow_all: bool,
@@ -63,8 +65,8 @@ pub(super) struct Session {
     stalled: VecDeque<(Message, Came)>,
     /// It has watched objects or notified others of them.
     watches: bool,
-    /// It has sent a request, which may wait on another core.
-    has_requests: bool,
+    /// The origin of its first request. Its requests may wait on any core.
+    first_request: Option<Origin>,
 }
 
 impl Session {
@@ -88,7 +90,8 @@ pub(super) struct Clients {
 /// The connections that have sent requests, and have closed in this turn.
 #[derive(Debug, Clone, Default)]
 pub struct Closed {
-    pub all: Vec<ConnId>,
+    /// The origin of one request of each.
+    pub all: Vec<Origin>,
     /// Those of them by which objects were watched.
     pub watchers: Vec<ConnId>,
 }
@@ -163,15 +166,18 @@ impl Clients {
         }
     }
 
-    pub fn on_accepted(&mut self, conn: ConnId, peer: PeerInfo) {
+    pub fn on_accepted(&mut self, now: Instant, conn: ConnId, peer: PeerInfo) {
         // Capabilities that cannot be read allow nothing.
         let caps = if peer.caps.allow_all {
             OsdCaps::allow_all()
         } else {
             OsdCaps::parse(&peer.caps.text).unwrap_or_default()
         };
+        let nonce = peer.addrs.0.first().map_or(0, |addr| addr.nonce);
+        let sender = Sender { id: ClientId { global_id: peer.global_id, nonce }, connected: now };
         let session = Session {
             name: peer.name,
+            sender: (peer.name.kind != EntityKind::Osd as u8).then_some(sender),
             key: KeyName::new(&peer.auth_name.to_string()),
             allow_all: caps.is_allow_all(),
             caps,
@@ -182,7 +188,7 @@ impl Clients {
             promised: 0,
             stalled: VecDeque::new(),
             watches: false,
-            has_requests: false,
+            first_request: None,
         };
         self.by_name.insert(session.name, conn);
         self.sessions.insert(conn, session);
@@ -231,19 +237,15 @@ impl Clients {
         // Before anything is dropped: the map that shows us as up may reach the client first (after
         // a start it may be the first one that comes here), and then it has no reason to send again.
         let Some(view) = core.view.as_ref().filter(|view| head.epoch <= view.map.epoch) else {
-            self.park(core, now, Parked::Client { conn, message, came }, fx);
+            self.park(core, Parked::Client { conn, message, came }, fx);
             return None;
         };
-        let (epoch, booted) = (view.map.epoch, view.booted);
+        let epoch = view.map.epoch;
         let arrival = session.arrival(came, now.mono);
         let sent = session.sent_epoch;
         // By a newer map the client learns where to send what is dropped here.
         if head.epoch < epoch && sent < epoch {
             self.share_maps(core, now, conn, head.epoch.max(sent), fx);
-        }
-        if !booted {
-            core.messenger.release(conn, charge, fx);
-            return None;
         }
         let (input_bytes, input_crc) = (message.data.len(), message.data.known_crc());
         let decoded = match OsdOp::take_from(&mut message) {
@@ -267,20 +269,19 @@ impl Clients {
             return None;
         }
         session.promised += promise;
-        session.has_requests = true;
         let about_watches = |op: &Op| matches!(op.code, OpCode::WATCH | OpCode::NOTIFY);
         session.watches |= decoded.ops.iter().any(about_watches);
-        let origin = Origin { charge, promise, ..Origin::new(core.config.core, conn, message.tid) };
+        let origin = Origin::new(core.config.core, conn, message.tid);
+        let origin = Origin { sender: session.sender, charge, promise, ..origin };
+        session.first_request.get_or_insert(origin);
+        let other_addrs = session.addrs.0.get(1..).unwrap_or_default().to_vec();
         let verdict = self.check(core, conn, &decoded);
         let mut op = Box::new(ClientOp::new(origin, client, arrival, decoded));
+        op.other_addrs = other_addrs;
         op.note_input(input_bytes, input_crc);
         match verdict {
             Verdict::Run => return Some(op),
             Verdict::Drop => self.settle(core, origin, fx),
-            Verdict::Full => {
-                core.gaps.on_full(op.pg.pool, epoch);
-                self.settle(core, origin, fx)
-            }
             Verdict::Refuse(result) => {
                 let reply = op.reply(epoch, result, false, Default::default(), Vec::new());
                 self.reply(core, now, origin, reply, fx);
@@ -309,10 +310,6 @@ impl Clients {
             return Verdict::Drop;
         };
         let map = &view.map;
-        let has_blocklist = !map.blocklist.is_empty() || !map.range_blocklist.is_empty();
-        if has_blocklist && map.is_any_blocklisted(&session.addrs) {
-            return Verdict::Refuse(ESHUTDOWN);
-        }
         let pool_id = op.head.pgid.pg.pool;
         let Some(pool) = map.pools.get(&pool_id) else { return Verdict::Drop };
         let needed = match perm::needed(&op.ops) {
@@ -338,42 +335,48 @@ impl Clients {
         if pool.has_flag(maps::pool_flags::EIO) {
             return Verdict::Refuse(EIO);
         }
-        // The client sends it again when a map shows free space. The PG decides about all other writes.
-        if map.is_pool_full(pool_id)
-            && is_paused_when_full(op.head.flags)
-            && op.ops.iter().any(op_writes)
-        {
-            return Verdict::Full;
-        }
         Verdict::Run
     }
 
     /// A client that would wait with more than its share is closed, and sends again.
-    pub fn park(&mut self, core: &mut Core, now: Now, parked: Parked, fx: &mut Fx) {
+    pub fn park(&mut self, core: &mut Core, parked: Parked, fx: &mut Fx) {
         let whose = |parked: &Parked| match parked {
-            Parked::Client { conn, .. } => Some(*conn),
-            Parked::Op(op) => (op.origin.conn != INTERNAL).then_some(op.origin.conn),
+            Parked::Client { conn, .. } => Some((core.config.core, *conn)),
+            Parked::Op(op) => {
+                (op.origin.conn != INTERNAL).then_some((op.origin.core, op.origin.conn))
+            }
             Parked::Peer { .. } => None,
         };
         let conn = whose(&parked);
         let others = self.parked.iter().filter(|p| conn.is_some() && whose(p) == conn).count();
-        if others < WAITING_OF_ONE_MAX && self.parked.len() < WAITING_FOR_MAP_MAX {
+        if !WAITING_OF_ONE_MAX.is_reached_by(others) && self.parked.len() < WAITING_FOR_MAP_MAX {
             self.parked.push_back(parked);
             return;
         }
         match parked {
             Parked::Client { conn, .. } => self.reset(core, conn, fx),
-            Parked::Op(op) => self.reset_on(core, now, (op.origin.core, op.origin.conn), fx),
+            // The fetch of a copy's source is repeated.
+            Parked::Op(op) if op.origin.conn == INTERNAL => {}
+            // It keeps its place until the connection has closed, or requests between the cores could overtake it.
+            Parked::Op(ref op) => {
+                self.reset_on(core, (op.origin.core, op.origin.conn), fx);
+                self.parked.push_back(parked);
+            }
             // The session sends it again when it is made anew, and peering asks again.
             Parked::Peer { .. } => {}
         }
+    }
+
+    /// Drops the requests from other cores that wait for a map and pass `test`.
+    pub fn drop_parked(&mut self, test: impl Fn(&ClientOp) -> bool) {
+        self.parked.retain(|parked| !matches!(parked, Parked::Op(op) if test(op)));
     }
 
     /// The connection is gone, and with it what its client waits for.
     pub fn forget(&mut self, conn: ConnId) {
         if let Some(session) = self.sessions.remove(&conn) {
             self.closed.watchers.extend(session.watches.then_some(conn));
-            self.closed.all.extend(session.has_requests.then_some(conn));
+            self.closed.all.extend(session.first_request);
             if self.by_name.get(&session.name) == Some(&conn) {
                 self.by_name.remove(&session.name);
             }
@@ -419,16 +422,7 @@ impl Clients {
     }
 
     /// Resets a connection of any core, because a request of it has been dropped on this one.
-    pub fn reset_on(
-        &mut self,
-        core: &mut Core,
-        now: Now,
-        (to, conn): (CoreId, ConnId),
-        fx: &mut Fx,
-    ) {
-        if conn != INTERNAL {
-            core.gaps.on_ended(now.mono, to, conn);
-        }
+    pub fn reset_on(&mut self, core: &mut Core, (to, conn): (CoreId, ConnId), fx: &mut Fx) {
         match core.is_core(to) {
             true => self.reset(core, conn, fx),
             false => fx.push(Effect::Hop { to, msg: OsdHop::Reset { conn } }),
@@ -551,8 +545,6 @@ enum Verdict {
     Run,
     /// Silently: the client sends it again when its map says so.
     Drop,
-    /// The same, because its pool is full.
-    Full,
     Refuse(i32),
 }
 

@@ -1,6 +1,5 @@
 //! What all parts of one core share: its configuration, its sessions' table, and the map.
 
-use super::gaps::Gaps;
 use super::{Fx, OsdConfig, OsdHop};
 use crate::auth::OsdAuth;
 use crate::map::{MapHistory, View};
@@ -18,7 +17,6 @@ pub(crate) struct Core {
     pub history: MapHistory,
     pub view: Option<View>,
     pub settings: Settings,
-    pub gaps: Gaps,
     /// The device has failed under one of the shards, which all share it. No effect of a shard is performed from then
     /// on, and the OSD only reports to the monitor that it is going down.
     pub device_failed: bool,

@@ -1,14 +1,12 @@
 //! Routes messages: from sessions through the scheduler to the shard of their PG, on this core or another, and replies back.
 
 use super::clients::{Came, Closed, Parked};
-use super::core::Core;
 use super::shares::{
     REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, request_of, resume,
 };
 use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
 use crate::config;
-use crate::context::{Out, drop_all};
 use crate::map::View;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::Op;
@@ -39,7 +37,7 @@ impl OsdNode {
             let cores = peers::cores_of_ours(&self.core);
             self.core.messenger.send(now, conn, cores.into_message(0), fx);
         }
-        self.clients.on_accepted(conn, peer);
+        self.clients.on_accepted(now.mono, conn, peer);
     }
 
     pub(super) fn on_message(
@@ -153,21 +151,18 @@ impl OsdNode {
 
     /// To the PG's shard, on this core or another.
     pub(super) fn run_op(&mut self, now: Now, op: Box<ClientOp>, fx: &mut Fx) {
-        let (Core { gaps, view, .. }, up_from) = (&self.core, self.core.up_from());
-        if view.as_ref().is_some_and(|view| gaps.may_precede(&op, &view.map, up_from)) {
-            return self.clients.dropped(&mut self.core, op.origin, fx);
-        }
+        // The landing core may have had the map first, or the first map. An older map may not show the PG's core.
+        let Some(view) = self.core.view.clone().filter(|view| op.epoch <= view.map.epoch) else {
+            self.clients.park(&mut self.core, Parked::Op(op), fx);
+            return;
+        };
         let (core, slot) = self.core.place_of(op.pg);
         if !self.core.is_core(core) {
             self.hops.ops += 1;
             fx.push(Effect::Hop { to: core, msg: OsdHop::ClientOp(op) });
             return;
         }
-        // The landing core may have had the map first, or the first map.
-        let Some(view) = self.core.view.clone().filter(|view| op.epoch <= view.map.epoch) else {
-            self.clients.park(&mut self.core, now, Parked::Op(op), fx);
-            return;
-        };
+        self.shards[slot].shared.gate.connections.on_request(now.mono, &op.origin);
         self.scheduler.on_client(now.mono);
         let op = match op.origin.conn {
             INTERNAL => Some(op),
@@ -221,7 +216,6 @@ impl OsdNode {
         if message.epoch > view.map.epoch {
             self.clients.park(
                 &mut self.core,
-                now,
                 Parked::Peer { from, message: Box::new(message) },
                 fx,
             );
@@ -294,8 +288,13 @@ impl OsdNode {
     }
 
     pub(super) fn on_closed(&mut self, now: Now, core: CoreId, closed: &Closed) {
-        self.drop_waiting_of(now, core, &closed.all);
+        // Their clients resend these requests, or have gone.
+        let is_closed =
+            |op: &ClientOp| closed.all.iter().any(|of| of.has_connection_of(&op.origin));
+        self.take_waiting(now.mono, is_closed);
+        self.clients.drop_parked(is_closed);
         for shard in &mut self.shards {
+            closed.all.iter().for_each(|origin| shard.shared.gate.connections.end(origin));
             closed
                 .watchers
                 .iter()
@@ -387,7 +386,7 @@ impl OsdNode {
         op.origin.ticket = self.scheduler.try_start(now.mono, tenant, request);
         match op.origin.ticket {
             Some(_) => Some(op),
-            None => self.delay(now, slot, (tenant, request), op, fx),
+            None => self.delay(now, view, slot, (tenant, request), op, fx),
         }
     }
 
@@ -395,22 +394,29 @@ impl OsdNode {
     fn delay(
         &mut self,
         now: Now,
+        view: &View,
         slot: usize,
         (tenant, request): (TenantId, Request),
         mut op: Box<ClientOp>,
         fx: &mut Fx,
     ) -> Option<Box<ClientOp>> {
         let (shard, is_resent) = (&self.shards[slot], op.retry_attempt > 0);
-        // The log may forget a write's first attempt while the second one waits.
-        let has_run = request.is_write && shard.has_logged(&op)
-            || is_resent && request.is_write && self.scheduler.is_running(&request);
-        if has_run || !shard.serves(&op) && !self.is_behind(tenant, &op) {
+        if shard.rejects(view, &op) {
+            return Some(op);
+        }
+        // A write has been paid for with its first attempt. The gate may still drop one that is only running.
+        let has_run = request.is_write && shard.has_logged(&op);
+        let is_running = is_resent && request.is_write && self.scheduler.is_running(&request);
+        if has_run || (is_running || !shard.serves(&op)) && !self.is_behind(tenant, &op) {
             op.origin.ticket = Some(self.scheduler.force(now.mono, tenant, request));
             return Some(op);
         }
         let attempt = |op: &ClientOp| (op.request.reqid, op.hash, op.input_bytes());
-        let is_same =
-            |work: &&mut Work| work.op().is_some_and(|other| attempt(other) == attempt(&op));
+        // The place of an attempt that will be dropped may be ahead of earlier requests that were resent too.
+        let stays = |other: &ClientOp| !self.shards[slot].rejects(view, other);
+        let is_same = |work: &&mut Work| {
+            work.op().is_some_and(|other| attempt(other) == attempt(&op) && stays(other))
+        };
         if is_resent
             && let Some(Work::Op(_, earlier)) = self.scheduler.waiting_of(tenant).find(is_same)
         {
@@ -451,23 +457,17 @@ impl OsdNode {
         while let Some(view) = &self.core.view
             && let Some(Started { work, ticket, limit_wait }) = self.scheduler.next(now)
         {
-            let (slot, out) = match work {
+            let slot = match work {
                 Work::Step(slot, step) => {
                     self.shards[slot].on_step(now, view, step, &mut self.outs);
-                    (slot, None)
+                    slot
                 }
-                Work::Op(slot, op) => match resume(now.mono, view, op, ticket, limit_wait) {
-                    Ok(op) if self.core.gaps.has_ended(&op) => {
-                        (slot, Some(Out::Dropped { origin: op.origin }))
-                    }
-                    Ok(op) => {
-                        self.shards[slot].on_client_op(now, view, op, &mut self.outs);
-                        (slot, None)
-                    }
-                    Err(refusal) => (slot, Some(*refusal)),
-                },
+                Work::Op(slot, mut op) => {
+                    resume(now.mono, &mut op, ticket, limit_wait);
+                    self.shards[slot].on_client_op(now, view, op, &mut self.outs);
+                    slot
+                }
             };
-            self.outs.extend(out);
             self.perform(now, slot, fx);
         }
     }
@@ -507,24 +507,15 @@ impl OsdNode {
     /// Drops the waiting requests of a PG whose interval has ended, as the PG has dropped its own.
     pub(super) fn drop_waiting_of_pg(&mut self, now: Now, slot: usize, pg: PgId, fx: &mut Fx) {
         let origins = self.take_waiting(now.mono, |op| op.pg == pg);
-        if !origins.is_empty() {
-            drop_all(origins, &mut self.outs);
+        if let Some(view) = self.core.view.as_ref().filter(|_| !origins.is_empty()) {
+            self.shards[slot].drop_all(now, view, origins, &mut self.outs);
             self.perform(now, slot, fx);
         }
     }
 
-    /// Drops the waiting requests of connections that have closed. Their clients resend them, or have gone.
-    pub(super) fn drop_waiting_of(&mut self, now: Now, core: CoreId, closed: &[ConnId]) {
-        self.take_waiting(now.mono, |op| {
-            op.origin.core == core && closed.contains(&op.origin.conn)
-        });
-    }
-
     fn take_waiting(&mut self, now: Instant, test: impl Fn(&ClientOp) -> bool) -> Vec<Origin> {
         let taken = self.scheduler.extract(now, |work| work.op().is_some_and(&test));
-        let origins: Vec<_> = taken.iter().filter_map(Work::op).map(|op| op.origin).collect();
-        origins.iter().for_each(|origin| self.core.gaps.on_ended(now, origin.core, origin.conn));
-        origins
+        taken.iter().filter_map(Work::op).map(|op| op.origin).collect()
     }
 
     /// The waiting requests, for dumps.

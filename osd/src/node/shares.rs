@@ -2,7 +2,7 @@
 //! and which requests may not wait.
 
 use crate::client_op::ClientOp;
-use crate::context::{Out, Step};
+use crate::context::Step;
 use crate::map::View;
 use crate::observe::{Kind, Stage};
 use crate::ops::kinds::op_writes;
@@ -11,7 +11,6 @@ use messenger::messages::op::{Op, OpCode, watch_op};
 use messenger::messages::qos::NAME_BYTES_MAX;
 use std::time::Duration;
 use types::Instant;
-use types::errno::ESHUTDOWN;
 
 /// A waiting request keeps a receive buffer alive, so it counts as at least this much memory.
 pub(super) const REQUEST_MEMORY_MIN: usize = 16 << 10;
@@ -34,28 +33,20 @@ impl Work {
     }
 }
 
-/// Prepares a request that has waited for its shard. Its client may have been fenced meanwhile.
+/// Prepares a request that has waited for its shard.
 pub(super) fn resume(
     now: Instant,
-    view: &View,
-    mut op: Box<ClientOp>,
+    op: &mut ClientOp,
     ticket: Option<Ticket>,
     limit_wait: Duration,
-) -> Result<Box<ClientOp>, Box<Out>> {
-    let map = &view.map;
+) {
     op.origin.ticket = ticket;
-    let has_blocklist = !map.blocklist.is_empty() || !map.range_blocklist.is_empty();
-    if has_blocklist && map.is_blocklisted(&op.request.caller.addr) {
-        let reply = op.reply(map.epoch, ESHUTDOWN, false, Default::default(), Vec::new());
-        return Err(Box::new(Out::Reply { origin: op.origin, reply }));
-    }
     // The wait for a limit is not the OSD's latency, and makes no slow operation.
     for stage in [Stage::Received, Stage::Parsed] {
         if let Some(at) = op.track.stamps.get(stage) {
             op.track.stamps.mark_again(stage, (at + limit_wait).min(now));
         }
     }
-    Ok(op)
 }
 
 /// The tenant: the image if the object is named `rbd_data.IMAGE.NUMBER`, and otherwise the client's key.

@@ -413,6 +413,7 @@ impl World {
         let op = ClientOp {
             origin: Origin::new(ELSEWHERE, ConnId(1), tid),
             key: crate::client_op::KeyName::NONE,
+            other_addrs: Vec::new(),
             pg,
             epoch: self.map.epoch,
             hash: object.hash,
@@ -632,7 +633,9 @@ fn accept_client(w: &mut World, core: usize, conn: ConnId) {
         policy: messenger::table::Policy::Lossy,
         accepted: true,
     };
-    w.nodes[core].clients.on_accepted(conn, peer);
+    // A handshake takes time.
+    w.now.mono = w.now.mono + Duration::from_micros(1);
+    w.nodes[core].clients.on_accepted(w.now.mono, conn, peer);
 }
 
 /// Gives a core a write to the object of PG `seed`, from a client whose map has this epoch.

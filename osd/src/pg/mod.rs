@@ -322,6 +322,16 @@ enum Primary {
     Active,
 }
 
+/// Since when the PG's objects have had their present primary. A request that was sent with an older map may have
+/// been resent to another OSD. This is not stored, because an OSD takes no request from before its boot.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Tenure {
+    /// The last epoch that is known to have changed the primary.
+    pub primary_changed: Epoch,
+    /// Nothing is known of earlier epochs: the copy was created, split off or merged then, or had missed maps.
+    pub known_since: Epoch,
+}
+
 #[derive(Debug, Clone)]
 pub struct Pg {
     pub local: LocalCopy,
@@ -330,6 +340,7 @@ pub struct Pg {
     writes: Writes,
     tail_replies: TailReplies,
     interval_began: Instant,
+    tenure: Tenure,
     role: Role,
     /// This OSD's `up_thru` has reached this interval.
     announced: bool,
@@ -386,6 +397,7 @@ impl Pg {
         };
         let mut pg = Self::of(LocalCopy::new(id, me, info, PgLog::default(), Dirty::default()));
         pg.local.epoch = view.epoch();
+        pg.tenure.known_since = view.epoch();
         pg.local.former_osds = view.former_osds(id);
         pg.local.persist_info(Token::Nothing, fx);
         pg.start_interval(now, view, fx);
@@ -412,6 +424,7 @@ impl Pg {
             writes: Writes::default(),
             tail_replies: TailReplies::default(),
             interval_began: Instant::ZERO,
+            tenure: Tenure::default(),
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
             damaged: None,
@@ -429,8 +442,9 @@ impl Pg {
             return Default::default();
         }
         let (children, meta) = self.local.split(epoch, pg_num);
+        let tenure = Tenure { known_since: epoch, ..Tenure::default() };
         let child = |Child { pg, meta }| Child {
-            pg: Self { interval_began: self.interval_began, ..Self::of(pg) },
+            pg: Self { interval_began: self.interval_began, tenure, ..Self::of(pg) },
             meta,
         };
         (children.into_iter().map(child).collect(), meta)
@@ -453,6 +467,7 @@ impl Pg {
         epoch: Epoch,
         pool: &maps::PgPool,
     ) -> Vec<MetaChange> {
+        self.tenure.known_since = epoch;
         self.local.merge(sources.into_iter().map(|pg| pg.local).collect(), epoch, pool)
     }
 
@@ -465,6 +480,9 @@ impl Pg {
     /// First epoch of the current interval.
     pub fn since(&self) -> Epoch {
         self.local.info.since
+    }
+    pub fn tenure(&self) -> Tenure {
+        self.tenure
     }
     pub fn mapping(&self) -> &Mapping {
         &self.local.info.mapping
@@ -620,6 +638,11 @@ impl Pg {
         self.note_departed(view);
         let last = self.local.epoch;
         self.local.epoch = self.local.epoch.max(view.epoch());
+        if gap {
+            self.tenure.known_since = view.epoch();
+        } else if mapping.primary != self.local.info.mapping.primary {
+            self.tenure.primary_changed = view.epoch();
+        }
         let is_reshaped = std::mem::take(&mut self.local.is_reshaped);
         // How writes travel is not stored, so it cannot be compared before the first map.
         let same_writes = first_map || self.local.info.mapping.writes_like(&mapping);

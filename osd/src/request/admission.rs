@@ -3,8 +3,8 @@
 use super::full_waits::{FullWaits, Line};
 use super::refused::RefusedWrites;
 use super::write::Writes;
-use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
-use crate::context::{Context, Out, PgContext, PgSlot, drop_all};
+use crate::client_op::{ClientOp, INTERNAL};
+use crate::context::{Context, PgContext, PgSlot};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
@@ -29,13 +29,8 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Returns `op` unless it has to keep its order behind an earlier request: a write of its client to the same object
-    /// that waits for space, or a request of its connection that was dropped.
-    pub fn pass(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
-        if self.full_waits.was_reset(&op.origin) {
-            cx.out.push(Out::Dropped { origin: op.origin });
-            return None;
-        }
+    /// Returns `op` unless it has to stay behind a write of its client to the same object that waits for space.
+    pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
         self.full_waits.pass(op)
     }
 
@@ -105,17 +100,13 @@ impl Admission {
         if self.full_waits.is_empty() {
             return;
         }
-        let (now, map) = (cx.now.mono, &cx.view.map);
         let is_dropped = |line: &Line| {
-            let op = &line.first;
-            line.has_expired(now)
-                || is_paused_when_full(op.request.flags) && map.is_pool_full(op.pg.pool)
-                || map.is_blocklisted(&op.request.caller.addr)
+            let pg = &cx.pgs[&line.first.pg];
+            line.has_expired(cx.now.mono)
+                || cx.gate.rejection(cx.view, cx.me, pg, &line.first).is_some()
         };
         let dropped = self.full_waits.take(is_dropped).into_iter().flat_map(Line::into_ops);
-        let origins: Vec<_> = dropped.map(|op| op.origin).collect();
-        origins.iter().for_each(|origin| self.full_waits.note_reset(now, origin));
-        drop_all(origins, cx.out);
+        cx.drop_all(dropped.map(|op| op.origin).collect());
 
         let ready = self.full_waits.take(|Line { first, claim, bytes, .. }| {
             let shortage = shortage(cx, &cx.pgs[&first.pg], writes, *claim, *bytes);
@@ -134,7 +125,6 @@ impl Admission {
     }
 
     pub fn on_tick(&mut self, now: Instant) {
-        self.full_waits.on_tick(now);
         self.refused.on_tick(now);
     }
 

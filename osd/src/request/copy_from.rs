@@ -5,7 +5,7 @@
 //! it, because a client relies on the order of its own requests.
 
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, Context, Next, Out, PgContext, Queue, drop_all};
+use crate::context::{Action, Context, Next, Out, PgContext, Queue};
 use crate::ops::WRITE_DATA_BYTES_MAX;
 use crate::ops::copy::{Copied, CopyFetch, CopySource};
 use messenger::messages::OsdOpReply;
@@ -138,7 +138,7 @@ impl Copies {
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
         let (now, active) = (cx.now.mono, ..self.copies.len().min(COPIES_MAX));
         for copying in self.copies.extract_if(active, |c| now >= c.progress_at + GIVE_UP) {
-            drop_all(origins_of(copying), cx.out);
+            cx.drop_all(origins_of(copying));
         }
         for (index, copying) in self.copies.iter_mut().enumerate() {
             copying.request.take_if(|_| now >= copying.sent_at + RESEND);

@@ -3,18 +3,15 @@
 //! Such a write does not hold its object: another client must be able to read the object and to delete it. Later
 //! requests of the same client for the same object wait behind it, so that they keep their order.
 
-use crate::client_op::{ClientOp, Origin};
+use crate::client_op::ClientOp;
 use crate::space::Claim;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::node::{ConnId, CoreId};
 use types::{EntityName, Instant, PgId};
 
 /// After this long the client's connection is reset. A client that is alive sends its requests again, and the write of
 /// a client that has died is not applied long after its death.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// How long requests of a connection that was reset may still come out of the OSD's queues.
-const RESET_MEMORY: Duration = Duration::from_secs(60);
 
 /// A PG, an object's hash and a client.
 type Key = (PgId, u32, EntityName);
@@ -33,8 +30,6 @@ pub struct Line {
 #[derive(Debug, Default)]
 pub struct FullWaits {
     lines: BTreeMap<Key, Line>,
-    /// Connections that were reset, and until when that is remembered.
-    reset: BTreeMap<(CoreId, ConnId), Instant>,
 }
 
 fn key(op: &ClientOp) -> Key {
@@ -83,18 +78,5 @@ impl FullWaits {
 
     pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
         self.lines().flat_map(|line| std::iter::once(&line.first).chain(&line.behind))
-    }
-
-    /// A request of this connection was dropped, so none that came after it may run.
-    pub fn note_reset(&mut self, now: Instant, origin: &Origin) {
-        self.reset.insert((origin.core, origin.conn), now + RESET_MEMORY);
-    }
-
-    pub fn was_reset(&self, origin: &Origin) -> bool {
-        self.reset.contains_key(&(origin.core, origin.conn))
-    }
-
-    pub fn on_tick(&mut self, now: Instant) {
-        self.reset.retain(|_, until| now < *until);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A request waits for its PG and then in its object's queue, and is executed by [`crate::ops`]. A read continues in
 //! `read.rs`. A write passes the checks in `admission.rs` and `degraded.rs`, and continues in `write.rs`. Every stage gets
-//! the context and the back end of the request's PG.
+//! the context and the back end of the request's PG. After each wait, a request passes [`crate::gate`] again.
 
 mod admission;
 mod copy_from;
@@ -21,6 +21,7 @@ mod write;
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{Context, Next, Out, PgContext};
+use crate::gate::Rejection;
 use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
@@ -53,6 +54,7 @@ pub struct Requests {
 impl Requests {
     /// Takes a request that has arrived: queues it for its PG or its object, or runs it.
     pub fn admit(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
+        let Some(op) = pass_gate(cx, op) else { return };
         if !cx.pg.is_primary() && op.is_for_any_replica() {
             return self.read_at_replica(cx, backend, op);
         }
@@ -74,13 +76,20 @@ impl Requests {
         if let Some(op) = self.copies.pass(op)
             && let Some(op) = cx.pg.queues().admit(op.hash, op.is_write(), op)
         {
-            self.run(cx, backend, op);
+            self.start(cx, backend, op);
         }
     }
 
-    /// Runs a request that its object's queue has let through, unless it has to wait for something else.
+    /// Runs a request that has waited, and that its object's queue has let through.
     pub fn run(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
-        let Some(mut op) = self.admission.pass(cx, op) else { return };
+        if let Some(op) = pass_gate(cx, op) {
+            self.start(cx, backend, op);
+        }
+    }
+
+    /// Runs a request that has just passed the gate, unless it has to wait for something else.
+    fn start(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
+        let Some(mut op) = self.admission.pass(op) else { return };
         op.request.now = cx.now.wall;
         if !self.watchers.number_notifications(cx, &mut op) {
             return cx.reply(op, errno::EAGAIN);
@@ -262,6 +271,21 @@ impl Requests {
         }
     }
 
+    /// Commits a write that has waited for its back end.
+    pub fn commit(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        op: Box<ClientOp>,
+        execution: Execution,
+    ) {
+        let (hash, reqid) = (op.hash, op.request.reqid);
+        match pass_gate(cx, op) {
+            Some(op) => self.writes.commit(cx, backend, op, execution),
+            None => backend.abandon(cx, hash, reqid),
+        }
+    }
+
     /// Holds the object, fetches the metadata that `op` has missed, and runs it again.
     pub fn await_metadata(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: &Miss) {
         cx.hold(&op);
@@ -356,6 +380,21 @@ impl Requests {
             .chain(self.admission.ops().map(|op| (&**op, "waiting for free space")))
             .chain(self.copies.ops().map(|op| (&**op, "waiting for the source of a copy")))
     }
+}
+
+/// Returns `op` if it may still run, and otherwise refuses or drops it.
+fn pass_gate(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    match cx.gate.rejection(cx.view, cx.me, cx.pg, &op) {
+        None => return Some(op),
+        Some(Rejection::Fenced) => cx.reply(op, types::errno::ESHUTDOWN),
+        Some(Rejection::Outdated) => cx.out.push(Out::Dropped { origin: op.origin }),
+        Some(Rejection::Full) => {
+            cx.gate.on_full(op.pg.pool, cx.view.map.epoch);
+            cx.out.push(Out::Dropped { origin: op.origin })
+        }
+        Some(Rejection::Superseded) => cx.drop_all(vec![op.origin]),
+    }
+    None
 }
 
 /// Whether `op` only reads an object that this copy has, in a PG that waits for a verdict on unfound objects. It does not

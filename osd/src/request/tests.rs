@@ -329,3 +329,37 @@ fn a_watcher_whose_ping_precedes_its_expiry_in_the_queue_stays() {
         [(3, 0), (4, 0)]
     );
 }
+
+#[test]
+fn a_write_whose_client_is_fenced_while_it_waits_is_refused() {
+    let assert_refused = |w: &mut World| {
+        w.settle();
+        assert_eq!(w.results().pop(), Some((1, types::errno::ESHUTDOWN)));
+        assert_eq!(w.shard.shared.pgs[&PG].log().head().version, 0);
+    };
+
+    let mut w = World::with_acting(&[0, 1]);
+    w.send(1, "x", append("for peering"));
+    w.fence();
+    activate(&mut w);
+    assert_refused(&mut w);
+
+    let mut w = World::new();
+    w.copy(1, "source", "x");
+    w.fence();
+    let request = w.fetches.back().unwrap().0;
+    w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(errno::ENOENT)));
+    assert_refused(&mut w);
+
+    for is_prepared in [false, true] {
+        let mut w = World::new();
+        let op = w.request(7, 1, "x", vec![append("for its object or its back end")]);
+        w.fence();
+        w.with(NOW, |_, cx| {
+            let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
+            let commit = Next::Commit(Box::new(execution.unwrap()));
+            cx.pass_on(op, if is_prepared { commit } else { Next::RunHeld });
+        });
+        assert_refused(&mut w);
+    }
+}

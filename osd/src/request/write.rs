@@ -89,7 +89,7 @@ impl Writes {
     }
 
     /// Gives an executed write its version and its log entry, and submits it to its back end.
-    pub fn commit(
+    pub(super) fn commit(
         &mut self,
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,

@@ -10,7 +10,7 @@ use crate::client_op::ClientOp;
 use crate::context::task::{Answer, Call};
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
-    Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work, drop_all,
+    Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
 use crate::recovery::{Pushes, Rebuild, Receiver, scan};
@@ -150,7 +150,7 @@ impl Parts {
         let Some(cx) = &mut cx.resolve(op.pg) else {
             return match next {
                 Next::Admit => self.loader.await_load(cx, op),
-                _ => drop_all(vec![op.origin], cx.out),
+                _ => cx.drop_all(vec![op.origin]),
             };
         };
         let (requests, backend) = (&mut self.requests, self.backends.of_mut(cx.pg));
@@ -161,7 +161,7 @@ impl Parts {
             Next::List => requests.list(cx, op, self.scrubber.findings(cx.pg.id())),
             Next::AwaitMetadata(miss) => requests.await_metadata(cx, op, &miss),
             Next::Write(execution) => requests.write(cx, backend, op, *execution),
-            Next::Commit(execution) => requests.writes.commit(cx, backend, op, *execution),
+            Next::Commit(execution) => requests.commit(cx, backend, op, *execution),
             Next::Pull => self.pulls.start(cx, &self.repairs, op),
             Next::Repair => self.repairs.step(cx, op),
             Next::RepairFailed => self.repairs.finish(cx, op, false),
@@ -256,7 +256,7 @@ impl Parts {
         self.scrubber.end_interval(pg);
         self.pulls.end_interval(pg, &mut origins);
         self.repairs.end_interval(pg, &mut origins);
-        drop_all(origins, cx.out);
+        cx.drop_all(origins);
         cx.out.push(Out::IntervalEnded(pg));
     }
 

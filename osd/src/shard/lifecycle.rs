@@ -5,7 +5,7 @@ use super::dispatch::{Parts, start_chores};
 use super::loader::Late;
 use super::reshape::{self, target_of};
 use crate::backend::Event;
-use crate::context::{Context, Next, ScrubLevel, drop_all};
+use crate::context::{Context, Next, ScrubLevel};
 use crate::pg::{Input as PgInput, MapView};
 use crate::recovery::Rebuild;
 use maps::fullness::FullRatios;
@@ -17,6 +17,7 @@ impl Parts {
     pub fn on_map(&mut self, cx: &mut Context<'_>, gap: bool, new_pools: &[PoolId], mine: &[PgId]) {
         cx.store.ratios = FullRatios::of(&cx.view.map);
         cx.hints.on_map(cx.store, &cx.view.map);
+        cx.gate.on_map(&cx.view.map);
         self.removal_queues.on_map(cx);
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
@@ -27,7 +28,7 @@ impl Parts {
             self.advance(cx, id, gap);
         }
         // The clients' maps may have shown another primary meanwhile, so they resend.
-        drop_all(self.loader.take_ops(), cx.out);
+        cx.drop_all(self.loader.take_ops());
         // The other positions of an erasure-coded PG hold only chunks.
         let has_log = |id: &PgId| cx.view.mapping(*id).is_some_and(|mapping| mapping.names(cx.me));
         let absent = mine.iter().copied().filter(|id| self.is_absent(cx, *id));

@@ -13,7 +13,7 @@ mod reshape;
 pub(crate) mod tests;
 
 use crate::backend::{Event, Tuning};
-use crate::client_op::ClientOp;
+use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Context, Next, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
 use crate::map::View;
 use crate::pg::{Input as PgInput, Pg, Verdict, meta_object};
@@ -132,6 +132,17 @@ impl Shard {
     pub fn serves(&self, op: &ClientOp) -> bool {
         let serves = |pg: &Pg| op.is_for_any_replica() || pg.serves();
         self.shared.pgs.get(&op.pg).is_some_and(|slot| serves(slot))
+    }
+
+    /// Whether the gate would reject a request now.
+    pub fn rejects(&self, view: &View, op: &ClientOp) -> bool {
+        let Shared { me, pgs, gate, .. } = &self.shared;
+        pgs.get(&op.pg).is_some_and(|slot| gate.rejection(view, *me, slot, op).is_some())
+    }
+
+    /// Drops requests that have waited for this shard, so that their clients resend them.
+    pub fn drop_all(&mut self, now: Now, view: &View, origins: Vec<Origin>, out: &mut Vec<Out>) {
+        self.shared.context(now, view, out).drop_all(origins);
     }
 
     /// Whether an earlier attempt of a request is in the log of its PG.

@@ -6,7 +6,7 @@
 //! The OSD then boots again without a restart, and peering makes it a recovery target of each PG whose writes do not fit.
 
 use super::dispatch::Parts;
-use crate::context::{Context, Out, Refusal, Shared, drop_all};
+use crate::context::{Context, Out, Refusal, Shared};
 use crate::map::View;
 use crate::recovery::Rebuild;
 use types::time::Now;
@@ -45,7 +45,7 @@ impl Reload {
             cx.with_pg(id, |cx| parts.end_interval(cx));
         }
         cx.pgs.clear();
-        drop_all(parts.loader.unload(), cx.out);
+        cx.drop_all(parts.loader.unload());
         parts.rebuild = Rebuild::default();
         cx.store.discard_refused();
         let shard = cx.store.index;

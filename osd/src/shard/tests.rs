@@ -24,7 +24,7 @@ mod usage;
 mod values;
 
 use super::*;
-use crate::client_op::Origin;
+use crate::client_op::{ClientId, Origin, Sender};
 use crate::context::ChunkId;
 use crate::observe::{Kind, Track};
 use crate::ops::copy::CopySource;
@@ -55,6 +55,8 @@ use types::{Epoch, HObject, UTime};
 const DEVICE: u64 = 64 << 20;
 pub(crate) const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
 pub(crate) const NOW: Now = Now { mono: Instant(1_000_000), wall: UTime { sec: 1000, nsec: 0 } };
+pub(crate) const SENDER: Sender =
+    Sender { id: ClientId { global_id: 7, nonce: 0 }, connected: NOW.mono };
 
 pub(crate) struct World {
     pub(crate) shard: Shard,
@@ -78,6 +80,8 @@ pub(crate) struct World {
     pub(crate) lent: Vec<Vec<OsdId>>,
     /// Of the requests that are sent.
     pub(crate) flags: u32,
+    /// Without one, a connection outlasts its resets.
+    pub(crate) sender: Option<Sender>,
     pub(crate) snap_context: SnapContext,
     /// Requests for sources that have no answer yet.
     pub(crate) fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
@@ -168,6 +172,7 @@ impl World {
             sent: Vec::new(),
             lent: Vec::new(),
             flags: 0,
+            sender: None,
             snap_context: SnapContext::default(),
             fetches: VecDeque::new(),
         };
@@ -266,6 +271,7 @@ impl World {
 
     pub(crate) fn submit(&mut self, op: Box<ClientOp>) {
         let mut out = Vec::new();
+        self.shard.shared.gate.connections.on_request(NOW.mono, &op.origin);
         self.shard.on_client_op(NOW, &self.view, op, &mut out);
         self.take(out);
     }
@@ -297,6 +303,15 @@ impl World {
         self.shard.shared.pgs[&pg].known_usage().expect("the device is idle")
     }
 
+    /// Takes a map that blocklists the address of all requests.
+    pub(crate) fn fence(&mut self) {
+        let map = Rc::make_mut(&mut self.view.map);
+        let addr = types::EntityAddr { kind: types::AddrKind::Any, ..Default::default() };
+        map.blocklist.insert(addr, UTime::default());
+        map.epoch = map.epoch.next();
+        self.map();
+    }
+
     pub(crate) fn end_interval(&mut self) {
         self.with(NOW, |parts, cx| cx.with_pg(PG, |cx| parts.end_interval(cx)));
     }
@@ -307,10 +322,11 @@ impl World {
         let pool = &self.view.map.pools[&PG.pool];
         let pg = PgId { seed: pool.seed_of_hash(object.hash), ..PG };
         Box::new(ClientOp {
-            origin: Origin::new(CoreId(0), ConnId(1), tid),
+            origin: Origin { sender: self.sender, ..Origin::new(CoreId(0), ConnId(1), tid) },
             key: crate::client_op::KeyName::NONE,
+            other_addrs: Vec::new(),
             pg,
-            epoch: Epoch(3),
+            epoch: self.view.map.epoch,
             hash: object.hash,
             nspace: String::new(),
             retry_attempt: 0,

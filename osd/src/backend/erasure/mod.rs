@@ -43,7 +43,7 @@ mod write;
 use super::replicated::Replicated;
 use super::{Backend, Event};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult, drop_all};
+use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult};
 use crate::map::View;
 use crate::observe::PgReport;
 use crate::ops::layout::{BLOCK, Layout, STRIPE_BYTES_MAX};
@@ -196,12 +196,21 @@ impl Backend for Erasure {
         execution: Execution,
     ) -> Option<(Box<ClientOp>, Execution)> {
         let Some(primary) = self.primary(cx) else {
-            drop_all(vec![op.origin], cx.out);
+            cx.drop_all(vec![op.origin]);
             return None;
         };
         let prepared = write::prepare(cx, (&primary, &mut self.parked), op, execution);
         run_if_ready(cx);
         prepared
+    }
+
+    fn abandon(&mut self, cx: &mut PgContext<'_>, hash: u32, reqid: types::ReqId) {
+        if let Some(primary) = self.primaries.get(&cx.pg.id())
+            && primary.staged.borrow_mut().remove(hash, reqid)
+        {
+            cx.release(hash);
+            run_if_ready(cx);
+        }
     }
 
     fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite) {
@@ -214,7 +223,7 @@ impl Backend for Erasure {
                 // A new clone has the overlay of its head.
                 policy::on_write(cx, primary, &write.object, 0);
             }
-            if primary.staged.borrow_mut().on_logged(write.object.hash, write.reqid) {
+            if primary.staged.borrow_mut().remove(write.object.hash, write.reqid) {
                 cx.release(write.object.hash);
             }
             run_if_ready(cx);

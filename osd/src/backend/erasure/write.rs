@@ -44,8 +44,8 @@ impl Staged {
         self.0.values().filter_map(|write| Some(write.request.as_ref()?.0.origin))
     }
 
-    /// The request `reqid` has been logged. Returns true if it was staged, and held its object.
-    pub fn on_logged(&mut self, hash: u32, reqid: ReqId) -> bool {
+    /// The request `reqid` has been logged or abandoned. Returns true if it was staged, and held its object.
+    pub fn remove(&mut self, hash: u32, reqid: ReqId) -> bool {
         let is_it = self.0.get(&hash).is_some_and(|write| write.reqid == reqid);
         is_it && self.0.remove(&hash).is_some()
     }

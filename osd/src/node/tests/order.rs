@@ -1,4 +1,4 @@
-//! A client sends two writes to one object. The first is dropped, and the second arrives when the reason has passed.
+//! Writes to one object that are dropped, or arrive late, on an OSD of two cores.
 
 use super::new_maps::publish;
 use super::*;
@@ -55,6 +55,11 @@ impl Client {
         self.w.settle();
         self.epoch = self.w.map.epoch;
         [1, 2].into_iter().for_each(|tid| self.send(tid));
+        self.executed()
+    }
+
+    /// The writes in the order in which they were executed.
+    fn executed(mut self) -> Vec<u64> {
         self.w.pass(Duration::from_secs(10));
         let log = self.w.nodes[1].shards[0].shared.pgs[&self.pg].log();
         log.after(0).map(|entry| entry.reqid.tid).collect()
@@ -87,11 +92,11 @@ fn writes_keep_their_order_when_their_pool_is_full_for_a_while() {
 fn writes_keep_their_order_when_their_osd_is_down_for_a_while() {
     let mut client = Client::new();
     let (now, mut fx) = (client.w.now, Vec::new());
-    client.w.nodes[0].boot_again(now, client.epoch.next(), &mut fx);
-    client.w.perform(0, fx);
+    client.w.nodes[1].boot_again(now, client.epoch.next(), &mut fx);
+    client.w.perform(1, fx);
     client.send(1);
     client.w.pass(Duration::from_secs(10));
-    assert!(client.w.nodes[0].core.booted());
+    assert!(client.w.nodes[1].core.booted());
     client.send(2);
     assert_eq!(client.resend(), [1, 2]);
 }
@@ -110,4 +115,45 @@ fn a_write_that_is_between_cores_when_its_connection_is_reset_does_not_run() {
     client.w.hops.extend(between_cores);
     client.connect();
     assert_eq!(client.resend(), [1, 2]);
+}
+
+#[test]
+fn a_write_that_arrives_after_its_pg_has_left_and_returned_does_not_run() {
+    let mut client = Client::new();
+    client.share_pg([1, 0]);
+    client.take_pg_back();
+    client.send(1);
+    client.epoch = client.w.map.epoch;
+    client.send(2);
+    assert_eq!(client.executed(), [2]);
+}
+
+#[test]
+fn a_write_on_a_connection_that_its_client_has_given_up_does_not_run() {
+    for has_exited in [false, true] {
+        let mut client = Client::new();
+        let given_up = client.conn;
+        client.connect();
+        client.send(2);
+        if has_exited {
+            client.w.nodes[0].clients.forget(client.conn);
+        }
+        client.w.pass(Duration::from_secs(1));
+        client.conn = given_up;
+        client.send(1);
+        assert_eq!(client.executed(), [2]);
+    }
+}
+
+#[test]
+fn a_write_that_is_between_cores_when_its_client_is_fenced_does_not_run() {
+    let mut client = Client::new();
+    client.send(1);
+    client.w.settle();
+    client.send(2);
+    let between_cores = std::mem::take(&mut client.w.hops);
+    let fenced = EntityAddr { kind: types::AddrKind::Any, ..addr(0).0[0] };
+    publish(&mut client.w, |inc| _ = inc.new_blocklist.insert(fenced, UTime::default()));
+    client.w.hops.extend(between_cores);
+    assert_eq!(client.executed(), [1]);
 }

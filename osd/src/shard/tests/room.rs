@@ -172,6 +172,7 @@ fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
     ];
     for end in ends {
         let mut w = World::with_replica(FULL);
+        w.sender = Some(SENDER);
         w.send(1, "x", append("b"));
         w.send(2, "x", Op::truncate(0));
         end(&mut w);
