@@ -139,7 +139,12 @@ fn writes_and_the_data_segment_have_the_same_length() {
 #[test]
 fn equal_items_are_each_on_the_wire() {
     let entries = vec![Bytes::from(vec![3; 500]); 10];
-    let m = message(Body::Activate { keep: Default::default(), reset: false, entries });
+    let m = message(Body::Activate {
+        keep: Default::default(),
+        reset: false,
+        entries,
+        executed: Default::default(),
+    });
     assert!(m.encode().front.len() > 5000);
     assert_eq!(PeerMessage::decode(&m.encode()), Ok(m));
 }
@@ -195,5 +200,21 @@ proptest! {
         data in proptest::collection::vec(any::<u8>(), 0..30),
     ) {
         check(&Message { kind, front: front.into(), data: Bytes::from(data).into(), ..Message::default() });
+    }
+}
+
+#[test]
+fn executed_requests_travel_in_the_data_segment_which_earlier_releases_ignore() {
+    let follow = |executed: &'static str| {
+        message(Body::Follow {
+            keep: Default::default(),
+            reset: true,
+            entries: Vec::new(),
+            executed: executed.into(),
+        })
+    };
+    assert_eq!(follow("some").encode().front, follow("").encode().front);
+    for sent in [follow("some"), message(Body::GetLogAndExecuted)] {
+        assert_eq!(PeerMessage::decode(&sent.encode()).unwrap(), sent);
     }
 }

@@ -203,11 +203,15 @@ pub enum Body {
         info: Option<CopyInfo>,
     },
     GetLog,
+    /// The same from an OSD that may have to replace its log. Releases before 0.5.0 take it for `GetLog`.
+    GetLogAndExecuted,
     /// Entries as they are stored, oldest first.
     Log {
         info: CopyInfo,
         entries: Vec<Bytes>,
         dirty: Vec<HObject>,
+        /// The requests whose entries are trimmed, if they were asked for.
+        executed: Bytes,
     },
     /// Primary: these objects (or with `wipe` all of them) are about to be replaced; remember that
     /// before the first one comes.
@@ -260,6 +264,8 @@ pub enum Body {
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
+        /// With `reset`, the requests whose entries are trimmed.
+        executed: Bytes,
     },
     Activated,
     /// Primary: your copy is no longer needed.
@@ -270,6 +276,8 @@ pub enum Body {
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
+        /// With `reset`, the requests whose entries are trimmed.
+        executed: Bytes,
     },
     /// Primary: you lack nothing. Answered with `Activated` by who does not serve yet.
     Whole {
@@ -314,7 +322,7 @@ impl Body {
             Self::RepAck(_) => kind::REP_ACK,
             Self::Query => kind::PG_QUERY,
             Self::Info { .. } => kind::PG_INFO,
-            Self::GetLog => kind::PG_GET_LOG,
+            Self::GetLog | Self::GetLogAndExecuted => kind::PG_GET_LOG,
             Self::Log { .. } => kind::PG_LOG,
             Self::Prepare { .. } => kind::PG_PREPARE,
             Self::Prepared | Self::Kept { .. } => kind::PG_PREPARED,
@@ -380,8 +388,12 @@ impl PeerMessage {
             Body::RepAck(ack) => ack.encode(head),
             Body::Chunks(message) => message.encode(head, &mut data),
             body => {
-                if let Body::Push { chunk, .. } = body {
-                    data.push(chunk.data.clone());
+                match body {
+                    Body::Push { chunk, .. } => data.push(chunk.data.clone()),
+                    Body::Log { executed, .. }
+                    | Body::Activate { executed, .. }
+                    | Body::Follow { executed, .. } => data.push(executed.clone()),
+                    _ => {}
                 }
                 encode_flat(head, body)
             }
@@ -489,12 +501,16 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgWhole::create(b, h, *version);
             finish(b, root)
         }
+        Body::GetLogAndExecuted => {
+            let root = schema::PgWhole::create(b, h, 1);
+            finish(b, root)
+        }
         Body::Info { info } => {
             let copy = info.as_ref().map(|info| put_copy(b, info));
             let root = schema::PgInfo::create(b, h, copy);
             finish(b, root)
         }
-        Body::Log { info, entries, dirty } => {
+        Body::Log { info, entries, dirty, .. } => {
             let copy = put_copy(b, info);
             let entries = put_blobs(b, entries);
             let dirty = put_objects(b, dirty);
@@ -570,7 +586,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgListed::create(b, h, after.to_vec(), objects, *done);
             finish(b, root)
         }
-        Body::Activate { keep, reset, entries } | Body::Follow { keep, reset, entries } => {
+        Body::Activate { keep, reset, entries, .. } | Body::Follow { keep, reset, entries, .. } => {
             let entries = put_blobs(b, entries);
             let keep = version_to_table(*keep);
             let root = schema::PgActivate::create(b, h, keep, *reset, entries);
@@ -667,7 +683,11 @@ impl<'a> Front<'a> {
     fn body(mut self, kind: u16, data: &Data) -> Result<(PgHead, Body)> {
         let (head, body) = match kind {
             kind::PG_QUERY => (self.request()?, Body::Query),
-            kind::PG_GET_LOG => (self.request()?, Body::GetLog),
+            kind::PG_GET_LOG => {
+                let t: schema::PgWholeRef<'_> = self.root()?;
+                let is_plain = self.value(t.complete())? == 0;
+                (t.head(), if is_plain { Body::GetLog } else { Body::GetLogAndExecuted })
+            }
             kind::PG_PREPARED => {
                 let t: schema::PgWholeRef<'_> = self.root()?;
                 let head = self.value(t.complete())?;
@@ -689,7 +709,8 @@ impl<'a> Front<'a> {
                 let copy = self.value(t.copy())?;
                 let info = self.copy(copy)?;
                 let entries = self.list(t.entries(), Self::entry)?;
-                (t.head(), Body::Log { info, entries, dirty: self.list(t.dirty(), Self::object)? })
+                let dirty = self.list(t.dirty(), Self::object)?;
+                (t.head(), Body::Log { info, entries, dirty, executed: data.to_bytes() })
             }
             kind::PG_PREPARE => {
                 let t: schema::PgPrepareRef<'_> = self.root()?;
@@ -749,10 +770,10 @@ impl<'a> Front<'a> {
                 let t: schema::PgActivateRef<'_> = self.root()?;
                 let keep = version_from_table(self.value(t.keep())?);
                 let entries = self.list(t.entries(), Self::entry)?;
-                let reset = self.value(t.reset())?;
+                let (reset, executed) = (self.value(t.reset())?, data.to_bytes());
                 let body = match kind {
-                    kind::PG_ACTIVATE => Body::Activate { keep, reset, entries },
-                    _ => Body::Follow { keep, reset, entries },
+                    kind::PG_ACTIVATE => Body::Activate { keep, reset, entries, executed },
+                    _ => Body::Follow { keep, reset, entries, executed },
                 };
                 (t.head(), body)
             }

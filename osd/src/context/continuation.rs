@@ -147,6 +147,8 @@ pub struct Loading {
     pub last: Option<Bytes>,
     /// The keys and values of the missing set, in order.
     pub dirty: Vec<(Bytes, Bytes)>,
+    /// The same of the executed requests.
+    pub executed: Vec<(Bytes, Bytes)>,
 }
 
 /// A primary's request for what a replica has of some objects.

@@ -10,6 +10,8 @@ use types::{Instant, OsdId, PgId};
 const ENTRIES_PER_TURN: usize = 2000;
 /// What a request for a log counts as. It is the usual length of one.
 const REQUEST_ENTRIES: usize = 1000;
+/// These many bytes of executed requests count as one entry, which is about as long.
+const EXECUTED_BYTES_PER_ENTRY: usize = 128;
 /// With more messages than this in the queue, a turn takes as many as it needs to get below it.
 const WAITING_MAX: usize = 4096;
 
@@ -24,10 +26,12 @@ pub(super) struct LogQueue {
 
 fn entries_of(body: &Body) -> usize {
     match body {
-        Body::GetLog => REQUEST_ENTRIES,
-        Body::Log { entries, .. }
-        | Body::Activate { entries, .. }
-        | Body::Follow { entries, .. } => entries.len(),
+        Body::GetLog | Body::GetLogAndExecuted => REQUEST_ENTRIES,
+        Body::Log { entries, executed, .. }
+        | Body::Activate { entries, executed, .. }
+        | Body::Follow { entries, executed, .. } => {
+            entries.len() + executed.len() / EXECUTED_BYTES_PER_ENTRY
+        }
         _ => 0,
     }
 }

@@ -9,6 +9,7 @@
 
 use super::changed::{Changed, Pulled};
 use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
+use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
 use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
@@ -30,6 +31,8 @@ pub struct LocalCopy {
     pub(super) epoch: Epoch,
     pub(super) info: PgInfo,
     pub(super) log: PgLog,
+    /// The requests before the tail of the log.
+    pub executed: Executed,
     pub(super) changed: Changed,
     pub(super) dirty: Dirty,
     /// On a recovery target, the objects whose transfer has begun and has missed no write.
@@ -66,6 +69,7 @@ impl LocalCopy {
             info,
             changed: Changed::after_version(log.head().version),
             log,
+            executed: Executed::default(),
             dirty,
             arriving: BTreeSet::new(),
             to_prepare: Vec::new(),
@@ -237,7 +241,33 @@ impl LocalCopy {
         let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
         meta.push(self.keep_change(kept));
         meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
+        self.executed = Executed::default();
+        meta.extend(self.executed.store_all());
         meta
+    }
+
+    /// Trims the log if that is due, at most up to `version`, and adds the changes to store to `meta`.
+    pub(super) fn trim_log(&mut self, version: u64, meta: &mut Vec<MetaChange>) {
+        let trimmed = self.log.trim(version);
+        let Some(first) = trimmed.first().map(|entry| log_key(entry.version.version)) else {
+            return;
+        };
+        trimmed.iter().for_each(|entry| self.changed.note_trimmed(entry));
+        meta.push(MetaChange::RemoveRange { first, last: log_key(self.log.tail().version + 1) });
+        self.executed.add(trimmed.iter(), meta);
+        self.executed.expire(self.log.after(0), meta);
+        // The tail's epoch is needed to compare logs exactly.
+        meta.push(self.info_change());
+    }
+
+    /// The reply to a request for the log.
+    pub(super) fn log_message(&self, with_executed: bool) -> Body {
+        Body::Log {
+            info: self.copy_info().into(),
+            entries: self.log.after(0).map(|entry| entry.bytes().clone()).collect(),
+            dirty: self.dirty.iter().cloned().collect(),
+            executed: self.executed.to_message(with_executed),
+        }
     }
 
     pub(super) fn wipe(&mut self, fx: &mut Vec<Effect>) {
@@ -263,16 +293,19 @@ impl LocalCopy {
         (reset || self.log.contains(keep)).then_some(parsed)
     }
 
-    /// Keeps our log up to `keep`, or none of it with `reset`, and appends `entries`.
+    /// Keeps our log up to `keep`, and appends `entries`. With `reset` it keeps none, and those are the requests up to
+    /// `keep`.
     pub(super) fn take_log(
         &mut self,
         keep: EVersion,
-        reset: bool,
+        reset: Option<Executed>,
         entries: Vec<Entry>,
         pulled: &Pulled,
     ) -> Vec<MetaChange> {
         let mut meta = Vec::with_capacity(entries.len() + 4);
-        if reset {
+        if let Some(executed) = reset {
+            self.executed = executed;
+            meta.extend(self.executed.store_all());
             self.log = PgLog::new(keep);
             self.changed.restart(keep.version);
             meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
@@ -298,7 +331,7 @@ impl LocalCopy {
     pub(super) fn become_whole(
         &mut self,
         keep: EVersion,
-        reset: bool,
+        reset: Option<Executed>,
         entries: Vec<Entry>,
         pulled: &Pulled,
     ) -> Vec<MetaChange> {

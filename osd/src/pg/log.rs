@@ -10,11 +10,12 @@ use super::totals::Totals;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
+use types::bound::Bound;
 use types::enc::{DecodeError, Encode, Reader, Result};
 use types::{EVersion, FixedMap, HObject, ReqId};
 
-/// The number of entries that are kept for duplicate detection and for recovery. Tests keep few, so that replicas fall
-/// behind the log.
+/// The number of entries that are kept for recovery. Tests keep few, so that replicas fall behind the log.
+pub const KEPT: Bound = Bound { name: "osd.log_entries", value: ENTRIES_KEPT, least: 4 };
 pub const ENTRIES_KEPT: usize = if cfg!(test) { 20 } else { 1000 };
 /// Trimming waits for this many further entries, so that one change of the store removes all of them.
 pub const TRIM_BATCH: usize = if cfg!(test) { 4 } else { 100 };
@@ -74,6 +75,8 @@ pub struct Entry {
     pub user_version: u64,
     pub result: i32,
     pub reqid: ReqId,
+    /// The placement hash of its object.
+    pub hash: u32,
     bytes: Bytes,
 }
 
@@ -118,6 +121,7 @@ impl Entry {
             user_version: fields.user_version,
             result: fields.result,
             reqid: fields.reqid,
+            hash: o.hash,
             bytes: out.into(),
         }
     }
@@ -177,11 +181,11 @@ impl Entry {
         let user_version = r.u64()?;
         let result = r.i32()?;
         let reqid = ReqId { name: r.get()?, tid: r.u64()?, inc: r.i32()? };
-        let object = r.get()?;
+        let object: HObject = r.get()?;
         let _: Vec<StoredOutcome> = r.get()?;
         r.finish("log entry")?;
-        let bytes = Bytes::copy_from_slice(bytes);
-        Ok((Self { kind, version, prior, user_version, result, reqid, bytes }, object))
+        let (hash, bytes) = (object.hash, Bytes::copy_from_slice(bytes));
+        Ok((Self { kind, version, prior, user_version, result, reqid, hash, bytes }, object))
     }
 
     pub fn bytes(&self) -> &Bytes {
@@ -203,9 +207,9 @@ impl Entry {
         Reader::new(self.bytes.get(start..OBJECT_LEN.end + len as usize)?).get().ok()
     }
     pub fn outcomes(&self) -> Vec<StoredOutcome> {
-        let mut r = Reader::new(&self.bytes[OBJECT_OFFSET..]);
-        let _: HObject = r.get().expect("entries are checked when they are parsed");
-        r.get().expect("entries are checked when they are parsed")
+        let mut r = Reader::new(&self.bytes[OBJECT_LEN.start..]);
+        let skipped = r.u32().and_then(|len| r.skip("object", len as usize));
+        skipped.and_then(|_| r.get()).expect("entries are checked when they are parsed")
     }
 }
 
@@ -285,7 +289,11 @@ impl PgLog {
     }
     /// The entry of a request that was executed before.
     pub fn find(&self, reqid: &ReqId) -> Option<&Entry> {
-        self.get(*self.requests.get(reqid)?).filter(|entry| Mark::of(entry) != Some(Mark::Undone))
+        self.last_of(reqid).filter(|entry| Mark::of(entry) != Some(Mark::Undone))
+    }
+    /// The newest entry of a request, which may be the mark that undoes it.
+    pub fn last_of(&self, reqid: &ReqId) -> Option<&Entry> {
+        self.get(*self.requests.get(reqid)?)
     }
     /// The entries after `version`.
     pub fn after(&self, version: u64) -> impl DoubleEndedIterator<Item = &Entry> {
@@ -324,24 +332,23 @@ impl PgLog {
         }
     }
 
-    /// Trims the log to [`ENTRIES_KEPT`] entries once it has [`TRIM_BATCH`] more. It stops at an entry after
-    /// `complete`, and at the mark of an unfound object. Calls `trimmed` with each entry, and returns the first and the
-    /// last trimmed version.
-    pub fn trim(&mut self, complete: u64, mut trimmed: impl FnMut(&Entry)) -> Option<(u64, u64)> {
-        if self.entries.len() < ENTRIES_KEPT + TRIM_BATCH {
-            return None;
+    /// Trims the log to [`KEPT`] entries once it has [`TRIM_BATCH`] more. It stops at an entry after `complete`, and at
+    /// the mark of an unfound object. Returns the trimmed entries.
+    pub fn trim(&mut self, complete: u64) -> Vec<Entry> {
+        let (kept, mut trimmed) = (KEPT.get(), Vec::new());
+        if !KEPT.is_reached_by(self.entries.len().saturating_sub(TRIM_BATCH.min(kept))) {
+            return trimmed;
         }
-        let first = self.tail.version + 1;
-        while self.entries.len() > ENTRIES_KEPT
+        while self.entries.len() > kept
             && self.entries.front().is_some_and(|e| e.version.version <= complete)
             && self.entries.front().is_some_and(|e| !self.marks.pins(e, complete))
         {
             let entry = self.entries.pop_front().expect("there is a first entry");
             self.tail = entry.version;
-            trimmed(&entry);
             self.forget(&entry);
+            trimmed.push(entry);
         }
-        (self.tail.version >= first).then_some((first, self.tail.version))
+        trimmed
     }
 
     /// Splits off the log of a new PG. Both logs keep all versions, and each has placeholders for the other's entries.
@@ -374,13 +381,13 @@ impl PgLog {
         let mut entries = Vec::new();
         for log in logs {
             // Every replica has these entries, however far it has trimmed.
-            let last = log.entries.iter().rev().take(ENTRIES_KEPT);
+            let last = log.entries.iter().rev().take(KEPT.get());
             entries.extend(last.filter(|entry| entry.reqid != ReqId::default()).enumerate());
         }
         // The two logs are interleaved by age, so that trimming takes the oldest entries of both.
         entries.sort_by_key(|(age, _)| std::cmp::Reverse(*age));
         let [one, other] = logs;
-        let head = one.head().version.max(other.head().version) + 2 * ENTRIES_KEPT as u64 + 1;
+        let head = one.head().version.max(other.head().version) + 2 * KEPT.get() as u64 + 1;
         let mut log = Self::new(EVersion { epoch, version: head - entries.len() as u64 });
         let marks = logs.iter().flat_map(|of| of.marks.iter().filter_map(|(_, at)| of.get(at)));
         for entry in entries.into_iter().map(|(_, entry)| entry).chain(marks) {
@@ -388,6 +395,11 @@ impl PgLog {
         }
         log.raise_user_version(one.last_user_version.max(other.last_user_version));
         log
+    }
+
+    /// The entries that [`Self::merged`] leaves out.
+    pub fn beyond_merge(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.range(..self.len().saturating_sub(KEPT.get()))
     }
 
     fn index(&mut self) {
@@ -540,8 +552,8 @@ pub(crate) mod tests {
             authority.append(entry(1, v, "o"));
         }
         let half = TRIM_BATCH as u64 / 2;
-        assert_eq!(authority.trim(half, |_| ()), Some((1, half)));
-        assert_eq!(authority.trim(u64::MAX, |_| ()), None, "only whole batches");
+        assert_eq!(authority.trim(half).len() as u64, half);
+        assert_eq!(authority.trim(u64::MAX), [], "only whole batches");
         assert_eq!(compare(&authority, None, &log(&[(1, 1, "o")])), Repair::Everything);
         assert_eq!(authority.tail().version, half);
         assert_eq!(authority.get(half + 1).unwrap().version.version, half + 1);
@@ -557,7 +569,7 @@ pub(crate) mod tests {
             authority.append(entry);
         }
         let ahead = log(&[(1, 1, "o1"), (1, 2, "o2"), (1, 3, "other")]);
-        authority.trim(u64::MAX, |entry| changed.note_trimmed(entry));
+        authority.trim(u64::MAX).iter().for_each(|entry| changed.note_trimmed(entry));
         assert!(authority.tail().version > 2);
         assert!(authority.had(EVersion { epoch: 1, version: 2 }));
         assert!(!authority.had(EVersion { epoch: 1, version: 3 }));

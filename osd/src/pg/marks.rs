@@ -163,10 +163,10 @@ mod tests {
         for _ in 0..ENTRIES_KEPT + TRIM_BATCH {
             log.append(entry(1, next(&log).version, "other"));
         }
-        assert_eq!(log.trim(u64::MAX, |_| ()), None);
+        assert_eq!(log.trim(u64::MAX), []);
         mark(&mut log);
-        assert_eq!(log.trim(log.head().version - 1, |_| ()), None);
-        assert!(log.trim(log.head().version, |_| ()).is_some());
+        assert_eq!(log.trim(log.head().version - 1), []);
+        assert!(!log.trim(log.head().version).is_empty());
         assert_eq!(log.need_of(&object()), Some(NEED));
     }
 

@@ -6,6 +6,7 @@
 //! peering does the same.
 
 use super::changed::Pulled;
+use super::executed::Executed;
 use super::info::CopyState;
 use super::log::{Entry, EntryKind};
 use super::{Dirt, Effect, MapView, Pg, Role, Token, meta_object};
@@ -59,6 +60,7 @@ impl Pg {
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
+        executed: &[u8],
         fx: &mut Vec<Effect>,
     ) {
         let since = self.local.info.since;
@@ -72,7 +74,8 @@ impl Pg {
             _ => return,
         }
         let Some(parsed) = self.local.continuation(keep, reset, entries) else { return };
-        self.adopt(keep, reset, parsed, fx);
+        let Ok(executed) = Executed::from_message(executed) else { return };
+        self.adopt(keep, reset.then_some(executed), parsed, fx);
         if let Role::Member { active, .. } = &mut self.role {
             *active = true;
         }
@@ -83,7 +86,7 @@ impl Pg {
     pub(super) fn adopt(
         &mut self,
         keep: EVersion,
-        reset: bool,
+        reset: Option<Executed>,
         entries: Vec<Entry>,
         fx: &mut Vec<Effect>,
     ) {
@@ -100,6 +103,7 @@ impl Pg {
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
+        executed: &[u8],
         fx: &mut Vec<Effect>,
     ) {
         match self.role {
@@ -128,6 +132,7 @@ impl Pg {
             return;
         }
         let Some(parsed) = self.local.continuation(keep, reset, entries) else { return };
+        let Ok(executed) = Executed::from_message(executed) else { return };
         let mut meta = Vec::new();
         if self.local.info.state != CopyState::Incomplete {
             let own = self.local.log.after(keep.version).filter(|_| !reset);
@@ -135,7 +140,12 @@ impl Pg {
             let changed: BTreeSet<HObject> = changed.map(Entry::object).collect();
             meta = self.local.dirty.add(changed, Dirt::Lacking);
         }
-        meta.extend(self.local.take_log(keep, reset, parsed, &Pulled::default()));
+        meta.extend(self.local.take_log(
+            keep,
+            reset.then_some(executed),
+            parsed,
+            &Pulled::default(),
+        ));
         if !self.local.dirty.is_empty() && self.local.info.state != CopyState::Incomplete {
             self.local.info.state = CopyState::Recovering;
         }

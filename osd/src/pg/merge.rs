@@ -7,6 +7,7 @@
 
 use super::changed::Changed;
 use super::dirty::Dirty;
+use super::executed::Executed;
 use super::info::CopyState;
 use super::log::PgLog;
 use super::split::set_entry;
@@ -26,6 +27,13 @@ impl LocalCopy {
     fn was_sealed(&self, merge: &PgMerge) -> bool {
         let sealed = merge.last_epoch_started..merge.ready_epoch;
         self.info.state == CopyState::Complete && sealed.contains(&self.info.last_started)
+    }
+
+    /// The requests that the merged log will not have.
+    fn executed_before_merge(&self) -> Executed {
+        let mut executed = self.executed.clone();
+        executed.add(self.log.beyond_merge(), &mut Vec::new());
+        executed
     }
 
     /// An empty, incomplete target for this source, on an OSD that has no copy of the target.
@@ -49,6 +57,8 @@ impl LocalCopy {
         let mut meta = Vec::new();
         match &sources[..] {
             [source] if has_all && self.was_sealed(merge) && source.was_sealed(merge) => {
+                self.executed = Executed::merged([&*self, source].map(Self::executed_before_merge));
+                meta.extend(self.executed.store_all());
                 self.log = PgLog::merged([&self.log, &source.log], merge.ready_epoch.0);
                 meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
                 meta.extend(self.log.after(0).map(set_entry));

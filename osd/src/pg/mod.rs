@@ -13,6 +13,7 @@
 mod authority;
 pub mod changed;
 mod dirty;
+pub mod executed;
 pub mod fence;
 mod in_flight;
 pub mod info;
@@ -773,23 +774,26 @@ impl Pg {
                 let info = (!self.local.dropping).then(|| self.local.copy_info().into());
                 fx.push(Effect::Send { to: from, body: Body::Info { info } });
             }
-            Body::GetLog => {
-                let entries = self.local.log.after(0).map(|e| e.bytes().clone()).collect();
-                let dirty = self.local.dirty.iter().cloned().collect();
-                let body = Body::Log { info: self.local.copy_info().into(), entries, dirty };
+            Body::GetLog | Body::GetLogAndExecuted => {
+                let body = self.local.log_message(matches!(body, Body::GetLogAndExecuted));
                 fx.push(Effect::Send { to: from, body });
             }
             Body::Prepare { wipe, objects, keep } if !self.is_primary() => {
                 self.on_prepare(wipe, objects, keep, fx)
             }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
-            Body::Activate { keep, reset, entries } => self.on_activate(keep, reset, entries, fx),
-            Body::Follow { keep, reset, entries } => self.on_follow(keep, reset, entries, fx),
+            Body::Activate { keep, reset, entries, executed } => {
+                self.on_activate(keep, reset, entries, &executed, fx)
+            }
+            Body::Follow { keep, reset, entries, executed } => {
+                self.on_follow(keep, reset, entries, &executed, fx)
+            }
             Body::Whole { complete } => self.on_whole(complete, fx),
             Body::Drop => self.on_drop(fx),
             Body::Info { info } => self.on_info(now, view, from, info.map(Into::into), fx),
-            Body::Log { info, entries, dirty } => {
-                self.on_log(view, from, info.into(), entries, dirty, fx)
+            Body::Log { info, entries, dirty, executed } => {
+                let reply = peering::LogReply { info: info.into(), entries, dirty, executed };
+                self.on_log(view, from, reply, fx)
             }
             Body::Prepared => self.on_prepared(from, None, fx),
             Body::Kept { head } => self.on_prepared(from, Some(head), fx),

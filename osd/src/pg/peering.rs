@@ -25,6 +25,7 @@
 
 use super::authority::Survey;
 use super::changed::Pulled;
+use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
@@ -63,11 +64,18 @@ pub(super) enum Step {
     Unfound,
     /// The primary has requested a `pg_temp`, and waits for the map that has it.
     Lending,
-    /// The primary waits for the authoritative log.
-    AuthorityLog { from: OsdId },
+    /// The primary waits for the authoritative log, and repeats `request`.
+    AuthorityLog { from: OsdId, request: Box<Body> },
     /// The primary pulls the objects that it is missing from the OSD `from`. It then keeps its own log up to `keep`, or
     /// none of it with `reset`, and continues with the entries of `log`.
-    Own { from: OsdId, log: PgLog, keep: EVersion, reset: bool, copy: Box<Copying>, pulled: Pulled },
+    Own {
+        from: OsdId,
+        log: PgLog,
+        keep: EVersion,
+        reset: Option<Executed>,
+        copy: Box<Copying>,
+        pulled: Pulled,
+    },
     /// The primary asks other OSDs for unfound objects.
     Search,
     /// The primary's copy is up to date, and it recovers the other replicas of the acting set.
@@ -82,6 +90,15 @@ pub(super) enum MemberStep {
     GetLog,
     Copy { keep: EVersion, reset: bool, copy: Box<Copying> },
     Ready { keep: EVersion, reset: bool },
+}
+
+/// Another OSD's reply to a request for its log.
+pub(super) struct LogReply {
+    pub info: CopyInfo,
+    pub entries: Vec<Bytes>,
+    /// Its missing set.
+    pub dirty: Vec<HObject>,
+    pub executed: Bytes,
 }
 
 impl Peering {
@@ -210,7 +227,7 @@ impl Pg {
         self.search.retain(|osd| view.is_up(osd));
         let Some(p) = self.peering() else { return true };
         match p.step {
-            Step::AuthorityLog { from } | Step::Own { from, .. } => view.is_up(from),
+            Step::AuthorityLog { from, .. } | Step::Own { from, .. } => view.is_up(from),
             Step::Search | Step::Members(_) | Step::Activating { .. } => true,
             _ => {
                 let before = p.replies.len();
@@ -266,12 +283,17 @@ impl Pg {
             return;
         }
         self.search = Search::among(view, me, &self.local.log);
+        // Copies that were activated together have one history, so ours can continue if it reaches the other's tail.
+        let continues = self.local.info.state == CopyState::Complete
+            && self.local.info.last_started == authority.last_started
+            && self.local.log.contains(authority.tail.max(self.local.log.tail()));
+        let request = if continues { Body::GetLog } else { Body::GetLogAndExecuted };
         let p = self.peering().expect("still peering");
         match best {
             osd if osd == me => self.step_search(fx),
             from => {
-                p.step = Step::AuthorityLog { from };
-                fx.push(Effect::Send { to: from, body: Body::GetLog });
+                p.step = Step::AuthorityLog { from, request: Box::new(request.clone()) };
+                fx.push(Effect::Send { to: from, body: request });
             }
         }
         self.ask_monitor(fx);
@@ -325,9 +347,7 @@ impl Pg {
         &mut self,
         view: &dyn MapView,
         from: OsdId,
-        info: CopyInfo,
-        entries: Vec<Bytes>,
-        dirty: Vec<HObject>,
+        LogReply { info, entries, dirty, executed }: LogReply,
         fx: &mut Vec<Effect>,
     ) {
         let Some(log) = log_from(info.tail, entries) else { return };
@@ -337,12 +357,14 @@ impl Pg {
         let after = meta_object(self.local.id);
         let Role::Primary(Primary::Peering(p)) = &mut self.role else { return };
         match &mut p.step {
-            Step::AuthorityLog { from: authority } if *authority == from => {
+            Step::AuthorityLog { from: authority, .. } if *authority == from => {
                 self.search = Search::among(view, self.local.me, &log);
                 let (info, dirty) = (self.local.copy_info(), self.local.dirty().cloned().collect());
                 match (Source { info, log: &self.local.log, dirty }).has_any(&log) {
                     true => self.yield_to(from, fx),
-                    false => self.start_own(from, log, self.local.info.mapping.announced, fx),
+                    false => {
+                        self.start_own(from, log, &executed, self.local.info.mapping.announced, fx)
+                    }
                 }
             }
             Step::Search => {
@@ -352,7 +374,7 @@ impl Pg {
                 self.search.on_examined(from);
                 let source = Source { info, log: &log, dirty: dirty.into_iter().collect() };
                 match source.deliver(&self.local.log, self.local.epoch) {
-                    Some(log) => self.start_own(from, log, false, fx),
+                    Some(log) => self.start_own(from, log, &executed, false, fx),
                     None => self.step_search(fx),
                 }
             }
@@ -373,7 +395,14 @@ impl Pg {
 
     /// Begins to bring this copy in line with `log`, by pulling objects from `from`. With `in_parts`, that OSD has a
     /// record of the changed blocks, so only those are requested.
-    fn start_own(&mut self, from: OsdId, log: PgLog, in_parts: bool, fx: &mut Vec<Effect>) {
+    fn start_own(
+        &mut self,
+        from: OsdId,
+        log: PgLog,
+        executed: &[u8],
+        in_parts: bool,
+        fx: &mut Vec<Effect>,
+    ) {
         let repair = if self.local.info.state == CopyState::Incomplete {
             Repair::Everything
         } else {
@@ -381,24 +410,31 @@ impl Pg {
         };
         let (keep, reset, copy, objects) = match repair {
             Repair::Everything | Repair::Unnamed { .. } => {
-                (log.tail(), true, Copying::everything(meta_object(self.local.id)), Vec::new())
+                let Ok(executed) = Executed::from_message(executed) else { return };
+                (
+                    log.tail(),
+                    Some(executed),
+                    Copying::everything(meta_object(self.local.id)),
+                    Vec::new(),
+                )
             }
             Repair::Objects { common, mut objects, mut other } => {
                 objects.extend(self.local.dirty.iter().cloned());
                 other.extend(self.local.dirty.iter().cloned());
                 let list = objects.iter().cloned().collect();
                 let base = if in_parts { common.version } else { 0 };
-                (common, false, Copying::objects(objects, base, other), list)
+                (common, None, Copying::objects(objects, base, other), list)
             }
         };
-        let nothing = copy.queue.is_empty() && !reset;
+        let wipe = reset.is_some();
+        let nothing = copy.queue.is_empty() && !wipe;
         let p = self.peering().expect("called while peering");
         let (copy, pulled) = (Box::new(copy), Pulled::default());
         p.step = Step::Own { from, log, keep, reset, copy, pulled };
         if nothing {
             self.on_prepared_here(fx);
         } else {
-            self.local.prepare(reset, objects, true, fx);
+            self.local.prepare(wipe, objects, true, fx);
         }
     }
 
@@ -542,7 +578,8 @@ impl Pg {
         for (osd, step) in steps {
             let MemberStep::Ready { keep, reset } = step else { continue };
             let entries = self.local.log.after(keep.version).map(|e| e.bytes().clone()).collect();
-            let body = Body::Activate { keep, reset, entries };
+            let executed = self.local.executed.to_message(reset);
+            let body = Body::Activate { keep, reset, entries, executed };
             fx.push(Effect::Send { to: osd, body: body.clone() });
             waiting.insert(osd, body);
         }
@@ -550,7 +587,7 @@ impl Pg {
         waiting.insert(me, Body::Activated);
         self.peering().expect("still peering").step = Step::Activating { waiting };
         let head = self.local.log.head();
-        self.adopt(head, false, Vec::new(), fx);
+        self.adopt(head, None, Vec::new(), fx);
     }
 
     pub(super) fn on_pushed(&mut self, to: OsdId, object: HObject, fx: &mut Vec<Effect>) {
@@ -737,7 +774,7 @@ impl Pg {
         if self.local.info.state == CopyState::Incomplete {
             // The new log overlaps with no other, so every replica is backfilled from this copy.
             let user_version = self.local.log.last_user_version();
-            self.adopt(next, true, Vec::new(), fx);
+            self.adopt(next, Some(Executed::default()), Vec::new(), fx);
             self.local.log.raise_user_version(user_version);
         } else {
             // A log entry for each object makes the other replicas recover it from this copy.
@@ -754,7 +791,7 @@ impl Pg {
                 })
             });
             let entries = entries.collect();
-            self.adopt(self.local.log.head(), false, entries, fx);
+            self.adopt(self.local.log.head(), None, entries, fx);
         }
         self.start_interval(now, view, fx);
     }
@@ -851,8 +888,8 @@ impl Pg {
             // The OSDs of the requested `pg_temp` may have gone down, so the choice is made again.
             Step::Lending => self.choose_authority(view, fx),
             Step::Search => self.step_search(fx),
-            Step::AuthorityLog { from } => {
-                fx.push(Effect::Send { to: *from, body: Body::GetLog });
+            Step::AuthorityLog { from, request } => {
+                fx.push(Effect::Send { to: *from, body: (**request).clone() });
             }
             Step::Own { from, copy, .. } => {
                 let to = *from;

@@ -1,6 +1,7 @@
 //! Replication of one write: the primary logs and stores it, and sends it to the replicas on the route of its [`scheme`].
 //! Each replica acknowledges to the primary, which replies to the client when the write is durable on all of them.
 
+use super::executed::{Earlier, Record};
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::totals::Totals;
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
@@ -74,15 +75,6 @@ impl NewWrite {
     }
 }
 
-/// A resent request.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Duplicate {
-    /// Its first attempt is complete, and has this log entry.
-    Done(Entry),
-    /// Its first attempt is in flight, and both get their replies together.
-    Joined,
-}
-
 impl Pg {
     /// Version of the next write.
     pub fn next_version(&self) -> EVersion {
@@ -94,15 +86,25 @@ impl Pg {
         self.local.complete
     }
 
-    /// Whether `reqid` was executed before. If it is still in flight, `write_id` is acknowledged with it.
-    pub fn find_duplicate(&mut self, reqid: &ReqId, write_id: WriteId) -> Option<Duplicate> {
-        let entry = self.local.log.find(reqid)?;
-        let version = entry.version.version;
-        if version <= self.local.complete {
-            return Some(Duplicate::Done(entry.clone()));
+    /// What is known of earlier attempts of a request for `object`. Clients choose their IDs, so an entry of another
+    /// object says nothing.
+    pub fn earlier(&self, reqid: &ReqId, object: &HObject, is_resent: bool) -> Earlier {
+        let log = &self.local.log;
+        if is_resent && log.last_of(reqid).is_none() {
+            return self.local.executed.find(reqid, object.hash);
         }
-        self.writes.join(version, write_id);
-        Some(Duplicate::Joined)
+        let entry = log.find(reqid).filter(|entry| entry.object() == *object);
+        entry.map_or(Earlier::NotExecuted, |entry| Earlier::Executed(Record::of(entry)))
+    }
+
+    /// If an attempt of `reqid` is still in flight, has `write_id` acknowledged with it, and returns true.
+    pub fn join(&mut self, reqid: &ReqId, write_id: WriteId) -> bool {
+        let version = self.local.log.find(reqid).map_or(0, |entry| entry.version.version);
+        let is_in_flight = version > self.local.complete;
+        if is_in_flight {
+            self.writes.join(version, write_id);
+        }
+        is_in_flight
     }
 
     /// Whether all writes wait until the acting set has reached `min_size`.
@@ -172,12 +174,7 @@ impl Pg {
         // back to them would have those copies given up for a backfill.
         let is_short = self.local.info.mapping.shortfall() > 0;
         let forgettable = if is_short { 0 } else { complete.min(self.targets.forgettable()) };
-        let trimmed = |entry: &Entry| self.local.changed.note_trimmed(entry);
-        if let Some((first, last)) = self.local.log.trim(forgettable, trimmed) {
-            meta.push(MetaChange::RemoveRange { first: log_key(first), last: log_key(last + 1) });
-            // The tail's epoch is needed to compare logs exactly.
-            meta.push(self.local.info_change());
-        }
+        self.local.trim_log(forgettable, &mut meta);
         let object = (!changes.is_empty()).then_some(object);
         let txn = PgTxn { object, changes, meta };
         fx.push(Effect::Persist { txn, token: Token::Entry(version) });

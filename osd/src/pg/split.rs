@@ -4,6 +4,7 @@
 //! incomplete. No object moves, because each PG is one key range of the store. A new PG inherits its parent's log, past
 //! intervals and dirty set, and then peers like any other.
 
+use super::executed::Executed;
 use super::log::Entry;
 use super::{Effect, LocalCopy, MetaChange, log_key};
 use maps::pool::{child_seeds, parent_seed};
@@ -41,16 +42,26 @@ impl LocalCopy {
         self.is_reshaped = true;
         let mut meta = Vec::new();
         let was_dirty = !self.dirty.is_empty();
-        let children = seeds.into_iter().map(|seed| self.give(epoch, seed, &mut meta)).collect();
+        let child_of = |hash| seeds.binary_search(&parent_seed(hash, pg_num)).ok();
+        let executed = self.executed.split(seeds.len(), child_of);
+        let give = |(seed, executed)| self.give(epoch, seed, executed, &mut meta);
+        let children = seeds.into_iter().zip(executed).map(give).collect();
         if was_dirty {
             meta.extend(self.dirty.store_all());
         }
+        meta.extend(self.executed.store_all());
         meta.push(self.reshaped_info(epoch));
         (children, meta)
     }
 
     /// Splits off the child `seed`, and adds the changes of this PG's own meta object to `meta`.
-    fn give(&mut self, epoch: Epoch, seed: u32, meta: &mut Vec<MetaChange>) -> Child<Self> {
+    fn give(
+        &mut self,
+        epoch: Epoch,
+        seed: u32,
+        executed: Executed,
+        meta: &mut Vec<MetaChange>,
+    ) -> Child<Self> {
         let pg_num = self.info.mapping.pg_num;
         let has_hash = |hash: u32| parent_seed(hash, pg_num) == seed;
         let is_theirs = |object: &HObject| has_hash(object.hash);
@@ -62,6 +73,7 @@ impl LocalCopy {
             epoch: self.epoch,
 
             changed: self.changed.split(has_hash),
+            executed,
             complete: self.complete,
             durable: self.durable,
             kept: self.kept,
@@ -75,6 +87,7 @@ impl LocalCopy {
         };
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();
         theirs.extend(pg.dirty.store_all());
+        theirs.extend(pg.executed.store_all());
         if pg.kept.is_some() {
             theirs.push(pg.keep_change(true));
         }

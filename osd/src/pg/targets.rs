@@ -134,9 +134,9 @@ impl Target {
 }
 
 /// The request that makes a target continue its log with our entries after `keep`.
-fn follow(log: &PgLog, keep: EVersion, reset: bool) -> Body {
-    let entries = log.after(keep.version).map(|e| e.bytes().clone()).collect();
-    Body::Follow { keep, reset, entries }
+fn follow(local: &LocalCopy, keep: EVersion, reset: bool) -> Body {
+    let entries = local.log.after(keep.version).map(|e| e.bytes().clone()).collect();
+    Body::Follow { keep, reset, entries, executed: local.executed.to_message(reset) }
 }
 
 /// The recovery and backfill targets of an active primary.
@@ -335,7 +335,7 @@ impl Targets {
                 copy.is_shallow = target.counts;
                 match local.log.follow_from(common) {
                     (_, true) => Step::Preparing { copy, as_of, head },
-                    (keep, false) => Step::following(follow(&local.log, keep, false), copy),
+                    (keep, false) => Step::following(follow(local, keep, false), copy),
                 }
             }
         };
@@ -369,7 +369,7 @@ impl Targets {
         } else if kept != Some(head) {
             copy.forget_base();
         }
-        let told = follow(&local.log, tail, true);
+        let told = follow(local, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
         (target.step, target.idle) = (Step::following(told, copy), 0);
     }

@@ -12,7 +12,7 @@
 
 use super::changed::Pulled;
 use super::info::{CopyInfo, CopyState};
-use super::log::{ENTRIES_KEPT, Entry, EntryFields, EntryKind, PgLog};
+use super::log::{Entry, EntryFields, EntryKind, KEPT, PgLog};
 use super::marks::{Mark, Need};
 use super::replicate::NewWrite;
 use super::{Dirt, Effect, LocalCopy, MapView, MetaChange, Token};
@@ -78,7 +78,7 @@ pub(super) fn fork(local: &mut LocalCopy, history: History, fx: &mut Vec<Effect>
     }
     local.info.last_started = local.info.since;
     local.info.past.clear();
-    let meta = local.become_whole(fork, false, entries, &Pulled::default());
+    let meta = local.become_whole(fork, None, entries, &Pulled::default());
     fx.push(Effect::meta(meta, Token::Nothing));
 }
 
@@ -234,7 +234,7 @@ pub fn verdict_writes(log: &PgLog, next: EVersion, verdict: Verdict) -> Vec<NewW
 /// The writes, from version `next` on, that repeat the marks which keep the log from being trimmed. The more marks
 /// there are, the longer the log may grow, so that repeats are never more frequent than other writes.
 pub(super) fn renewals(log: &PgLog, next: EVersion) -> Vec<NewWrite> {
-    let age_max = (ENTRIES_KEPT + 2 * log.marks().iter().len()) as u64;
+    let age_max = (KEPT.get() + 2 * log.marks().iter().len()) as u64;
     let old = log.marks().iter().filter(|(_, marked)| marked + age_max < next.version);
     let write = |((object, marked), version)| {
         let outcomes = log.get(marked).map(Entry::outcomes).unwrap_or_default();

@@ -425,6 +425,9 @@ impl World {
         let dirty = dirty.map(|(k, v)| (k.clone(), v.clone()));
         let Some(info) = disk.meta.get(INFO_KEY) else { return self.replace(osd) };
         let mut pg = Pg::load(ID, OsdId(osd as u32), info, dirty, entries).unwrap();
+        let batches = disk.meta.iter().filter(|(k, _)| k.starts_with(executed::EXECUTED_PREFIX));
+        let batches = Vec::from_iter(batches.map(|(k, v)| (k.clone(), v.clone())));
+        pg.local.executed = executed::Executed::load(&batches).unwrap();
         pg.local.set_kept(disk.meta.get(KEPT_KEY).map(|mark| &mark[..]));
         let mut fx = Vec::new();
         for map in &self.history {
@@ -579,6 +582,11 @@ impl World {
             let found = found.map(|v| u64::from_le_bytes(v[..].try_into().unwrap()));
             // A later write that was not acknowledged may be there instead.
             assert!(found >= Some(*write_id), "seed {seed}: write {write_id} is {found:?}");
+            let reqid = ReqId { name: EntityName::client(1), tid: *write_id, inc: 0 };
+            for pg in self.pgs.iter().flatten() {
+                let earlier = pg.earlier(&reqid, object, true);
+                assert_ne!(earlier, executed::Earlier::NotExecuted, "seed {seed}: {reqid}");
+            }
         }
     }
 }

@@ -65,7 +65,9 @@ impl Rebuild {
             Some(slot) => {
                 epoch >= slot.since() && matches!(body, Body::Prepare { .. } | Body::Drop)
             }
-            None => epoch == view.map.epoch && matches!(body, Body::GetLog),
+            None => {
+                epoch == view.map.epoch && matches!(body, Body::GetLog | Body::GetLogAndExecuted)
+            }
         };
         let is_left_out = |m: Mapping| m.primary == Some(from) && !m.contains(cx.me);
         let is_superseded = is_proof && view.mapping(id).is_some_and(is_left_out);

@@ -3,17 +3,20 @@
 use super::{Watchers, fence};
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, ReplyVersions};
-use crate::context::{PgContext, Status};
+use crate::context::{Next, PgContext, Status};
 use crate::observe::{Recorder, Stage};
+use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::watch::{WatchEvent, connected_again};
 use crate::ops::{Disposition, Execution, Piece, errno};
 use crate::pg::Pg;
-use crate::pg::log::{Entry, EntryKind};
-use crate::pg::replicate::{Duplicate, NewWrite, WriteId};
+use crate::pg::executed::{Earlier, Record};
+use crate::pg::log::EntryKind;
+use crate::pg::replicate::{NewWrite, WriteId};
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::{Outcome, flag};
-use types::{EVersion, FixedMap, HObject, Instant, PgId};
+use seastore::Miss;
+use types::{Decode, EVersion, FixedMap, HObject, Instant, PgId};
 
 /// The most output that a log entry keeps for a resent request. The entry is one value of an omap.
 const LOGGED_OUTCOMES_BYTES_MAX: usize = 64 << 10;
@@ -29,12 +32,11 @@ pub struct Writes {
 #[derive(Debug)]
 struct InFlight {
     op: Box<ClientOp>,
-    /// `None` for a resent request, whose reply is made from the log entry of its first attempt.
-    reply: Option<Reply>,
+    reply: Reply,
 }
 
 /// What a client gets when its write is complete.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Reply {
     result: i32,
     versions: ReplyVersions,
@@ -43,11 +45,11 @@ struct Reply {
 }
 
 impl Reply {
-    fn logged(cx: &PgContext<'_>, op: &ClientOp, entry: &Entry) -> Self {
-        let events = (entry.result >= 0).then(|| connected_again(&op.request, &cx.settings.limits));
-        let (versions, outcomes) =
-            (versions_of(entry.version, entry.user_version), entry.outcomes());
-        Self { result: entry.result, versions, outcomes, events: events.unwrap_or_default() }
+    fn logged(cx: &PgContext<'_>, op: &ClientOp, record: Record) -> Self {
+        let Record { version, user_version, result, outcomes, .. } = record;
+        let events = (result >= 0).then(|| connected_again(&op.request, &cx.settings.limits));
+        let versions = versions_of(version, user_version);
+        Self { result, versions, outcomes, events: events.unwrap_or_default() }
     }
 
     fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, mut op: Box<ClientOp>) {
@@ -69,10 +71,25 @@ impl Writes {
         watchers: &mut Watchers,
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
-        match cx.pg.find_duplicate(&op.request.reqid, self.next_id()) {
-            Some(Duplicate::Done(entry)) => Reply::logged(cx, &op, &entry).send(cx, watchers, op),
-            Some(Duplicate::Joined) => self.add(cx, op, None),
-            None => return Some(op),
+        let reqid = op.request.reqid;
+        match cx.pg.earlier(&reqid, &op.request.object, op.retry_attempt != 0) {
+            Earlier::NotExecuted => return Some(op),
+            Earlier::Executed(record) => {
+                let reply = Reply::logged(cx, &op, record);
+                match cx.pg.join(&reqid, self.next_id()) {
+                    true => self.add(cx, op, reply),
+                    false => reply.send(cx, watchers, op),
+                }
+            }
+            Earlier::Forgotten(horizon) => match is_untouched_by(cx, &op, &horizon) {
+                Ok(true) => return Some(op),
+                Ok(false) => {
+                    let pg = op.pg;
+                    cx.alarm(format!("pg {pg} refuses the resent write {reqid}, which it may have executed and forgotten"));
+                    cx.reply(op, errno::EIO)
+                }
+                Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
+            },
         }
         None
     }
@@ -82,7 +99,7 @@ impl Writes {
     }
 
     /// Keeps `op` under [`Self::next_id`]. Reads of its object wait until it is acknowledged.
-    fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, reply: Option<Reply>) {
+    fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, reply: Reply) {
         cx.pg.queues().write_started(op.hash);
         self.in_flight.insert(self.next_id(), InFlight { op, reply });
         self.last_id += 1;
@@ -162,7 +179,7 @@ impl Writes {
         cx.pg.counters_mut().write_bytes += bytes;
         cx.pg.inventory.note(&write.object, usage);
         cx.pg.check_target_space(bytes);
-        self.add(cx, op, Some(Reply { result, versions, outcomes, events }));
+        self.add(cx, op, Reply { result, versions, outcomes, events });
         backend.submit(cx, write);
     }
 
@@ -198,10 +215,6 @@ impl Writes {
         cx.recorder.mark(&mut op.track, Stage::Replicated);
         cx.pg.queues().write_done(hash);
         cx.pg.mark_changed();
-        let reply = reply.unwrap_or_else(|| match cx.pg.log().find(&op.request.reqid) {
-            Some(entry) => Reply::logged(cx, &op, entry),
-            None => Reply { result: errno::EIO, ..Reply::default() },
-        });
         reply.send(cx, watchers, op);
         Some(hash)
     }
@@ -223,6 +236,22 @@ impl Writes {
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
         self.in_flight.values().map(|write| &*write.op)
     }
+}
+
+/// Whether its object proves that `op` has not changed it. A request that has waited for its object, while its client
+/// wrote many others, falls behind the `horizon` without having run.
+fn is_untouched_by(cx: &PgContext<'_>, op: &ClientOp, horizon: &Record) -> Result<bool, Miss> {
+    let stored = cx.store.xattr(&op.request.object, INFO_XATTR)?;
+    let Some(Ok(info)) = stored.filter(|_| cx.store.is_current()).map(ObjectInfo::from_slice)
+    else {
+        return Ok(false);
+    };
+    let (last, own) = (info.last_reqid, op.request.reqid);
+    Ok(match (last.name, last.inc) == (own.name, own.inc) {
+        true => last.tid < own.tid,
+        // A merge renumbers versions, and a copy can lower the user version.
+        false => info.version < horizon.version && info.user_version < horizon.user_version,
+    })
 }
 
 /// The versions in the reply to a write that has this log entry.

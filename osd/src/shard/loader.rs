@@ -5,6 +5,7 @@ use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
 use crate::inventory::clone_index::COMPLETE_KEY;
+use crate::pg::executed::{EXECUTED_PREFIX, Executed};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{self, MapView, Pg, meta_object};
 use bytes::Bytes;
@@ -89,7 +90,13 @@ impl Loader {
     fn load_all(&mut self, shared: &mut Shared, now: Now, out: &mut Vec<Out>) {
         let all: Vec<PgId> = self.unloaded.keys().copied().collect();
         for pg in all {
-            let loading = Loading { pg, entries: Vec::new(), last: None, dirty: Vec::new() };
+            let loading = Loading {
+                pg,
+                entries: Vec::new(),
+                last: None,
+                dirty: Vec::new(),
+                executed: Vec::new(),
+            };
             self.load_pg(shared, now, loading, false, out);
         }
     }
@@ -253,7 +260,7 @@ impl Loader {
 fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
     let meta = meta_object(loading.pg);
     let after = loading.last.clone();
-    let Loading { entries, last, dirty, .. } = loading;
+    let Loading { entries, last, dirty, executed, .. } = loading;
     shared.store.omap_scan(&meta, after.as_deref(), b"l", &mut |key, value| {
         entries.push(Bytes::copy_from_slice(value));
         *last = Some(Bytes::copy_from_slice(key));
@@ -263,17 +270,23 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
         return Ok(Loaded::Nothing);
     };
     let copy = Bytes::copy_from_slice;
-    let after = dirty.last().map(|(key, _)| key.clone());
-    shared.store.omap_scan(&meta, after.as_deref(), pg::DIRTY_PREFIX, &mut |key, value| {
-        dirty.push((copy(key), copy(value)));
-        true
-    })?;
+    for (prefix, pairs) in [(pg::DIRTY_PREFIX, &mut *dirty), (EXECUTED_PREFIX, &mut *executed)] {
+        let after = pairs.last().map(|(key, _)| key.clone());
+        shared.store.omap_scan(&meta, after.as_deref(), prefix, &mut |key, value| {
+            pairs.push((copy(key), copy(value)));
+            true
+        })?;
+    }
     let mut pg =
         match Pg::load(loading.pg, shared.me, info, dirty.iter().cloned(), entries.iter().cloned())
         {
             Ok(pg) => Box::new(pg),
             Err(e) => return Ok(Loaded::Damaged(e)),
         };
+    pg.local.executed = match Executed::load(executed) {
+        Ok(executed) => executed,
+        Err(e) => return Ok(Loaded::Damaged(e)),
+    };
     pg.local.check_spares(|spare| shared.store.exists(spare))?;
     pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?);
     let is_indexed = shared.store.omap_get(&meta, COMPLETE_KEY)?.is_some();

@@ -445,7 +445,7 @@ fn entry(epoch: u32, version: u64) -> Entry {
 
 pub(crate) fn activate(entries: &[Entry]) -> Body {
     let entries = entries.iter().map(|e| e.bytes().clone()).collect();
-    Body::Activate { keep: EVersion::default(), reset: true, entries }
+    Body::Activate { keep: EVersion::default(), reset: true, entries, executed: Default::default() }
 }
 
 fn rep_op(entry: &Entry) -> Body {

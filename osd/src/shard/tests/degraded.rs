@@ -46,7 +46,12 @@ impl Recovery {
     fn report(&mut self, state: CopyState) {
         let (none, past) = (EVersion::default(), Default::default());
         let info = CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past };
-        self.hear(Body::Log { info: info.into(), entries: Vec::new(), dirty: Vec::new() });
+        self.hear(Body::Log {
+            info: info.into(),
+            entries: Vec::new(),
+            dirty: Vec::new(),
+            executed: Default::default(),
+        });
     }
 
     fn head(&self) -> u64 {
@@ -213,7 +218,12 @@ fn an_interrupted_push_leaves_the_old_object_with_a_member_and_with_a_target_tha
         change(&mut w, 4, if is_target { &[1] } else { &[1, 0] });
         let entries = vec![entry(3, 1).bytes().clone()];
         let order = match is_target {
-            true => Body::Follow { keep: EVersion::default(), reset: false, entries },
+            true => Body::Follow {
+                keep: EVersion::default(),
+                reset: false,
+                entries,
+                executed: Default::default(),
+            },
             false => Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false },
         };
         w.told_in(Epoch(4), order);

@@ -113,6 +113,8 @@ impl World {
 
 #[test]
 fn a_restart_reads_the_same_at_any_number_of_objects() {
+    // Both sizes have to be beyond that bound, as they are beyond that of the log.
+    let _shrunk = resend::remember_few_requests();
     let [small, large] = SIZES.map(|objects| {
         let mut w = World::with_count(objects).restarted_cold();
         assert_eq!(w.usage_of(PG).objects, objects);

@@ -163,7 +163,12 @@ fn a_copy_that_is_given_up_is_not_recovered_by_its_old_log() {
     assert!(w.shard.shared.store.lost.is_empty());
     w.sent.clear();
     assert_eq!(w.hears(prepare()), []);
-    w.hears(Body::Follow { keep: EVersion::default(), reset: true, entries: Vec::new() });
+    w.hears(Body::Follow {
+        keep: EVersion::default(),
+        reset: true,
+        entries: Vec::new(),
+        executed: Default::default(),
+    });
     w.hears(Body::Whole { complete: 0 });
     assert!(w.shard.shared.pgs[&PG].is_incomplete());
 }

@@ -187,7 +187,12 @@ fn a_wipe_finds_what_was_delayed() {
 fn a_joiner_forgets_whole_objects_and_still_knows_their_chunks() {
     let mut w = World::with_acting(&[1, 0]);
     w.told(Body::Prepare { wipe: true, objects: vec![], keep: true });
-    w.told(Body::Follow { keep: Default::default(), reset: true, entries: vec![] });
+    w.told(Body::Follow {
+        keep: Default::default(),
+        reset: true,
+        entries: vec![],
+        executed: Default::default(),
+    });
     let xattrs = vec![(Bytes::from_static(INFO_XATTR), ObjectInfo::default().to_xattr())];
     let (begin, end) = (1 << 16, 1 << 16 | 1);
     let (first, last) = (Chunk { xattrs, ..first() }, Chunk { last: true, ..data(end) });
@@ -220,7 +225,12 @@ fn backfill_stops_at_the_backfillfull_ratio_and_recovery_below_the_full_ratio() 
     for (wipe, ratio) in [(true, 90), (false, 95)] {
         let mut w = World::with_acting(&[1, 0]);
         w.told(Body::Prepare { wipe, objects: vec![named("new")], keep: true });
-        w.told(Body::Follow { keep: Default::default(), reset: true, entries: vec![] });
+        w.told(Body::Follow {
+            keep: Default::default(),
+            reset: true,
+            entries: vec![],
+            executed: Default::default(),
+        });
         let (percent, said) = refuses_at(w);
         assert!((ratio - 1..=ratio).contains(&percent), "{percent}% for a ratio of {ratio}%");
         let [(PRIMARY, Body::RepAck(ack))] = &said[..] else { panic!("{said:?}") };

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::context::Next;
+use crate::pg::executed::{LAST_KEPT, WINDOW};
+use types::bound::Shrunk;
 
 #[test]
 fn a_write_that_is_resent_while_in_flight_is_executed_once() {
@@ -24,4 +26,63 @@ fn a_request_whose_pg_is_gone_is_reported_as_dropped() {
     op.pg.seed += 1;
     w.with(NOW, |parts, cx| parts.on_request(cx, op, Next::RunHeld));
     assert_eq!(w.dropped, [1]);
+}
+
+pub(super) fn remember_few_requests() -> Shrunk {
+    let is_small = |_: &_| WINDOW.get() == WINDOW.least && LAST_KEPT.get() == LAST_KEPT.least;
+    (0..).map(Shrunk::by).find(is_small).unwrap()
+}
+
+fn resend(w: &mut World, tid: u64, name: &str) -> i32 {
+    let mut op = w.request(7, tid, name, vec![Op::append("abc".into())]);
+    op.retry_attempt = 1;
+    w.submit(op);
+    w.settle();
+    w.results().pop().unwrap().1
+}
+
+fn content(w: &mut World, name: &str) -> Bytes {
+    w.send(0, name, Op::read(0, 100));
+    w.settle();
+    w.replies.pop().unwrap().1.outcomes[0].output.to_bytes()
+}
+
+fn write_others(w: &mut World, tids: std::ops::Range<u64>) {
+    for tid in tids {
+        w.send(tid, "other", Op::create(false));
+        w.settle();
+    }
+}
+
+#[test]
+fn a_write_that_is_resent_beyond_the_log_and_after_a_restart_is_executed_once() {
+    let mut w = World::new();
+    w.send(1, "x", Op::append("abc".into()));
+    write_others(&mut w, 2..60);
+    let first = w.replies.remove(0).1;
+    let mut w = w.restarted();
+    assert!(w.shard.shared.pgs[&PG].log().tail().version > 1);
+    assert_eq!(resend(&mut w, 1, "x"), 0);
+    assert_eq!(w.replies[0].1, OsdOpReply { retry_attempt: 1, outcomes: Vec::new(), ..first });
+    assert_eq!(content(&mut w, "x"), "abc");
+}
+
+#[test]
+fn a_forgotten_write_is_refused_unless_its_object_shows_that_it_has_not_run() {
+    let _shrunk = remember_few_requests();
+    let mut w = World::new();
+    w.send_ops(8, 1, "of another client", vec![Op::create(false)]);
+    w.send(1, "x", Op::append("abc".into()));
+    write_others(&mut w, 10..120);
+    assert_eq!(resend(&mut w, 1, "x"), errno::EIO);
+    assert_eq!(content(&mut w, "x"), "abc");
+    assert_eq!([resend(&mut w, 2, "x"), resend(&mut w, 3, "of another client")], [0, 0]);
+    assert_eq!(content(&mut w, "x"), "abcabc");
+}
+
+#[test]
+fn a_request_id_that_was_used_for_another_object_hides_no_write() {
+    let mut w = World::new();
+    assert_eq!([resend(&mut w, 1, "x"), resend(&mut w, 1, "y")], [0, 0]);
+    assert_eq!(content(&mut w, "y"), "abc");
 }

@@ -204,7 +204,12 @@ fn a_replica_that_cannot_store_a_logged_write_reloads_and_then_takes_deletes() {
     assert_eq!((w.failure, w.reloads), (None, 1));
     assert_eq!(w.shard.shared.pgs[&PG].log().head().version, refused - 1);
     w.map();
-    w.told(Body::Activate { keep: entry(3, refused - 1).version, reset: false, entries: vec![] });
+    w.told(Body::Activate {
+        keep: entry(3, refused - 1).version,
+        reset: false,
+        entries: vec![],
+        executed: Default::default(),
+    });
     assert!(is_acknowledged(w.told(op(refused, Change::Remove)), refused));
 }
 

@@ -100,7 +100,12 @@ impl World {
         w.serve_with(&[1, 2]);
         w.serve_with(&[1]);
         let bytes = |entries: &[Entry]| entries.iter().map(|e| e.bytes().clone()).collect();
-        let follow = Body::Follow { keep: first.version, reset: false, entries: bytes(later) };
+        let follow = Body::Follow {
+            keep: first.version,
+            reset: false,
+            entries: bytes(later),
+            executed: Default::default(),
+        };
         w.told_in(Epoch(5), follow);
 
         let map = Rc::make_mut(&mut w.view.map);
@@ -116,9 +121,12 @@ impl World {
         for second in 1..40 {
             let body = match sent.pop() {
                 Some((_, Body::Query)) => Body::Info { info: Some(info.clone().into()) },
-                Some((_, Body::GetLog)) => {
-                    Body::Log { info: info.clone().into(), entries: entries.clone(), dirty: vec![] }
-                }
+                Some((_, Body::GetLog)) => Body::Log {
+                    info: info.clone().into(),
+                    entries: entries.clone(),
+                    dirty: vec![],
+                    executed: Default::default(),
+                },
                 Some(request) => return (w, vec![request]),
                 // The lost OSD's lease has to end.
                 None => {

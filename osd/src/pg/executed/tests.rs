@@ -1,0 +1,152 @@
+use super::*;
+use crate::pg::log::{EntryFields, EntryKind};
+use std::collections::BTreeMap;
+use types::{EVersion, EntityName, HObject};
+
+/// The requests of a PG, and what it has stored of them.
+#[derive(Default)]
+struct Copy {
+    executed: Executed,
+    stored: BTreeMap<Bytes, Bytes>,
+    bytes_written: usize,
+    version: u64,
+}
+
+fn reqid(client: u64, tid: u64) -> ReqId {
+    ReqId { name: EntityName::client(client), tid, inc: 0 }
+}
+
+/// The placement hash of its object is its transaction ID.
+fn entry(reqid: ReqId, version: u64, result: i32, output: &[u8]) -> Entry {
+    Entry::new(&EntryFields {
+        kind: EntryKind::Modify,
+        version: EVersion { epoch: 7, version },
+        prior: EVersion::default(),
+        user_version: version,
+        result,
+        reqid,
+        object: &HObject { hash: reqid.tid as u32, ..HObject::min() },
+        outcomes: Vec::from_iter((!output.is_empty()).then(|| (1, Bytes::copy_from_slice(output)))),
+    })
+}
+
+fn find(executed: &Executed, client: u64, tid: u64) -> Earlier {
+    executed.find(&reqid(client, tid), tid as u32)
+}
+
+fn has(executed: &Executed, client: u64, tid: u64) -> bool {
+    matches!(find(executed, client, tid), Earlier::Executed(_))
+}
+
+impl Copy {
+    fn run(&mut self, requests: impl Iterator<Item = ReqId>) {
+        let entries =
+            Vec::from_iter(requests.zip(self.version + 1..).map(|(r, v)| entry(r, v, 0, b"")));
+        self.version += entries.len() as u64;
+        entries.chunks(100).for_each(|entries| self.trim(entries));
+    }
+
+    fn trim(&mut self, entries: &[Entry]) {
+        let mut meta = Vec::new();
+        self.executed.add(entries.iter(), &mut meta);
+        self.executed.expire(entries.iter(), &mut meta);
+        for change in meta {
+            match change {
+                MetaChange::Set { key, value } => {
+                    self.bytes_written += key.len() + value.len();
+                    self.stored.insert(key, value);
+                }
+                MetaChange::RemoveRange { first, last } => {
+                    self.stored.retain(|key, _| *key < first || *key >= last)
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    /// Replaces the state in memory with what is stored.
+    fn restart(&mut self) {
+        let loaded = Executed::load(&Vec::from_iter(self.stored.clone())).unwrap();
+        assert_eq!(loaded.to_message(true), self.executed.to_message(true));
+        assert_eq!((loaded.first, loaded.len), (self.executed.first, self.executed.len));
+        self.executed = loaded;
+    }
+}
+
+#[test]
+fn the_window_holds_at_a_bounded_cost() {
+    // A thousand clients, whose IDs have nothing in common.
+    let request = |n: u64| reqid(n % 1000 * 77_777, n % 1000 * 123_456 + n);
+    let mut copy = Copy::default();
+    copy.run((0..30_000).map(request));
+    for start in (30_000..80_000).step_by(100) {
+        copy.run((start..start + 100).map(request));
+        let oldest = request(start + 100 - 30_000);
+        assert!(has(&copy.executed, oldest.name.num as u64, oldest.tid));
+        let of_batch = |batch: &Batch| size_of::<Batch>() + batch.bytes().len() + 2 * batch.len();
+        assert!(copy.executed.batches.iter().map(of_batch).sum::<usize>() < 700_000);
+    }
+    assert!(copy.bytes_written < 20 * 80_000, "{}", copy.bytes_written);
+    copy.restart();
+}
+
+#[test]
+fn beyond_the_window_a_request_is_known_or_known_to_be_forgotten() {
+    let mut copy = Copy::default();
+    copy.run((1..=2000).map(|tid| reqid(1, tid)));
+    copy.run((1..=45_000).map(|tid| reqid(2, tid)));
+    copy.restart();
+    let sent = Executed::from_message(&copy.executed.to_message(true)).unwrap();
+    assert!(has(&sent, 1, 2000) && has(&sent, 1, 1000), "the last of a silent client stay");
+    for (client, tid) in [(1, 900), (2, 1), (2, 5000)] {
+        assert!(matches!(find(&sent, client, tid), Earlier::Forgotten(_)));
+    }
+    for (client, tid) in [(1, 2001), (2, 45_001), (3, 1)] {
+        assert_eq!(find(&sent, client, tid), Earlier::NotExecuted);
+    }
+}
+
+#[test]
+fn clients_that_come_and_go_take_bounded_memory() {
+    let mut copy = Copy::default();
+    copy.run((1..=50_000).map(|client| reqid(client, 1)));
+    let records: usize = copy.executed.batches.iter().map(Batch::len).sum();
+    assert!(records <= WINDOW.value + 3 * LAST_KEPT.value + HORIZONS_MAX);
+    let oldest = 50_001 - copy.executed.len as u64;
+    assert!(has(&copy.executed, oldest, 1));
+    let horizon = find(&copy.executed, oldest - HORIZONS_MAX as u64, 1);
+    assert!(matches!(horizon, Earlier::Forgotten(_)));
+}
+
+#[test]
+fn requests_follow_their_objects_through_a_split_and_a_merge() {
+    let mut copy = Copy::default();
+    copy.run((1..=37_000).map(|tid| reqid(1, tid)));
+    let mut even = copy.executed;
+    let odd = even.split(1, |hash| (hash % 2 == 1).then_some(0)).remove(0);
+    assert_eq!([&even, &odd].map(|pg| has(pg, 1, 20_000)), [true, false]);
+    assert_eq!([&even, &odd].map(|pg| has(pg, 1, 20_001)), [false, true]);
+    assert!([&even, &odd].iter().all(|pg| matches!(find(pg, 1, 1), Earlier::Forgotten(_))));
+    let merged = Executed::merged([even, odd]);
+    assert!(has(&merged, 1, 20_000) && has(&merged, 1, 20_001));
+}
+
+#[test]
+fn a_record_has_the_whole_reply_or_an_error() {
+    let mut copy = Copy::default();
+    let entries = [
+        entry(reqid(1, 1), 1, -17, b"output"),
+        entry(reqid(1, 2), 2, 0, &[0; 300]),
+        entry(reqid(1, 3), 3, 0, b""),
+        entry(reqid(1, 3), 4, Mark::Undone as i32, b""),
+    ];
+    entries.chunks(1).for_each(|one| copy.trim(one));
+    copy.restart();
+    assert_eq!(copy.stored.len(), 1, "short batches are joined");
+    assert_eq!(find(&copy.executed, 1, 1), Earlier::Executed(Record::of(&entries[0])));
+    let too_long = find(&copy.executed, 1, 2);
+    assert!(matches!(too_long, Earlier::Executed(Record { result: types::errno::EIO, .. })));
+    assert_eq!(find(&copy.executed, 1, 3), Earlier::NotExecuted);
+    let message = copy.executed.to_message(true);
+    assert!((1..message.len()).all(|len| Executed::from_message(&message[..len]).is_err()));
+}
