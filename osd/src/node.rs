@@ -6,6 +6,7 @@
 //! there, and the answer hops back. Our own clients and OSDs know where each core listens, and need none:
 //! each core dials those cores of other OSDs that its PGs have to do with.
 
+mod access;
 mod admin;
 mod clients;
 mod control;

@@ -1,11 +1,12 @@
 //! Sessions of clients: what they may do, which maps they have, and their requests.
 
+use super::access::Access;
 use super::{Core, Fx, OsdHop, log};
 use crate::client_op::{Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Sender};
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::perm;
-use messenger::caps::{ObjectAccess, OsdCaps};
+use messenger::caps::OsdCaps;
 use messenger::message::Message;
 use messenger::messages::internal::SlowOps;
 use messenger::messages::op::{Op, OpCode};
@@ -316,21 +317,9 @@ impl Clients {
             Ok(needed) => needed,
             Err(errno) => return Verdict::Refuse(errno),
         };
-        if !session.allow_all {
-            let key = &op.locator.key;
-            let access = ObjectAccess {
-                pool: map.pool_name(pool_id).unwrap_or(""),
-                namespace: &op.locator.nspace,
-                applications: &pool.applications,
-                object: if key.is_empty() { &op.name } else { key },
-                read: needed.read,
-                write: needed.write,
-                classes: &needed.classes,
-                addr: Some(session.ip),
-            };
-            if !session.caps.allows(&access) {
-                return Verdict::Refuse(EPERM);
-            }
+        let access = Access { caps: &session.caps, ip: session.ip, map };
+        if !session.allow_all && !access.allows(op, &needed) {
+            return Verdict::Refuse(EPERM);
         }
         if pool.has_flag(maps::pool_flags::EIO) {
             return Verdict::Refuse(EIO);
