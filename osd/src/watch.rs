@@ -353,6 +353,14 @@ impl Watches {
         }
     }
 
+    /// Makes these watchers of `object` expire now.
+    pub fn ban_on(&mut self, now: Instant, object: &ObjectId, banned: &[WatcherId]) {
+        let Some(watched) = self.objects.get_mut(object) else { return };
+        for id in banned {
+            watched.change_listener(&mut self.index, id, |listener| listener.gone_at = now);
+        }
+    }
+
     /// Ends some of the notifications and watches whose time is over. Returns the watchers that each object has to forget.
     pub fn expire(
         &mut self,

@@ -37,6 +37,8 @@ pub enum Hint {
     Stored(EVersion, Watcher),
     /// The request's unwatch removes these watchers, which have expired.
     Expired(Vec<WatcherId>),
+    /// These stored watchers are blocklisted, so a listing leaves them out.
+    Fenced(Vec<WatcherId>),
 }
 
 impl Encode for Watcher {
@@ -236,7 +238,10 @@ pub(super) fn notify_ack(cx: &mut Context<'_>, id: u64, cookie: u64, reply: Byte
 
 /// `obj_list_watch_response_t`.
 pub(super) fn list_watchers(cx: &mut Context<'_>, out: &mut Vec<Piece>) -> OpResult {
-    let watchers = watchers(cx)?;
+    let mut watchers = watchers(cx)?;
+    if let Some(Hint::Fenced(ids)) = cx.hint {
+        watchers.retain(|watcher| !ids.contains(&watcher.id()));
+    }
     let mut reply = Vec::new();
     versioned(&mut reply, 1, 1, |reply| {
         (watchers.len() as u32).encode(reply);

@@ -152,20 +152,21 @@ impl Requests {
             StoreReader { is_removed, ..op.reader(cx.store, cx.pg.log().last_user_version()) };
         let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
         let limits = Limits { packs_clones, ..cx.settings.limits };
-        let execution =
-            match execute_paged(&reader, || self.watchers.execute(&op, &reader, &limits)) {
-                Ok(execution) => execution,
-                Err(Need::Data(need)) => {
-                    cx.hold(&op);
-                    return self.reads.start(cx, backend, op, Goal::Again { ranges: need.ranges });
-                }
-                Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
-                Err(Need::Copy { op_index, source }) => {
-                    // Other requests may change the object meanwhile.
-                    op.fetched.clear();
-                    return self.copies.start(cx, op, op_index, source);
-                }
-            };
+        let execution = match execute_paged(&reader, || {
+            self.watchers.execute(&cx.view.map, &op, &reader, &limits)
+        }) {
+            Ok(execution) => execution,
+            Err(Need::Data(need)) => {
+                cx.hold(&op);
+                return self.reads.start(cx, backend, op, Goal::Again { ranges: need.ranges });
+            }
+            Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
+            Err(Need::Copy { op_index, source }) => {
+                // Other requests may change the object meanwhile.
+                op.fetched.clear();
+                return self.copies.start(cx, op, op_index, source);
+            }
+        };
         if let Disposition::Write(mutation) = &execution.disposition {
             match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
                 Ok(None) => {}

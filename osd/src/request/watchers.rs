@@ -3,9 +3,10 @@
 use crate::client_op::{ClientOp, INTERNAL};
 use crate::context::{Context, Next, Out, PgContext};
 use crate::ops::op::{OpCode, OpRequest, watch_op};
-use crate::ops::watch::{self, Hint, WatchEvent, Watcher};
+use crate::ops::watch::{self, Hint, WatchEvent, Watcher, WatcherId};
 use crate::ops::{Execution, Limits, Need, ObjectReader, Op};
 use crate::watch::{Link, Sender, WatchMessage, Watches};
+use maps::OsdMap;
 use std::collections::VecDeque;
 use types::time::Now;
 use types::{Decode, Encode, EntityName, Epoch, Instant, PgId, ReqId};
@@ -35,11 +36,17 @@ impl Watchers {
     /// Executes any request on the primary.
     pub fn execute(
         &self,
+        map: &OsdMap,
         op: &ClientOp,
         reader: &dyn ObjectReader,
         limits: &Limits,
     ) -> Result<Execution, Need> {
-        watch::execute(&op.request, reader, limits, self.hint(op).as_ref())
+        let run = |hint: Option<Hint>| watch::execute(&op.request, reader, limits, hint.as_ref());
+        if op.request.ops.iter().all(|op| op.code != OpCode::LIST_WATCHERS) {
+            return run(self.hint(op));
+        }
+        // A primary learns of stored watchers only when a request reads them, so it may not have removed these yet.
+        run(Some(Hint::Fenced(fenced_in(map, &run(None)?.events))))
     }
 
     fn hint(&self, op: &ClientOp) -> Option<Hint> {
@@ -73,7 +80,9 @@ impl Watchers {
         let sender = Sender { link, client: op.request.caller.name, version };
         let object = (op.pg, op.request.object.clone());
         let mut messages = Vec::new();
-        self.watches.apply(cx.now.mono, object, sender, events, &mut messages);
+        let fenced = fenced_in(&cx.view.map, &events);
+        self.watches.apply(cx.now.mono, object.clone(), sender, events, &mut messages);
+        self.watches.ban_on(cx.now.mono, &object, &fenced);
         let is_first = self.outbox.is_empty();
         self.outbox.extend(messages);
         if is_first {
@@ -134,6 +143,16 @@ impl Watchers {
     }
 }
 
+/// The blocklisted watchers that `events` introduce.
+fn fenced_in(map: &OsdMap, events: &[WatchEvent]) -> Vec<WatcherId> {
+    let named = events.iter().flat_map(|event| match event {
+        WatchEvent::Known(_, watchers) => &watchers[..],
+        WatchEvent::Connected { watcher, .. } => std::slice::from_ref(watcher),
+        _ => &[],
+    });
+    named.filter(|watcher| map.is_blocklisted(&watcher.client.addr)).map(Watcher::id).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,7 +173,12 @@ mod tests {
     fn try_ping(w: &mut World, cookie: u64) -> (i32, usize) {
         let op = w.request(7, 9, "x", vec![Op::watch(cookie, PING, 0, 0)]);
         let done = w.with(NOW, |parts, cx| {
-            parts.requests.watchers.execute(&op, &op.reader(cx.store, 0), &cx.settings.limits)
+            parts.requests.watchers.execute(
+                &cx.view.map,
+                &op,
+                &op.reader(cx.store, 0),
+                &cx.settings.limits,
+            )
         });
         let Execution { result, events, .. } = done.unwrap();
         let read = |event| if let WatchEvent::Known(_, all) = event { all.len() } else { 0 };
@@ -186,6 +210,27 @@ mod tests {
         }
         assert_eq!((turns, w.shard.shared.pgs[&PG].log().head().version), (4, 5));
         assert!((0..200).all(|cookie| try_ping(&mut w, cookie).0 == ENOTCONN));
+    }
+
+    #[test]
+    fn a_fenced_watcher_goes_although_the_primary_learns_of_it_after_the_map() {
+        let mut stored = watched(1).restarted();
+        stored.fence();
+        let mut listing = stored.request(8, 1, "x", vec![Op::new(OpCode::LIST_WATCHERS)]);
+        listing.request.caller.addr.nonce = 1;
+        stored.submit(listing);
+        stored.settle();
+        assert_eq!(stored.replies[0].1.outcomes[0].output.to_bytes()[6..], [0; 4]);
+
+        let mut in_flight = watched(0);
+        in_flight.send(2, "x", Op::watch(0, WATCH, 0, 30));
+        in_flight.fence();
+
+        for mut w in [stored, in_flight] {
+            w.with(NOW, |parts, cx| parts.requests.watchers.expire(cx));
+            w.settle();
+            assert_eq!(try_ping(&mut w, 0).0, ENOTCONN);
+        }
     }
 
     #[test]
