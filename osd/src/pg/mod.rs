@@ -482,6 +482,9 @@ impl Pg {
     pub fn since(&self) -> Epoch {
         self.local.info.since
     }
+    pub fn interval_began(&self) -> Instant {
+        self.interval_began
+    }
     pub fn tenure(&self) -> Tenure {
         self.tenure
     }

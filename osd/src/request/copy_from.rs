@@ -30,6 +30,8 @@ struct Copying {
     request: Option<u64>,
     sent_at: Instant,
     progress_at: Instant,
+    /// A fetch has had a reply.
+    has_data: bool,
     /// The same client's operations on the object that came later.
     behind: VecDeque<Box<ClientOp>>,
 }
@@ -37,7 +39,7 @@ struct Copying {
 /// The copy-from operations of one shard.
 #[derive(Debug, Default)]
 pub struct Copies {
-    /// In the order in which they began.
+    /// The first of them fetch data.
     copies: Vec<Copying>,
     last_request: u64,
 }
@@ -61,6 +63,7 @@ impl Copies {
             request: None,
             sent_at: cx.now.mono,
             progress_at: cx.now.mono,
+            has_data: false,
             behind,
         });
         self.send_copies(cx);
@@ -111,6 +114,7 @@ impl Copies {
         };
         let copying = &mut self.copies[index];
         (copying.request, copying.progress_at) = (None, cx.now.mono);
+        copying.has_data = true;
         let copied = match reply {
             Ok(reply) => {
                 let output = reply.outcomes.into_iter().next_back().map(|o| o.output.into_bytes());
@@ -140,6 +144,11 @@ impl Copies {
         for copying in self.copies.extract_if(active, |c| now >= c.progress_at + GIVE_UP) {
             cx.drop_all(origins_of(copying));
         }
+        // The PG of a silent source may be inactive, so other copies go first.
+        let is_silent =
+            |c: &mut Copying| !c.has_data && c.request.is_some() && now >= c.sent_at + RESEND;
+        let silent: Vec<Copying> = self.copies.extract_if(.., is_silent).collect();
+        self.copies.extend(silent);
         for (index, copying) in self.copies.iter_mut().enumerate() {
             copying.request.take_if(|_| now >= copying.sent_at + RESEND);
             // The timeout of a copy runs only while it is active.

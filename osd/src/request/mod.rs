@@ -35,9 +35,17 @@ use maps::map_flags;
 use read::{Goal, Reads};
 use seastore::{Miss, SubmitError};
 use std::collections::VecDeque;
+use std::time::Duration;
+use types::bound::Bound;
 use types::{Instant, PgId, SnapId};
 pub use watchers::Watchers;
 use write::{Writes, floor_versions};
+
+/// What the blocked requests of an OSD may hold, in bytes. It is a third of one connection's budget.
+const BLOCKED_BYTES_MAX: Bound =
+    Bound { name: "osd.blocked_bytes", value: 32 << 20, least: 64 << 10 };
+/// No request is shed this soon in an interval, because ordinary peering is quicker than a resend.
+const PEERING_PATIENCE: Duration = Duration::from_secs(1);
 
 /// All requests of one shard, from their arrival to their reply.
 #[derive(Debug, Default)]
@@ -49,6 +57,8 @@ pub struct Requests {
     admission: Admission,
     /// Writes that wait for the store to accept transactions again. Each holds its object.
     store_busy: VecDeque<Box<ClientOp>>,
+    /// A request was blocked in this turn.
+    has_blocked: bool,
 }
 
 impl Requests {
@@ -62,13 +72,13 @@ impl Requests {
             return cx.redirect(op);
         }
         if !cx.pg.serves() && !is_readable_beside_unfound(cx, &op) {
-            return cx.pg.block(op);
+            return self.block(cx, op);
         }
         if op.is_pg_op() {
             return cx.pass_on(op, Next::List);
         }
         if cx.pg.log().marks().blocks(op.hash) {
-            return cx.pg.block(op);
+            return self.block(cx, op);
         }
         if !cx.view.map.pg_holds(op.pg, op.hash) {
             return cx.out.push(Out::Dropped { origin: op.origin });
@@ -98,7 +108,7 @@ impl Requests {
             return self.read_at_replica(cx, backend, op);
         }
         if !cx.pg.is_active() && !is_readable_beside_unfound(cx, &op) {
-            return cx.pg.block(op);
+            return self.block(cx, op);
         }
         if op.damage == Damage::Wrong {
             return cx.pass_on(op, Next::Repair);
@@ -300,9 +310,33 @@ impl Requests {
         }
     }
 
+    /// Keeps a request until its PG is active and its object is found.
+    fn block(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
+        cx.pg.blocked_mut().push(op);
+        self.has_blocked = true;
+    }
+
+    /// Sheds the blocked requests that would keep their clients from other PGs.
+    fn shed_blocked(cx: &mut Context<'_>) {
+        let mut allowance = BLOCKED_BYTES_MAX.get() / usize::from(cx.store.shards);
+        let due =
+            cx.pgs.values_mut().filter(|pg| cx.now.mono >= pg.interval_began() + PEERING_PATIENCE);
+        for blocked in due.map(|pg| pg.blocked_mut()) {
+            for origin in blocked.shed(&mut allowance) {
+                BLOCKED_BYTES_MAX.note_reached();
+                cx.out.push(Out::Dropped { origin });
+            }
+            blocked.retain_shed(|origin| cx.gate.connections.serves(origin));
+        }
+    }
+
     /// Admits the requests again that waited for the PG to become active, or for unfound objects.
     pub fn unblock(cx: &mut PgContext<'_>) {
-        cx.pg.take_blocked().into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
+        if cx.pg.serves() {
+            let shed = cx.pg.blocked_mut().take_shed();
+            cx.drop_all(shed);
+        }
+        cx.pg.blocked_mut().take().into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
     }
 
     /// Gives up the unfound objects of a PG, and runs the requests that waited for them.
@@ -349,12 +383,16 @@ impl Requests {
         }
     }
 
-    /// Runs the writes that waited for free space and have it now.
-    pub fn on_space(&mut self, cx: &mut Context<'_>) {
+    /// Sheds blocked requests, and runs the writes that waited for free space and have it now.
+    pub fn end_of_turn(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.has_blocked) {
+            Self::shed_blocked(cx);
+        }
         self.admission.run_waiting(cx, &self.writes);
     }
 
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
+        Self::shed_blocked(cx);
         self.copies.on_tick(cx);
         self.admission.on_tick(cx.now.mono);
     }
@@ -401,14 +439,11 @@ fn pass_gate(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>>
 /// Whether `op` only reads an object that this copy has, in a PG that waits for a verdict on unfound objects. It does not
 /// overtake an earlier request of its client.
 fn is_readable_beside_unfound(cx: &PgContext<'_>, op: &ClientOp) -> bool {
-    let is_before = |other: &ClientOp| {
-        other.hash == op.hash && other.request.reqid.name == op.request.reqid.name
-    };
     cx.pg.is_found(&op.request.object)
         && !op.is_write()
         && !op.is_pg_op()
         && !cx.pg.mapping().is_erasure_coded()
-        && !cx.pg.blocked().any(is_before)
+        && !cx.pg.blocked().may_precede(op)
 }
 
 /// An OSD that does not count as booted may have told the monitors that no other needs to wait for its leases.

@@ -2,7 +2,7 @@
 
 use crate::context::Next;
 use crate::ops::{self, errno};
-use crate::shard::tests::{NOW, PG, PRIMARY, World};
+use crate::shard::tests::{NOW, PG, PRIMARY, SENDER, World};
 use bytes::Bytes;
 use messenger::messages::op::Op;
 use messenger::messages::osd_op::flag;
@@ -51,7 +51,7 @@ fn requests_wait_for_peering_and_a_read_waits_for_the_replica_to_store_the_write
     w.send(2, "x", Op::read(0, 0));
     w.send(3, "x", append("b"));
     w.send(4, "y", Op::stat());
-    assert_eq!(w.shard.shared.pgs[&PG].blocked().count(), 4);
+    assert_eq!(w.shard.shared.pgs[&PG].blocked().iter().count(), 4);
     activate(&mut w);
     assert_eq!(w.results(), [(4, errno::ENOENT)]);
     replica_acks(&mut w, 1);
@@ -362,4 +362,36 @@ fn a_write_whose_client_is_fenced_while_it_waits_is_refused() {
         });
         assert_refused(&mut w);
     }
+}
+
+fn tick_after(w: &mut World, seconds: u64) {
+    let later = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
+    w.with(later, |parts, cx| parts.requests.on_tick(cx));
+}
+
+#[test]
+fn requests_for_an_inactive_pg_return_their_budget_and_are_resent_when_it_serves() {
+    let mut w = World::with_acting(&[0, 1]);
+    for (tid, promise) in [(1, 0), (2, 32 << 20), (3, 0)] {
+        let mut op = w.request(7, tid, "x", vec![append("a")]);
+        (op.origin.sender, op.origin.promise) = (Some(SENDER), promise);
+        w.submit(op);
+    }
+    tick_after(&mut w, 0);
+    assert!(w.dropped.is_empty());
+    tick_after(&mut w, 1);
+    assert_eq!((&w.dropped[..], w.resets), (&[2][..], 0));
+    activate(&mut w);
+    assert!(w.resets > 0);
+    assert!(w.shard.shared.pgs[&PG].log().is_empty(), "the third must not overtake the second");
+}
+
+#[test]
+fn copies_from_silent_sources_let_others_go_first() {
+    let mut w = World::new();
+    (1..=4).for_each(|tid| w.copy(tid, "silent", &tid.to_string()));
+    w.copy(5, "healthy", "x");
+    w.fetches.clear();
+    tick_after(&mut w, 5);
+    assert_eq!(w.fetches[0].1.name, "healthy");
 }

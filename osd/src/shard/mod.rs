@@ -367,7 +367,7 @@ impl Shard {
         self.shared.recorder.now = now;
         match view {
             Some(view) => self.with(now, view, out, |parts, cx| {
-                parts.requests.on_space(cx);
+                parts.requests.end_of_turn(cx);
                 parts.settle(cx);
                 cx.send_acks();
                 cx.store.retry_delayed();

@@ -4,6 +4,7 @@
 //! compares them at the primary, and `index.rs` adds to the clone index.
 
 mod acks;
+mod blocked;
 mod effects;
 mod index;
 
@@ -15,6 +16,7 @@ use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
+use blocked::Blocked;
 use bytes::Bytes;
 use maps::pool::split_bits;
 use maps::snaps::SnapSet;
@@ -50,8 +52,7 @@ pub struct PgSlot {
 #[derive(Debug, Default)]
 struct IntervalState {
     queues: ObjectQueues<Box<ClientOp>>,
-    /// Requests that wait for the PG to become active, or for an unfound object.
-    blocked: VecDeque<Box<ClientOp>>,
+    blocked: Blocked,
     /// Reads that wait for the lease. Each holds its object.
     no_lease: VecDeque<Box<ClientOp>>,
     /// Writes that wait for recovery targets. Each holds its object.
@@ -137,10 +138,11 @@ impl PgSlot {
     /// Forgets what holds for one interval only. Returns the origins of the requests that waited here.
     pub fn end_interval(&mut self) -> Vec<Origin> {
         self.inventory.forget();
-        let IntervalState { mut queues, blocked, no_lease, degraded, .. } =
+        let IntervalState { mut queues, mut blocked, no_lease, degraded, .. } =
             std::mem::take(&mut self.interval);
-        let waiting = queues.drain().into_iter().chain(blocked).chain(no_lease).chain(degraded);
-        waiting.map(|op| op.origin).collect()
+        let waiting =
+            queues.drain().into_iter().chain(blocked.take()).chain(no_lease).chain(degraded);
+        waiting.map(|op| op.origin).chain(blocked.take_shed()).collect()
     }
 
     /// Returns true for the first failure to list the PG in this interval, which is the one to log.
@@ -181,15 +183,11 @@ impl PgSlot {
         &mut self.interval.queues
     }
 
-    /// Keeps a request until the PG is active and its object is found.
-    pub fn block(&mut self, op: Box<ClientOp>) {
-        self.interval.blocked.push_back(op);
+    pub fn blocked(&self) -> &Blocked {
+        &self.interval.blocked
     }
-    pub fn blocked(&self) -> impl Iterator<Item = &ClientOp> {
-        self.interval.blocked.iter().map(|op| &**op)
-    }
-    pub fn take_blocked(&mut self) -> VecDeque<Box<ClientOp>> {
-        std::mem::take(&mut self.interval.blocked)
+    pub fn blocked_mut(&mut self) -> &mut Blocked {
+        &mut self.interval.blocked
     }
 
     /// Keeps a read, and holds its object, until the lease is extended.
@@ -219,7 +217,7 @@ impl PgSlot {
     pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
         let reason =
             if self.serves() { "waiting for missing object" } else { "waiting for active" };
-        (self.blocked().map(move |op| (op, reason)))
+        (self.blocked().iter().map(move |op| (op, reason)))
             .chain(self.interval.no_lease.iter().map(|op| (&**op, "waiting for readable")))
             .chain(self.interval.degraded.iter().map(|op| (&**op, "waiting for degraded object")))
             .chain(self.interval.queues.iter().map(|op| (&**op, "waiting for rw locks")))
