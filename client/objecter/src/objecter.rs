@@ -36,7 +36,10 @@ use tokens::Tokens;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId, features};
+use types::{
+    EntityName, Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId,
+    features,
+};
 use watches::Standing;
 
 /// Bytes and operations under way; what is beyond waits here. Keeps the send queue of a session
@@ -134,6 +137,8 @@ struct OpState {
     /// Where it was last to go in.
     waits_at: Option<Door>,
     attempts: i32,
+    /// The name under which it was first sent. A client whose tickets have expired gets another.
+    first_name: Option<EntityName>,
     deadline: Instant,
     bytes: usize,
     /// Newest epoch that is known to exist: without the pool in that map, the pool does not exist.
@@ -143,6 +148,12 @@ struct OpState {
 }
 
 impl OpState {
+    /// The ID to send on a session with this name. It is empty if the OSD derives the right one from the session.
+    fn reqid(&mut self, tid: Tid, session: EntityName) -> ReqId {
+        let name = *self.first_name.get_or_insert(session);
+        if name == session { ReqId::default() } else { ReqId { name, tid: tid.0, inc: 0 } }
+    }
+
     /// Where it is to go: its replica, or the primary.
     fn osd(&self) -> Option<OsdId> {
         match self.replica {
@@ -267,6 +278,7 @@ impl Objecter {
             sent: None,
             waits_at: None,
             attempts: 0,
+            first_name: None,
             deadline,
             pool_bound: None,
             replica: None,
@@ -380,7 +392,7 @@ impl Objecter {
             return self.place_homeless(now, m, out, fx);
         }
         if !self.is_held_back(door, tid) {
-            self.send(now, tid, conn, m, fx);
+            self.send(now, tid, conn, self.sessions[&door].name, m, fx);
         }
     }
 
@@ -480,6 +492,7 @@ impl Objecter {
         now: Now,
         tid: Tid,
         conn: ConnId,
+        name: EntityName,
         m: &mut Messenger,
         fx: &mut Vec<Effect<H>>,
     ) {
@@ -494,7 +507,7 @@ impl Objecter {
                 epoch,
                 flags: op.flags | retry,
             },
-            reqid: ReqId::default(),
+            reqid: op.reqid(tid, name),
             client_inc: 0,
             mtime: op.spec.mtime.unwrap_or(now.wall),
             locator: op.spec.locator.clone(),

@@ -4,6 +4,7 @@ use super::cores::CoreBook;
 use super::{Objecter, ObjecterEvent, Tid, log};
 use crate::sockets::{SocketBudget, SocketClaim};
 use maps::OsdMap;
+use messenger::auth::ClientAuth;
 use messenger::messages::Backoff;
 use messenger::table::{Event, Messenger, Policy};
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 use types::node::{ConnId, Effect};
 use types::time::Now;
-use types::{EntityAddrVec, EntityKind, Epoch, Instant, OsdId, PgId};
+use types::{EntityAddrVec, EntityKind, EntityName, Epoch, Instant, OsdId, PgId};
 
 /// Before an OSD that did not answer is dialled again, doubled up to the second value.
 const REDIAL_MIN: Duration = Duration::from_millis(100);
@@ -30,6 +31,8 @@ pub(super) struct Door {
 #[derive(Debug)]
 pub(super) struct Session {
     pub conn: Option<ConnId>,
+    /// Our name on that connection.
+    pub name: EntityName,
     /// Of the boot of the OSD to which it belongs: what the map shows.
     addrs: EntityAddrVec,
     up_from: Epoch,
@@ -49,6 +52,7 @@ impl Session {
     fn new(addrs: EntityAddrVec, up_from: Epoch, claim: Option<SocketClaim>) -> Self {
         Self {
             conn: None,
+            name: EntityName::default(),
             addrs,
             up_from,
             backoffs: Vec::new(),
@@ -132,6 +136,10 @@ impl Objecter {
             _ => addrs,
         };
         let conn = m.connect(now, target, EntityKind::Osd, Policy::Lossy, auth.clone(), fx);
+        let (ClientAuth::None { global_id, .. }
+        | ClientAuth::Mon { global_id, .. }
+        | ClientAuth::Ticket { global_id, .. }) = auth;
+        session.name = EntityName::client(*global_id);
         session.addrs = addrs.clone();
         session.up_from = up_from;
         session.conn = Some(conn);

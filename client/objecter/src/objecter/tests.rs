@@ -327,3 +327,18 @@ fn resent(pool: PoolId, epoch: Epoch) -> maps::PgPool {
     pool.last_force_op_resend = epoch;
     pool
 }
+
+#[test]
+fn a_write_keeps_its_request_id_when_the_client_gets_another_global_id() {
+    let mut w = World::with_map();
+    let old = w.write();
+    let auth = ClientAuth::None { name: AuthName::new(EntityKind::Client, "a"), global_id: 2 };
+    w.o.set_auth(w.now, Some(auth), &mut w.m, &mut w.out, &mut w.fx);
+    let why = messenger::table::CloseCause::Timeout("test");
+    w.event(Event::Closed { conn: w.sent(old).0.unwrap(), why });
+    w.now.mono = w.now.mono + std::time::Duration::from_secs(1);
+    let new = w.write();
+    let name = w.o.sessions.values().next().unwrap().name;
+    let ids = [old, new].map(|tid| w.o.ops.get_mut(&tid).unwrap().reqid(tid, name));
+    assert_eq!(ids, [ReqId { name: EntityName::client(1), tid: old.0, inc: 0 }, ReqId::default()]);
+}
