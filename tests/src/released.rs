@@ -4,25 +4,14 @@ use crate::cluster::{describe, kermes};
 use crate::outcome::Outcome;
 use anyhow::ensure;
 use harness::directory;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The archives of the clusters, and `open.sh`, which checks them.
-const RELEASED: &str = "tests/released";
-/// A variable that names a second directory of the same layout.
-const MORE: &str = "KERMES_MORE_RELEASED";
+/// The script that checks the archives of the clusters, which lie beside it.
+const SCRIPT: &str = "tests/released/open.sh";
 
 pub fn run() -> anyhow::Result<Outcome> {
-    let mut summary = open(Path::new(RELEASED))?;
-    if let Some(more) = std::env::var_os(MORE).map(PathBuf::from) {
-        summary += &format!("; in {}: {}", more.display(), open(&more)?);
-    }
-    Ok(Outcome::Passed(summary))
-}
-
-/// Runs the directory's `open.sh`, and returns its last line.
-fn open(released: &Path) -> anyhow::Result<String> {
-    let (script, dir) = (released.join("open.sh"), directory("released"));
+    let (script, dir) = (PathBuf::from(SCRIPT), directory("released"));
     let output = Command::new("timeout")
         .args(["900", "bash"])
         .args([&script, &kermes(), &dir])
@@ -32,11 +21,10 @@ fn open(released: &Path) -> anyhow::Result<String> {
     ensure!(output.status.success(), "{}", describe(&output));
     let text = String::from_utf8_lossy(&output.stdout);
     let last = text.lines().last().unwrap_or_default();
-    let script = script.display();
     ensure!(
         last.contains(" 0 bad"),
-        "{script} should have compared objects: {}",
+        "{SCRIPT} should have compared objects: {}",
         describe(&output)
     );
-    Ok(last.to_owned())
+    Ok(Outcome::Passed(last.to_owned()))
 }
