@@ -57,10 +57,10 @@ use scheme::TailReplies;
 pub use scheme::TailReply;
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 pub use targets::Targets;
-use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, SnapId};
+use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, SnapId};
 use unfound::Search;
 pub use unfound::{Verdict, verdict_writes};
 
@@ -342,6 +342,8 @@ pub struct Pg {
     tail_replies: TailReplies,
     interval_began: Instant,
     tenure: Tenure,
+    /// Writes that have waited here and have not run, which holds until the tenure ends.
+    unexecuted: BTreeSet<ReqId>,
     role: Role,
     /// This OSD's `up_thru` has reached this interval.
     announced: bool,
@@ -426,6 +428,7 @@ impl Pg {
             tail_replies: TailReplies::default(),
             interval_began: Instant::ZERO,
             tenure: Tenure::default(),
+            unexecuted: BTreeSet::new(),
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
             damaged: None,
@@ -646,6 +649,9 @@ impl Pg {
             self.tenure.known_since = view.epoch();
         } else if mapping.primary != self.local.info.mapping.primary {
             self.tenure.primary_changed = view.epoch();
+        }
+        if self.tenure.known_since.max(self.tenure.primary_changed) == view.epoch() {
+            self.unexecuted.clear();
         }
         let is_reshaped = std::mem::take(&mut self.local.is_reshaped);
         // How writes travel is not stored, so it cannot be compared before the first map.

@@ -12,6 +12,9 @@ use types::{EVersion, HObject, OsdId, ReqId};
 /// The most writes that a replica keeps because it cannot apply them yet.
 pub const PARKED_MAX: usize = 4096;
 
+/// The most writes of which a primary remembers that they have waited and not run.
+const UNEXECUTED_MAX: usize = 4096;
+
 /// A write that has arrived before its predecessor, which happens after a lost session.
 #[derive(Debug, Clone)]
 pub(super) struct Parked {
@@ -90,11 +93,22 @@ impl Pg {
     /// object says nothing.
     pub fn earlier(&self, reqid: &ReqId, object: &HObject, is_resent: bool) -> Earlier {
         let log = &self.local.log;
-        if is_resent && log.last_of(reqid).is_none() {
+        if is_resent && log.last_of(reqid).is_none() && !self.unexecuted.contains(reqid) {
             return self.local.executed.find(reqid, object.hash);
         }
         let entry = log.find(reqid).filter(|entry| entry.object() == *object);
         entry.map_or(Earlier::NotExecuted, |entry| Earlier::Executed(Record::of(entry)))
+    }
+
+    /// A write waits while the PG takes others. Those of its client may be forgotten before it is resent, and it must
+    /// not pass for one of them.
+    pub fn note_waiting(&mut self, reqid: ReqId, object: &HObject, is_resent: bool) {
+        if self.is_active() && self.earlier(&reqid, object, is_resent) == Earlier::NotExecuted {
+            self.unexecuted.insert(reqid);
+        }
+        if self.unexecuted.len() > UNEXECUTED_MAX {
+            self.unexecuted.pop_first();
+        }
     }
 
     /// If an attempt of `reqid` is still in flight, has `write_id` acknowledged with it, and returns true.
@@ -121,6 +135,7 @@ impl Pg {
     /// Logs, stores and replicates a write. The PG is active, and the write has passed [`Self::await_targets`].
     pub fn submit(&mut self, mut write: NewWrite, fx: &mut Vec<Effect>) {
         assert!(self.is_active(), "only an active primary takes writes");
+        self.unexecuted.remove(&write.reqid);
 
         let fields = EntryFields {
             kind: write.kind,

@@ -26,7 +26,7 @@ use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
 use crate::pg::replicate::WriteId;
-use crate::pg::{Input as PgInput, Verdict, verdict_writes};
+use crate::pg::{Input as PgInput, Pg, Verdict, verdict_writes};
 use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
@@ -312,6 +312,7 @@ impl Requests {
 
     /// Keeps a request until its PG is active and its object is found.
     fn block(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
+        note_waiting(cx.pg, &op);
         cx.pg.blocked_mut().push(op);
         self.has_blocked = true;
     }
@@ -393,6 +394,9 @@ impl Requests {
 
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
         Self::shed_blocked(cx);
+        for (op, _) in self.waiting() {
+            cx.with_pg(op.pg, |cx| note_waiting(cx.pg, op));
+        }
         self.copies.on_tick(cx);
         self.admission.on_tick(cx.now.mono);
     }
@@ -434,6 +438,12 @@ fn pass_gate(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>>
         Some(Rejection::Superseded) => cx.drop_all(vec![op.origin]),
     }
     None
+}
+
+fn note_waiting(pg: &mut Pg, op: &ClientOp) {
+    if op.is_write() {
+        pg.note_waiting(op.request.reqid, &op.request.object, op.retry_attempt != 0);
+    }
 }
 
 /// Whether `op` only reads an object that this copy has, in a PG that waits for a verdict on unfound objects. It does not

@@ -81,6 +81,8 @@ impl Writes {
                     false => reply.send(cx, watchers, op),
                 }
             }
+            // It waits for the store next, and then comes here again.
+            Earlier::Forgotten(_) if !cx.store.is_current() => return Some(op),
             Earlier::Forgotten(horizon) => match is_untouched_by(cx, &op, &horizon) {
                 Ok(true) => return Some(op),
                 Ok(false) => {
@@ -242,8 +244,7 @@ impl Writes {
 /// wrote many others, falls behind the `horizon` without having run.
 fn is_untouched_by(cx: &PgContext<'_>, op: &ClientOp, horizon: &Record) -> Result<bool, Miss> {
     let stored = cx.store.xattr(&op.request.object, INFO_XATTR)?;
-    let Some(Ok(info)) = stored.filter(|_| cx.store.is_current()).map(ObjectInfo::from_slice)
-    else {
+    let Some(Ok(info)) = stored.map(ObjectInfo::from_slice) else {
         return Ok(false);
     };
     let (last, own) = (info.last_reqid, op.request.reqid);

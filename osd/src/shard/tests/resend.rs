@@ -86,3 +86,18 @@ fn a_request_id_that_was_used_for_another_object_hides_no_write() {
     assert_eq!([resend(&mut w, 1, "x"), resend(&mut w, 1, "y")], [0, 0]);
     assert_eq!(content(&mut w, "y"), "abc");
 }
+
+#[test]
+fn a_write_that_was_dropped_after_a_long_wait_runs_once_when_it_is_resent() {
+    let _shrunk = remember_few_requests();
+    let mut w = World::new();
+    w.copy(1, "silent", "x");
+    w.send(2, "x", Op::append("abc".into()));
+    write_others(&mut w, 10..120);
+    w.with(NOW, |parts, cx| parts.requests.on_tick(cx));
+    w.end_interval();
+    assert_eq!(resend(&mut w, 2, "x"), 0);
+    write_others(&mut w, 120..230);
+    assert_eq!(resend(&mut w, 2, "x"), errno::EIO);
+    assert_eq!(content(&mut w, "x"), "abc");
+}
