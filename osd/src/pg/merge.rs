@@ -58,6 +58,7 @@ impl LocalCopy {
         match &sources[..] {
             [source] if has_all && self.was_sealed(merge) && source.was_sealed(merge) => {
                 self.executed = Executed::merged([&*self, source].map(Self::executed_before_merge));
+                self.executed.expire(self.log.after(0), &mut Vec::new());
                 meta.extend(self.executed.store_all());
                 self.log = PgLog::merged([&self.log, &source.log], merge.ready_epoch.0);
                 meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
