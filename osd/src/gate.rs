@@ -6,13 +6,13 @@
 
 mod connections;
 
-use crate::client_op::{ClientOp, INTERNAL, is_paused_when_full};
+use crate::client_op::{ClientId, ClientOp, INTERNAL, is_paused_when_full};
 use crate::map::View;
 use crate::pg::Pg;
 use connections::Connections;
 use maps::OsdMap;
 use std::collections::BTreeMap;
-use types::{Epoch, OsdId, PoolId};
+use types::{Epoch, Instant, OsdId, PoolId};
 
 /// Why a request must not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +36,17 @@ pub struct Gate {
 }
 
 impl Gate {
+    /// A request has reached the core of its PG.
+    pub fn on_request(&mut self, now: Instant, op: &ClientOp) {
+        self.connections.on_request(now, &op.origin);
+        // A client whose tickets have expired gets a new ID, and resends under the old one.
+        let first_name = op.request.reqid.name;
+        if let Some(sender) = op.origin.sender.filter(|_| first_name != op.request.caller.name) {
+            self.connections
+                .retire(now, ClientId { global_id: first_name.num as u64, ..sender.id });
+        }
+    }
+
     /// Returns why `op` must not run now on the OSD `me`, which has this copy of its PG.
     pub fn rejection(&self, view: &View, me: OsdId, pg: &Pg, op: &ClientOp) -> Option<Rejection> {
         if op.origin.conn == INTERNAL {

@@ -33,7 +33,9 @@ impl Connections {
     /// A request has reached this core. The requests of one connection do so in order.
     pub fn on_request(&mut self, now: Instant, origin: &Origin) {
         let Some(sender) = origin.sender else { return };
-        let new = Client { served: Some((origin.core, origin.conn)), last_request: now };
+        // This core may have read its clock before another one accepted the connection.
+        let last_request = now.max(sender.connected);
+        let new = Client { served: Some((origin.core, origin.conn)), last_request };
         if let Some(client) = self.clients.get_mut(&sender.id) {
             if client.served == new.served || sender.connected > client.last_request {
                 *client = new;
@@ -53,7 +55,19 @@ impl Connections {
     pub fn end(&mut self, origin: &Origin) {
         let Some(sender) = origin.sender.filter(|_| self.serves(origin)) else { return };
         self.clients.entry(sender.id).and_modify(|client| client.served = None);
-        self.departed.push_back(sender.id);
+        self.note_departed(sender.id);
+    }
+
+    /// Serves no connection that the client `id` has opened so far.
+    pub fn retire(&mut self, now: Instant, id: ClientId) {
+        let before = self.clients.insert(id, Client { served: None, last_request: now });
+        if before.is_none_or(|client| client.served.is_some()) {
+            self.note_departed(id);
+        }
+    }
+
+    fn note_departed(&mut self, id: ClientId) {
+        self.departed.push_back(id);
         if DEPARTED_MAX.is_exceeded_by(self.departed.len())
             && let Some(oldest) = self.departed.pop_front()
             && let Some(&Client { served: None, last_request }) = self.clients.get(&oldest)

@@ -162,7 +162,7 @@ impl OsdNode {
             fx.push(Effect::Hop { to: core, msg: OsdHop::ClientOp(op) });
             return;
         }
-        self.shards[slot].shared.gate.connections.on_request(now.mono, &op.origin);
+        self.shards[slot].shared.gate.on_request(now.mono, &op);
         self.scheduler.on_client(now.mono);
         let op = match op.origin.conn {
             INTERNAL => Some(op),
@@ -443,7 +443,7 @@ impl OsdNode {
     /// Whether an earlier request of the same client for the same object waits.
     fn is_behind(&mut self, tenant: TenantId, op: &ClientOp) -> bool {
         let is_before = |other: &ClientOp| {
-            other.hash == op.hash && other.request.reqid.name == op.request.reqid.name
+            other.hash == op.hash && other.request.caller.name == op.request.caller.name
         };
         self.scheduler.waiting_of(tenant).any(|work| work.op().is_some_and(is_before))
     }

@@ -54,8 +54,8 @@ impl Copies {
         source: CopySource,
     ) {
         let bytes_max = cx.settings.limits.object_size_bytes_max.min(WRITE_DATA_BYTES_MAX);
-        let client = op.request.reqid.name;
-        let behind = cx.pg.queues().extract(op.hash, |other| other.request.reqid.name == client);
+        let client = op.request.caller.name;
+        let behind = cx.pg.queues().extract(op.hash, |other| other.request.caller.name == client);
         self.copies.push(Copying {
             op,
             op_index,
@@ -73,7 +73,7 @@ impl Copies {
     pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
         let same = |c: &&mut Copying| {
             (c.op.pg, c.op.hash) == (op.pg, op.hash)
-                && c.op.request.reqid.name == op.request.reqid.name
+                && c.op.request.caller.name == op.request.caller.name
         };
         match self.copies.iter_mut().find(same) {
             Some(copying) => {

@@ -33,7 +33,7 @@ pub struct FullWaits {
 }
 
 fn key(op: &ClientOp) -> Key {
-    (op.pg, op.hash, op.request.reqid.name)
+    (op.pg, op.hash, op.request.caller.name)
 }
 
 impl Line {

@@ -236,7 +236,8 @@ mod tests {
     #[test]
     fn a_client_cannot_remove_the_watchers_of_others() {
         let mut w = watched(2);
-        let other = Watcher { client: Default::default(), cookie: 1, timeout: Duration::ZERO };
+        let client = w.request(7, 0, "x", Vec::new()).request.caller;
+        let other = Watcher { client, cookie: 1, timeout: Duration::ZERO };
         w.send(
             2,
             "x",

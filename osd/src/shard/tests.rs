@@ -271,7 +271,7 @@ impl World {
 
     pub(crate) fn submit(&mut self, op: Box<ClientOp>) {
         let mut out = Vec::new();
-        self.shard.shared.gate.connections.on_request(NOW.mono, &op.origin);
+        self.shard.shared.gate.on_request(NOW.mono, &op);
         self.shard.on_client_op(NOW, &self.view, op, &mut out);
         self.take(out);
     }
@@ -338,7 +338,7 @@ impl World {
                 flags: self.flags,
                 mtime: NOW.wall,
                 reqid: ReqId { name: client, tid, inc: 0 },
-                caller: Default::default(),
+                caller: crate::ops::Caller { name: client, ..Default::default() },
                 now: UTime::default(),
                 notify_id: 0,
             },

@@ -30,7 +30,7 @@ impl Blocked {
     /// Whether an earlier request of the client of `op` may wait for the same object.
     pub fn may_precede(&self, op: &ClientOp) -> bool {
         let is_before = |other: &ClientOp| {
-            other.hash == op.hash && other.request.reqid.name == op.request.reqid.name
+            other.hash == op.hash && other.request.caller.name == op.request.caller.name
         };
         self.shed.contains_key(&(op.origin.core, op.origin.conn)) || self.iter().any(is_before)
     }

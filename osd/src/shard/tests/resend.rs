@@ -101,3 +101,19 @@ fn a_write_that_was_dropped_after_a_long_wait_runs_once_when_it_is_resent() {
     assert_eq!(resend(&mut w, 2, "x"), errno::EIO);
     assert_eq!(content(&mut w, "x"), "abc");
 }
+
+#[test]
+fn a_client_with_a_new_global_id_keeps_its_order_and_its_old_connection_ends() {
+    let mut w = World::new();
+    w.sender = Some(SENDER);
+    let late = w.request(7, 1, "y", vec![Op::create(false)]);
+    w.sender = Some(Sender { id: ClientId { global_id: 8, nonce: 0 }, ..SENDER });
+    let copy = Op::copy_from("silent", &ObjectLocator::new(PG.pool, ""), 0);
+    let mut resent = w.request(8, 2, "x", vec![copy]);
+    resent.request.reqid.name = EntityName::client(7);
+    w.submit(resent);
+    w.send_ops(8, 3, "x", vec![Op::create(false)]);
+    w.submit(late);
+    w.settle();
+    assert_eq!((w.results(), &w.dropped[..]), (vec![], &[1][..]));
+}
