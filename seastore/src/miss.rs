@@ -9,7 +9,7 @@ use types::HObject;
 ///
 /// A caller that makes several accesses repeats all of them. That ends, because what was fetched stays in memory at
 /// least until its event has been handled, and longer if the cache has space. If the accesses together may need more
-/// than the cache holds, use [`crate::Store::widen_miss`].
+/// than the cache holds, use [`crate::Store::begin_retry`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Miss(pub(crate) MissKind);
 

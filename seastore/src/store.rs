@@ -6,6 +6,7 @@
 mod inspect;
 mod many_pages;
 mod objects;
+mod retries;
 
 pub use many_pages::OmapPart;
 pub use objects::{Apart, LargeValue};
@@ -29,6 +30,7 @@ use crate::tree::pages::Pages;
 use crate::txn::Transaction;
 use crate::write_queue::WriteQueue;
 use crate::{discard, garbage};
+use retries::Retries;
 use std::rc::Rc;
 use types::node::WriteMemory;
 use types::{HObject, Instant};
@@ -75,6 +77,7 @@ pub struct Store {
     phase: Phase,
     queue: WriteQueue,
     reads: Reads,
+    retries: Retries,
     relocator: Relocator,
     checkpointer: Checkpointer,
     exchange: Exchange,
@@ -93,6 +96,7 @@ impl Store {
         Self {
             queue: WriteQueue::default(),
             reads: Reads::default(),
+            retries: Retries::default(),
             relocator: Relocator::new(&config),
             checkpointer: Checkpointer::default(),
             exchange: Exchange::new(&core),
@@ -250,6 +254,7 @@ impl Store {
             return;
         }
         self.reads.pin_values(token);
+        self.retries.on_fetch(&mut core.meta.pager, token);
         match miss.0 {
             MissKind::Page(id) if !core.meta.pager.is_resident(id) => {
                 core.fetch(FetchKey::Page(id), Waiter::Caller(token))
@@ -269,6 +274,16 @@ impl Store {
             _ => core.events.push(StoreEvent::Fetched { token, result: Ok(()) }),
         }
         core.device.take_effects(fx);
+    }
+
+    /// Begins the handling of [`StoreEvent::Fetched`] with `token`. Accesses that are always repeated between this and
+    /// [`Store::end_retry`] end, even if they need more pages than the cache holds. Call it for every fetch or for none.
+    pub fn begin_retry(&mut self, token: u64) {
+        self.retries.begin(&mut self.phase.core_mut().meta.pager, token);
+    }
+
+    pub fn end_retry(&mut self) {
+        self.retries.end(&mut self.phase.core_mut().meta.pager);
     }
 
     /// Writes everything submitted since the last call as one journal record, and gives all background work one step.

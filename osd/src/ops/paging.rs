@@ -12,27 +12,20 @@ use types::{HObject, SnapId};
 /// Up to this many single keys are left to the store's queue, which fetches their pages together.
 const FEW_KEYS: usize = 32;
 
-/// Runs `execute`, which reads through `reader`. A write also misses the omaps that it changes. A miss names
-/// all pages that the request has used, so each try gets further even if they exceed the cache.
+/// Runs `execute`, which reads through `reader`. A write also misses the omaps that it changes.
 pub fn execute_paged(
     reader: &StoreReader<'_>,
-    execute: impl Fn() -> Result<Execution, Need>,
+    execute: impl FnOnce() -> Result<Execution, Need>,
 ) -> Result<Execution, Need> {
     let (store, object) = (reader.store, reader.object);
-    let run = || {
-        let execution = execute()?;
-        if let Disposition::Write(mutation) = &execution.disposition {
-            let makes_clone = execution.clones.iter().any(CloneChange::is_new);
-            let copy = makes_clone.then_some(Change::CopyOf { snap: SnapId::HEAD });
-            load(store, object, copy.as_slice()).map_err(Need::Metadata)?;
-            load(store, object, mutation.changes()).map_err(Need::Metadata)?;
-        }
-        Ok(execution)
-    };
-    run().map_err(|need| match need {
-        Need::Metadata(miss) => Need::Metadata(store.widen_miss(miss, || drop(run()))),
-        other => other,
-    })
+    let execution = execute()?;
+    if let Disposition::Write(mutation) = &execution.disposition {
+        let makes_clone = execution.clones.iter().any(CloneChange::is_new);
+        let copy = makes_clone.then_some(Change::CopyOf { snap: SnapId::HEAD });
+        load_omaps(store, object, copy.as_slice()).map_err(Need::Metadata)?;
+        load_omaps(store, object, mutation.changes()).map_err(Need::Metadata)?;
+    }
+    Ok(execution)
 }
 
 /// Whether the store may need many pages of omaps for these changes.
@@ -48,11 +41,6 @@ pub fn needs_many_pages(changes: &[Change]) -> bool {
 
 /// Succeeds unless the store would have to wait for many pages of omaps to make these changes to `object`.
 pub fn load_omaps(store: &Store, object: &HObject, changes: &[Change]) -> Result<(), Miss> {
-    let run = || load(store, object, changes);
-    run().map_err(|miss| store.widen_miss(miss, || drop(run())))
-}
-
-fn load(store: &Store, object: &HObject, changes: &[Change]) -> Result<(), Miss> {
     if !needs_many_pages(changes) {
         return Ok(());
     }

@@ -115,10 +115,7 @@ impl Loader {
     pub fn load_map(&mut self, shared: &mut Shared, out: &mut Vec<Out>) {
         match self.try_load_map(shared) {
             Ok(()) => self.on_loaded(out),
-            Err(miss) => {
-                let miss = shared.store.widen_miss(miss, || drop(self.read_own_objects(shared)));
-                shared.store.wait_task(&miss, Work::LoadMap.into(), out)
-            }
+            Err(miss) => shared.store.wait_task(&miss, Work::LoadMap.into(), out),
         }
     }
 
@@ -158,7 +155,6 @@ impl Loader {
         let id = loading.pg;
         match try_load(shared, &mut loading) {
             Err(miss) => {
-                let miss = shared.store.widen_miss(miss, || drop(try_load(shared, &mut loading)));
                 shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);
                 return None;
             }

@@ -448,7 +448,10 @@ impl Shard {
                 }
             }
             StoreEvent::Fetched { token, result } => {
-                self.on_metadata(now, view, token, result, out)
+                // Whatever has missed tries again within this call, so no part has to hold its own pages.
+                self.store_mut().begin_retry(token);
+                self.on_metadata(now, view, token, result, out);
+                self.store_mut().end_retry();
             }
             StoreEvent::Room => {
                 self.shared.store.retry_delayed();

@@ -11,6 +11,7 @@ mod receipts;
 mod receiving;
 mod repair;
 mod resend;
+mod retries;
 mod returning;
 mod room;
 mod scrub;

@@ -61,7 +61,7 @@ impl Store {
 
     /// Adds to `miss` the pages that `accesses` uses, which repeats the accesses that led to it. Its fetch then keeps
     /// those in memory, so the next try gets further even if they exceed the cache.
-    pub fn widen_miss(&self, miss: Miss, accesses: impl FnOnce()) -> Miss {
+    pub(super) fn widen_miss(&self, miss: Miss, accesses: impl FnOnce()) -> Miss {
         let (missed, known) = match &miss.0 {
             MissKind::Page(id) => (*id, &[][..]),
             MissKind::Pages(set) => (set.missed, &set.pages[..]),

@@ -14,6 +14,8 @@ use types::hash::crc32c;
 const BLOCK: u64 = PAGE_BYTES as u64;
 /// The most pages that one call evicts, so that a cache which is far too large shrinks over several turns.
 const EVICTIONS_MAX: usize = 4096;
+/// The page IDs for which memory is kept between recordings, so that an ordinary retry allocates none.
+const RECORDED_KEPT: usize = 1024;
 
 /// What was read is not the page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,7 +109,7 @@ pub(crate) struct Pager {
     generations: Generations,
     /// The bytes of the pages that are aside. They do not count against the budget.
     aside_bytes: usize,
-    /// The pages that have been asked for within [`Pager::record`].
+    /// The pages that have been asked for during a recording.
     recorded: RefCell<Vec<PageId>>,
     is_recording: Cell<bool>,
     lookups: Cell<u64>,
@@ -357,6 +359,18 @@ impl Pager {
         pages.dedup();
         pages.retain(|id| !self.is_unused(*id));
         pages
+    }
+    /// Begins or ends a recording that spans several calls.
+    pub fn set_recording(&mut self, is_recording: bool) {
+        self.is_recording.set(is_recording);
+        self.recorded.get_mut().clear();
+        self.recorded.get_mut().shrink_to(RECORDED_KEPT);
+    }
+    /// Returns the pages that have been asked for since that recording began, as [`Pager::record`] does.
+    pub fn recorded(&mut self) -> Vec<PageId> {
+        self.recorded.get_mut().sort_unstable();
+        self.recorded.get_mut().dedup();
+        self.recorded.borrow().iter().copied().filter(|id| !self.is_unused(*id)).collect()
     }
     /// How often a page has been asked for.
     pub fn lookups(&self) -> u64 {

@@ -111,13 +111,18 @@ fn changes_of_a_cold_omap_are_linear() {
 /// Repeats an access as the OSD does, with turns in between. Returns the number of its tries.
 fn tries_of(world: &mut World, access: impl Fn(&Store) -> Result<(), Miss>) -> u64 {
     for tries in 1..100 {
-        let Err(miss) = access(&world.store) else { return tries };
-        world.store.fetch(&miss, 9, &mut world.waiting);
+        let result =
+            access(&world.store).map_err(|miss| world.store.fetch(&miss, 9, &mut world.waiting));
+        world.store.end_retry();
+        if result.is_ok() {
+            return tries;
+        }
         world.events.clear();
         while !world.events.contains(&StoreEvent::Fetched { token: 9, result: Ok(()) }) {
             world.turn();
             world.perform(0);
         }
+        world.store.begin_retry(9);
     }
     panic!("the access does not end");
 }
@@ -143,10 +148,7 @@ fn a_scan_of_a_cold_omap_reads_ahead_in_proportion() {
         // Each of these scans exceeds the cache.
         let both =
             |store: &Store| scan(store, keys / 2, keys / 5).and_then(|()| scan(store, 0, keys / 5));
-        let widened = |store: &Store| {
-            both(store).map_err(|miss| store.widen_miss(miss, || drop(both(store))))
-        };
-        assert!(tries_of(&mut world, widened) < 45);
+        assert!(tries_of(&mut world, both) < 45);
         // Nothing stays held.
         (0..3).for_each(|_| world.turn());
         assert!(scan(&world.store, 0, keys / 5).is_err());

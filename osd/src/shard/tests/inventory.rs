@@ -36,7 +36,7 @@ impl World {
     }
 
     /// Restarts with nothing in memory, and with a cache of a twentieth of the metadata.
-    fn restarted_cold(mut self) -> Self {
+    pub(super) fn restarted_cold(mut self) -> Self {
         let (before, o) = (self.shard.store().counters().checkpoints, Rc::new(osd_object()));
         while self.shard.store().counters().checkpoints < before + 2 {
             let data = Bytes::from(vec![1; 1 << 20]);
@@ -53,7 +53,7 @@ impl World {
         self.shard.store().counters().page_reads
     }
 
-    fn change_queue(&mut self, change: impl FnOnce(&mut maps::snaps::SnapSet)) {
+    pub(super) fn change_queue(&mut self, change: impl FnOnce(&mut maps::snaps::SnapSet)) {
         let map = Rc::make_mut(&mut self.view.map);
         map.epoch = map.epoch.next();
         change(map.removed_snaps_queue.entry(PG.pool).or_default());
@@ -79,7 +79,7 @@ impl World {
         self.look(|store| clone_index::scan(store, &meta_object(PG), 0..u64::MAX, None, usize::MAX))
     }
 
-    fn clone_count(&mut self) -> usize {
+    pub(super) fn clone_count(&mut self) -> usize {
         let all = self.look(|store| store.list(&HObject::min(), &HObject::max(), usize::MAX));
         let is_clone =
             |o: &HObject| o.pool == PG.pool && o.snap != SnapId::HEAD && !o.name.is_empty();
