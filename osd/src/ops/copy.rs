@@ -352,7 +352,8 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
         let after = (!after.is_empty()).then_some(&after[..]);
         let mut more = false;
         cx.object.omap_scan(after, b"", &mut |key, value| {
-            if left <= 0 {
+            // In the cursor the empty key stands for the beginning, so a reply must not end with it.
+            if left <= 0 && reply.omap.last().is_some_and(|(last, _)| !last.is_empty()) {
                 more = true;
                 return false;
             }

@@ -43,7 +43,9 @@ pub struct Transfer {
     pub offset: u64,
     /// The names of the xattrs that did not fit in the first chunk and are yet to be sent.
     xattrs_left: VecDeque<Bytes>,
-    /// Last omap key that was sent; `None` when all were.
+    /// The whole omap is sent, and its end has not been reached.
+    has_omap_left: bool,
+    /// The last omap key that was sent, which may be the empty key.
     omap_after: Option<Bytes>,
     /// The pairs of the next chunk that are kept across a miss, and the head of the log at which they are valid.
     omap_read: (Vec<(Bytes, Bytes)>, u64),
@@ -85,7 +87,7 @@ impl Transfer {
         } else if self.keys.is_some() {
             Some(keys_chunk(store, object, self))
         } else {
-            self.omap_after.is_some().then(|| omap_chunk(store, pg, object, self))
+            self.has_omap_left.then(|| omap_chunk(store, pg, object, self))
         }
     }
 
@@ -94,7 +96,7 @@ impl Transfer {
     }
 
     fn has_metadata_left(&self) -> bool {
-        !self.xattrs_left.is_empty() || self.keys.is_some() || self.omap_after.is_some()
+        !self.xattrs_left.is_empty() || self.keys.is_some() || self.has_omap_left
     }
 
     /// About how much the next chunk reads.
@@ -183,7 +185,7 @@ fn first_chunk(
                 chunk.omap_header = copy(store.omap_header(object)?);
             }
             if !chunk.keep {
-                t.omap_after = (stat.omap_count > 0).then(Bytes::new);
+                t.has_omap_left = stat.omap_count > 0;
             }
             if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
                 let kept = t.base.zip(t.parts.as_ref());
@@ -250,7 +252,7 @@ fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Res
         omap.clear();
     }
     let start = omap.last().map(|(key, _)| key.clone());
-    let start = start.or_else(|| t.omap_after.clone().filter(|after| !after.is_empty()));
+    let start = start.or_else(|| t.omap_after.clone());
     let (mut bytes, mut more) = (omap.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>(), false);
     let scanned = store.omap_scan(object, start.as_deref(), b"", &mut |k, v| {
         if omap.len() == CHUNK_PAIRS || bytes > CHUNK_OMAP_BYTES {
@@ -266,8 +268,9 @@ fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Res
         return Err(miss);
     }
     let mut chunk = Chunk { omap, ..Chunk::default() };
-    t.omap_after = if more { chunk.omap.last().map(|(k, _)| k.clone()) } else { None };
-    chunk.last = t.omap_after.is_none() && t.size == 0;
+    t.omap_after = chunk.omap.last().map(|(key, _)| key.clone());
+    t.has_omap_left = more;
+    chunk.last = !more && t.size == 0;
     Ok(chunk)
 }
 

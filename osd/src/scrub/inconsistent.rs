@@ -51,7 +51,7 @@ pub fn execute(op: &Op, findings: Option<&Findings>, since: Epoch, primary: OsdI
     };
     let mut found = Vec::new();
     if let Some(findings) = findings.filter(|_| rval == 0 && !arguments.snapshots) {
-        let (name, nspace, _) = &arguments.after;
+        let (name, nspace, snap) = &arguments.after;
         let mut behind = name.is_empty();
         for (object, finding) in findings.iter() {
             if found.len() as u64 == arguments.most.min(OBJECTS_MAX) {
@@ -60,7 +60,7 @@ pub fn execute(op: &Op, findings: Option<&Findings>, since: Epoch, primary: OsdI
             if behind {
                 found.push(Bytes::from(inconsistent(object, finding, primary)));
             }
-            behind |= (&object.name, &object.nspace) == (name, nspace);
+            behind |= (&object.name, &object.nspace, &object.snap) == (name, nspace, snap);
         }
     }
     let mut out = Vec::new();
@@ -163,4 +163,26 @@ fn object_info(object: &HObject, info: &ObjectInfo) -> Vec<u8> {
         info.alloc_hint_flags.encode(out);
     });
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messenger::messages::op::OpCode;
+
+    #[test]
+    fn a_listing_ends_after_a_head_whose_clone_is_inconsistent_too() {
+        let mut findings = Findings::default();
+        for snap in [SnapId(4), SnapId::HEAD] {
+            let object = HObject { snap, ..HObject::head(types::PoolId(1), "", "", "x") };
+            findings.add(object, Finding { errors: 0, shown: BTreeMap::new(), right: Vec::new() });
+        }
+        let mut input = Vec::new();
+        let after = ((String::from("x"), String::new()), SnapId::HEAD);
+        versioned(&mut input, 1, 1, |out| ((0u32, 0u32), (after, 1u64)).encode(out));
+        let op = Op { input: input.into(), ..Op::new(OpCode::SCRUBLS) };
+        let list = |findings: &Findings| execute(&op, Some(findings), Epoch(1), OsdId(0));
+        assert_eq!(list(&findings).rval, 0);
+        assert_eq!(list(&findings), list(&Findings::default()));
+    }
 }

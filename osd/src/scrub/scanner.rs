@@ -30,6 +30,9 @@ const LOOK_OBJECTS: usize = 1024;
 /// The bytes of xattrs and omap after which a scan ends its turn.
 const TURN_BYTES: usize = 2 << 20;
 
+/// In a request the empty key stands for the beginning, so the least other key takes its place as a cursor.
+const AFTER_EMPTY_KEY: &[u8] = &[0];
+
 /// How many more omap pairs a request covers after a value of `len` bytes. A large value ends it, which bounds its memory.
 fn pairs_left_after(left: usize, len: usize) -> usize {
     if len > seastore::VALUE_BYTES_MAX { 0 } else { left - 1 }
@@ -204,8 +207,7 @@ fn has_changed(cx: &PgContext<'_>, Look { after, upto, .. }: &Look, version: u64
 fn rest_after(ScanRequest { look, omap, .. }: ScanRequest, seen: &Seen) -> Option<Place> {
     let size = seen.objects.last().filter(|last| look.deep && last.object == look.upto)?.size;
     let offset = look.from.offset.saturating_add(LOOK_BYTES).min(size.max(look.from.offset));
-    // In a request the empty key stands for the beginning, so the least other key takes its place.
-    let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(vec![0]));
+    let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(AFTER_EMPTY_KEY.to_vec()));
     let no_omap = key.is_none();
     let key = key.unwrap_or_default().into();
     (offset < size || !no_omap).then_some(Place { key, no_omap, offset })
@@ -280,6 +282,10 @@ fn scan_object(
             let header = cx.store.omap_header(object)?;
             *budget = budget.saturating_sub(header.len());
             omap = crc32c(omap, header);
+        }
+        if has_omap && after.as_deref() == Some(AFTER_EMPTY_KEY) {
+            // The cursor may have skipped this key. It is only read, because earlier releases leave it out of the checksum.
+            cx.store.omap_get(object, AFTER_EMPTY_KEY)?;
         }
         request.awaited = None;
     }

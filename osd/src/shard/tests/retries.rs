@@ -40,3 +40,47 @@ fn a_push_ends_although_its_clones_exceed_the_cache() {
     };
     assert!((1..=CLONES).filter(is_cached).count() < 8, "no page stays held");
 }
+
+/// The value of the empty key of `x` fills a chunk of a push and of a copy. The next possible key follows it.
+fn with_empty_key() -> World {
+    let mut w = World::new();
+    Rc::make_mut(&mut w.view.map).flags |= maps::map_flags::REQUIRE_0_3;
+    let pairs = [("".into(), vec![1; 8 << 20].into()), ("\0".into(), vec![2; 2 << 20].into())];
+    w.send(1, "x", Op::omap_set_vals(&pairs));
+    w.settle();
+    w
+}
+
+#[test]
+fn a_push_continues_after_the_empty_key() {
+    let (mut w, mut keys) = (with_empty_key(), Vec::new());
+    let mut sent = w.told(Body::Pull { object: head(), base: None });
+    while let Some((_, Body::Push { object, seq, chunk })) = sent.pop()
+        && keys.len() < 3
+    {
+        keys.extend(chunk.omap.into_iter().map(|(key, _)| key));
+        sent = w.told(Body::PushAck { object, seq, begun: false });
+    }
+    assert_eq!(keys, ["", "\0"]);
+}
+
+#[test]
+fn a_copy_continues_after_the_empty_key() {
+    let mut w = with_empty_key();
+    w.copy(2, "x", "y");
+    while !w.fetches.is_empty() {
+        w.answer_fetch();
+    }
+    assert_eq!(w.results(), [(1, 0), (2, 0)]);
+    let copy = w.shard.store().stat(&HObject::head(PG.pool, "", "", "y"));
+    assert_eq!(copy.unwrap().unwrap().omap_count, 2);
+}
+
+#[test]
+fn a_deep_scrub_reads_the_key_after_the_empty_key() {
+    let mut w = with_empty_key();
+    w.disk.chunks_exact_mut(4096).find(|block| **block == [2; 4096]).unwrap()[9] = 0;
+    w.order(false);
+    (1..10).for_each(|ms| w.go_on(ms));
+    assert_eq!(w.shard.shared.pgs[&PG].record().errors(), 1);
+}
