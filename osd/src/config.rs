@@ -43,6 +43,7 @@ pub fn scrubs(settings: &Settings) -> Policy {
             true => settings.number("osd_scrub_auto_repair_num_errors"),
             false => 0,
         },
+        ..Policy::default()
     }
 }
 

@@ -84,6 +84,9 @@ pub struct Policy {
     /// The first hour of the day (UTC) in which such a scrub may begin, and the first in which none may. Equal hours
     /// allow the whole day.
     pub hours: (u64, u64),
+    /// Whether the flags of the cluster and of the pool let a light scrub begin, and a deep one.
+    pub allows_light: bool,
+    pub allows_deep: bool,
     /// A deep scrub that finds at most this many errors repairs them.
     pub errors_repaired: u64,
     /// A deep scrub reports objects with more omap keys than this.
@@ -97,6 +100,8 @@ impl Default for Policy {
             light_every: day,
             deep_every: 7 * day,
             hours: (0, 0),
+            allows_light: true,
+            allows_deep: true,
             errors_repaired: 0,
             large_omap_keys: 200_000,
         }
@@ -177,11 +182,14 @@ impl Record {
         };
         if !policy.is_open(now) {
             None
-        } else if is_due(self.deep, policy.deep_every) {
+        } else if policy.allows_deep && is_due(self.deep, policy.deep_every) {
             Some(Kind::Deep)
         } else if is_due(self.light, policy.light_every) {
             // A light scrub could not tell whether the errors of a deep one are still there.
-            Some(if self.deep_errors > 0 { Kind::Deep } else { Kind::Light })
+            match self.deep_errors {
+                0 => policy.allows_light.then_some(Kind::Light),
+                _ => policy.allows_deep.then_some(Kind::Deep),
+            }
         } else {
             None
         }

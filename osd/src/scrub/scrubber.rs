@@ -10,11 +10,11 @@ use crate::context::{
     Action, BackendScrub, Context, DAMAGE_REPORT, OBJECT_BYTES, OBJECTS_AT_HAND, Out, PgContext,
     PgSlot, Pgs, ScanRequest, ScrubAction, ScrubLevel, Step, Work, objects_in, pg_range,
 };
-use crate::pg::scrub_record::Kind;
+use crate::pg::scrub_record::{Kind, Policy};
 use crate::pg::{PgState, scheme};
 use crate::scheduler::Class;
 use maps::pool::pool_flags;
-use maps::{OsdMap, map_flags};
+use maps::{OsdMap, PgPool, map_flags};
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
@@ -179,10 +179,10 @@ impl Scrubber {
         let map = &cx.view.map;
         let due =
             cx.pgs.iter().filter(|(_, slot)| is_ready(slot, None)).filter_map(|(id, slot)| {
-                let policy = cx.settings.scrub.for_pool(map.pool(id.pool)?);
+                let policy = policy_of(cx.settings.scrub, map, map.pool(id.pool)?);
                 let kind = slot.record().due(*id, &policy, cx.now.wall)?;
                 let level = if kind == Kind::Deep { ScrubLevel::Deep } else { ScrubLevel::Light };
-                may_begin(map, *id, kind).then_some((*id, level))
+                Some((*id, level))
             });
         ordered
             .min_by_key(|(id, _)| is_other(id))
@@ -248,7 +248,8 @@ impl Scrubber {
     fn give_up_scrub(&mut self, cx: &mut PgContext<'_>) {
         let Some(scrub) = self.take_scrub(cx.out) else { return };
         cx.report_soon();
-        if cx.pg.is_primary() {
+        // One that was only due is still due, and as a request it would ignore the flags and hours.
+        if cx.pg.is_primary() && scrub.is_ordered {
             self.request(scrub.pg, scrub.level);
         }
     }
@@ -425,6 +426,11 @@ impl Scrubber {
         self.scrub.as_ref().map(|scrub| scrub.level == ScrubLevel::Repair)
     }
 
+    #[cfg(test)]
+    pub fn is_queued(&self, pg: PgId) -> bool {
+        self.queue.contains_key(&pg)
+    }
+
     pub fn end_interval(&mut self, pg: PgId) {
         self.findings.remove(&pg);
     }
@@ -514,10 +520,12 @@ fn differences(replies: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject,
     objects.into_iter().filter_map(|(object, copies)| Some((object, compare(&copies)?)))
 }
 
-/// Whether flags of the cluster and of the pool let such a scrub begin by itself.
-fn may_begin(map: &OsdMap, id: PgId, kind: Kind) -> bool {
-    let pool = map.pools.get(&id.pool).map_or(0, |pool| pool.flags);
-    let no_scrub = map.has_flag(map_flags::NOSCRUB) || pool & pool_flags::NOSCRUB != 0;
-    let no_deep = map.has_flag(map_flags::NODEEP_SCRUB) || pool & pool_flags::NODEEP_SCRUB != 0;
-    if kind == Kind::Deep { !no_deep } else { !no_scrub }
+/// The OSD's `policy` with the intervals of the pool, and with the flags of the cluster and the pool.
+fn policy_of(policy: Policy, map: &OsdMap, pool: &PgPool) -> Policy {
+    let allows = |of_map, of_pool| !map.has_flag(of_map) && !pool.has_flag(of_pool);
+    Policy {
+        allows_light: allows(map_flags::NOSCRUB, pool_flags::NOSCRUB),
+        allows_deep: allows(map_flags::NODEEP_SCRUB, pool_flags::NODEEP_SCRUB),
+        ..policy.for_pool(pool)
+    }
 }

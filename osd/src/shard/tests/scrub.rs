@@ -3,6 +3,7 @@
 use super::{NOW, PG, PRIMARY as REPLICA, World, activate, entry, rep_op};
 use crate::context::{Out, ScanRequest};
 use bytes::Bytes;
+use maps::map_flags::{NODEEP_SCRUB, NOSCRUB};
 use messenger::messages::internal::pg_state;
 use messenger::messages::op::Op;
 use messenger::messages::peer::{
@@ -299,4 +300,34 @@ fn a_scan_that_a_write_has_overtaken_is_repeated_in_one_turn() {
     assert_eq!(w.seen().0.as_of, 2);
     w.deliver(look_at_object("x"));
     assert_eq!(w.seen().1, 0);
+}
+
+/// Both kinds of scrub are due, and the map has these flags.
+fn overdue(flags: u32) -> World {
+    let mut w = World::with_objects(&[("a", 10)]);
+    std::rc::Rc::make_mut(&mut w.view.map).flags |= flags;
+    let policy = &mut w.shard.shared.settings.scrub;
+    (policy.light_every, policy.deep_every) = (Duration::from_secs(1), Duration::from_secs(1));
+    w.shard.shared.pgs.get_mut(&PG).unwrap().set_record(Default::default());
+    w.go_on(0);
+    w
+}
+
+#[test]
+fn each_flag_holds_back_only_its_own_kind_of_scrub() {
+    let is_deep = |flags| overdue(flags).asked().map(|(_, look, _)| look.deep);
+    let found = [0, NOSCRUB, NODEEP_SCRUB, NOSCRUB | NODEEP_SCRUB].map(is_deep);
+    assert_eq!(found, [Some(true), Some(true), Some(false), None]);
+}
+
+#[test]
+fn an_interrupted_scrub_obeys_flags_that_were_set_meanwhile() {
+    let mut w = overdue(0);
+    let map = std::rc::Rc::make_mut(&mut w.view.map);
+    map.flags |= NOSCRUB | NODEEP_SCRUB;
+    map.epoch = Epoch(4);
+    map.info[1].up_from = Epoch(4);
+    w.map();
+    w.go_on(4000);
+    assert!(!w.shard.is_scrubbing() && !w.shard.parts.scrubber.is_queued(PG));
 }
