@@ -1,21 +1,24 @@
 //! What a shard remembers across restarts, and can do without. It is kept in the omap of one object outside all pools, and a
 //! change is dropped if the store cannot take it. docs/formats.md#hints
 
+mod removed_snaps;
+
 use super::{LocalStore, OnDurable};
 use bytes::Bytes;
 use maps::{OsdMap, SnapSet};
+use removed_snaps::RemovedSnaps;
 use seastore::{Miss, Store, TxnOp};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Decode, Encode, HObject, PoolId, SnapId};
 
 const SUSPECTS_KEY: &[u8] = b"suspects";
-/// The key of a pool's removed snapshots is this and the pool's ID.
+/// The key of a block of [`RemovedSnaps`] is this, the pool's ID and the block's number.
+const BITMAP_PREFIX: &[u8] = b"bitmap.";
+/// Releases up to 0.4.0 stored ranges of removed snapshots under this and the pool's ID. They sort after the bitmaps.
 const REMOVED_PREFIX: &[u8] = b"removed.";
 
 /// Further suspects are left to the scrubs that these cause.
 const SUSPECTS_MAX: usize = 64;
-/// Ranges of removed snapshots per pool. Those with the lowest IDs are forgotten first.
-const REMOVED_RANGES_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub struct Hints {
@@ -23,11 +26,15 @@ pub struct Hints {
     suspects: BTreeSet<HObject>,
     /// Removed snapshots. The map lists one only until it is trimmed, and a client may name it for longer. Pools that may
     /// see an ID again are left out ([`may_reuse_ids`]).
-    removed_snaps: BTreeMap<PoolId, SnapSet>,
+    removed_snaps: BTreeMap<PoolId, RemovedSnaps>,
 }
 
 fn object() -> HObject {
     HObject { pool: PoolId(-1), name: "hints".into(), snap: SnapId(0), ..HObject::min() }
+}
+
+fn bitmap_key(pool: PoolId, number: u64) -> Bytes {
+    [BITMAP_PREFIX, &pool.0.to_le_bytes(), &number.to_le_bytes()].concat().into()
 }
 
 fn removed_key(pool: PoolId) -> Bytes {
@@ -45,6 +52,11 @@ fn save(store: &mut LocalStore, key: Bytes, value: Vec<u8>) {
     store.submit(vec![change].into(), OnDurable::Optional);
 }
 
+fn remove(store: &mut LocalStore, key: Bytes) {
+    let change = TxnOp::OmapRemove { o: object().into(), keys: vec![key] };
+    store.submit(vec![change].into(), OnDurable::Optional);
+}
+
 impl Hints {
     /// Reads the hints. One that cannot be decoded is skipped.
     pub fn load(store: &Store) -> Result<Self, Miss> {
@@ -52,10 +64,13 @@ impl Hints {
         store.omap_scan(&object(), None, b"", &mut |key, value| {
             if key == SUSPECTS_KEY {
                 hints.suspects.extend(Vec::<HObject>::from_slice(value).unwrap_or_default());
+            } else if let Some(Ok((pool, number))) =
+                key.strip_prefix(BITMAP_PREFIX).map(Decode::from_slice)
+            {
+                hints.removed_snaps.entry(PoolId(pool)).or_default().load(number, value);
             } else if let Some(Ok(pool)) = key.strip_prefix(REMOVED_PREFIX).map(i64::from_slice) {
-                hints
-                    .removed_snaps
-                    .extend(SnapSet::from_slice(value).map(|set| (PoolId(pool), set)));
+                let ranges = SnapSet::from_slice(value).unwrap_or_default();
+                hints.removed_snaps.entry(PoolId(pool)).or_default().add(&ranges);
             }
             true
         })?;
@@ -101,13 +116,11 @@ impl Hints {
                 continue;
             }
             let known = self.removed_snaps.entry(*pool).or_default();
-            let mut all = known.clone();
-            all.union(queued);
-            let excess = all.range_count().saturating_sub(REMOVED_RANGES_MAX);
-            let all: SnapSet = all.ranges().skip(excess).collect();
-            if all != *known {
-                save(store, removed_key(*pool), all.to_vec());
-                *known = all;
+            for number in known.add(queued) {
+                match known.block(number) {
+                    Some(block) => save(store, bitmap_key(*pool, number), block.into()),
+                    None => remove(store, bitmap_key(*pool, number)),
+                }
             }
         }
         // After a start, older maps come first. They do not have the pools that were created later.
@@ -115,7 +128,9 @@ impl Hints {
             |pool: &PoolId| pool.0 <= i64::from(map.pool_max) && !map.pools.contains_key(pool);
         let is_void = |pool: &PoolId| is_deleted(pool) || may_reuse_ids(map, *pool);
         for (pool, _) in self.removed_snaps.extract_if(.., |pool, _| is_void(pool)) {
-            let change = TxnOp::OmapRemove { o: object().into(), keys: vec![removed_key(pool)] };
+            remove(store, removed_key(pool));
+            let (first, last) = (bitmap_key(pool, 0), bitmap_key(pool, u64::MAX));
+            let change = TxnOp::OmapRemoveRange { o: object().into(), first, last };
             store.submit(vec![change].into(), OnDurable::Optional);
         }
     }

@@ -50,3 +50,25 @@ fn a_new_interval_does_not_trust_the_trims_of_the_one_before() {
     w.end_interval();
     assert!(w.shard.shared.pgs[&PG].chores().purged.is_empty());
 }
+
+#[test]
+fn removed_snapshots_are_remembered_behind_thousands_of_later_ones() {
+    let mut w = World::new();
+    // The first was stored by 0.4.0.
+    let hints = HObject { name: "hints".into(), ..osd_object() };
+    let pairs =
+        vec![("removed.\x01\0\0\0\0\0\0\0".into(), types::Encode::to_vec(&removed()).into())];
+    w.shard.submit_raw(vec![TxnOp::OmapSet { o: hints.clone().into(), pairs }].into());
+    let all = Vec::from_iter((SNAP..10_000).step_by(2));
+    let later = all[1..].iter().map(|snap| (*snap, 1)).collect();
+    next_map(&mut w, |map| drop(map.removed_snaps_queue.insert(PG.pool, later)));
+    next_map(&mut w, |map| map.removed_snaps_queue.clear());
+    let mut w = w.restarted();
+    let known = (0..20_000).filter(|snap| w.shard.shared.hints.is_removed(PG.pool, *snap));
+    assert!(known.eq(all));
+
+    next_map(&mut w, |map| {
+        map.pools.get_mut(&PG.pool).unwrap().applications.entry("cephfs".into()).or_default();
+    });
+    assert_eq!(w.shard.store().omap_bytes(&hints), Ok(0));
+}
