@@ -277,7 +277,8 @@ impl Store {
     }
 
     /// Begins the handling of [`StoreEvent::Fetched`] with `token`. Accesses that are always repeated between this and
-    /// [`Store::end_retry`] end, even if they need more pages than the cache holds. Call it for every fetch or for none.
+    /// [`Store::end_retry`] end, even if they need more pages than the cache holds. A fetch that begins between them
+    /// holds pages until its own retry.
     pub fn begin_retry(&mut self, token: u64) {
         self.retries.begin(&mut self.phase.core_mut().meta.pager, token);
     }

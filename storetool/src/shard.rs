@@ -301,10 +301,15 @@ impl<'a> Shard<'a> {
         for (token, miss) in misses.iter().enumerate() {
             self.store.fetch(miss, token as u64, &mut self.fx);
         }
+        self.await_fetches(misses.len())
+    }
+
+    /// Waits for the fetches whose tokens are below `count`, and returns those that have failed.
+    fn await_fetches(&mut self, count: usize) -> Result<Vec<(usize, ReadError)>> {
         self.store.take_events(&mut self.events);
         self.sort_events();
         let mut failed = Vec::new();
-        for token in 0..misses.len() {
+        for token in 0..count {
             loop {
                 match self.fetched.remove(&(token as u64)) {
                     Some(Ok(())) => break,
@@ -322,11 +327,16 @@ impl<'a> Shard<'a> {
     /// Looks at metadata, and has fetched what is missing.
     pub fn look<T>(&mut self, mut look: impl FnMut(&Store) -> Result<T, Miss>) -> Result<T> {
         loop {
-            let miss = match look(&self.store) {
-                Ok(seen) => return Ok(seen),
-                Err(miss) => miss,
-            };
-            if let Some((_, e)) = self.fetch(&[miss])?.pop() {
+            let seen = look(&self.store).map_err(|miss| self.store.fetch(&miss, 0, &mut self.fx));
+            self.store.end_retry();
+            if let Ok(seen) = seen {
+                return Ok(seen);
+            }
+            self.store.trim_cache();
+            let failed = self.await_fetches(1)?.pop();
+            self.store.begin_retry(0);
+            if let Some((_, e)) = failed {
+                self.store.end_retry();
                 return Err(sentence(&e));
             }
         }
