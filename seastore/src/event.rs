@@ -3,6 +3,7 @@
 use crate::txn::ObjectName;
 use bytes::Bytes;
 use std::fmt;
+use types::DecodeError;
 use types::node::IoError;
 use types::zone::{Zone, ZoneOp};
 
@@ -139,6 +140,21 @@ impl fmt::Display for Corrupt {
 }
 impl std::error::Error for Corrupt {}
 
+/// An xattr holds what was written, but its reader cannot decode that.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Undecodable {
+    pub object: ObjectName,
+    pub xattr: &'static [u8],
+    pub error: DecodeError,
+}
+impl fmt::Display for Undecodable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { object, xattr, error } = self;
+        write!(f, "object {object}: xattr `{}` cannot be decoded: {error}", xattr.escape_ascii())
+    }
+}
+impl std::error::Error for Undecodable {}
+
 /// Why a transaction was not taken. Nothing of it was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SubmitError {
@@ -181,6 +197,8 @@ pub enum ReadError {
     /// No such object.
     NotFound,
     Corrupt(Corrupt),
+    /// Of a fetch only: its [`Miss`](crate::Miss) was made from this.
+    Undecodable(Box<Undecodable>),
     /// The device refused this one read.
     Io {
         object: ObjectName,
@@ -209,6 +227,7 @@ impl fmt::Display for ReadError {
         match self {
             Self::NotFound => write!(f, "no such object"),
             Self::Corrupt(c) => write!(f, "{c}"),
+            Self::Undecodable(what) => write!(f, "{what}"),
             Self::Io { object, device_offset, error } => {
                 write!(f, "object {object}: read at {device_offset:#x}: {error}")
             }

@@ -65,7 +65,7 @@ pub use check::{Check, CheckStep, Finding};
 pub use config::{StoreConfig, StoreCounters};
 pub use event::{
     BadCopy, CheckpointPart, Corrupt, IoCompletion, MountReport, ObjectInfo, Piece, ReadData,
-    ReadError, ReadStart, StatFs, StoreEffect, StoreError, StoreEvent, SubmitError,
+    ReadError, ReadStart, StatFs, StoreEffect, StoreError, StoreEvent, SubmitError, Undecodable,
 };
 pub use format::{
     MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,

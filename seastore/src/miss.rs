@@ -1,5 +1,6 @@
 //! [`Miss`]: the answer to an access that needs something which is not in memory.
 
+use crate::event::Undecodable;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId, PageSet};
 use types::HObject;
@@ -17,6 +18,14 @@ impl Miss {
     /// A miss that belongs to no store, for tests of code that passes one on.
     pub fn for_tests(n: u64) -> Self {
         Self(MissKind::Page(PageId(n as u32)))
+    }
+
+    /// What this miss was made from, if no fetch can help it for that reason.
+    pub fn undecodable(&self) -> Option<&Undecodable> {
+        match &self.0 {
+            MissKind::Undecodable(what) => Some(what),
+            _ => None,
+        }
     }
 
     pub(crate) fn of_set(missed: PageId, pages: Vec<PageId>) -> Self {
@@ -42,6 +51,7 @@ pub(crate) enum MissKind {
     Queue,
     /// The page does not fit into its tree.
     Corrupt(PageId),
+    Undecodable(Box<Undecodable>),
     /// See [`crate::StoreConfig::miss_one_in`].
     Injected(u64),
 }
@@ -55,6 +65,13 @@ pub(crate) struct MissingValue {
     pub object: HObject,
     pub id: ValueId,
     pub len: usize,
+}
+
+/// Its fetch fails, so a caller handles metadata that cannot be decoded where it handles those that cannot be read.
+impl From<Undecodable> for Miss {
+    fn from(what: Undecodable) -> Self {
+        Self(MissKind::Undecodable(Box::new(what)))
+    }
 }
 
 impl From<TreeError> for Miss {

@@ -267,6 +267,10 @@ impl Store {
             }
             MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),
+            MissKind::Undecodable(ref what) => {
+                let error = ReadError::Undecodable(what.clone());
+                core.events.push(StoreEvent::Fetched { token, result: Err(error) });
+            }
             MissKind::Corrupt(page) => {
                 let error = core.read_error(None, &FetchError::Misfit { page });
                 core.events.push(StoreEvent::Fetched { token, result: Err(error) });

@@ -22,7 +22,8 @@ const SUSPECTS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct Hints {
-    /// Objects with a block that could not be read, and that no deep scrub has scanned since.
+    /// Objects with a block that could not be read or an xattr that could not be decoded, and that no deep scrub has
+    /// scanned since.
     suspects: BTreeSet<HObject>,
     /// Removed snapshots. The map lists one only until it is trimmed, and a client may name it for longer. Pools that may
     /// see an ID again are left out ([`may_reuse_ids`]).

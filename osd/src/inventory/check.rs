@@ -8,7 +8,7 @@ use crate::pg::log::Entry;
 use crate::pg::marks::Mark;
 use crate::pg::{INFO_KEY, LOG_PREFIX, meta_object};
 use maps::pool::split_bits;
-use seastore::{Miss, Store};
+use seastore::{Miss, Store, Undecodable};
 use types::{Decode, PgId};
 
 #[derive(Debug)]
@@ -17,6 +17,8 @@ pub struct InventoryCheck {
     /// What the log says of the usage, if anything.
     pub logged: Option<Usage>,
     pub is_indexed: bool,
+    /// What has ended the check early.
+    undecodable: Option<Undecodable>,
 }
 
 impl InventoryCheck {
@@ -40,13 +42,17 @@ impl InventoryCheck {
             // Copies differ in what they have of unfound objects.
             logged: totals.filter(|_| !has_marks).map(|totals| Usage::from_totals(&totals)),
             is_indexed: store.omap_get(&meta, COMPLETE_KEY)?.is_some(),
+            undecodable: None,
         }))
     }
 
     /// Continues the check, and returns whether it has ended.
     pub fn step(&mut self, store: &Store) -> Result<bool, Miss> {
         self.tally.missing.clear();
-        self.tally.step(store)
+        self.tally.step(store).or_else(|miss| {
+            self.undecodable = miss.undecodable().cloned();
+            if self.undecodable.is_some() { Ok(true) } else { Err(miss) }
+        })
     }
 
     /// The usage of the objects, once the check has ended.
@@ -56,6 +62,9 @@ impl InventoryCheck {
 
     /// What is wrong. Bytes are not compared, because those of objects that an earlier release wrote are estimates.
     pub fn findings(&self) -> Vec<String> {
+        if let Some(what) = &self.undecodable {
+            return vec![what.to_string()];
+        }
         let (objects, missing) = (self.counted().objects, self.tally.missing_of_heads);
         let logged = self.logged.map(|logged| logged.objects).filter(|logged| *logged != objects);
         let count =

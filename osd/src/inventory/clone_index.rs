@@ -4,10 +4,11 @@
 //! transactions that it stores, so the index needs no message and works under a primary of an earlier release. A key names
 //! only a placement hash, which keeps it small. A surplus key costs one lookup, and a missing one would leave a clone behind.
 
-use crate::ops::clones::{CLONES_XATTR, Clones};
+use crate::ops::clones::Clones;
+use crate::ops::own_xattrs;
 use bytes::Bytes;
 use seastore::{Miss, Store};
-use types::{Decode, HObject, SnapId};
+use types::{HObject, SnapId};
 
 /// A key of the meta object's omap that is present when the index covers all objects of the copy.
 pub const COMPLETE_KEY: &[u8] = b"N";
@@ -61,19 +62,17 @@ pub fn snaps_of(store: &Store, object: &HObject) -> Result<Vec<u64>, Miss> {
     if object.snap != SnapId::HEAD {
         return Ok(vec![object.snap.0]);
     }
-    Ok(store.xattr(object, CLONES_XATTR)?.map(snaps_in).unwrap_or_default())
+    Ok(own_xattrs::read(store, object)?.as_ref().map(snaps_in).unwrap_or_default())
 }
 
-/// The snapshots that a head with this value of [`CLONES_XATTR`] has clones for, in ascending order.
-pub fn snaps_in(xattr: &[u8]) -> Vec<u64> {
-    let clones = Clones::from_slice(xattr).unwrap_or_default();
+/// The snapshots that a head has these clones for, in ascending order.
+pub fn snaps_in(clones: &Clones) -> Vec<u64> {
     let mut snaps: Vec<u64> = clones.iter().flat_map(|clone| clone.snaps).collect();
     snaps.sort_unstable();
     snaps
 }
 
-/// The snapshots of the newest clone in a value of [`CLONES_XATTR`].
-pub fn newest_snaps_in(xattr: &[u8]) -> Vec<u64> {
-    let clones = Clones::from_slice(xattr).unwrap_or_default();
+/// The snapshots of the newest clone.
+pub fn newest_snaps_in(clones: &Clones) -> Vec<u64> {
     clones.newest().map(|clone| clone.snaps.clone()).unwrap_or_default()
 }

@@ -43,6 +43,10 @@ pub enum Overlap {
     },
 }
 
+/// The value of an [`OVERLAP_XATTR`].
+#[derive(Debug)]
+pub struct StoredOverlap(Ranges);
+
 /// What an object keeps of its snapshots (Ceph's SnapSet).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Clones {
@@ -50,7 +54,7 @@ pub struct Clones {
     pub seq: u64,
     /// It is stored in the format that releases before 0.4.0 cannot read. Only that format has [`Overlap::InNewer`].
     pub is_packed: bool,
-    /// The encoded clones before the newest, ascending.
+    /// The encoded clones before the newest, ascending. Each can be unpacked.
     older: Vec<u8>,
     older_unshared_bytes: u64,
     /// Its overlap is always here.
@@ -78,15 +82,14 @@ impl Clone {
 
     /// The overlap, given the lookup of the next newer clone's [`OVERLAP_XATTR`]. If that clone is lost nothing counts as
     /// common, which at worst makes a client copy more than it has to.
-    pub fn overlap<B: AsRef<[u8]>, E>(
+    pub fn overlap<E>(
         &self,
-        of_newer: impl FnOnce() -> Result<Option<B>, E>,
+        of_newer: impl FnOnce() -> Result<Option<StoredOverlap>, E>,
     ) -> Result<Ranges, E> {
         if let Overlap::Here(ranges) = &self.overlap {
             return Ok(ranges.clone());
         }
-        let decode = |bytes: B| get_ranges(&mut Reader::new(bytes.as_ref())).ok().flatten();
-        Ok(of_newer()?.and_then(decode).unwrap_or_default())
+        Ok(of_newer()?.map(|stored| stored.0).unwrap_or_default())
     }
 
     /// Gives up a long overlap, and returns it as the value for the next newer clone's [`OVERLAP_XATTR`].
@@ -125,6 +128,16 @@ impl Clone {
         };
         Ok(Self { id, size, snaps, overlap })
     }
+
+    /// Fails where [`Self::unpack`] would, and allocates nothing.
+    fn skip(r: &mut Reader<'_>) -> enc::Result<()> {
+        let (_id, _size) = (varint(r)?, varint(r)?);
+        (0..varint(r)?).try_for_each(|_| varint(r).map(drop))?;
+        if !visit_ranges(r, |_, _| ())? {
+            varint(r)?;
+        }
+        Ok(())
+    }
 }
 
 /// Appends the number of ranges plus one, and for each its distance from the one before and its length.
@@ -140,16 +153,31 @@ fn put_ranges(ranges: &Ranges, out: &mut Vec<u8>) {
 
 /// Returns `None` for the count 0, which stands for ranges that are elsewhere.
 fn get_ranges(r: &mut Reader<'_>) -> enc::Result<Option<Ranges>> {
-    let Some(count) = varint(r)?.checked_sub(1) else { return Ok(None) };
+    let mut ranges = Ranges::default();
+    let is_here = visit_ranges(r, |offset, len| ranges.insert(offset, len))?;
+    Ok(is_here.then_some(ranges))
+}
+
+/// Visits the offset and length of each range. Returns false if the ranges are elsewhere.
+fn visit_ranges(r: &mut Reader<'_>, mut visit: impl FnMut(u64, u64)) -> enc::Result<bool> {
+    let Some(count) = varint(r)?.checked_sub(1) else { return Ok(false) };
     let mut end = 0u64;
-    let mut next = || {
+    for _ in 0..count {
         let (distance, len) = (varint(r)?, varint(r)?);
         let invalid = DecodeError::Invalid { what: "length of a common range", value: len };
         end =
             end.checked_add(distance).and_then(|offset| offset.checked_add(len)).ok_or(invalid)?;
-        Ok((end - len, len))
-    };
-    (0..count).map(|_| next()).collect::<enc::Result<_>>().map(Some)
+        visit(end - len, len);
+    }
+    Ok(true)
+}
+
+impl Decode for StoredOverlap {
+    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
+        get_ranges(r)?
+            .map(Self)
+            .ok_or(DecodeError::Invalid { what: "count of an overlap", value: 0 })
+    }
 }
 
 impl Clones {
@@ -262,6 +290,10 @@ impl Decode for Clones {
             list.older_unshared_bytes = varint(&mut r)?;
             list.newest = Some(Clone::unpack(&mut r)?);
             list.older = r.rest().to_vec();
+            // A write sends these bytes to every replica, so it must not pass damage on.
+            while !r.is_empty() {
+                Clone::skip(&mut r)?;
+            }
         }
         Ok(list)
     }

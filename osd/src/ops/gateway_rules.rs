@@ -385,3 +385,13 @@ fn log_entries_of_one_time_sort_in_the_order_of_their_writes() {
         assert!(String::from_utf8_lossy(value).contains(&format!("write {order}")));
     }
 }
+
+#[test]
+fn a_queue_whose_head_is_damaged_is_not_initialised_again() {
+    let mut queue = Object::new();
+    let init =
+        |queue: &mut Object| call(queue, "queue.queue_init", fields!(1: 1000u64, 0u64, "")).0;
+    assert_eq!(init(&mut queue), 0);
+    queue.run(vec![Op::write(10, vec![0xff; 6].into())]);
+    assert_eq!(init(&mut queue), errno::EIO);
+}

@@ -9,7 +9,7 @@
 
 mod ranges;
 
-use super::Change;
+use super::{Change, own_xattrs};
 use bytes::Bytes;
 use messenger::messages::peer::chunks::Tag;
 pub use ranges::Ranges;
@@ -46,19 +46,6 @@ pub struct Layout {
     stripe_bytes: u32,
     /// By ascending index.
     stripes: Vec<Stripe>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LayoutError {
-    Miss(Miss),
-    /// A later release has written it. The object's data are not served, and no chunk is removed.
-    Undecodable(DecodeError),
-}
-
-impl From<Miss> for LayoutError {
-    fn from(miss: Miss) -> Self {
-        Self::Miss(miss)
-    }
 }
 
 /// The bytes of its object that a change replaces, if any.
@@ -101,11 +88,8 @@ impl Layout {
     }
 
     /// The layout of `object`. `stripe_bytes` applies if it has none yet.
-    pub fn load(store: &Store, object: &HObject, stripe_bytes: u32) -> Result<Self, LayoutError> {
-        match store.xattr(object, LAYOUT_XATTR)? {
-            Some(bytes) => Self::from_slice(bytes).map_err(LayoutError::Undecodable),
-            None => Ok(Self::empty(stripe_bytes)),
-        }
+    pub fn load(store: &Store, object: &HObject, stripe_bytes: u32) -> Result<Self, Miss> {
+        Ok(own_xattrs::read(store, object)?.unwrap_or(Self::empty(stripe_bytes)))
     }
 
     /// The change that stores this layout.

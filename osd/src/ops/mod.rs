@@ -24,6 +24,7 @@ pub mod info;
 pub mod kinds;
 pub mod layout;
 mod omap;
+pub mod own_xattrs;
 pub mod paging;
 pub mod perm;
 pub mod pgls;
@@ -172,6 +173,8 @@ pub struct ObjectState {
 /// message is executed again. Reads are consistent with each other: nothing else changes the object
 /// while the message executes or waits for such a fetch.
 pub trait ObjectReader {
+    /// Its name, for errors.
+    fn name(&self) -> &HObject;
     /// `None` when the object does not exist. Decoded from [`info::INFO_XATTR`].
     fn state(&self) -> Result<Option<ObjectState>, Miss>;
     /// A stored xattr, by its stored name (clients' names have [`info::USER_PREFIX`] before them).
@@ -230,7 +233,7 @@ pub trait ObjectReader {
         false
     }
     /// The [`clones::OVERLAP_XATTR`] of a clone of the object.
-    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<clones::StoredOverlap>, Miss> {
         let _ = snap;
         Ok(None)
     }

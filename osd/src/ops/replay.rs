@@ -26,6 +26,10 @@ pub(crate) struct Memory {
 }
 
 impl ObjectReader for Memory {
+    fn name(&self) -> &HObject {
+        static NAME: std::sync::LazyLock<HObject> = std::sync::LazyLock::new(HObject::min);
+        &NAME
+    }
     fn state(&self) -> Result<Option<ObjectState>, Miss> {
         let Some(object) = &self.object else { return Ok(None) };
         let info = ObjectInfo::from_slice(&object.xattrs[info::INFO_XATTR]).unwrap();
@@ -68,8 +72,9 @@ impl ObjectReader for Memory {
         let clone = self.clones.get(&snap.0);
         Ok(clone.map(|o| ObjectInfo::from_slice(&o.xattrs[info::INFO_XATTR]).unwrap()))
     }
-    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
-        Ok(self.clones.get(&snap.0).and_then(|o| o.xattrs.get(clones::OVERLAP_XATTR).cloned()))
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<clones::StoredOverlap>, Miss> {
+        let stored = self.clones.get(&snap.0).and_then(|o| o.xattrs.get(clones::OVERLAP_XATTR));
+        Ok(stored.map(|value| own_xattrs::decode(self.name(), value).unwrap()))
     }
     fn pg_version(&self) -> u64 {
         self.pg_version

@@ -9,7 +9,6 @@ use super::usage::{self, Usage, UsageChange};
 use super::*;
 use crate::pg::log::EntryKind;
 use maps::snaps::SnapSet;
-use types::Decode;
 use types::enc::versioned;
 
 fn whole(size: u64) -> Ranges {
@@ -112,7 +111,8 @@ pub fn clones_of(object: &dyn ObjectReader, info: &ObjectInfo) -> Result<Clones,
         return Ok(Clones::default());
     }
     let stored = object.xattr(CLONES_XATTR)?;
-    Ok(stored.and_then(|bytes| Clones::from_slice(&bytes).ok()).unwrap_or_default())
+    let clones = stored.map(|value| own_xattrs::decode(object.name(), &value)).transpose()?;
+    Ok(clones.unwrap_or_default())
 }
 
 /// Which object shows `object`, a head, at `snap`.

@@ -1,13 +1,13 @@
 //! [`ObjectReader`] over the store of this core.
 
-use super::clones::OVERLAP_XATTR;
+use super::clones::StoredOverlap;
 use super::copy::Copied;
 use super::layout::Layout;
-use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, info, usage};
+use super::{DataRange, NeedData, ObjectInfo, ObjectReader, ObjectState, own_xattrs, usage};
 use bytes::{Bytes, BytesMut};
 use seastore::{Miss, Store};
 use std::collections::BTreeMap;
-use types::{Decode, HObject, SnapId};
+use types::{HObject, SnapId};
 
 /// One object of `store`, with what was fetched for the message since its first attempt.
 pub struct StoreReader<'a> {
@@ -26,19 +26,16 @@ pub struct StoreReader<'a> {
 }
 
 impl ObjectReader for StoreReader<'_> {
-    /// An object whose info cannot be decoded is treated as one without history: its data stay
-    /// readable and its next write gives it a new info.
+    fn name(&self) -> &HObject {
+        self.object
+    }
     fn state(&self) -> Result<Option<ObjectState>, Miss> {
         let Some(stored) = self.store.stat(self.object)? else { return Ok(None) };
-        let info = self
-            .store
-            .xattr(self.object, info::INFO_XATTR)?
-            .and_then(|bytes| ObjectInfo::from_slice(bytes).ok())
-            .unwrap_or_else(|| ObjectInfo {
-                size: stored.size,
-                has_omap: stored.omap_count > 0 || stored.omap_header_bytes > 0,
-                ..ObjectInfo::default()
-            });
+        let info = own_xattrs::read(self.store, self.object)?.unwrap_or_else(|| ObjectInfo {
+            size: stored.size,
+            has_omap: stored.omap_count > 0 || stored.omap_header_bytes > 0,
+            ..ObjectInfo::default()
+        });
         Ok(Some(ObjectState { info }))
     }
     fn xattr(&self, stored_name: &[u8]) -> Result<Option<Bytes>, Miss> {
@@ -96,12 +93,11 @@ impl ObjectReader for StoreReader<'_> {
     }
     fn clone_info(&self, snap: SnapId) -> Result<Option<ObjectInfo>, Miss> {
         let clone = HObject { snap, ..self.object.clone() };
-        let stored = self.store.xattr(&clone, info::INFO_XATTR)?;
-        Ok(stored.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
+        own_xattrs::read(self.store, &clone)
     }
-    fn clone_overlap(&self, snap: SnapId) -> Result<Option<Bytes>, Miss> {
+    fn clone_overlap(&self, snap: SnapId) -> Result<Option<StoredOverlap>, Miss> {
         let clone = HObject { snap, ..self.object.clone() };
-        Ok(self.store.xattr(&clone, OVERLAP_XATTR)?.map(Bytes::copy_from_slice))
+        own_xattrs::read(self.store, &clone)
     }
     fn usage(&self, snap: SnapId, info: &ObjectInfo) -> Result<usage::Record, Miss> {
         match snap == self.object.snap {

@@ -184,6 +184,9 @@ fn outputs_of_a_write_are_returned_only_on_request_and_only_if_small() {
 fn data_that_is_not_at_hand_is_asked_for_and_nothing_changes() {
     struct Absent<'a>(&'a Memory);
     impl ObjectReader for Absent<'_> {
+        fn name(&self) -> &HObject {
+            self.0.name()
+        }
         fn state(&self) -> Result<Option<ObjectState>, Miss> {
             self.0.state()
         }
@@ -239,6 +242,9 @@ impl Missing<'_> {
 }
 
 impl ObjectReader for Missing<'_> {
+    fn name(&self) -> &HObject {
+        self.memory.name()
+    }
     fn state(&self) -> Result<Option<ObjectState>, Miss> {
         self.access()?;
         self.memory.state()

@@ -6,11 +6,10 @@
 
 mod omap;
 
-use super::clones::{CLONES_XATTR, Clones};
+use super::clones::Clones;
 use super::engine::Context;
-use super::info::INFO_XATTR;
-use super::layout::{LAYOUT_XATTR, Layout};
-use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader};
+use super::layout::Layout;
+use super::{Change, DataRange, Mutation, ObjectInfo, ObjectReader, own_xattrs};
 use crate::pg::totals::Totals;
 use bytes::Bytes;
 use omap::OmapUsage;
@@ -151,15 +150,13 @@ impl UsageChange {
 /// The usage of an object in the store; zero if there is none.
 pub fn of_stored(store: &Store, object: &HObject) -> Result<Usage, Miss> {
     let Some(stat) = store.stat(object)? else { return Ok(Usage::default()) };
-    let info =
-        store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok());
+    let info = own_xattrs::read(store, object)?;
     let info = info.unwrap_or(ObjectInfo { size: stat.size, ..ObjectInfo::default() });
     let record = Record::read(store, object, &info)?;
     if object.snap != SnapId::HEAD {
         return Ok(record.of_clone());
     }
-    let layout =
-        store.xattr(object, LAYOUT_XATTR)?.and_then(|bytes| Layout::from_slice(bytes).ok());
+    let layout = own_xattrs::read::<Layout>(store, object)?;
     Ok(layout.iter().fold(record.of_head(info.size), Usage::with_layout))
 }
 
@@ -173,16 +170,16 @@ impl Record {
         if !info.is_measured {
             return Self::estimate(store, object, info);
         }
-        let stored = if info.has_usage { store.xattr(object, USAGE_XATTR)? } else { None };
-        Ok(stored.and_then(|bytes| Self::from_slice(bytes).ok()).unwrap_or_default())
+        let stored = if info.has_usage { own_xattrs::read(store, object)? } else { None };
+        Ok(stored.unwrap_or_default())
     }
 
     /// From the onode and the first omap keys. The onode shows holes only in steps of several MiB.
     fn estimate(store: &Store, object: &HObject, info: &ObjectInfo) -> Result<Self, Miss> {
         let mut mapped = 0;
         store.apart(object, None, &mut |part| mapped += part.len / BLOCK)?;
-        let clones = if info.has_clones { store.xattr(object, CLONES_XATTR)? } else { None };
-        let clones = clones.and_then(|bytes| Clones::from_slice(bytes).ok());
+        let clones =
+            if info.has_clones { own_xattrs::read::<Clones>(store, object)? } else { None };
         let unshared_bytes = clones.map_or(0, |clones| clones.unshared_bytes());
         Ok(Self {
             hole_blocks: blocks(info.size).saturating_sub(mapped),

@@ -127,9 +127,10 @@ pub(super) fn watchers(cx: &mut Context<'_>) -> Result<Vec<Watcher>, engine::Fai
         Some(_) => cx.object.xattr(WATCHERS_XATTR)?,
         None => None,
     };
-    // Who cannot be read is not told, and comes again when it hears nothing.
-    let watchers: Vec<Watcher> =
-        stored.and_then(|bytes| Vec::from_slice(&bytes).ok()).unwrap_or_default();
+    let watchers: Vec<Watcher> = match stored {
+        Some(value) => own_xattrs::decode(cx.object.name(), &value).map_err(Miss::from)?,
+        None => Vec::new(),
+    };
     if let Some(before) = cx.before.as_ref().filter(|_| !watchers.is_empty()) {
         cx.events.push(WatchEvent::Known(before.version, watchers.clone()));
     }

@@ -11,12 +11,13 @@ use crate::context::{
     Action, ChunkId, Context, PgContext, Queue, ReadResult, ReadTarget, RecoveryAction,
     ScrubAction, Step, TransferKey,
 };
+use crate::ops::own_xattrs;
 use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
 use crate::scrub::Repairs;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::ReadError;
+use seastore::{ReadError, Undecodable};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use types::{HObject, OsdId, PgId};
@@ -151,6 +152,17 @@ impl Pushes {
         };
         match made {
             Ok(chunk) => {
+                // The receiver may be about to take the place of the only replica that has the xattr intact.
+                if let Some(what) = undecodable_xattr(&key.2, &chunk)
+                    && can_pull(cx)
+                    && !self
+                        .unreadable
+                        .get(&(key.0, key.2.clone()))
+                        .is_some_and(|found| found.is_copied_as_is)
+                {
+                    let failure = (key, ReadError::Undecodable(Box::new(what)));
+                    return cx.defer_recovery(RecoveryAction::PushUnreadable(Box::new(failure)));
+                }
                 t.sent = Some(chunk);
                 if first {
                     cx.pg.targets.on_begun(key.1, &key.2);
@@ -329,6 +341,14 @@ impl Pushes {
         repairs: &Repairs,
     ) {
         let (pg, to, object) = &key;
+        if matches!(error, ReadError::Undecodable(_)) {
+            let found = self.unreadable.entry((*pg, object.clone())).or_default();
+            found.is_copied_as_is = found.asked && !repairs.is_planned(*pg, object);
+            if !std::mem::replace(&mut found.asked, true) {
+                cx.defer_scrub(ScrubAction::RepairLocal(Box::new(object.clone())));
+            }
+            return self.abort(cx, &key, error);
+        }
         let Some(t) = self.transfers.get_mut(&key) else { return };
         if t.chunk_bytes > BLOCK {
             // A smaller chunk may be readable.
@@ -437,6 +457,10 @@ impl Pushes {
 fn chunk_bytes(cx: &PgContext<'_>, to: OsdId) -> u64 {
     let is_background = cx.pg.held_by(to).is_some();
     if is_background && cx.has_clients() { CHUNK_BYTES_BESIDE_CLIENTS } else { CHUNK_BYTES }
+}
+
+fn undecodable_xattr(object: &HObject, chunk: &Chunk) -> Option<Undecodable> {
+    chunk.xattrs.iter().find_map(|(name, value)| own_xattrs::check(object, name, value).err())
 }
 
 /// Whether another replica can replace an object that cannot be read here.

@@ -14,7 +14,7 @@ use crate::context::{
     ScrubAction, Work,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
-use crate::ops::{sparse_write, txn_op};
+use crate::ops::{own_xattrs, sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::RepairState;
 use crate::space::{Transfer, added_bytes};
@@ -178,6 +178,7 @@ impl Receiver {
         } else if is_patch {
             // Only data blocks are damaged, and what the other one cannot read may be intact here. The store keeps large
             // omap values in such blocks too, and any xattr that does not fit in the onode.
+            chunk.xattrs.retain(|(name, value)| own_xattrs::check(&o, name, value).is_ok());
             chunk.omap.retain(|(_, value)| value.len() > VALUE_BYTES_MAX);
             if chunk.omap_header.len() <= VALUE_BYTES_MAX {
                 chunk.omap_header.clear();
@@ -581,6 +582,10 @@ fn has_same(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<bool,
 /// not, or if there is none, the replicas disagree: then what is here stays.
 fn is_as_ours(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> bool {
     match cx.store.xattr(object, INFO_XATTR) {
+        // The replica has acknowledged every write of the object, so its version stands in for one that cannot be decoded.
+        Ok(Some(ours)) if ObjectInfo::from_slice(ours).is_err() => {
+            info_of(chunk).is_some_and(|info| info == ours || ObjectInfo::from_slice(info).is_ok())
+        }
         Ok(Some(ours)) => info_of(chunk) == Some(ours),
         _ => !chunk.absent,
     }

@@ -7,6 +7,7 @@ use crate::context::{
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::pg::Input as PgInput;
+use crate::pg::log::PgLog;
 use crate::scheduler::Class;
 use crate::space::ROOM_CAP;
 use messenger::messages::peer::Body;
@@ -94,17 +95,25 @@ fn surplus(
             continue;
         }
         let info = cx.store.xattr(object, INFO_XATTR)?;
-        let info = info.and_then(|info| ObjectInfo::from_slice(info).ok());
         // A write that was never acknowledged may have a greater number, and is of an earlier interval.
         let is_newer = |info: ObjectInfo| {
             let version = info.version;
             version.version > s.page.as_of && Epoch(version.epoch) >= s.since
         };
-        if !info.is_some_and(is_newer) {
+        let stays = match info.map(ObjectInfo::from_slice) {
+            None => false,
+            Some(Ok(info)) => is_newer(info),
+            Some(Err(_)) => may_be_written_after(cx.pg.log(), s.page.as_of, object),
+        };
+        if !stays {
             surplus.push(object.clone());
         }
     }
     Ok((surplus, more.flatten()))
+}
+
+fn may_be_written_after(log: &PgLog, version: u64, object: &HObject) -> bool {
+    version < log.tail().version || log.after(version).any(|entry| entry.object() == *object)
 }
 
 /// Continues the removal of surplus objects in the interval in which it began.

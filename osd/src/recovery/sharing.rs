@@ -122,6 +122,7 @@ pub fn find(
 ) -> Result<Option<Offer>, Miss> {
     let size = stat.size;
     let head = HObject { snap: SnapId::HEAD, ..object.clone() };
+    // If the list cannot be decoded, nothing is shared and all data are sent.
     let clones = store.xattr(&head, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
     let ids = Vec::from_iter(clones.iter().flat_map(Clones::iter).map(|clone| SnapId(clone.id)));
     let older = ids.into_iter().rev().filter(|id| *id < object.snap);

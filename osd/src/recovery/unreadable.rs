@@ -23,4 +23,6 @@ pub struct Found {
     /// Other members have been asked for the object.
     pub asked: bool,
     pub has_lost: bool,
+    /// Its repair has ended, so an xattr that still cannot be decoded is copied as it is.
+    pub is_copied_as_is: bool,
 }

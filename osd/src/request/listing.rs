@@ -82,6 +82,7 @@ impl pgls::Lister for StoreLister<'_> {
         if !self.has_snapshots {
             return Ok(false);
         }
+        // An object whose info cannot be decoded is listed, and does not fail the listing of the others.
         let info = self.store.xattr(object, INFO_XATTR)?;
         let info = info.and_then(|bytes| ObjectInfo::from_slice(bytes).ok());
         Ok(info.is_some_and(|info| info.is_whiteout))

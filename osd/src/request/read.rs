@@ -49,7 +49,13 @@ impl Job {
     fn finish(self, cx: &mut PgContext<'_>) {
         if let Some(error) = self.error() {
             cx.alarm(format!("pg {}: {}: {error}", self.op.pg, self.op.request.object));
-            let is_data = matches!(error, ReadError::Corrupt(_) | ReadError::Io { .. });
+            let is_data = match error {
+                // A pull brings only the request's own object, and a trim can wait for the scrub that follows.
+                ReadError::Undecodable(what) => {
+                    *what.object == self.op.request.object && self.op.trims.is_none()
+                }
+                error => matches!(error, ReadError::Corrupt(_) | ReadError::Io { .. }),
+            };
             return self.fail(cx, is_data);
         }
         let Self { mut op, parts, goal, .. } = self;

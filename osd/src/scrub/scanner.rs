@@ -13,6 +13,7 @@ use crate::context::{
     objects_in, pg_range,
 };
 use crate::ops::info::INFO_XATTR;
+use crate::ops::own_xattrs;
 use crate::pg::scheme;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
@@ -260,7 +261,7 @@ fn scan_object(
         return Err(Pause::TurnIsOver);
     }
     let Some(stat) = cx.store.stat(object)? else { return Ok(()) };
-    let (look, unreadable) = (&request.look, request.unreadable.contains(object));
+    let (look, mut unreadable) = (&request.look, request.unreadable.contains(object));
     let alone = look.after == look.upto;
     // The primary's scan also finds the key at which the next request continues, even in an unreadable object.
     let has_omap =
@@ -273,6 +274,8 @@ fn scan_object(
         request.awaited = Some(object.clone());
         cx.store.xattrs(object, &mut |name, value| {
             *budget = budget.saturating_sub(name.len() + value.len());
+            // Such a copy has no vote, so a single intact one prevails.
+            unreadable |= own_xattrs::check(object, name, value).is_err();
             match name {
                 INFO_XATTR => info = Bytes::copy_from_slice(value),
                 name => xattrs = pair(xattrs, name, value),

@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Requests without comparable replies, one after the other, after which the scrub ends. Silence counts for more.
 const TRIES_MAX: u32 = 200;
 const TRIES_OF_SILENCE: u32 = 20;
-/// After a scrub that could not be done, doubled with each one that follows.
+/// After a scrub that could not be done or a repair that did not help, doubled with each one that follows.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// The pause before a request is repeated.
@@ -89,8 +89,10 @@ pub struct Scrubber {
     last_number: u32,
     /// The PGs that are to be scrubbed even if that is not due.
     queue: BTreeMap<PgId, ScrubLevel>,
-    /// After a scrub that could not be done: when the next one may start, and how long that pause is.
+    /// After a failed scrub or repair: when the next scrub may start, and how long that pause is.
     pauses: BTreeMap<PgId, (Instant, Duration)>,
+    /// The errors for which each PG was last repaired, until a scrub finds another number.
+    repaired: BTreeMap<PgId, u64>,
     /// What the last scrub of each PG has found, until the interval ends.
     findings: BTreeMap<PgId, Findings>,
 }
@@ -152,7 +154,7 @@ impl Scrubber {
     pub fn order(&mut self, pgs: &Pgs, order: &ScrubOrder) {
         let is_meant = |id: &PgId| order.pgs.is_empty() || order.pgs.contains(id);
         for (id, slot) in pgs.iter().filter(|(id, slot)| slot.is_primary() && is_meant(id)) {
-            self.pauses.remove(id);
+            self.forget(*id);
             // A light one would forget what only a deep one sees.
             let is_deep = order.deep || slot.record().deep_errors > 0;
             let level = if is_deep { ScrubLevel::Deep } else { ScrubLevel::Light };
@@ -235,13 +237,17 @@ impl Scrubber {
     /// Abandons a scrub that cannot continue, and that a restart would not help.
     pub fn drop_scrub(&mut self, cx: &mut PgContext<'_>) {
         let Some(scrub) = self.take_scrub(cx.out) else { return };
-        let last = self.pauses.get(&scrub.pg).map_or(Duration::ZERO, |(_, pause)| *pause);
-        let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.pauses.insert(scrub.pg, (cx.now.mono + pause, pause));
+        self.pause(scrub.pg, cx.now.mono);
         if scrub.is_ordered {
             self.request(scrub.pg, scrub.level);
         }
         cx.report_soon();
+    }
+
+    fn pause(&mut self, pg: PgId, now: Instant) {
+        let last = self.pauses.get(&pg).map_or(Duration::ZERO, |(_, pause)| *pause);
+        let pause = (last * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.pauses.insert(pg, (now + pause, pause));
     }
 
     /// Stops a scrub whose PG has changed since it began. It restarts when all replicas are present.
@@ -376,9 +382,13 @@ impl Scrubber {
         repaired: u64,
     ) {
         cx.pg.count_repaired(repaired);
+        let has_deep_errors =
+            self.scrub.as_ref().is_some_and(|scrub| scrub.findings.errors().1 > 0);
         match errors {
             _ if !self.is_scrubbing(cx.pg.id(), number) => {}
             Some(errors) => self.end_scrub(cx, errors),
+            // The back end may need one of those objects, so their repair cannot wait for it. The next scrub is deep.
+            None if has_deep_errors => self.end_scrub(cx, 0),
             None => self.drop_scrub(cx),
         }
     }
@@ -386,12 +396,17 @@ impl Scrubber {
     /// Everything has been compared. `backend_errors` were found by the back end, and not repaired.
     fn end_scrub(&mut self, cx: &mut PgContext<'_>, backend_errors: u64) {
         let Some(scrub) = self.take_scrub(cx.out) else { return };
-        self.pauses.remove(&scrub.pg);
         let (all, deep) = scrub.findings.errors();
+        let is_unrepaired = self.repaired.get(&scrub.pg) == Some(&all);
+        if !is_unrepaired {
+            self.forget(scrub.pg);
+        }
         let now = (cx.pg.log().head(), cx.now.wall);
         let mut record = *cx.pg.record();
         record.light = now;
         record.light_errors = all - deep;
+        // A light scrub finds copies whose xattrs are unreadable, but cannot tell that other deep errors are gone.
+        record.deep_errors = record.deep_errors.max(deep);
         if scrub.level >= ScrubLevel::Deep {
             record.deep = now;
             record.deep_errors = deep + backend_errors;
@@ -404,6 +419,11 @@ impl Scrubber {
         let is_ordered = scrub.level == ScrubLevel::Repair;
         if all > 0 && (is_ordered || may_repair) {
             cx.defer_scrub(ScrubAction::RepairFindings { is_ordered });
+            self.repaired.insert(scrub.pg, all);
+            // A scrub follows each repair, so damage that no replica can repair would keep the PG scrubbing.
+            if is_unrepaired {
+                self.pause(scrub.pg, cx.now.mono);
+            }
         }
     }
 
@@ -435,9 +455,10 @@ impl Scrubber {
         self.findings.remove(&pg);
     }
 
-    /// Forgets a PG that this OSD has removed.
+    /// Forgets the failed scrubs and repairs of a PG.
     pub fn forget(&mut self, pg: PgId) {
         self.pauses.remove(&pg);
+        self.repaired.remove(&pg);
     }
 }
 

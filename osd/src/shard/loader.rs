@@ -159,7 +159,15 @@ impl Loader {
                 return None;
             }
             Ok(Loaded::Whole { pg, record, is_indexed }) => {
-                let stored = record.and_then(|record| Record::from_slice(&record).ok());
+                let stored = record.map(|record| {
+                    Record::from_slice(&record).unwrap_or_else(|error| {
+                        out.push(Out::Alarm(format!(
+                            "pg {id}: its scrub record cannot be decoded: {error}"
+                        )));
+                        // It may have had errors. This one makes a deep scrub due, unless a replica has a better one.
+                        Record::default()
+                    })
+                });
                 // A PG that was never scrubbed becomes due from now on.
                 let record = stored.unwrap_or(Record::new(now.wall));
                 let mut slot = PgSlot::new(*pg, record, now.wall);

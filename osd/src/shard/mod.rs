@@ -514,6 +514,9 @@ impl Shard {
             let is_probe = matches!(target, ReadTarget::Probe(_));
             self.shared.store.note_lost_page(error, object, is_probe, out);
         }
+        if let Err(ReadError::Undecodable(what)) = &result {
+            self.shared.hints.add_suspect(&mut self.shared.store, &what.object);
+        }
         if let (ReadTarget::Probe(number), Ok(())) = (&target, &result) {
             // It may have left the cache again by the next tick.
             self.shared.store.lost.retain(|page| page.number() != *number);

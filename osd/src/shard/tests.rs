@@ -19,6 +19,7 @@ mod sharing;
 mod snaps;
 mod split;
 mod surplus;
+mod undecodable;
 mod unfound;
 mod unreadable;
 mod usage;

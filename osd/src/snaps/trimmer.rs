@@ -14,7 +14,7 @@ use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::map_flags;
 use maps::snaps::SnapSet;
-use seastore::{Miss, ReadError};
+use seastore::{Corrupt, Miss, ReadError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
@@ -87,6 +87,12 @@ async fn run(io: Io, pg: PgId) {
             Err(Stop::Unreadable(error)) if !std::mem::replace(&mut is_logged, true) => {
                 let text = format!("pg {pg} cannot be searched for clones: {error}");
                 io.with(|cx| cx.alarm(text)).await;
+                // A long list of clones lies in data blocks. Its scrub repairs it, or raises a health check.
+                if let ReadError::Io { object, .. } | ReadError::Corrupt(Corrupt { object, .. }) =
+                    error
+                {
+                    io.with(move |cx| cx.hints.add_suspect(cx.store, &object)).await;
+                }
             }
             Err(_) => {}
         }
@@ -173,7 +179,8 @@ impl Pass {
             self.io.take_turn(Class::Removal, started.max(1) * OBJECT_BYTES).await;
             let range = objects.clone();
             let step = self.io.look_up_in(self.pg, move |cx| start_trims(cx, &range));
-            let Started { trims, next } = step.await?.ok_or(Stop::Later)?;
+            let Started { trims, next, has_skipped } = step.await?.ok_or(Stop::Later)?;
+            is_whole &= !has_skipped;
             started = trims.len() as u64;
             let mut is_partial = false;
             for trim in trims {
@@ -202,6 +209,8 @@ struct Started {
     trims: Vec<Pending>,
     /// Where the search continues, unless it has ended.
     next: Option<HObject>,
+    /// The clones of an object are not known until it is repaired.
+    has_skipped: bool,
 }
 
 /// Starts to trim those of the first objects in a range that need it. Returns `None` if the PG may not trim now.
@@ -209,8 +218,18 @@ fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Optio
     let Some(removed) = trimmable(cx) else { return Ok(None) };
     let found = cx.store.list(&objects.start, &objects.end, STEP_OBJECTS)?;
     let mut heads: Vec<(HObject, Vec<u64>)> = Vec::new();
+    let mut has_skipped = false;
     for object in found.iter().filter(|object| !object.name.is_empty()) {
-        if !clone_index::snaps_of(cx.store, object)?.iter().any(|snap| removed.contains(*snap)) {
+        let snaps = match clone_index::snaps_of(cx.store, object) {
+            Err(miss) if miss.undecodable().is_some() => {
+                cx.hints.add_suspect(cx.store, object);
+                heads.pop_if(|(head, _)| *head == **object);
+                has_skipped = true;
+                continue;
+            }
+            snaps => snaps?,
+        };
+        if !snaps.iter().any(|snap| removed.contains(*snap)) {
             continue;
         }
         // The clones of one object follow each other, and the head is behind them.
@@ -228,7 +247,7 @@ fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Optio
         cx.pass_on(Box::new(ClientOp::to_trim(cx.pg.id(), head, trim, cx.now.mono)), Next::Admit);
         pending
     };
-    Ok(Some(Started { trims: heads.into_iter().map(start).collect(), next }))
+    Ok(Some(Started { trims: heads.into_iter().map(start).collect(), next, has_skipped }))
 }
 
 /// The first name after `last` that may need trimming. It skips the clones whose IDs have not been removed, because their

@@ -61,7 +61,7 @@ fn frame_len(bytes: &[u8], magic: u16) -> Result<u64, Fail> {
 }
 
 impl Ring {
-    /// EEXIST if the object is a queue already.
+    /// EEXIST if the object is a queue already, and EIO if it is one whose head is damaged.
     pub fn create(
         object: &mut Call<'_>,
         capacity: u64,
@@ -70,6 +70,9 @@ impl Ring {
     ) -> Answer {
         match Self::open(object) {
             Ok(_) => return Err(errno::EEXIST.into()),
+            Err(INVALID) if object.read(0, 2)? == HEAD_MAGIC.to_vec() => {
+                return Err(errno::EIO.into());
+            }
             Err(INVALID) => {}
             Err(other) => return Err(other),
         }

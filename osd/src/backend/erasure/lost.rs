@@ -11,7 +11,7 @@ use crate::map::View;
 use crate::ops::clones::{CLONES_XATTR, Clones, Ranges};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::usage::{self, Usage, UsageChange};
-use crate::ops::{Change, ObjectInfo};
+use crate::ops::{Change, ObjectInfo, own_xattrs};
 use crate::pg::MapView;
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
@@ -20,7 +20,7 @@ use messenger::messages::peer::chunks::StripeId;
 use seastore::{Miss, ObjectName};
 use std::cell::RefCell;
 use std::rc::Rc;
-use types::{Decode, Encode, HObject, OsdId};
+use types::{Encode, HObject, OsdId};
 
 /// The OSDs that are down and have not been declared lost. Nothing records where chunks used to be,
 /// so any of them may have the missing ones.
@@ -79,8 +79,7 @@ fn remove_next(
 fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(), Miss> {
     let prior = info_of(cx, object)?.unwrap_or_default().version;
     let before = usage::of_stored(cx.store, object)?;
-    let clones =
-        cx.store.xattr(object, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
+    let clones = own_xattrs::read::<Clones>(cx.store, object)?;
     let cx = &mut primary.resolve(cx).expect("a PG with a settled object serves");
     let version = cx.pg.next_version();
     let (mut kind, mut changes, mut after) =

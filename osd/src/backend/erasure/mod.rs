@@ -150,8 +150,8 @@ impl Backend for Erasure {
     fn load(&self, cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
         match Layout::load(cx.store, &op.request.object, self.tuning.stripe_bytes) {
             Ok(layout) => op.layout = Some(Box::new(layout)),
-            Err(error) => {
-                write::on_layout_error(cx, op, error);
+            Err(miss) => {
+                write::await_layout(cx, op, miss);
                 return None;
             }
         }

@@ -87,7 +87,11 @@ pub fn on_write(cx: &PgContext<'_>, primary: &Rc<Primary>, object: &HObject, byt
 /// A survey has reached `object`, which is queued if it has ripe stripes.
 pub fn on_surveyed(cx: &Context<'_>, primary: &Rc<Primary>, object: &HObject) -> Result<(), Miss> {
     let pressure = primary.pressure.get();
-    let ripe = ripe_stripes(cx, primary, (object, 0..u32::MAX), pressure)?;
+    let ripe = match ripe_stripes(cx, primary, (object, 0..u32::MAX), pressure) {
+        // An object that cannot be folded must not keep the survey from rebuilding chunks.
+        Err(miss) if miss.undecodable().is_some() => return Ok(()),
+        ripe => ripe?,
+    };
     if !ripe.is_empty() {
         let bytes: u64 = ripe.iter().map(|stripe| stripe.excess_bytes).sum();
         let added = bytes.saturating_sub(primary.policy.borrow().backlog.bytes_of(object));

@@ -18,8 +18,8 @@ use super::write::Staged;
 use crate::context::task::{Io, join};
 use crate::context::{Context, PgContext, PgSlot};
 use crate::ops::ObjectInfo;
-use crate::ops::info::INFO_XATTR;
-use crate::ops::layout::{Layout, LayoutError, Stripe};
+use crate::ops::layout::{Layout, Stripe};
+use crate::ops::own_xattrs;
 
 use bytes::Bytes;
 use kermes_erasure::Code;
@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{Decode, Epoch, HObject, OsdId, PgId};
+use types::{Epoch, HObject, OsdId, PgId};
 
 /// Between two looks at a condition that no event announces, and that mostly holds soon.
 pub const POLL: Duration = Duration::from_millis(20);
@@ -114,7 +114,7 @@ pub fn encoded(object: &HObject, stripe: &Stripe) -> Encoded {
 }
 
 pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>, Miss> {
-    Ok(cx.store.xattr(object, INFO_XATTR)?.and_then(|bytes| ObjectInfo::from_slice(bytes).ok()))
+    own_xattrs::read(cx.store, object)
 }
 
 /// Whether the store shows the objects with this hash as the head of the log has them.
@@ -283,8 +283,8 @@ impl Primary {
                 self.layout_work.update(|work| work.wrapping_add(1 + layout.stripes().len()));
                 Ok(Some(layout))
             }
-            Err(LayoutError::Undecodable(_)) => Ok(None),
-            Err(LayoutError::Miss(miss)) => Err(miss),
+            Err(miss) if miss.undecodable().is_some() => Ok(None),
+            Err(miss) => Err(miss),
         }
     }
 

@@ -8,14 +8,15 @@ use super::pressure::Pressure;
 use super::primary::{Primary, info_of};
 use super::stripe::Encoded;
 use crate::context::Context;
-use crate::ops::clones::{CLONES_XATTR, Clones, OVERLAP_XATTR};
+use crate::ops::clones::Clones;
 use crate::ops::layout::{BLOCK, Layout};
+use crate::ops::own_xattrs;
 use kermes_erasure::Code;
 use maps::snaps::SnapSet as ByteRanges;
 use messenger::messages::peer::chunks::StripeId;
 use seastore::Miss;
 use std::ops::Range;
-use types::{Decode, Epoch, HObject, SnapId};
+use types::{Epoch, HObject, SnapId};
 
 /// Without pressure, a stripe whose old chunks may be kept is ripe at this fraction: one half.
 const RIPE_DIVISOR_IF_KEPT: u64 = 2;
@@ -142,15 +143,14 @@ fn siblings_of(
     object: &HObject,
 ) -> Result<Vec<Sibling>, Miss> {
     let at = |snap| HObject { snap, ..object.clone() };
-    let stored = cx.store.xattr(&at(SnapId::HEAD), CLONES_XATTR)?;
-    let clones = stored.and_then(|bytes| Clones::from_slice(bytes).ok()).unwrap_or_default();
+    let clones: Clones = own_xattrs::read(cx.store, &at(SnapId::HEAD))?.unwrap_or_default();
     let clones = Vec::from_iter(clones.iter());
     let snaps = Vec::from_iter(clones.iter().map(|clone| SnapId(clone.id)).chain([SnapId::HEAD]));
     let own = snaps.iter().position(|snap| *snap == object.snap);
     let sibling = |(other, snap): (usize, &SnapId)| {
         let older = own.filter(|own| own.abs_diff(other) == 1).map(|own| own.min(other));
         let overlap = |older: usize| {
-            clones[older].overlap(|| cx.store.xattr(&at(snaps[older + 1]), OVERLAP_XATTR))
+            clones[older].overlap(|| own_xattrs::read(cx.store, &at(snaps[older + 1])))
         };
         let overlap = older.map(overlap).transpose()?.unwrap_or_default();
         Ok(Sibling { layout: primary.layout(cx, &at(*snap))?, overlap })

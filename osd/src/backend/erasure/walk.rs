@@ -3,7 +3,7 @@
 //! Stripes pass between such objects, and writes continue between the steps. So an object that the log names meanwhile is
 //! visited again. When the walk ends, it has seen every object as the head of the log has it.
 
-use crate::ops::layout::{Layout, LayoutError};
+use crate::ops::layout::Layout;
 use crate::pg::bound_after;
 use crate::pg::log::PgLog;
 use messenger::messages::peer::chunks::Tag;
@@ -98,11 +98,11 @@ impl Search {
                     layout.stripes().iter().for_each(|stripe| _ = self.unnamed.remove(&stripe.tag));
                     Ok(1 + layout.stripes().len())
                 }
-                Err(LayoutError::Undecodable(_)) => {
+                Err(miss) if miss.undecodable().is_some() => {
                     self.unnamed.clear();
                     Ok(1)
                 }
-                Err(LayoutError::Miss(miss)) => Err(miss),
+                Err(miss) => Err(miss),
             }
         })
     }

@@ -11,11 +11,12 @@ use super::{garbage, policy, ripeness};
 use crate::client_op::{ClientOp, Origin};
 use crate::context::task::join;
 use crate::context::{Context, Next, PgContext};
-use crate::ops::layout::{Layout, LayoutError, Stripe, replaced_by};
+use crate::ops::layout::{Layout, Stripe, replaced_by};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution, errno};
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{Purpose, Reply, StripeId};
+use seastore::Miss;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{HObject, ReqId};
@@ -114,13 +115,13 @@ impl Aftermath {
 }
 
 enum Refusal {
-    Layout(LayoutError),
+    Layout(Miss),
     TooFragmented,
 }
 
-impl From<LayoutError> for Refusal {
-    fn from(error: LayoutError) -> Self {
-        Self::Layout(error)
+impl From<Miss> for Refusal {
+    fn from(miss: Miss) -> Self {
+        Self::Layout(miss)
     }
 }
 
@@ -148,24 +149,16 @@ pub fn prepare(
             plan.replicated.account(cx, primary, &op, &mut execution);
             return Some((op, execution));
         }
-        Err(Refusal::Layout(error)) => on_layout_error(cx, op, error),
+        Err(Refusal::Layout(miss)) => await_layout(cx, op, miss),
         Err(Refusal::TooFragmented) => cx.reply(op, errno::EFBIG),
     }
     None
 }
 
 /// A layout that `op` needs is not at hand. The request runs again when it is, or fails.
-pub fn on_layout_error(cx: &mut PgContext<'_>, op: Box<ClientOp>, error: LayoutError) {
-    match error {
-        LayoutError::Miss(miss) => {
-            cx.hold(&op);
-            cx.pass_on(op, Next::AwaitMetadata(miss));
-        }
-        LayoutError::Undecodable(error) => {
-            cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
-            cx.reply(op, errno::EIO);
-        }
-    }
+pub fn await_layout(cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: Miss) {
+    cx.hold(&op);
+    cx.pass_on(op, Next::AwaitMetadata(miss));
 }
 
 /// Adds the new layout to the changes of `execution`, and the old one to its usage.

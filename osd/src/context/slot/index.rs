@@ -2,11 +2,11 @@
 
 use crate::context::PgContext;
 use crate::inventory::clone_index::{self, IndexKey};
-use crate::ops::clones::CLONES_XATTR;
+use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::pg::log::{Entry, EntryKind};
 use bytes::Bytes;
 use seastore::TxnOp;
-use types::{EVersion, HObject, ReqId, SnapId};
+use types::{Decode, EVersion, HObject, ReqId, SnapId};
 
 /// The value that a transaction gives to the list of clones of its object.
 fn clones_set_by(ops: &[TxnOp]) -> Option<&Bytes> {
@@ -14,6 +14,11 @@ fn clones_set_by(ops: &[TxnOp]) -> Option<&Bytes> {
         TxnOp::SetXattr { name, value, .. } if name == CLONES_XATTR => Some(value),
         _ => None,
     })
+}
+
+/// A list that cannot be decoded gets its keys when it is repaired.
+fn decode(clones: &[u8]) -> Clones {
+    Clones::from_slice(clones).unwrap_or_default()
 }
 
 fn creates_clone(entry: &Entry) -> bool {
@@ -29,7 +34,7 @@ impl PgContext<'_> {
             // A head gets a new clone only with the entry that follows the clone's.
             SnapId::HEAD => match clones_set_by(ops) {
                 Some(clones) if may_create_clone(version - 1) => {
-                    clone_index::newest_snaps_in(clones)
+                    clone_index::newest_snaps_in(&decode(clones))
                 }
                 _ => return,
             },
@@ -42,7 +47,7 @@ impl PgContext<'_> {
     /// Completes a transaction that stores a part of `object` which another OSD has sent.
     pub fn index_received(&mut self, object: &HObject, is_first: bool, ops: &mut Vec<TxnOp>) {
         let mut snaps =
-            clones_set_by(ops).map_or(Vec::new(), |clones| clone_index::snaps_in(clones));
+            clones_set_by(ops).map_or(Vec::new(), |clones| clone_index::snaps_in(&decode(clones)));
         if !snaps.is_empty() {
             // The keys of the old contents are there already, and each lies on a page of its own.
             let indexed = clone_index::snaps_of(self.store, object).unwrap_or_default();

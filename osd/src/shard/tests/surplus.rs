@@ -38,3 +38,24 @@ fn only_what_is_newer_than_the_list_stays_beside_it() {
     let left = left.map(|name| w.shard.store().exists(&named(name)).unwrap());
     assert_eq!(left, [true, false, false, true]);
 }
+
+#[test]
+fn the_log_decides_about_an_object_whose_info_cannot_be_decoded() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(activate(&[entry(3, 1)]));
+    ["x", "removed"]
+        .into_iter()
+        .for_each(|name| w.set_stored(&named(name), INFO_XATTR, "?".into()));
+    let page = Page {
+        after: HObject::lower_bound(PG.pool, PG.seed),
+        objects: Vec::new(),
+        done: true,
+        as_of: 0,
+    };
+    w.with(NOW, |_, cx| cx.with_pg(PG, |cx| crate::recovery::scan::remove_surplus(cx, page)));
+    w.settle();
+    assert_eq!(
+        ["x", "removed"].map(|name| w.shard.store().exists(&named(name))),
+        [Ok(true), Ok(false)]
+    );
+}
