@@ -170,6 +170,12 @@ impl Watched {
         })
     }
 
+    fn take_listener(&mut self, index: &mut Index, id: &WatcherId) -> Option<Listener> {
+        let listener = self.listeners.remove(id)?;
+        index.remove_listener(&self.object, &listener);
+        Some(listener)
+    }
+
     fn change_listener(
         &mut self,
         index: &mut Index,
@@ -252,10 +258,11 @@ impl Watches {
                     }));
                 }
             }
-            WatchEvent::Left(ids) => ids.iter().for_each(|id| _ = self.remove(watched, id, out)),
+            WatchEvent::Left(ids) => ids.iter().for_each(|id| self.remove(watched, id, out)),
             WatchEvent::Deleted => {
                 out.extend(watched.listeners.values().filter_map(Listener::goodbye));
-                for id in Vec::from_iter(watched.listeners.keys().copied()) {
+                let awaited = watched.notifications.values().flat_map(|it| &it.silent);
+                for id in BTreeSet::from_iter(watched.listeners.keys().chain(awaited).copied()) {
                     self.remove(watched, &id, out);
                 }
             }
@@ -295,19 +302,12 @@ impl Watches {
     }
 
     /// Removes a watcher, and ends the notifications that waited only for it.
-    fn remove(
-        &mut self,
-        watched: &mut Watched,
-        id: &WatcherId,
-        out: &mut Vec<WatchMessage>,
-    ) -> Option<Listener> {
-        let listener = watched.listeners.remove(id)?;
-        self.index.remove_listener(&watched.object, &listener);
+    fn remove(&mut self, watched: &mut Watched, id: &WatcherId, out: &mut Vec<WatchMessage>) {
+        watched.take_listener(&mut self.index, id);
         let ended = watched.notifications.iter_mut().filter_map(|(number, notification)| {
             (notification.silent.remove(id) && notification.silent.is_empty()).then_some(*number)
         });
         Vec::from_iter(ended).into_iter().for_each(|number| self.finish(watched, number, out));
-        Some(listener)
     }
 
     /// Ends a notification, and sends the result to its client.
@@ -373,7 +373,10 @@ impl Watches {
             self.with(object, |this, watched| match timer {
                 Timer::Notification(id) => this.finish(watched, id, out),
                 Timer::Watcher(id) => {
-                    let Some(listener) = this.remove(watched, &id, out) else { return };
+                    // Notifications wait until its removal is durable. Until then it may return, and would not know of a gap.
+                    let Some(listener) = watched.take_listener(&mut this.index, &id) else {
+                        return;
+                    };
                     out.extend(listener.goodbye());
                     gone.entry(watched.object.clone()).or_default().push(listener.watcher);
                 }

@@ -172,6 +172,24 @@ fn nothing_waits_for_a_watcher_that_has_left() {
 }
 
 #[test]
+fn a_notification_waits_for_an_expired_watcher_until_it_is_removed() {
+    let left = WatchEvent::Left(vec![watcher(1).id()]);
+    let (resent, complete) = ((1, NOTIFY, 0), (9, COMPLETE, 0));
+    for (event, heard) in
+        [(connected(1), resent), (left, complete), (WatchEvent::Deleted, complete)]
+    {
+        let mut w = World::new();
+        w.send(9, WatchEvent::Known(EVersion::default(), vec![watcher(1)]));
+        w.pass(TIMEOUT - SECOND);
+        w.send(9, notify(1));
+        assert_eq!(w.pass(SECOND), [1]);
+        assert_eq!(w.heard(), []);
+        w.send(1, event);
+        assert_eq!(w.heard(), [heard]);
+    }
+}
+
+#[test]
 fn a_blocklisted_watcher_is_gone_at_once() {
     let mut w = World::new();
     w.send(1, connected(1));
