@@ -102,6 +102,10 @@ pub fn execute(
     };
     let end = lister.end();
     if !from.max && from >= end {
+        // Clients resend a request to its old PG after a split, and choose the PG of the next one by the cursor.
+        if with_nspace && from.pool == end.pool {
+            return Ok(OpOutcome { rval: 0, output: page(&from, &[], with_nspace) });
+        }
         return fail(errno::EINVAL);
     }
     let wanted = u64::from_le_bytes(op.args[..8].try_into().expect("8 bytes of 28"));
@@ -138,11 +142,17 @@ pub fn execute(
         next = Some(last);
     }
     let exhausted = next.is_none();
+    let next = next.unwrap_or(if with_nspace { end } else { HObject::max() });
+    Ok(OpOutcome { rval: exhausted as i32, output: page(&next, &entries, with_nspace) })
+}
+
+/// Encodes a reply whose cursor is `next`.
+fn page(next: &HObject, entries: &[HObject], with_nspace: bool) -> Vec<Piece> {
     let mut out = Vec::new();
     versioned(&mut out, 1, 1, |out| {
-        next.unwrap_or(if with_nspace { end } else { HObject::max() }).encode(out);
+        next.encode(out);
         (entries.len() as u32).encode(out);
-        for entry in &entries {
+        for entry in entries {
             if with_nspace {
                 entry.nspace.encode(out);
             }
@@ -150,7 +160,7 @@ pub fn execute(
             entry.key.encode(out);
         }
     });
-    Ok(OpOutcome { rval: exhausted as i32, output: vec![Piece::Bytes(out.into())] })
+    vec![Piece::Bytes(out.into())]
 }
 
 #[cfg(test)]
@@ -280,12 +290,23 @@ mod tests {
     }
 
     #[test]
+    fn a_cursor_that_a_split_has_moved_to_another_pg_is_returned() {
+        let objects = Objects(BTreeSet::new());
+        let cursor = HObject::lower_bound(objects.end().pool, 5);
+        let outcome =
+            execute(&Op::pgnls(10, 1, &cursor), "", &objects, &Limits::default()).unwrap();
+        assert_eq!(outcome.rval, 0);
+        let page = reply(&outcome);
+        assert_eq!((page.next, page.entries.len()), (cursor, 0));
+    }
+
+    #[test]
     fn cursors_from_elsewhere_are_refused() {
         let objects = Objects(BTreeSet::new());
         let run = |cursor: &HObject| {
             execute(&Op::pgnls(10, 1, cursor), "", &objects, &Limits::default()).unwrap()
         };
-        assert_eq!(run(&HObject::lower_bound(PoolId(2), 5)).rval, errno::EINVAL);
+        assert_eq!(run(&HObject::lower_bound(PoolId(3), 5)).rval, errno::EINVAL);
         assert_eq!(run(&HObject::max()).rval, 1);
         let mut garbled = Op::pgnls(10, 1, &HObject::min());
         garbled.input = garbled.input.slice(..20);
