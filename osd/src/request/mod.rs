@@ -305,6 +305,9 @@ impl Requests {
 
     /// Lists a PG for a client. `findings` are those of its last scrub.
     pub fn list(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, findings: Option<&Findings>) {
+        if !has_lease(cx) {
+            return cx.pg.await_lease(op);
+        }
         if let Err((op, miss)) = listing::run(cx, op, findings) {
             self.reads.await_metadata(cx, op, &miss, Goal::List);
         }
@@ -357,7 +360,10 @@ impl Requests {
     pub fn on_lease(cx: &mut Context<'_>) {
         let reads: Vec<_> =
             cx.pgs.values_mut().flat_map(|slot| slot.take_lease_waiters()).collect();
-        reads.into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
+        for op in reads {
+            let next = if op.is_pg_op() { Next::Admit } else { Next::RunHeld };
+            cx.pass_on(op, next);
+        }
     }
 
     /// Runs the requests that waited for recovery targets: those of one placement hash, or all.

@@ -160,13 +160,15 @@ fn a_primary_reads_only_while_its_members_confirm_it() {
     w.told(Body::Activated);
     assert!(w.shard.shared.pgs[&PG].is_active());
     w.send(1, "x", Op::stat());
+    w.send(2, "", Op::pgnls(10, 0, &HObject::min()));
+    w.settle();
     assert_eq!(w.results(), []);
     w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
     let (mut out, view) = (Vec::new(), w.view.clone());
     w.shard.on_lease(NOW, &view, &mut out);
     w.take(out);
     w.settle();
-    assert_eq!(w.results(), [(1, -2)]);
+    assert_eq!(w.results(), [(1, -2), (2, 1)]);
 }
 
 #[test]

@@ -190,9 +190,11 @@ impl PgSlot {
         &mut self.interval.blocked
     }
 
-    /// Keeps a read, and holds its object, until the lease is extended.
+    /// Keeps a read or a listing until the lease is extended. A read holds its object.
     pub fn await_lease(&mut self, op: Box<ClientOp>) {
-        self.interval.queues.hold(op.hash);
+        if !op.is_pg_op() {
+            self.interval.queues.hold(op.hash);
+        }
         self.interval.no_lease.push_back(op);
     }
     pub fn take_lease_waiters(&mut self) -> VecDeque<Box<ClientOp>> {
