@@ -375,8 +375,9 @@ impl OsdNode {
         self.shards.iter_mut().for_each(|shard| shard.tune_backends(tuning));
     }
     /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
-    pub fn use_previous_features(&mut self) {
-        self.withhold_features(leader::NEW_FEATURES);
+    /// It still has those in `kept`.
+    pub fn use_previous_features(&mut self, kept: u64) {
+        self.withhold_features(leader::NEW_FEATURES & !kept);
     }
     /// For the simulator: boots without these features.
     pub fn withhold_features(&mut self, features: u64) {

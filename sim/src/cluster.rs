@@ -17,8 +17,9 @@ use maps::replication::osd_without_feature;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthMethod, AuthName, EntityAuth};
+use messenger::messages::internal::ERASURE_CODING;
 use messenger::table::Limits;
-use objecter::ClientConfig;
+use objecter::{ClientConfig, ClientNode};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -92,6 +93,8 @@ pub(crate) struct Cluster {
     pub(crate) refusals: Option<Chance>,
     cache_bytes: usize,
     cores_max: u16,
+    core_lag: Duration,
+    has_cephs_clients: bool,
     /// Clients look for the cores of OSDs.
     to_cores: bool,
     pub hops: SharedHops,
@@ -235,6 +238,8 @@ impl Cluster {
             refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
+            core_lag: plan.core_lag,
+            has_cephs_clients: plan.has_cephs_clients,
             to_cores: plan.to_cores,
             hops: SharedHops::default(),
             admin_key,
@@ -348,7 +353,7 @@ impl Cluster {
             node.withhold_features(self.withheld_features);
             node.refuse_transaction(refused);
             if is_old {
-                node.use_previous_features();
+                node.use_previous_features(self.erasure.map_or(0, |_| ERASURE_CODING));
             }
             node
         };
@@ -360,7 +365,7 @@ impl Cluster {
         }
         let nodes = (0..cores).map(|core| node(core, chance.seed())).collect();
         let chance = Chance::new(chance.word());
-        self.world.start(host, Cores::new(nodes, &ports, chance, self.hops.clone()));
+        self.world.start(host, Cores::new(nodes, &ports, self.core_lag, chance, self.hops.clone()));
     }
 
     pub(crate) fn client_config(&self, name: &str) -> ClientConfig {
@@ -373,6 +378,15 @@ impl Cluster {
             connect_timeout: Duration::from_secs(300),
             to_cores: self.to_cores,
         }
+    }
+
+    /// Returns a client of ours, or one that follows Ceph's rules if the plan has such.
+    pub(crate) fn new_client(&mut self, name: &str, seed: [u8; 32]) -> ClientNode {
+        if !self.has_cephs_clients || self.world.chance.once_in(2) {
+            return ClientNode::new(self.client_config(name), seed);
+        }
+        self.world.note(self.mons[0].host, LogLevel::Info, &format!("{name} follows Ceph's rules"));
+        ClientNode::like_ceph(self.client_config(name), seed)
     }
 
     pub(crate) fn add_operator(&mut self, plan: &Plan) -> SharedReport {
@@ -393,6 +407,12 @@ impl Cluster {
     pub(crate) fn add_node<N: types::node::Node + 'static>(&mut self, name: &str, node: N) {
         let host = self.world.add_host(name, Disk::new(0), None);
         self.world.start(host, node);
+    }
+
+    /// As [`Cluster::add_node`], for a client that partitions and stalls may hit.
+    pub(crate) fn add_client_node<N: types::node::Node + 'static>(&mut self, name: &str, node: N) {
+        self.clients.push(ProcessId(self.world.hosts.len() as u32));
+        self.add_node(name, node);
     }
 
     /// What a power cut now would leave on the OSDs' disks.
@@ -488,9 +508,9 @@ impl Cluster {
         let name = format!("client.{id}");
         let host = self.world.add_host(&name, Disk::new(0), None);
         self.clients.push(host);
-        let chance = Chance::new(self.world.chance.word());
-        let config = self.client_config(&name);
-        let node = Workload::new(id, config, POOL, habits, until, history.clone(), chance);
+        let mut chance = Chance::new(self.world.chance.word());
+        let client = self.new_client(&name, chance.seed());
+        let node = Workload::new(id, client, POOL, habits, until, history.clone(), chance);
         self.world.start(host, node);
     }
 

@@ -1,6 +1,8 @@
 //! An OSD of several cores as one process. Each core's node is driven alone; what they say to each
 //! other arrives later than what comes from outside at the same time, in order for each pair of cores
 //! and in any order else.
+//!
+//! Cores lag each other in virtual time: some hops are late, and a core may stand still while the others go on.
 
 use crate::chance::Chance;
 use osd::{OsdHop, OsdNode};
@@ -8,11 +10,16 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 use types::node::{ConnId, CoreId, Effect, Input, IoId, Node};
 use types::time::{Instant, Now};
 
 /// A core's requests to the device are below this; its number stands above.
 const IO_BITS: u32 = 58;
+
+/// Where cores lag, one in this many hops is late, and after one in this many turns a core stands still.
+const LATE_HOP_ONE_IN: u64 = 4;
+const STALL_ONE_IN: u64 = 64;
 
 /// What hopped to another core, in all OSDs of a world.
 #[derive(Debug, Default)]
@@ -24,14 +31,32 @@ pub struct Hops {
 }
 pub type SharedHops = Rc<Hops>;
 
+/// The thread that drives one core.
+#[derive(Default)]
+struct Thread {
+    stalled_until: Instant,
+    /// The inputs that have arrived while it stood still.
+    backlog: VecDeque<Input<OsdHop>>,
+    /// Its node has had an input since the end of its last turn.
+    is_in_turn: bool,
+}
+
+struct Hop {
+    due: Instant,
+    msg: OsdHop,
+}
+
 pub struct Cores {
     nodes: Vec<OsdNode>,
+    threads: Vec<Thread>,
+    /// The longest delay of a hop or a turn.
+    lag: Duration,
     /// Where one core alone listens.
     ports: BTreeMap<SocketAddr, usize>,
     /// By accepted connection.
     accepted: BTreeMap<ConnId, usize>,
     /// Messages under way, by sender and receiver.
-    hops: BTreeMap<(CoreId, CoreId), VecDeque<OsdHop>>,
+    hops: BTreeMap<(CoreId, CoreId), VecDeque<Hop>>,
     chance: Chance,
     counts: SharedHops,
     fx: Vec<Effect<OsdHop>>,
@@ -48,12 +73,27 @@ impl Cores {
     pub fn new(
         nodes: Vec<OsdNode>,
         ports: &[SocketAddr],
+        lag: Duration,
         chance: Chance,
         counts: SharedHops,
     ) -> Self {
         let ports = ports.iter().enumerate().map(|(core, addr)| (*addr, core)).collect();
         let (accepted, hops) = Default::default();
-        Self { nodes, ports, accepted, hops, chance, counts, fx: Vec::new() }
+        let threads = nodes.iter().map(|_| Thread::default()).collect();
+        Self { nodes, threads, lag, ports, accepted, hops, chance, counts, fx: Vec::new() }
+    }
+
+    /// Has one core stand still, and returns its number.
+    pub fn stall_one(&mut self, until: Instant) -> usize {
+        let core = self.chance.within(0..self.nodes.len() as u64) as usize;
+        let thread = &mut self.threads[core];
+        thread.stalled_until = thread.stalled_until.max(until);
+        core
+    }
+
+    fn draw_lag(&mut self, one_in: u64) -> Option<Duration> {
+        let lags = !self.lag.is_zero() && self.chance.once_in(one_in);
+        lags.then(|| Duration::from_nanos(self.chance.within(0..self.lag.as_nanos() as u64)))
     }
 
     /// Accepted connections have one number; those that the cores dial are told apart by it.
@@ -72,13 +112,46 @@ impl Cores {
     }
 
     fn give(&mut self, now: Now, core: usize, input: Input<OsdHop>, out: &mut Fx) {
-        let mut fx = std::mem::take(&mut self.fx);
-        self.nodes[core].handle(now, input, &mut fx);
-        self.take(core, &mut fx, out);
-        self.fx = fx;
+        self.threads[core].backlog.push_back(input);
+        self.run_backlog(now, core, out);
     }
 
-    fn take(&mut self, core: usize, fx: &mut Vec<Effect<OsdHop>>, out: &mut Fx) {
+    fn run_backlog(&mut self, now: Now, core: usize, out: &mut Fx) {
+        while self.threads[core].stalled_until <= now.mono
+            && let Some(input) = self.threads[core].backlog.pop_front()
+        {
+            self.threads[core].is_in_turn = true;
+            self.nodes[core].handle(now, input, &mut self.fx);
+            self.take_effects(now, core, out);
+        }
+    }
+
+    /// Ends the turn of a core that is in one and does not stand still. Returns whether it was.
+    fn end_turn_of(&mut self, now: Now, core: usize, out: &mut Fx) -> bool {
+        self.run_backlog(now, core, out);
+        let thread = &mut self.threads[core];
+        let ends = thread.stalled_until <= now.mono && std::mem::take(&mut thread.is_in_turn);
+        if ends {
+            self.nodes[core].end_of_turn(now, &mut self.fx);
+            self.take_effects(now, core, out);
+        }
+        ends
+    }
+
+    fn is_due(&self, now: Now, core: usize) -> bool {
+        self.threads[core].stalled_until.max(self.nodes[core].next_deadline()) <= now.mono
+    }
+
+    fn deadline_of(&self, core: usize) -> Instant {
+        let thread = &self.threads[core];
+        match thread.is_in_turn || !thread.backlog.is_empty() {
+            true => thread.stalled_until,
+            false => thread.stalled_until.max(self.nodes[core].next_deadline()),
+        }
+    }
+
+    fn take_effects(&mut self, now: Now, core: usize, out: &mut Fx) {
+        let mut fx = std::mem::take(&mut self.fx);
         let io = |io: IoId| {
             assert!(io.0 < 1 << IO_BITS, "{io:?} has no room for a core");
             IoId(io.0 | (core as u64) << IO_BITS)
@@ -94,7 +167,9 @@ impl Cores {
                     if let Some(count) = count {
                         count.set(count.get() + 1);
                     }
-                    self.hops.entry((CoreId(core as u16), to)).or_default().push_back(msg);
+                    let due = now.mono + self.draw_lag(LATE_HOP_ONE_IN).unwrap_or_default();
+                    let ring = self.hops.entry((CoreId(core as u16), to)).or_default();
+                    ring.push_back(Hop { due, msg });
                     continue;
                 }
                 // The process ends with its first core.
@@ -133,15 +208,18 @@ impl Cores {
                 Effect::Persist { .. } => unreachable!("OSDs have no log of their own"),
             });
         }
+        self.fx = fx;
     }
 
-    /// Of any two cores that talk, the next message.
-    fn next_hop(&mut self) -> Option<(CoreId, CoreId, OsdHop)> {
-        self.hops.retain(|_, waiting| !waiting.is_empty());
-        let pairs = self.hops.len() as u64;
+    /// Of any two cores that talk, the next message that is due.
+    fn next_hop(&mut self, now: Instant) -> Option<(CoreId, CoreId, OsdHop)> {
+        let is_due = |ring: &VecDeque<Hop>| ring.front().is_some_and(|hop| hop.due <= now);
+        self.hops.retain(|_, ring| !ring.is_empty());
+        let pairs = self.hops.values().filter(|ring| is_due(ring)).count() as u64;
         let nth = if pairs > 1 { self.chance.within(0..pairs) } else { 0 };
-        let ((from, to), waiting) = self.hops.iter_mut().nth(nth as usize)?;
-        Some((*from, *to, waiting.pop_front().expect("empty ones are removed")))
+        let mut due = self.hops.iter_mut().filter(|(_, ring)| is_due(ring));
+        let ((from, to), ring) = due.nth(nth as usize)?;
+        Some((*from, *to, ring.pop_front()?.msg))
     }
 }
 
@@ -159,7 +237,8 @@ impl Node for Cores {
                     let input = match input {
                         Input::Start => Input::Start,
                         Input::Stop => Input::Stop,
-                        _ => Input::Tick,
+                        _ if self.is_due(now, core) => Input::Tick,
+                        _ => continue,
                     };
                     self.give(now, core, input, out);
                 }
@@ -220,27 +299,27 @@ impl Node for Cores {
     }
 
     fn end_of_turn(&mut self, now: Now, out: &mut Fx) {
-        loop {
-            while let Some((from, to, msg)) = self.next_hop() {
+        let mut has_run = true;
+        while std::mem::take(&mut has_run) {
+            while let Some((from, to, msg)) = self.next_hop(now.mono) {
                 self.give(now, to.0 as usize, Input::Hop { from, msg }, out);
             }
             for core in 0..self.nodes.len() {
-                let mut fx = std::mem::take(&mut self.fx);
-                self.nodes[core].end_of_turn(now, &mut fx);
-                self.take(core, &mut fx, out);
-                self.fx = fx;
+                has_run |= self.end_turn_of(now, core, out);
             }
-            if self.hops.values().all(VecDeque::is_empty) {
-                return;
-            }
+        }
+        if let Some(lag) = self.draw_lag(STALL_ONE_IN) {
+            self.stall_one(now.mono + lag);
         }
     }
 
-    fn on_turn_measured(&mut self, cpu: std::time::Duration) {
+    fn on_turn_measured(&mut self, cpu: Duration) {
         self.nodes.iter_mut().for_each(|node| node.on_turn_measured(cpu));
     }
 
     fn next_deadline(&self) -> Instant {
-        self.nodes.iter().map(Node::next_deadline).min().unwrap_or(Instant::NEVER)
+        let cores = (0..self.nodes.len()).map(|core| self.deadline_of(core));
+        let hops = self.hops.values().filter_map(|ring| Some(ring.front()?.due));
+        cores.chain(hops).min().unwrap_or(Instant::NEVER)
     }
 }

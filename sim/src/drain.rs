@@ -11,10 +11,10 @@ use crate::chance::Chance;
 use crate::check::monitors::Epochs;
 use crate::check::stores;
 use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL};
-use crate::erasure::{self, map_of};
+use crate::erasure::map_of;
 use crate::faults::pool_set;
 use crate::operator::SharedReport;
-use crate::plan::{Plan, plan_of};
+use crate::plan::{Plan, encode, plan_of};
 use crate::probe::{Probe, names};
 use crate::scenario::{check, check_stores, heal};
 use messenger::messages::internal::{PgStat, pg_state};
@@ -49,7 +49,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
     (plan.habits.bytes_max, plan.habits.rest_max) = (20_000, Duration::from_millis(200));
     (plan.disk_bytes, plan.zoned_one_in, plan.scrubs) = (256 << 20, u64::MAX, false);
     if seed % 2 == 1 {
-        erasure::encode(&mut plan, seed);
+        encode(&mut plan, seed);
     }
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
     let report = cluster.add_operator(&plan);

@@ -1,13 +1,12 @@
 //! Worlds whose pool is erasure-coded. They have the faults and clients of any other world, stripes
 //! that are small enough for their objects, and four more checks:
 //!
-//! * An [`Editor`] changes parts of objects, and compares every byte that it reads with a model.
+//! * An editor changes parts of objects, and compares every byte that it reads with a model.
 //! * During the chaos, the disks are examined as a power cut would leave them: every stripe that a
 //!   log names has its chunks.
 //! * After healing, and before any scrub, a clean pool has all chunks: no receipt has hidden one that is missing.
 //! * In the end, m OSDs are lost permanently, and the editor reads everything once more.
 
-mod editor;
 #[cfg(test)]
 mod tests;
 
@@ -17,30 +16,14 @@ use crate::cluster::{Cluster, HEAL_PATIENCE};
 use crate::faults::pool_set;
 use crate::operator::SharedReport;
 use crate::plan::{Coding, Fault, Plan};
-use editor::{Editor, SharedEdits};
-use osd::backend::erasure::Tuning;
 use serde_json::json;
 use std::time::Duration;
-use types::Instant;
 
 /// The most examinations of the disks during the chaos of one world. Each mounts every store.
 const SPOT_CHECKS_MAX: u32 = 4;
 
 /// Longer than a stray takes to report itself and to be emptied.
 const STRAY_PATIENCE: Duration = Duration::from_secs(6);
-
-/// Makes the pool of a plan an erasure-coded one that survives as many losses.
-pub fn encode(plan: &mut Plan, seed: u64) {
-    let chance = &mut Chance::new(seed ^ 0x0065_7261_7375_7265);
-    let (k, m) = (*chance.pick(&[2, 2, 3, 4]), plan.size - 1);
-    let stripe_bytes =
-        if plan.habits.full { 128 << 10 } else { *chance.pick(&[16 << 10, 32 << 10]) };
-    let fold_delay = Duration::from_millis(*chance.pick(&[20, 200, 1000]));
-    plan.osds = k + m + *chance.pick(&[0, 1, 1, 2]);
-    let burst_bytes = u64::from(stripe_bytes) * *chance.pick(&[0, 1, 4]);
-    plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
-    plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
-}
 
 pub(crate) fn map_of(cluster: &Cluster) -> &maps::OsdMap {
     let mut monitors =
@@ -51,8 +34,6 @@ pub(crate) fn map_of(cluster: &Cluster) -> &maps::OsdMap {
 /// The checks of one erasure world.
 pub(crate) struct Inspector {
     coding: Coding,
-    /// Where devices fill up there is no editor: it cannot wait for space.
-    edits: Option<SharedEdits>,
     chance: Chance,
     spot_checks_left: u32,
     has_splits: bool,
@@ -61,23 +42,16 @@ pub(crate) struct Inspector {
 }
 
 impl Inspector {
-    pub fn new(cluster: &mut Cluster, plan: &Plan, coding: Coding, until: Instant) -> Self {
-        let mut chance = Chance::new(cluster.world.chance.word());
-        let edits = (!plan.habits.full).then(SharedEdits::default);
-        if let Some(edits) = &edits {
-            let (config, own) = (cluster.client_config("editor"), Chance::new(chance.word()));
-            let span = coding.tuning.stripe_bytes.into();
-            cluster.add_node(
-                "editor",
-                Editor::new(config, own, plan.habits, (span, until), edits.clone()),
-            );
-        }
+    pub fn new(cluster: &mut Cluster, plan: &Plan, coding: Coding) -> Self {
+        let chance = Chance::new(cluster.world.chance.word());
         // After a split or a merge, the old PG's copies name stripes that another log decides about.
-        let spot_checks_left = if plan.splits { 0 } else { SPOT_CHECKS_MAX };
+        // A disk that has misdirected writes may not mount.
+        let is_unchecked = plan.splits || plan.faults.contains(&Fault::Misdirect);
+        let spot_checks_left = if is_unchecked { 0 } else { SPOT_CHECKS_MAX };
         // Under space pressure a degraded PG folds even if the stripe gets no spare chunk.
-        let has_spare = !plan.habits.full && !plan.faults.contains(&Fault::DiskDies);
+        let has_spare = !plan.habits.full && !plan.loses_disk();
         let chunks_min = coding.k as usize + usize::from(has_spare);
-        Self { coding, edits, chance, spot_checks_left, has_splits: plan.splits, chunks_min }
+        Self { coding, chance, spot_checks_left, has_splits: plan.splits, chunks_min }
     }
 
     /// Examines the disks now and then.
@@ -89,9 +63,8 @@ impl Inspector {
         }
     }
 
-    /// Has the editor read everything, and a scrub find the chunks that a lost request has left.
+    /// Has a scrub find the chunks that a lost request has left.
     pub fn settle(&self, cluster: &mut Cluster, report: &SharedReport, failures: &mut Vec<String>) {
-        self.read_everything(cluster, "after healing", failures);
         if report.borrow().clean && !self.has_splits {
             let all = (self.coding.k + self.coding.m) as usize;
             failures.extend(stores::check_redundancy(cluster.disks_after_crash(1), all));
@@ -113,33 +86,13 @@ impl Inspector {
         }
     }
 
-    /// Every acknowledged write survives the loss of any m OSDs.
-    pub fn lose_osds(
-        mut self,
-        cluster: &mut Cluster,
-        report: &SharedReport,
-        failures: &mut Vec<String>,
-    ) {
+    /// Crashes any m OSDs, which every acknowledged write survives.
+    pub fn lose_osds(mut self, cluster: &mut Cluster, report: &SharedReport) {
         report.borrow_mut().orders.push_back(pool_set("min_size", self.coding.k.into()));
         let mut hosts: Vec<_> = cluster.osds.iter().map(|osd| osd.host).collect();
         for _ in 0..self.coding.m {
             let index = self.chance.within(0..hosts.len() as u64) as usize;
             cluster.crash(hosts.swap_remove(index));
         }
-        self.read_everything(cluster, "without m OSDs", failures);
-    }
-
-    fn read_everything(&self, cluster: &mut Cluster, when: &str, failures: &mut Vec<String>) {
-        let Some(edits) = &self.edits else { return };
-        edits.borrow_mut().is_review_wanted = true;
-        let patience = cluster.world.now() + HEAL_PATIENCE;
-        while edits.borrow().is_review_wanted && cluster.world.now() < patience {
-            cluster.world.run_for(Duration::from_millis(200));
-        }
-        let mut edits = edits.borrow_mut();
-        if edits.is_review_wanted {
-            failures.push(format!("the editor's reads have no answer {when}"));
-        }
-        failures.append(&mut edits.anomalies);
     }
 }

@@ -1,10 +1,11 @@
 //! Injects the faults of a world's [`Plan`] into its cluster.
 
 use crate::chance::Chance;
-use crate::cluster::{Cluster, POOL};
+use crate::cluster::{Cluster, Osd, POOL};
+use crate::cores::Cores;
 use crate::operator::SharedReport;
 use crate::plan::{Fault, Plan};
-use crate::world::ProcessId;
+use crate::world::{Direction, ProcessId, Stall};
 use serde_json::{Value, json};
 use std::time::Duration;
 use types::node::LogLevel;
@@ -82,6 +83,18 @@ impl Plan {
             Fault::MonStoreDies => c.lose_mon_store(mon),
             Fault::Rot => c.rot(),
             Fault::Misdirect => c.misdirect(),
+            Fault::ClientStalls => {
+                let client = *c.world.chance.pick(&c.clients);
+                let all = Vec::from_iter(c.osds.iter().map(|osd| osd.host));
+                let osds = if c.world.chance.once_in(2) { all } else { vec![osd] };
+                stall(c, &[client], &osds);
+            }
+            Fault::DaemonLinkStalls => {
+                let other = if c.world.chance.once_in(3) { c.some_mon() } else { some_osd(c) };
+                stall(c, &[daemon], &[other]);
+            }
+            Fault::PrimaryReturns => move_primaries_and_back(c, report),
+            Fault::CoreStalls => stall_core(c, osd),
         }
     }
 
@@ -89,10 +102,7 @@ impl Plan {
     fn change(&self, c: &mut Cluster, report: &SharedReport) {
         let chance = &mut c.world.chance;
         let osd = chance.within(0..self.osds as u64);
-        let needs_two = self
-            .faults
-            .iter()
-            .any(|f| matches!(f, Fault::DiskDies | Fault::Rot | Fault::Misdirect));
+        let needs_two = self.loses_disk() || self.faults.contains(&Fault::Rot);
         let order = match chance.within(0..8) {
             0..2 => json!({ "prefix": "osd out", "ids": [osd.to_string()] }),
             2 => json!({ "prefix": "osd in", "ids": [osd.to_string()] }),
@@ -185,6 +195,55 @@ fn cut_off(c: &mut Cluster, group: &[ProcessId]) {
             c.world.cut.extend([(*inside, outside), (outside, *inside)]);
         }
     }
+}
+
+/// Draws the duration of a stall. Some outlast the timeout of a connection, and a few last for minutes.
+fn stall_duration(chance: &mut Chance) -> Duration {
+    let milliseconds = match chance.within(0..32) {
+        0 => 60_000..150_000,
+        1..5 => 30_000..45_000,
+        5..20 => 2_000..12_000,
+        _ => 50..2_000,
+    };
+    Duration::from_millis(chance.within(milliseconds))
+}
+
+/// Stalls the connections between two groups. Sometimes the `near` end sees a reset meanwhile.
+fn stall(c: &mut Cluster, near: &[ProcessId], far: &[ProcessId]) {
+    let chance = &mut c.world.chance;
+    let duration = stall_duration(chance);
+    let direction = *chance.pick(&[Direction::Outbound, Direction::Inbound, Direction::Both]);
+    let reset_after = chance.once_in(2).then(|| duration / chance.within(2..10) as u32);
+    for near in near {
+        far.iter()
+            .for_each(|far| c.world.stall(*near, *far, Stall { duration, direction, reset_after }));
+    }
+}
+
+fn move_primaries_and_back(c: &mut Cluster, report: &SharedReport) {
+    if report.borrow().orders.len() >= 4 {
+        return;
+    }
+    let &Osd { id, host, .. } = c.world.chance.pick(&c.osds);
+    let mut clients = c.clients.clone();
+    clients.retain(|_| c.world.chance.once_in(2));
+    stall(c, &clients, &[host]);
+    for weight in [0.0, 1.0] {
+        let gap = Duration::from_millis(c.world.chance.within(0..2_000));
+        c.world.run_for(gap);
+        let id = format!("osd.{id}");
+        let order = json!({ "prefix": "osd primary-affinity", "id": id, "weight": weight });
+        report.borrow_mut().orders.push_back(order);
+    }
+}
+
+fn stall_core(c: &mut Cluster, osd: ProcessId) {
+    let duration = stall_duration(&mut c.world.chance);
+    let until = c.world.now() + duration;
+    let Some(cores) = c.world.node_mut::<Cores>(osd) else { return };
+    let core = cores.stall_one(until);
+    c.world.stalled_until = c.world.stalled_until.max(until);
+    c.world.note(osd, LogLevel::Info, &format!("core {core} stands still for {duration:?}"));
 }
 
 /// Sets the wall clocks of about half of all hosts. Healing does not correct them, because nothing may depend on that.

@@ -6,7 +6,7 @@
 
 use clap::{Parser, ValueEnum};
 use sim::cluster::Outcome;
-use sim::plan::plan_of;
+use sim::plan::{Fault, Plan};
 use sim::scenario::run;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -30,40 +30,40 @@ struct Args {
     #[arg(long, value_name = "SEED", default_value_t = 0)]
     first: u64,
     /// Pass over seeds whose devices do not fill up.
-    #[arg(long, conflicts_with = "seed")]
+    #[arg(long, conflicts_with_all = ["seed", "story"])]
     full: bool,
     /// Pass over seeds whose pool keeps its number of PGs.
     #[arg(long, conflicts_with = "seed")]
     pg_num: bool,
-    /// Give each world an erasure-coded pool.
-    #[arg(long)]
+    /// Pass over seeds whose pool is not erasure-coded.
+    #[arg(long, conflicts_with_all = ["seed", "story"])]
     erasure: bool,
+    /// Pass over seeds in which no disk misdirects writes.
+    #[arg(long, conflicts_with_all = ["seed", "story"])]
+    misdirect: bool,
     /// Run worlds in which objects are unfound until a lost OSD returns.
-    #[arg(long, conflicts_with_all = ["erasure", "full"])]
+    #[arg(long, group = "story")]
     unfound: bool,
     /// Run worlds in which the only complete replica is lost during a recovery.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound"])]
+    #[arg(long, group = "story")]
     sole_replica: bool,
-    /// Run worlds in which a disk misdirects writes.
-    #[arg(long, conflicts_with_all = ["erasure", "unfound", "sole_replica"])]
-    misdirect: bool,
     /// Run worlds in which nothing fails and the operator moves PGs.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect"])]
+    #[arg(long, group = "story")]
     drain: bool,
     /// Run worlds in which hosts use an image through two NVMe-oF gateways.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain"])]
+    #[arg(long, group = "story")]
     nvmeof: bool,
     /// Run worlds that measure fair shares and limits; `--log short` prints the figures.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof"])]
+    #[arg(long, group = "story")]
     shares: bool,
     /// Run worlds that measure the scheduler with many images; `--seeds 60` covers all mixes, and `--log short` prints the figures.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares"])]
+    #[arg(long, group = "story")]
     fleet: bool,
     /// Run worlds in which one disk, link or host turns slow or stuck; `--log short` prints what clients notice.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares", "fleet"])]
+    #[arg(long, group = "story")]
     sick: bool,
     /// Run worlds with uneven loads and no fault, in which no OSD may be set aside.
-    #[arg(long, conflicts_with_all = ["erasure", "full", "unfound", "sole_replica", "misdirect", "drain", "nvmeof", "shares", "fleet", "sick"])]
+    #[arg(long, group = "story")]
     healthy: bool,
     /// Print how many worlds have reached each rare state.
     #[arg(long)]
@@ -89,6 +89,15 @@ struct Args {
     /// Print what processes log: not at all, one line per state change, or everything.
     #[arg(long, value_enum, default_value_t = Log::None)]
     log: Log,
+}
+
+impl Args {
+    fn selects(&self, plan: &Plan) -> bool {
+        (!self.full || plan.habits.full)
+            && (!self.pg_num || plan.splits)
+            && (!self.erasure || plan.erasure.is_some())
+            && (!self.misdirect || plan.faults.contains(&Fault::Misdirect))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -132,10 +141,8 @@ fn main() -> ExitCode {
         usual(panic)
     }));
     let run = match args {
-        Args { erasure: true, .. } => sim::scenario::run_erasure,
         Args { unfound: true, .. } => sim::unfound::run,
         Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
-        Args { misdirect: true, .. } => sim::scenario::run_misdirected,
         Args { drain: true, .. } => sim::drain::run,
         Args { nvmeof: true, .. } => sim::gateways::run,
         Args { shares: true, .. } => sim::shares::run,
@@ -149,8 +156,7 @@ fn main() -> ExitCode {
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let mut campaign = sim::rare::Campaign::default();
     let count = seeds.end - seeds.start;
-    let seeds = (seeds.start..).filter(|seed| !args.full || plan_of(*seed).habits.full);
-    let seeds = seeds.filter(|seed| !args.pg_num || plan_of(*seed).splits);
+    let seeds = (seeds.start..).filter(|seed| args.selects(&Plan::ordinary(*seed)));
     for (done, seed) in (0..count).zip(seeds) {
         if done > 0 && done.is_multiple_of(100) {
             eprintln!("{done} of {count} done, {failed} failed");

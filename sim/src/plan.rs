@@ -3,6 +3,8 @@
 //! Each world has about half of the kinds of [`Fault`], and none of the others (swarm testing: Groce et al., 2012).
 //! With all of them in every world, some would always undo what others have built up.
 
+mod ordinary;
+
 use crate::chance::Chance;
 use crate::workload::Habits;
 use crate::world::Weather;
@@ -49,8 +51,16 @@ pub enum Fault {
     MonStoreDies,
     /// A block of data changes on a disk.
     Rot,
-    /// An earlier write turns out to have gone to the wrong place of a disk. Only `sim --misdirect` has it.
+    /// An earlier write turns out to have gone to the wrong place of a disk.
     Misdirect,
+    /// The connections between a client and some OSDs deliver late, also after the client has given them up.
+    ClientStalls,
+    /// The same between two daemons.
+    DaemonLinkStalls,
+    /// An OSD hands its PGs to other primaries and takes them back, while clients' connections to it stall.
+    PrimaryReturns,
+    /// One core of an OSD stands still, and the others go on.
+    CoreStalls,
 }
 
 /// Each kind, and its relative frequency.
@@ -115,6 +125,8 @@ pub struct Plan {
     pub cache_bytes: usize,
     /// Each start of an OSD draws its core count from one to this.
     pub cores_max: u16,
+    /// The longest delay of a hop or of a core's turn, apart from [`Fault::CoreStalls`].
+    pub core_lag: Duration,
     /// Clients look for the cores of OSDs, as ours do.
     pub to_cores: bool,
     /// The only faults are restarts of OSDs.
@@ -126,6 +138,16 @@ pub struct Plan {
     pub keeps_faults: bool,
     /// The pool has a limit of so few IOPS that requests wait for it.
     pub iops_limit: Option<u64>,
+    /// The seed shrinks each [`types::bound::Bound`].
+    pub shrinks_bounds: bool,
+    /// About half of the clients send and resend by Ceph's rules.
+    pub has_cephs_clients: bool,
+    /// The queue depth of each client that checks that its writes run exactly once.
+    pub tally_depths: Vec<u64>,
+    /// A client overwrites parts of objects and reads their snapshots. It needs free space, and the outcome of each write.
+    pub has_editor: bool,
+    /// That client keeps dozens of snapshots of an object, and removes many at once.
+    pub has_many_snapshots: bool,
 }
 
 impl Plan {
@@ -166,6 +188,7 @@ impl Plan {
                 read_errors,
                 full,
                 refusals: false,
+                forgets: false,
             }
         } else {
             Habits {
@@ -175,6 +198,7 @@ impl Plan {
                 read_errors,
                 full,
                 refusals: false,
+                forgets: false,
             }
         };
         // Zones hold less than their size, and no power of two of blocks.
@@ -215,13 +239,24 @@ impl Plan {
             // So little that pages come and go, or all that there is.
             cache_bytes: if chance.once_in(2) { 128 << 10 } else { 64 << 20 },
             cores_max: 1,
+            core_lag: Duration::ZERO,
             to_cores: true,
             only_restarts: false,
             mons,
             mixes_releases: false,
             keeps_faults: false,
             iops_limit: None,
+            shrinks_bounds: false,
+            has_cephs_clients: false,
+            tally_depths: Vec::new(),
+            has_editor: false,
+            has_many_snapshots: false,
         }
+    }
+
+    /// Whether an OSD may lose all its data, which uses up the pool's redundancy.
+    pub(crate) fn loses_disk(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault, Fault::DiskDies | Fault::Misdirect))
     }
 
     /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.
@@ -284,18 +319,32 @@ impl Coding {
     }
 }
 
+/// Makes the pool of a plan an erasure-coded one that survives as many losses.
+pub fn encode(plan: &mut Plan, seed: u64) {
+    let chance = &mut Chance::new(seed ^ 0x0065_7261_7375_7265);
+    let (k, m) = (*chance.pick(&[2, 2, 3, 4]), plan.size - 1);
+    let stripe_bytes =
+        if plan.habits.full { 128 << 10 } else { *chance.pick(&[16 << 10, 32 << 10]) };
+    let fold_delay = Duration::from_millis(*chance.pick(&[20, 200, 1000]));
+    plan.osds = k + m + *chance.pick(&[0, 1, 1, 2]);
+    let burst_bytes = u64::from(stripe_bytes) * *chance.pick(&[0, 1, 4]);
+    plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
+    plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
+    plan.has_editor = !plan.habits.full;
+}
+
 /// In one world of five, an erasure-coded pool gets the order of chunks that earlier releases gave it.
 pub(crate) fn withheld_features(seed: u64) -> u64 {
     if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
 }
 
-/// The plan of a seed.
+/// The size, weather and basic faults of a seed. [`Plan::ordinary`] and the worlds that follow a story add to it.
 pub fn plan_of(seed: u64) -> Plan {
     let splits = Chance::new(seed ^ 0x7370_6c69_7473).once_in(3);
     Plan { splits, ..Plan::draw(&mut Chance::new(seed ^ 0x0070_6c61_6e73)) }
 }
 
 /// How long the chaos of a seed's world lasts.
-pub(crate) fn chaos_of(seed: u64) -> Duration {
+pub fn chaos_of(seed: u64) -> Duration {
     Duration::from_secs(*Chance::new(!seed).pick(&CHAOS))
 }

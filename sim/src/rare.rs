@@ -14,6 +14,8 @@ pub enum Rare {
     Logged(&'static str),
     /// The monitor has accepted this replication scheme.
     Scheme(&'static str),
+    /// The [`types::bound::Bound`] of this name has had an effect.
+    Bound(&'static str),
     ServedByMajority,
     /// The last OSD with the previous release's features was upgraded under load.
     Upgraded,

@@ -3,21 +3,23 @@
 
 mod permanent;
 
-use crate::chance::Chance;
 use crate::check::monitors::{self, Epochs};
 use crate::check::stores;
 use crate::cluster::{Cluster, HEAL_PATIENCE, Osd, Outcome};
 use crate::disk::Disk;
-use crate::erasure::{self, Inspector};
+use crate::erasure::Inspector;
 use crate::linear;
 use crate::operator::SharedReport;
 use crate::plan::{Fault, Plan, chaos_of, plan_of};
 use crate::rare::Rare;
+use crate::workload::editor::{self, Editor};
+use crate::workload::tally::Tally;
 use crate::workload::{History, LastLook, SharedHistory};
 use crate::world::Weather;
 use maps::replication::Scheme;
 use std::time::Duration;
 use types::OsdId;
+use types::bound::Shrunk;
 use types::node::LogLevel;
 
 /// After this long without faults, nothing is in flight.
@@ -25,44 +27,10 @@ const QUIET: Duration = Duration::from_secs(10);
 
 /// One world from one seed.
 pub fn run(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, chaos_of(seed), |plan| {
-        let mut chance = Chance::new(seed ^ 0x0073_7461_7973);
-        plan.mixes_releases = chance.once_in(6);
-        // Writes to full devices wait for the removals of the last look.
-        plan.keeps_faults = chance.once_in(3) && !plan.habits.full;
-        plan.iops_limit = (chance.once_in(4) && !plan.habits.full).then(|| chance.within(10..60));
-        plan.habits.refusals = chance.once_in(3);
-    })
+    run_plan(seed, log, chaos_of(seed), |plan| *plan = Plan::ordinary(seed))
 }
 
-/// The world of a seed, with an erasure-coded pool.
-pub fn run_erasure(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, chaos_of(seed), |plan| {
-        erasure::encode(plan, seed);
-        plan.habits.refusals = seed % 4 == 3;
-    })
-}
-
-/// The world of a seed with three replicas, in which one disk misdirects writes and no other disk does harm.
-pub fn run_misdirected(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, chaos_of(seed), |plan| {
-        plan.faults.retain(|fault| !matches!(fault, Fault::DiskDies | Fault::Rot));
-        plan.faults.extend([
-            Fault::Misdirect,
-            Fault::Misdirect,
-            Fault::Misdirect,
-            Fault::OsdCrashes,
-        ]);
-        (plan.size, plan.weather.read_error_once_in, plan.habits.read_errors) = (3, 0, true);
-    })
-}
-
-/// The world of a seed with one release and no permanent faults, with this duration of chaos.
-pub fn run_with(seed: u64, log: LogLevel, chaos: Duration) -> Outcome {
-    run_plan(seed, log, chaos, |_| {})
-}
-
-/// As [`run_with`], with another plan.
+/// The world of [`plan_of`] a seed after `change`, with this duration of chaos.
 pub fn run_plan(
     seed: u64,
     log: LogLevel,
@@ -71,6 +39,7 @@ pub fn run_plan(
 ) -> Outcome {
     let mut plan = plan_of(seed);
     change(&mut plan);
+    let shrunk = plan.shrink_bounds(seed);
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
     cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
     let mut epochs = Epochs::default();
@@ -95,7 +64,10 @@ pub fn run_plan(
     }
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);
-    let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding, end));
+    let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding));
+    let edits = plan.has_editor.then(|| Editor::start(&mut cluster, &plan, end));
+    let start_tally = |depth: &u64| Tally::start(&mut cluster, &plan, *depth, end);
+    let tallies = Vec::from_iter(plan.tally_depths.iter().map(start_tally));
     let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
     let start_schemes = || crate::replication::Schemes::start(seed, &report);
     let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
@@ -120,6 +92,11 @@ pub fn run_plan(
         failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
     }
     let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    tallies.iter().for_each(|tally| tally.review(&mut cluster, &mut failures));
+    if let Some(edits) = &edits {
+        editor::review(edits, &mut cluster, "after healing", &mut failures);
+        history.borrow_mut().removed_snapshots.extend(&edits.borrow().removed_snapshots);
+    }
     inspector.iter().for_each(|inspector| inspector.settle(&mut cluster, &report, &mut failures));
     check(&history, &mut failures);
     epochs.compare(&cluster, &mut failures);
@@ -129,8 +106,14 @@ pub fn run_plan(
     }
     failures.append(&mut cluster.world.different);
     check_stores(&cluster, seed, clean.then_some(&history.borrow()), &mut failures);
-    if let Some(inspector) = inspector.filter(|_| failures.is_empty()) {
-        inspector.lose_osds(&mut cluster, &report, &mut failures);
+    if let Some(inspector) = inspector.filter(|_| failures.is_empty())
+        && let Some(edits) = &edits
+    {
+        inspector.lose_osds(&mut cluster, &report);
+        editor::review(edits, &mut cluster, "without m OSDs", &mut failures);
+    }
+    for bound in shrunk.iter().flat_map(Shrunk::reached) {
+        cluster.world.coverage.note(Rare::Bound(bound));
     }
     let report = report.borrow();
     cluster.world.coverage.merge(&report.coverage);
@@ -170,9 +153,9 @@ pub(crate) fn heal(
     cluster.world.weather = Weather::calm();
     cluster.restart_some(1);
     plan.restore(report);
-    // A report from before the last hung disk has answered does not count.
+    // A report from before the last hung disk has answered, or the last stall has ended, does not count.
     let hung_until = cluster.world.hosts.iter().map(|host| host.disk_hung_until);
-    let healed = hung_until.fold(cluster.world.now(), Ord::max);
+    let healed = hung_until.fold(cluster.world.now().max(cluster.world.stalled_until), Ord::max);
     // PGs that were split go to their places in steps.
     let patience = healed + HEAL_PATIENCE * if plan.splits { 3 } else { 1 };
     let clean = |report: &SharedReport| {

@@ -58,6 +58,7 @@ fn run_story(seed: u64, log: LogLevel, tell: Telling) -> Outcome {
         read_errors: false,
         full: false,
         refusals: false,
+        forgets: false,
     };
     let faults = vec![Fault::OsdCrashes, Fault::PowerCut, Fault::Burst, Fault::LinksBreak];
     let (disk_bytes, zoned_one_in) = (256 << 20, u64::MAX);

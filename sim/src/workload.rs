@@ -5,14 +5,16 @@
 //! `content`.
 
 mod content;
+pub(crate) mod editor;
 mod snapshots;
+pub(crate) mod tally;
 mod watchers;
 
 use crate::chance::Chance;
 use crate::linear::{Action, OPERATIONS_MAX, Operation, State};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
-use objecter::{ClientConfig, ClientNode, Completion, OpSpec, Request, RequestId};
+use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
 use snapshots::Snapshots;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +49,8 @@ pub struct Habits {
     /// Stores sometimes refuse a logged write as if they had no space left at all. A removal then fails with ENOSPC,
     /// because it always has the flag FULL_TRY.
     pub refusals: bool,
+    /// PGs remember so few requests that a resent write may fail with EIO, whether or not it has run.
+    pub forgets: bool,
 }
 
 /// How far the last look at everything has come, once the world is whole again.
@@ -132,16 +136,16 @@ pub struct Workload {
 impl Workload {
     pub fn new(
         id: u32,
-        config: ClientConfig,
+        client: ClientNode,
         pool_name: &str,
         habits: Habits,
         until: Instant,
         history: SharedHistory,
-        mut chance: Chance,
+        chance: Chance,
     ) -> Self {
         Self {
             id,
-            client: ClientNode::new(config, chance.seed()),
+            client,
             chance,
             history,
             habits,

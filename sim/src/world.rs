@@ -16,6 +16,7 @@ use bytes::Bytes;
 pub use hardware::{Cpu, Flash};
 pub use meter::TurnMeter;
 pub(crate) use meter::thread_cpu_time;
+pub use network::{Direction, Stall};
 use network::{End, Link};
 use process::{Process, Wrap};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -203,6 +204,8 @@ pub struct World {
     pub cut: BTreeSet<(ProcessId, ProcessId)>,
     /// Ordered pairs of processes between which all bytes are delayed until a time.
     held: BTreeMap<(ProcessId, ProcessId), Instant>,
+    /// The end of the last stall of a connection or a core.
+    pub stalled_until: Instant,
     /// Closed by their node before they were open.
     abandoned: BTreeSet<End>,
     pub weather: Weather,
@@ -240,6 +243,7 @@ impl World {
             next_write: 1,
             cut: BTreeSet::new(),
             held: BTreeMap::new(),
+            stalled_until: Instant::ZERO,
             abandoned: BTreeSet::new(),
             weather: Weather::calm(),
             trace: 0,
@@ -314,6 +318,10 @@ impl World {
     /// The node of this process, if it runs and is such a one.
     pub fn node<N: 'static>(&self, id: ProcessId) -> Option<&N> {
         self.hosts[id.0 as usize].process.as_ref()?.node().downcast_ref()
+    }
+
+    pub fn node_mut<N: 'static>(&mut self, id: ProcessId) -> Option<&mut N> {
+        self.host(id).process.as_mut()?.node_mut().downcast_mut()
     }
 
     pub fn is_running(&self, id: ProcessId) -> bool {

@@ -1,7 +1,5 @@
 //! OSDs of several cores that start again with another number of cores, ports that belong to other cores
 //! then, and now and then a core that no peer reaches.
-//!
-//! `CORES_SEEDS=N` runs N worlds from seed `CORES_SEED` on, with chaos for longer.
 
 use sim::cluster::Outcome;
 use sim::plan::Plan;
@@ -9,10 +7,6 @@ use sim::scenario::run_plan;
 use sim::world::Weather;
 use std::time::Duration;
 use types::node::LogLevel;
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().expect(name))
-}
 
 fn several_cores(plan: &mut Plan) {
     plan.shards = 4;
@@ -28,24 +22,6 @@ fn several_cores(plan: &mut Plan) {
 fn sound(seed: u64, outcome: &Outcome) {
     let tail: Vec<&String> = outcome.tail.iter().rev().take(30).collect();
     assert!(outcome.failures.is_empty(), "seed {seed}: {:#?} {tail:#?}", outcome.failures);
-}
-
-#[test]
-fn nothing_fails_where_osds_have_several_cores() {
-    let first = number("CORES_SEED").unwrap_or(0);
-    let (count, chaos) = match number("CORES_SEEDS") {
-        Some(count) => (count, Duration::from_secs(60)),
-        None => (2, Duration::from_secs(10)),
-    };
-    for seed in first..first + count {
-        println!("seed {seed}");
-        let run = || run_plan(seed, LogLevel::Error, chaos, several_cores);
-        let outcome = run();
-        sound(seed, &outcome);
-        if count < 10 {
-            assert_eq!(outcome.trace_hash, run().trace_hash, "seed {seed} is two worlds");
-        }
-    }
 }
 
 /// Hops of operations and of messages between OSDs, for each operation that was answered, in some worlds

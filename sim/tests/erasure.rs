@@ -8,7 +8,7 @@ const CHAOS: Duration = Duration::from_secs(10);
 #[test]
 fn erasure_coded_pools_keep_their_data_under_chaos() {
     for seed in 1..4 {
-        let encode = |plan: &mut _| sim::erasure::encode(plan, seed);
+        let encode = |plan: &mut _| sim::plan::encode(plan, seed);
         let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, encode);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
     }

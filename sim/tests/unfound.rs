@@ -20,6 +20,8 @@ fn no_acknowledged_write_is_lost_with_the_only_complete_replica() {
 
 #[test]
 fn an_outdated_replica_delivers_an_object_whose_last_write_was_not_acknowledged() {
-    let outcome = sim::scenario::run(1506, LogLevel::Error);
+    let chaos = sim::plan::chaos_of(1506);
+    let outcome =
+        sim::scenario::run_plan(1506, LogLevel::Error, chaos, |plan| plan.keeps_faults = true);
     assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
 }

@@ -15,7 +15,7 @@ use messenger::messages::op::{ListEntry, ListReply};
 use messenger::messages::pool::pool_op;
 use messenger::messages::{Op, PoolOpReply, PoolStatsReply, StatfsReply, SubscribeItem, kind};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent, MonRequestId};
-use messenger::table::{CloseCause, Event, Messenger, MessengerConfig};
+use messenger::table::{CloseCause, Event, Limits, Messenger, MessengerConfig};
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -280,8 +280,20 @@ type Fx<H> = Vec<Effect<H>>;
 
 impl ClientNode {
     pub fn new(config: ClientConfig, seed: [u8; 32]) -> Self {
+        Self::with_limits(config, Limits::default(), seed)
+    }
+
+    /// For the simulator: a client that sends and resends as Ceph's does. It has one connection to each OSD, which it
+    /// keeps however long replies take, and it uses none of our extensions.
+    pub fn like_ceph(config: ClientConfig, seed: [u8; 32]) -> Self {
+        let limits = Limits { dead_after: Limits::default().idle_timeout, ..Limits::default() };
+        Self { objecter: Objecter::without_extensions(), ..Self::with_limits(config, limits, seed) }
+    }
+
+    fn with_limits(config: ClientConfig, limits: Limits, seed: [u8; 32]) -> Self {
         let name = EntityName::new(EntityKind::Client, -1);
         let mut messenger = MessengerConfig::new(name, EntityAddrVec::default());
+        messenger.limits = limits;
         messenger.modes_to_mon = config.required.modes.mon_client;
         messenger.modes_to_service = config.required.modes.client;
         let mon = MonClientConfig {

@@ -195,6 +195,8 @@ pub struct Objecter {
     auth: Option<ClientAuth>,
     tid_next: u64,
     replicas: Replicas,
+    /// Whether it uses the tokens of limits, and reads and replies of replicas.
+    has_extensions: bool,
     in_flight_bytes: usize,
     asked_newest: bool,
     /// Every send, in order.
@@ -224,11 +226,17 @@ impl Objecter {
             auth: None,
             tid_next: 1,
             replicas: Replicas::default(),
+            has_extensions: true,
             in_flight_bytes: 0,
             asked_newest: false,
             #[cfg(test)]
             sends: Vec::new(),
         }
+    }
+
+    /// An objecter that sends everything to the primary's address in the map.
+    pub(crate) fn without_extensions() -> Self {
+        Self { has_extensions: false, ..Self::new(false) }
     }
 
     pub fn map(&self) -> Option<&OsdMap> {
@@ -265,7 +273,10 @@ impl Objecter {
     ) -> Tid {
         let tid = Tid(self.tid_next);
         self.tid_next += 1;
-        self.tokens.attach(now.mono, self.map.as_ref(), &mut spec);
+        match self.has_extensions {
+            true => self.tokens.attach(now.mono, self.map.as_ref(), &mut spec),
+            false => spec.flags &= !(flag::BALANCE_READS | flag::LOCALIZE_READS),
+        }
         let deadline = spec.timeout.map_or(Instant::NEVER, |t| now.mono + t);
         if deadline != Instant::NEVER {
             self.deadlines.insert((deadline, tid));
@@ -285,7 +296,7 @@ impl Objecter {
         };
         self.ops.insert(tid, Box::new(state));
         self.homeless.insert(tid);
-        match self.choose_replica(now.mono, tid) {
+        match self.has_extensions && self.choose_replica(now.mono, tid) {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }

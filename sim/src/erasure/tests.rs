@@ -16,7 +16,10 @@ use crate::cluster::POOL;
 use crate::plan::plan_of;
 use crate::scenario::check_stores;
 use crate::workload::History;
+use crate::workload::editor::{self, Editor, SharedEdits};
+use osd::backend::erasure::Tuning;
 use serde_json::Value;
+use types::Instant;
 use types::node::LogLevel;
 
 fn calm_plan(coding: Coding, osds: u32) -> Plan {
@@ -30,7 +33,7 @@ fn calm_plan(coding: Coding, osds: u32) -> Plan {
 struct Edited {
     cluster: Cluster,
     report: SharedReport,
-    inspector: Inspector,
+    edits: SharedEdits,
 }
 
 impl Edited {
@@ -51,14 +54,14 @@ impl Edited {
         let report = cluster.add_operator(&plan);
         cluster.world.run_for(Duration::from_secs(3));
         let until = cluster.world.now() + Duration::from_secs(8);
-        let inspector = Inspector::new(&mut cluster, &plan, coding, until);
+        let edits = Editor::start(&mut cluster, &plan, until);
         while cluster.world.now() < until {
             meanwhile(&mut cluster);
             cluster.world.run_for(Duration::from_millis(250));
         }
         cluster.world.hosts.iter_mut().for_each(|host| host.slowness = 1);
         cluster.world.run_for(Duration::from_secs(2));
-        let mut edited = Self { cluster, report, inspector };
+        let mut edited = Self { cluster, report, edits };
         edited.assert_intact();
         edited
     }
@@ -84,7 +87,7 @@ impl Edited {
     fn assert_intact(&mut self) {
         self.wait_until("clean", |edited| edited.report.borrow().clean);
         let mut failures = Vec::new();
-        self.inspector.read_everything(&mut self.cluster, "in a clean cluster", &mut failures);
+        editor::review(&self.edits, &mut self.cluster, "in a clean cluster", &mut failures);
         self.cluster.world.run_for(Duration::from_secs(2));
         check_stores(&self.cluster, 1, Some(&History::default()), &mut failures);
         assert!(failures.is_empty(), "{failures:#?}");
@@ -124,9 +127,9 @@ fn with_fewer_than_k_chunks_objects_are_unfound_until_their_osds_return_as_stray
         edited.order(json!({ "prefix": "osd out", "ids": [osd.to_string()] }));
     }
     edited.wait_for_state("recovery_unfound");
-    edited.inspector.edits.as_ref().unwrap().borrow_mut().is_review_wanted = true;
+    edited.edits.borrow_mut().is_review_wanted = true;
     edited.cluster.world.run_for(Duration::from_secs(5));
-    let edits = edited.inspector.edits.clone().unwrap();
+    let edits = edited.edits.clone();
     assert!(edits.borrow().is_review_wanted, "reads of unfound objects wait");
     assert_eq!(edits.borrow().anomalies, Vec::<String>::new());
     edited.cluster.restart_some(1);

@@ -34,6 +34,7 @@ pub(crate) fn plan(osds: u32, racks: Racks, pg_num: u32) -> Plan {
         read_errors: false,
         full: false,
         refusals: false,
+        forgets: false,
     };
     Plan {
         osds,

@@ -4,6 +4,7 @@
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, HEAL_PATIENCE};
+use crate::faults::pool_set;
 use crate::operator::SharedReport;
 use crate::plan::{Fault, Plan};
 use crate::probe::{Probe, names};
@@ -42,7 +43,7 @@ pub(super) fn demand_progress(
     let first = chance.within(0..c.mons.len() as u64) as usize;
     let mons = c.mons.iter().cycle().skip(first).take(minority);
     let mut victims: Vec<ProcessId> = mons.map(|mon| mon.host).collect();
-    let osd = Some(chance.pick(&c.osds)).filter(|_| !has(Fault::DiskDies));
+    let osd = Some(chance.pick(&c.osds)).filter(|_| !plan.loses_disk());
     let osd = osd.map(|osd| (osd.id, osd.host));
     victims.extend(osd.map(|(_, host)| host));
 
@@ -59,10 +60,13 @@ pub(super) fn demand_progress(
     ];
     victims.iter().for_each(|victim| afflict(c, *victim, *chance.pick(&conditions)));
     plan.restore(report);
+    // There may be no OSD to take the victim's position.
+    let min_size = plan.erasure.filter(|_| osd.is_some()).map(|coding| coding.k.into());
+    report.borrow_mut().orders.extend(min_size.map(|k| pool_set("min_size", k)));
     let mark = |prefix, id: u32| json!({ "prefix": prefix, "ids": [id.to_string()] });
     report.borrow_mut().orders.extend(osd.map(|(id, _)| mark("osd out", id)));
 
-    let began = c.world.now();
+    let began = c.world.now().max(c.world.stalled_until);
     let is_served = |c: &Cluster| {
         let report = report.borrow();
         let is_current = report.at > began + HEAL_PATIENCE / 12 && report.orders.is_empty();

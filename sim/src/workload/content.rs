@@ -103,6 +103,7 @@ pub(super) fn understand(
             Ok(Some(Action::Differs(expected)))
         }
         (_, EIO) if habits.read_errors => Ok(None),
+        (_, EIO) if habits.forgets && !matches!(action, Action::Read(_)) => Ok(None),
         (Action::Write(_) | Action::Append(_) | Action::Swap { .. }, ENOSPC) if habits.full => {
             Ok(None)
         }

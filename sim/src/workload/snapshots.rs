@@ -21,6 +21,8 @@ type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
 #[derive(Debug, Default)]
 struct Object {
     now: Content,
+    /// Its last change may or may not have run, so the next one replaces it.
+    is_uncertain: bool,
     /// By id: what each snapshot shows.
     snapshots: BTreeMap<u64, Content>,
     /// The newest snapshot that it has had.
@@ -106,6 +108,7 @@ impl Snapshots {
             return;
         }
         if object.snapshots.len() < SNAPSHOTS_MAX
+            && !object.is_uncertain
             && chance.once_in(4)
             && let Some(snap) = self.spare.pop_front()
         {
@@ -131,7 +134,9 @@ impl Snapshots {
                 op.args[..8].copy_from_slice(&snap.to_le_bytes());
                 (object.snapshots[&snap], vec![op])
             }
-            (2..5, Some(state)) => (Some(state.and(tag)), content::append(tag, bytes / 4 + 8)),
+            (2..5, Some(state)) if !object.is_uncertain => {
+                (Some(state.and(tag)), content::append(tag, bytes / 4 + 8))
+            }
             _ => (Some(State::new(tag)), content::write(tag, bytes, chance.once_in(2))),
         };
         // A rollback to where there was no object is a write: it may need room.
@@ -161,7 +166,7 @@ impl Snapshots {
         }
         for (index, object) in self.objects.iter().enumerate() {
             let snapshots = object.snapshots.keys().map(|snap| Some(*snap));
-            for snap in snapshots.chain([None]) {
+            for snap in snapshots.chain((!object.is_uncertain).then_some(None)) {
                 let mut spec = OpSpec::new(pool, "", &name(index), content::read());
                 spec.snap = snap.map_or(SnapId::HEAD, SnapId);
                 self.reads.insert(client.submit(now, Request::Op(spec), fx), (index, snap));
@@ -189,8 +194,11 @@ impl Snapshots {
                 false => content::understand(action, completion, habits),
             };
             match understood {
-                Ok(Some(_)) => object.now = next,
-                Ok(None) => self.is_short = habits.full,
+                Ok(Some(_)) => (object.now, object.is_uncertain) = (next, false),
+                Ok(None) => {
+                    self.is_short = habits.full;
+                    object.is_uncertain |= habits.forgets && !is_refused;
+                }
                 Err(text) => history.anomalies.push(format!("{}: {text}", name(index))),
             }
             return true;

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 use types::errno::ECONNRESET;
-use types::node::{CloseReason, ConnId, Input, recv_room};
+use types::node::{CloseReason, ConnId, Input, LogLevel, recv_room};
 use types::time::Instant;
 
 /// What a connection between frames receives into.
@@ -42,6 +42,23 @@ pub(super) struct Link {
     streams: [Stream; 2],
     /// Bytes were lost on it: it only waits to be noticed.
     dead: bool,
+}
+
+/// The bytes of a connection that a stall delays, as its near end sees them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Outbound,
+    Inbound,
+    Both,
+}
+
+/// A time in which TCP retransmits in vain. Afterwards it delivers all bytes, even if their sender has closed its socket.
+#[derive(Debug, Clone, Copy)]
+pub struct Stall {
+    pub duration: Duration,
+    pub direction: Direction,
+    /// The near end sees a reset after this time, and the far end only after the late bytes, as with a proxy between them.
+    pub reset_after: Option<Duration>,
 }
 
 impl World {
@@ -115,6 +132,35 @@ impl World {
     pub fn hold(&mut self, from: ProcessId, to: ProcessId, duration: Duration) {
         let until = self.held.entry((from, to)).or_default();
         *until = (self.now + duration).max(*until);
+    }
+
+    /// Stalls the connections that are open between two processes. New ones overtake them.
+    pub fn stall(&mut self, near: ProcessId, far: ProcessId, stall: Stall) {
+        let text = format!("its connections to {}: {stall:?}", self.host(far).name);
+        self.note(near, LogLevel::Info, &text);
+        let until = self.now + stall.duration;
+        for end in Vec::from_iter(self.ends_of(near)) {
+            let (number, side) = self.by_end[&end];
+            let link = self.links.get_mut(&number).expect("by_end points to links");
+            if link.ends[1 - side].process != far {
+                continue;
+            }
+            for (receiver, direction) in
+                [(side, Direction::Inbound), (1 - side, Direction::Outbound)]
+            {
+                if [direction, Direction::Both].contains(&stall.direction) {
+                    let stream = &mut link.streams[receiver];
+                    stream.last_arrival = stream.last_arrival.max(until);
+                }
+            }
+            self.stalled_until = self.stalled_until.max(until);
+            if let Some(after) = stall.reset_after {
+                let fin = |side, reason| Happening::Fin { link: number, side, reason };
+                self.schedule(near, after, fin(side, CloseReason::Os(-ECONNRESET)));
+                let after = stall.duration + self.net_delay();
+                self.schedule(far, after, fin(1 - side, CloseReason::Eof));
+            }
+        }
     }
 
     /// When bytes that are sent now enter the network.

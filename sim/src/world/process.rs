@@ -14,6 +14,7 @@ pub(super) trait Process {
     fn next_deadline(&self) -> Instant;
     /// The node itself, for tests that look into it.
     fn node(&self) -> &dyn Any;
+    fn node_mut(&mut self) -> &mut dyn Any;
 }
 
 pub(super) struct Wrap<N: Node> {
@@ -41,6 +42,9 @@ impl<N: Node + 'static> Process for Wrap<N> {
     }
     fn node(&self) -> &dyn Any {
         &self.node
+    }
+    fn node_mut(&mut self) -> &mut dyn Any {
+        &mut self.node
     }
 }
 

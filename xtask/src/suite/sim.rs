@@ -8,13 +8,12 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 
 /// The option of each kind of world, and its number of seeds in the step `sim-long`. The longest come first.
-/// Ordinary worlds include those that fill up or split PGs, and are enough for the check of rare states.
+/// Ordinary worlds include those that fill up, split PGs, misdirect writes or have an erasure-coded pool,
+/// and are enough for the check of rare states.
 const CAMPAIGN: &[(&str, u32)] = &[
-    ("--coverage", 3000),
-    ("--erasure", 1500),
+    ("--coverage", 5200),
     ("--unfound", 1000),
     ("--drain", 700),
-    ("--misdirect", 700),
     ("--sole-replica", 1500),
     ("--healthy", 1000),
     ("--sick", 390),

@@ -4,11 +4,12 @@
 //! are random, which shows a byte that is read from the wrong place or from an older version.
 
 use crate::chance::Chance;
-use crate::cluster::POOL;
+use crate::cluster::{Cluster, HEAL_PATIENCE, POOL};
+use crate::plan::Plan;
 use crate::workload::Habits;
 use bytes::Bytes;
 use messenger::messages::{Op, OpCode};
-use objecter::{ClientConfig, ClientNode, Completion, OpSpec, Request, RequestId};
+use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -21,6 +22,11 @@ use types::{PoolId, SnapContext, SnapId};
 
 const OBJECTS: usize = 4;
 const SNAPSHOTS_MAX: usize = 3;
+/// The same for the first object, in a plan with many snapshots.
+const MANY_SNAPSHOTS_MAX: usize = 24;
+
+/// What stands for a stripe in a replicated pool.
+const REPLICATED_STRIPE_BYTES: u64 = 16 << 10;
 
 /// Objects grow to about this many stripes.
 const STRIPES: u64 = 4;
@@ -37,9 +43,20 @@ pub struct Edits {
     pub anomalies: Vec<String>,
     /// The editor is to read all objects and snapshots. It clears this when it has.
     pub is_review_wanted: bool,
+    /// The snapshots whose removal the monitors have acknowledged.
+    pub removed_snapshots: Vec<u64>,
 }
 
 pub type SharedEdits = Rc<RefCell<Edits>>;
+
+/// Has the editor read all objects and snapshots, and collects all that it has found wrong.
+pub fn review(edits: &SharedEdits, cluster: &mut Cluster, when: &str, failures: &mut Vec<String>) {
+    edits.borrow_mut().is_review_wanted = true;
+    if !cluster.run_until(HEAL_PATIENCE, |_| !edits.borrow().is_review_wanted) {
+        failures.push(format!("the editor's reads have no answer {when}"));
+    }
+    failures.append(&mut edits.borrow_mut().anomalies);
+}
 
 #[derive(Debug, Default)]
 struct Object {
@@ -61,7 +78,7 @@ enum Purpose {
     },
     Snapshot(usize),
     Connect,
-    Nothing,
+    RemoveSnapshot,
 }
 
 pub struct Editor {
@@ -69,6 +86,7 @@ pub struct Editor {
     chance: Chance,
     habits: Habits,
     stripe_bytes: u64,
+    has_many_snapshots: bool,
     /// No edit is started after it.
     until: Instant,
     edits: SharedEdits,
@@ -79,27 +97,30 @@ pub struct Editor {
 }
 
 impl Editor {
-    pub fn new(
-        config: ClientConfig,
-        mut chance: Chance,
-        habits: Habits,
-        (stripe_bytes, until): (u64, Instant),
-        edits: SharedEdits,
-    ) -> Self {
-        let mut client = ClientNode::new(config, chance.seed());
+    /// Starts an editor that begins no edit after `until`.
+    pub fn start(cluster: &mut Cluster, plan: &Plan, until: Instant) -> SharedEdits {
+        let mut chance = Chance::new(Chance::new(cluster.world.chance.word()).word());
+        let stripe_bytes = plan
+            .erasure
+            .map_or(REPLICATED_STRIPE_BYTES, |coding| coding.tuning.stripe_bytes.into());
+        let mut client = cluster.new_client("editor", chance.seed());
         client.assume_stripe_bytes(stripe_bytes);
-        Self {
+        let edits = SharedEdits::default();
+        let editor = Self {
             client,
             chance,
-            habits,
+            habits: plan.habits,
             stripe_bytes,
+            has_many_snapshots: plan.has_many_snapshots,
             until,
-            edits,
+            edits: edits.clone(),
             objects: Default::default(),
             in_flight: BTreeMap::new(),
             is_reviewing: false,
             next_step: Instant::ZERO,
-        }
+        };
+        cluster.add_client_node("editor", editor);
+        edits
     }
 
     fn submit(&mut self, now: Now, request: Request, purpose: Purpose, fx: &mut Fx) {
@@ -201,15 +222,25 @@ impl Editor {
             return;
         }
         let snaps = Vec::from_iter(self.objects[index].snapshots.keys().copied());
+        let has_many = self.has_many_snapshots && index == 0;
         let (request, purpose) = match self.chance.within(0..24) {
+            1 | 6..14 if has_many && snaps.len() < MANY_SNAPSHOTS_MAX => {
+                (Request::CreateSnapId { pool }, Purpose::Snapshot(index))
+            }
             0 if snaps.len() < SNAPSHOTS_MAX => {
                 (Request::CreateSnapId { pool }, Purpose::Snapshot(index))
             }
             0 | 1 if !snaps.is_empty() => {
-                let snap = *self.chance.pick(&snaps);
-                self.objects[index].snapshots.remove(&snap);
+                let chosen = *self.chance.pick(&snaps);
+                for snap in
+                    snaps.into_iter().filter(|snap| *snap == chosen || has_many && *snap < chosen)
+                {
+                    self.objects[index].snapshots.remove(&snap);
+                    let request = Request::RemoveSnapId { pool, snap: SnapId(snap) };
+                    self.submit(now, request, Purpose::RemoveSnapshot, fx);
+                }
                 self.objects[index].is_busy = false;
-                (Request::RemoveSnapId { pool, snap: SnapId(snap) }, Purpose::Nothing)
+                return;
             }
             2..10 => {
                 let is_of_snapshot = !snaps.is_empty() && self.chance.once_in(3);
@@ -260,7 +291,12 @@ impl Editor {
         let (index, is_review) = match purpose {
             Purpose::Read { object, is_review, .. } => (object, is_review),
             Purpose::Edit(index, _) | Purpose::Snapshot(index) => (index, false),
-            Purpose::Connect | Purpose::Nothing => return None,
+            Purpose::Connect | Purpose::RemoveSnapshot => {
+                if let Completion::SnapId(snap) = completion {
+                    self.edits.borrow_mut().removed_snapshots.push(snap.0);
+                }
+                return None;
+            }
         };
         let object = &mut self.objects[index];
         object.is_busy = false;
