@@ -4,6 +4,7 @@ use crate::auth::{AuthMethod, AuthName, AuthReply, Mode, PeerCaps};
 use crate::message::Message;
 use std::net::SocketAddr;
 use std::time::Duration;
+use types::bound::Bound;
 use types::node::{CloseReason, ConnId};
 use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, Instant, features};
 
@@ -58,12 +59,20 @@ impl Limits {
             && bytes_max.is_none_or(|max| lens.iter().sum::<usize>() <= max)
     }
 }
+
+pub(crate) const RECEIVE_BYTES: Bound =
+    Bound { name: "messenger.receive_bytes", value: 100 << 20, least: 128 << 10 };
+pub(crate) const RECEIVE_MESSAGES: Bound =
+    Bound { name: "messenger.receive_messages", value: 4096, least: 32 };
+pub(crate) const SHARED_BYTES: Bound =
+    Bound { name: "messenger.shared_bytes", value: 256 << 20, least: 256 << 10 };
+
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            receive_budget_bytes: 100 << 20,
-            receive_budget_messages: 4096,
-            shared_budget_bytes: 256 << 20,
+            receive_budget_bytes: RECEIVE_BYTES.get(),
+            receive_budget_messages: RECEIVE_MESSAGES.get(),
+            shared_budget_bytes: SHARED_BYTES.get(),
             send_queue_bytes: 128 << 20,
             accepted_max: 16384,
             // OSDs send the pairs of an omap to each other in fronts, all that one write may bring.

@@ -17,7 +17,7 @@ use std::time::Duration;
 use types::{EVersion, HObject, PgId};
 
 /// What a step counts as for the scheduler. It reads only metadata, of which several objects share a page.
-const STEP_BYTES: u64 = STEP_LOOKUPS as u64 * OBJECT_BYTES / 8;
+const STEP_BYTES: u64 = STEP_LOOKUPS.value as u64 * OBJECT_BYTES / 8;
 
 /// The pause after an audit that could not read or store something.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
@@ -141,7 +141,7 @@ fn publish_usage(cx: &mut PgContext<'_>, tally: &Tally) {
     // A PG that one step counts can wait for its next write to record the usage.
     let is_worth_logging = match cx.pg.logged_usage() {
         Some(logged) => logged != tally.usage,
-        None => objects >= STEP_LOOKUPS as u64,
+        None => objects >= STEP_LOOKUPS.get() as u64,
     };
     if is_worth_logging && cx.pg.is_active() && cx.pg.mapping().shortfall() == 0 {
         let versions = (EVersion::default(), cx.pg.next_version());

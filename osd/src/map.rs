@@ -8,12 +8,13 @@ use maps::{Incremental, OsdMap};
 use messenger::messages::OsdMapUpdate;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{EntityAddrVec, Epoch, Instant, OsdId, PgId, PoolId};
 
 /// Incrementals that are kept to pass on; who lags more gets the full map.
-const HISTORY_MAX: usize = 500;
+const HISTORY_MAX: Bound = Bound { name: "osd.kept_incrementals", value: 500, least: 2 };
 /// Incrementals in one message.
-const SHARE_MAX: u32 = 100;
+const SHARE_MAX: Bound = Bound { name: "osd.incrementals_per_message", value: 100, least: 1 };
 
 /// The newest map and the way to it.
 #[derive(Debug, Default)]
@@ -110,7 +111,7 @@ impl MapHistory {
             return Ok(Step { map, gap, new_pools: Vec::new(), new_pg_temp: Vec::new() });
         };
         self.incrementals.insert(before.next(), bytes);
-        if self.incrementals.len() > HISTORY_MAX {
+        if HISTORY_MAX.is_exceeded_by(self.incrementals.len()) {
             self.incrementals.pop_first();
         }
         let is_new = |id: &PoolId| {
@@ -135,7 +136,12 @@ impl MapHistory {
             newest: map.epoch,
         };
         if from != Epoch(0) && self.incrementals.contains_key(&from.next()) {
-            let range = from.next()..Epoch(from.0.saturating_add(SHARE_MAX + 1));
+            let is_far_behind = SHARE_MAX.is_exceeded_by((map.epoch.0 - from.0) as usize);
+            let range = from.next()..=if is_far_behind {
+                Epoch(from.0 + SHARE_MAX.get() as u32)
+            } else {
+                map.epoch
+            };
             update.incrementals =
                 self.incrementals.range(range).map(|(e, b)| (*e, b.clone())).collect();
         } else {

@@ -10,11 +10,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
+use types::bound::Bound;
 
 /// The least data blocks that are written to a hole, so that a read of 4 MiB takes at most 20 requests.
 pub(crate) const FILL_BLOCKS_MIN: u32 = 64;
 /// Beyond this many holes the smallest are forgotten. They take about 500 KiB of memory.
-const HOLES_MAX: usize = 16 << 10;
+const HOLES_MAX: Bound = Bound { name: "seastore.holes", value: 16 << 10, least: 2 };
 /// A search gives up after this many holes that cannot be used now.
 const TRIES_MAX: usize = 256;
 
@@ -70,7 +71,7 @@ impl Holes {
             self.by_place.insert(hole.start, hole.end);
             self.by_length.insert((hole.end - hole.start, hole.start));
         }
-        if self.by_length.len() > HOLES_MAX
+        if HOLES_MAX.is_exceeded_by(self.by_length.len())
             && let Some(&(_, smallest)) = self.by_length.first()
         {
             self.remove(smallest);

@@ -27,6 +27,7 @@ use crate::txn::ObjectName;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use types::bound::Bound;
 use types::{HObject, PgId};
 
 /// Blocks of a group.
@@ -34,9 +35,11 @@ pub(crate) const GROUP: u64 = 64;
 /// Blocks for which an object gets logical addresses at a time (4 MiB).
 pub(crate) const CHUNK: u32 = 1024;
 /// Removing more blocks of one object than this is left to the background.
-const REMOVE_BLOCKS_MAX: u64 = 64 * GROUP;
+const REMOVE_BLOCKS_MAX: Bound =
+    Bound { name: "seastore.removed_blocks", value: 64 * GROUP as usize, least: 2 };
 /// Removing more keys of one omap than this is left to the background.
-pub(crate) const REMOVE_KEYS_MAX: u64 = 256;
+pub(crate) const REMOVE_KEYS_MAX: Bound =
+    Bound { name: "seastore.removed_keys", value: 256, least: 2 };
 
 /// The object that changes are being applied to, decoded.
 struct Current {
@@ -547,7 +550,7 @@ impl Meta {
         self.drop_omap(current.onode.omap_id, current.onode.omap_count);
         let blocks: u64 = current.onode.runs().iter().map(|r| r.blocks as u64).sum();
         for run in current.onode.runs() {
-            if blocks > REMOVE_BLOCKS_MAX {
+            if REMOVE_BLOCKS_MAX.is_exceeded_by(blocks as usize) {
                 let (first, blocks) = (run.laddr, run.blocks as u64);
                 self.garbage.push_back(Garbage::Laddrs { first, blocks });
             } else {
@@ -718,7 +721,7 @@ impl Meta {
         if id == 0 {
             return;
         }
-        if count > REMOVE_KEYS_MAX {
+        if REMOVE_KEYS_MAX.is_exceeded_by(count as usize) {
             self.garbage.push_back(Garbage::Omap { id });
             return;
         }

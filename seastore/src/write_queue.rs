@@ -28,6 +28,7 @@ use omap_work::{OmapWork, TURN_STEPS};
 use page_wait::PageWait;
 use std::collections::{BTreeMap, VecDeque};
 use types::HObject;
+use types::bound::Bound;
 use types::node::BLOCK_SIZE;
 
 /// The pages of this many waiting transactions are fetched together.
@@ -35,7 +36,7 @@ const PREFETCH: usize = 64;
 /// The steps that a queued transaction counts as, so that a long queue is applied over several turns.
 const TRANSACTION_STEPS: u64 = 4;
 /// Staged blocks are dropped beyond this number, because a busy queue never runs empty.
-const STAGED_MAX: usize = 1024;
+const STAGED_MAX: Bound = Bound { name: "seastore.staged_blocks", value: 1024, least: 2 };
 
 enum Entry {
     Transaction(Queued),
@@ -177,7 +178,7 @@ impl WriteQueue {
             }
         }
         queued.wait.end(core);
-        if core.fetcher.staged.len() > STAGED_MAX {
+        if STAGED_MAX.is_exceeded_by(core.fetcher.staged.len()) {
             core.fetcher.staged.clear();
         }
     }
@@ -289,7 +290,7 @@ impl WriteQueue {
         relocator: &mut Relocator,
         queued: &mut Queued,
     ) -> bool {
-        if self.steps >= TURN_STEPS {
+        if self.steps >= TURN_STEPS.get() as u64 {
             self.pause(core);
         }
         if self.is_paused || queued.wait.is_waiting(core) {
@@ -346,10 +347,10 @@ impl WriteQueue {
         if is_long && core.journal.transactions() > 0 {
             core.commit();
         }
-        let steps = is_long.then(|| TURN_STEPS.saturating_sub(self.steps));
+        let steps = is_long.then(|| (TURN_STEPS.get() as u64).saturating_sub(self.steps));
         let mut applier = Applier { core, relocator, scratch: &mut self.scratch, steps };
         let rest = applier.apply(ops, has_large_values, token);
-        self.steps = applier.steps.map_or(self.steps, |left| TURN_STEPS - left);
+        self.steps = applier.steps.map_or(self.steps, |left| TURN_STEPS.get() as u64 - left);
         let (work, ops) = rest?;
         self.begun = Some(Begun { work: Some(work), has_large_values });
         self.pause(core);
@@ -364,7 +365,7 @@ impl WriteQueue {
         queued: &mut Queued,
         Begun { work, has_large_values }: Begun,
     ) -> bool {
-        let steps = Some(TURN_STEPS - self.steps);
+        let steps = Some(TURN_STEPS.get() as u64 - self.steps);
         let mut applier = Applier { core, relocator, scratch: &mut self.scratch, steps };
         let mut work = work.and_then(|work| applier.advance(work));
         applier.end_part();
@@ -379,7 +380,7 @@ impl WriteQueue {
             let ops = std::mem::take(&mut queued.ops);
             let Some(rest) = applier.apply(ops, has_large_values, queued.token) else {
                 // The other parts of the store get a turn before another long transaction can begin.
-                self.steps = TURN_STEPS;
+                self.steps = TURN_STEPS.get() as u64;
                 return true;
             };
             (work, queued.ops) = (Some(rest.0), rest.1);

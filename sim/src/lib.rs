@@ -7,6 +7,7 @@
 //! [`unfound`] world loses more than its pool tolerates. In a [`drain`] world only the map changes. [`gateways`] serve an
 //! image to NVMe hosts. [`shares`] worlds measure weights and limits, and [`sick`] ones what clients notice of slow and stuck parts.
 
+pub mod bounds;
 pub mod chance;
 pub mod check;
 pub mod cluster;

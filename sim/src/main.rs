@@ -156,6 +156,12 @@ fn main() -> ExitCode {
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let mut campaign = sim::rare::Campaign::default();
     let count = seeds.end - seeds.start;
+    if (args.coverage || count >= sim::rare::CAMPAIGN_SEEDS_MIN)
+        && let Err(error) = campaign.demand_bounds()
+    {
+        eprintln!("cannot list the bounds in the source: {error}");
+        return ExitCode::FAILURE;
+    }
     let seeds = (seeds.start..).filter(|seed| args.selects(&Plan::ordinary(*seed)));
     for (done, seed) in (0..count).zip(seeds) {
         if done > 0 && done.is_multiple_of(100) {

@@ -79,6 +79,13 @@ impl Default for Campaign {
 }
 
 impl Campaign {
+    /// Also demands that the bounds in the source are reached.
+    pub fn demand_bounds(&mut self) -> std::io::Result<()> {
+        let bounds = crate::bounds::demanded()?.into_iter();
+        self.counts.extend(bounds.map(|name| (Rare::Bound(name.leak()), 0)));
+        Ok(())
+    }
+
     pub fn add(&mut self, world: &Coverage) {
         self.worlds += 1;
         world.0.iter().for_each(|state| *self.counts.entry(*state).or_default() += 1);
@@ -106,5 +113,7 @@ mod tests {
         assert_eq!(campaign.missed(), []);
         (1..CAMPAIGN_SEEDS_MIN).for_each(|_| campaign.add(&Coverage::default()));
         assert_eq!(campaign.missed(), [Rare::Upgraded]);
+        campaign.demand_bounds().unwrap();
+        assert!(campaign.missed().contains(&Rare::Bound("osd.past_intervals")));
     }
 }

@@ -33,6 +33,7 @@ use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokens::Tokens;
+use types::bound::Bound;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
@@ -44,8 +45,9 @@ use watches::Standing;
 
 /// Bytes and operations under way; what is beyond waits here. Keeps the send queue of a session
 /// within the messenger's bound when everything is sent again.
-const IN_FLIGHT_BYTES_MAX: usize = 64 << 20;
-const IN_FLIGHT_OPS_MAX: usize = 1024;
+const IN_FLIGHT_BYTES_MAX: Bound =
+    Bound { name: "objecter.bytes_in_flight", value: 64 << 20, least: 32 << 10 };
+const IN_FLIGHT_OPS_MAX: Bound = Bound { name: "objecter.ops_in_flight", value: 1024, least: 8 };
 /// An operation under way; also its transaction id on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tid(pub u64);
@@ -378,8 +380,9 @@ impl Objecter {
         let op = &self.ops[&tid];
         let (Some(osd), false) = (op.osd(), op.target.paused) else { return };
         let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
-        let room = in_flight < IN_FLIGHT_OPS_MAX
-            && (in_flight == 0 || self.in_flight_bytes + op.bytes <= IN_FLIGHT_BYTES_MAX);
+        let room = !IN_FLIGHT_OPS_MAX.is_reached_by(in_flight)
+            && (in_flight == 0
+                || !IN_FLIGHT_BYTES_MAX.is_exceeded_by(self.in_flight_bytes + op.bytes));
         if !first || !room {
             self.throttled.insert(tid);
             return;

@@ -1,6 +1,7 @@
 //! What is kept per TCP connection and per session.
 
 use crate::api::{CloseCause, Limits, PeerInfo, Policy};
+use crate::api::{RECEIVE_BYTES, RECEIVE_MESSAGES};
 use crate::auth::ClientAuth;
 use crate::link::Link;
 use crate::message::Message;
@@ -203,8 +204,14 @@ impl Session {
     }
 
     pub fn is_full(&self, limits: &Limits) -> bool {
-        self.held_bytes >= limits.receive_budget_bytes
-            || self.held_messages >= limits.receive_budget_messages
+        if self.held_bytes >= limits.receive_budget_bytes {
+            RECEIVE_BYTES.note_reached();
+        } else if self.held_messages >= limits.receive_budget_messages {
+            RECEIVE_MESSAGES.note_reached();
+        } else {
+            return false;
+        }
+        true
     }
 
     /// The peer has everything up to `seq`. It cannot have what was never sent.

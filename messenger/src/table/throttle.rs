@@ -6,6 +6,7 @@
 //! Requests can be stuck, for example behind a PG that is down, and must not block all others. So if no large message has
 //! arrived or been released for a whole [`PATIENCE`], those that are held stop counting.
 
+use crate::api::SHARED_BYTES;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::Instant;
@@ -57,6 +58,7 @@ impl Throttle {
         if self.waiting.is_empty() {
             (self.has_progressed, self.check_at) = (false, now + PATIENCE);
         }
+        SHARED_BYTES.note_reached();
         self.waiting.push_back((conn, bytes));
         false
     }

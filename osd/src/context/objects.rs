@@ -2,12 +2,13 @@
 
 use seastore::{Miss, ObjectName, Store};
 use types::HObject;
+use types::bound::Bound;
 
 /// The objects that are listed at a time. Their metadata have to be in memory together.
-const BATCH: usize = 16;
+const BATCH: Bound = Bound { name: "osd.listed_objects", value: 16, least: 1 };
 
 /// The number of objects with which work may end early at a miss. With fewer it starts again, which is cheap.
-pub const OBJECTS_AT_HAND: usize = BATCH;
+pub const OBJECTS_AT_HAND: usize = BATCH.value;
 
 /// The objects from `start` on and before `end`, without the meta objects of PGs. A miss is the last item.
 pub fn objects_in<'a>(
@@ -23,11 +24,11 @@ pub fn objects_in<'a>(
                 return Some(Ok(object));
             }
             let start = next.take()?;
-            let mut found = match store.list(&start, end, BATCH + 1) {
+            let mut found = match store.list(&start, end, BATCH.get() + 1) {
                 Ok(found) => found,
                 Err(miss) => return Some(Err(miss)),
             };
-            next = if found.len() > BATCH { found.pop() } else { None };
+            next = if BATCH.is_exceeded_by(found.len()) { found.pop() } else { None };
             batch = found.into_iter();
         }
     })

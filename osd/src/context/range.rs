@@ -2,10 +2,11 @@
 
 use crate::map::View;
 pub use crate::pg::range_of;
+use types::bound::Bound;
 use types::{HObject, PgId};
 
 /// The most objects that one transaction removes.
-pub const REMOVALS_MAX: usize = 64;
+pub const REMOVALS_MAX: Bound = Bound { name: "osd.removals_per_transaction", value: 64, least: 2 };
 
 /// The cost of reading an object's metadata or of removing it, as bytes of data.
 pub const OBJECT_BYTES: u64 = 8 << 10;

@@ -9,10 +9,11 @@ use crate::pg::{meta_object, range_of};
 use maps::snaps::SnapSet;
 use seastore::{Miss, ObjectName, Store};
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{HObject, PgId, SnapId};
 
 /// The objects and index keys that one step looks up.
-pub const STEP_LOOKUPS: usize = 256;
+pub const STEP_LOOKUPS: Bound = Bound { name: "osd.inventory_lookups", value: 256, least: 3 };
 
 #[derive(Debug)]
 pub struct Tally {
@@ -56,13 +57,13 @@ impl Tally {
 
     /// Continues the pass, and returns whether it has ended. The store must show every write that was noted.
     pub fn step(&mut self, store: &Store) -> Result<bool, Miss> {
-        let found = store.list(&self.upto, &self.end, STEP_LOOKUPS)?;
-        let (is_last_page, mut lookups) = (found.len() < STEP_LOOKUPS, 0);
+        let found = store.list(&self.upto, &self.end, STEP_LOOKUPS.get())?;
+        let (is_last_page, mut lookups) = (!STEP_LOOKUPS.is_reached_by(found.len()), 0);
         for object in found {
             if object <= self.upto || object.name.is_empty() {
                 continue;
             }
-            if lookups >= STEP_LOOKUPS {
+            if STEP_LOOKUPS.is_reached_by(lookups) {
                 return Ok(false);
             }
             lookups += 1 + self.check_keys(store, &object)?;

@@ -7,12 +7,14 @@ use crate::map::Next;
 use maps::OsdMap;
 use messenger::messages::OsdMapUpdate;
 use std::collections::{BTreeMap, VecDeque};
+use types::bound::Bound;
 use types::{Epoch, Instant, OsdId};
 
 /// The OSDs that CRUSH may choose in one turn. That takes about 5 ms in a cluster of 1,000 OSDs.
-pub(super) const CHOICES_PER_TURN: usize = 2048;
+pub(super) const CHOICES_PER_TURN: Bound =
+    Bound { name: "osd.crush_choices_per_turn", value: 2048, least: 8 };
 /// With more messages than this in the queue, a turn applies as many as it takes to get below it.
-const UPDATES_MAX: usize = 1024;
+const UPDATES_MAX: Bound = Bound { name: "osd.queued_map_updates", value: 1024, least: 2 };
 
 #[derive(Debug, Default)]
 pub(super) struct Intake {
@@ -44,9 +46,10 @@ impl Intake {
 
     /// How many OSDs CRUSH may still choose in this turn.
     pub fn budget(&self) -> usize {
-        match self.updates.len() > UPDATES_MAX {
-            true => CHOICES_PER_TURN,
-            false => CHOICES_PER_TURN.saturating_sub(self.spent),
+        match UPDATES_MAX.is_exceeded_by(self.updates.len()) {
+            true => CHOICES_PER_TURN.get(),
+            false if CHOICES_PER_TURN.is_reached_by(self.spent) => 0,
+            false => CHOICES_PER_TURN.get() - self.spent,
         }
     }
 

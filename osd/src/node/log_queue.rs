@@ -4,16 +4,17 @@
 
 use messenger::messages::peer::{Body, PeerMessage};
 use std::collections::{BTreeMap, VecDeque};
+use types::bound::Bound;
 use types::{Instant, OsdId, PgId};
 
 /// A turn takes no further log once it has handled this many entries.
-const ENTRIES_PER_TURN: usize = 2000;
+const ENTRIES_PER_TURN: Bound = Bound { name: "osd.log_entries_per_turn", value: 2000, least: 4 };
 /// What a request for a log counts as. It is the usual length of one.
 const REQUEST_ENTRIES: usize = 1000;
 /// These many bytes of executed requests count as one entry, which is about as long.
 const EXECUTED_BYTES_PER_ENTRY: usize = 128;
 /// With more messages than this in the queue, a turn takes as many as it needs to get below it.
-const WAITING_MAX: usize = 4096;
+const WAITING_MAX: Bound = Bound { name: "osd.queued_logs", value: 4096, least: 2 };
 
 #[derive(Debug, Default)]
 pub(super) struct LogQueue {
@@ -41,7 +42,7 @@ impl LogQueue {
     #[inline]
     pub fn pass(&mut self, from: OsdId, message: PeerMessage) -> Option<PeerMessage> {
         let entries = entries_of(&message.body);
-        let has_room = self.spent < ENTRIES_PER_TURN && self.waiting.is_empty();
+        let has_room = !ENTRIES_PER_TURN.is_reached_by(self.spent) && self.waiting.is_empty();
         if has_room || entries == 0 && !self.counts.contains_key(&message.pg) {
             self.spent += entries;
             return Some(message);
@@ -53,7 +54,9 @@ impl LogQueue {
 
     /// Takes the message that has waited longest, if this turn has room for it.
     pub fn next(&mut self) -> Option<(OsdId, PeerMessage)> {
-        if self.spent >= ENTRIES_PER_TURN && self.waiting.len() <= WAITING_MAX {
+        if ENTRIES_PER_TURN.is_reached_by(self.spent)
+            && !WAITING_MAX.is_exceeded_by(self.waiting.len())
+        {
             return None;
         }
         let (from, message) = self.waiting.pop_front()?;

@@ -7,11 +7,13 @@ use super::op::{Op, OpCode};
 use super::{Change, Need, Piece, WRITE_METADATA_BYTES_MAX, watch};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
+use types::bound::Bound;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, put_blob, versioned};
 use types::{ObjectLocator, ReqId, SnapId, UTime};
 
 /// Bytes asked for per copy-get (Ceph's `osd_copyfrom_max_chunk`).
-pub const COPY_CHUNK_BYTES: u64 = 8 << 20;
+pub const COPY_CHUNK_BYTES: Bound =
+    Bound { name: "osd.copy_chunk_bytes", value: 8 << 20, least: 4 << 10 };
 
 /// Which object a copy-from reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -249,9 +251,9 @@ impl CopyFetch {
         }
         let mut get = Op::new(OpCode::COPY_GET);
         get.flags = self.source.fadvise;
-        get.args[..8].copy_from_slice(&COPY_CHUNK_BYTES.to_le_bytes());
+        get.args[..8].copy_from_slice(&(COPY_CHUNK_BYTES.get() as u64).to_le_bytes());
         let mut input = self.cursor.to_vec();
-        COPY_CHUNK_BYTES.encode(&mut input);
+        (COPY_CHUNK_BYTES.get() as u64).encode(&mut input);
         get.input = input.into();
         ops.push(get);
         ops
@@ -317,7 +319,7 @@ pub(super) const FLAG_TRUNCATE_SEQ: u8 = 0x20;
 pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> OpResult {
     let mut input = Reader::new(input);
     let mut cursor = CopyCursor::decode(&mut input)?;
-    let mut left = input.u64()?.min(COPY_CHUNK_BYTES) as i64;
+    let mut left = input.u64()?.min(COPY_CHUNK_BYTES.get() as u64) as i64;
     let info = cx.before.as_ref().ok_or(errno::ENOENT)?;
     let mut reply = CopyData {
         size: info.size,
@@ -365,6 +367,9 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
             cursor.omap_offset = key.clone();
         }
         cursor.omap_complete = !more;
+    }
+    if left <= 0 {
+        COPY_CHUNK_BYTES.note_reached();
     }
     reply.cursor = cursor;
     out.push(Piece::Bytes(reply.to_vec().into()));

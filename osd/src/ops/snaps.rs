@@ -9,6 +9,7 @@ use super::usage::{self, Usage, UsageChange};
 use super::*;
 use crate::pg::log::EntryKind;
 use maps::snaps::SnapSet;
+use types::bound::Bound;
 use types::enc::versioned;
 
 fn whole(size: u64) -> Ranges {
@@ -266,7 +267,7 @@ pub(super) fn list_snaps(cx: &Context<'_>, out: &mut Vec<Piece>) -> OpResult {
 }
 
 /// The most clones that one trim takes off an object's list. Each is a log entry, and all are written in one turn.
-pub const TRIM_CLONES_MAX: usize = 16;
+pub const TRIM_CLONES_MAX: Bound = Bound { name: "osd.clones_per_trim", value: 16, least: 1 };
 
 /// The result of [`trim`].
 pub struct Trimmed {
@@ -321,7 +322,7 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
 fn forget_snapshots(list: &mut [Clone], removed: &SnapSet) -> bool {
     let mut emptied = 0;
     for clone in list.iter_mut().filter(|c| c.snaps.iter().any(|snap| removed.contains(*snap))) {
-        if emptied == TRIM_CLONES_MAX {
+        if TRIM_CLONES_MAX.is_reached_by(emptied) {
             return true;
         }
         clone.snaps.retain(|snap| !removed.contains(*snap));

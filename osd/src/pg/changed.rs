@@ -26,11 +26,13 @@ use parts::{BLOCK, BLOCKS_MAX, WORD_BLOCKS, blocks_of, words_of};
 pub use parts::{Keys, Parts};
 pub use pulled::Pulled;
 use table::{Row, Table};
+use types::bound::Bound;
 use types::hash::crc32c;
 use types::{HObject, OsdId, SnapId};
 
 /// While no replica is away, the changes that all of them have are dropped after this many versions.
-const FORGET_EVERY: u64 = if cfg!(test) { 8 } else { 256 };
+const FORGET_EVERY: Bound =
+    Bound { name: "osd.changed_versions", value: if cfg!(test) { 8 } else { 256 }, least: 2 };
 
 /// The low bits of a row's key, its *slot*, say what has changed. Slots below this one are words of a bitmap of blocks.
 /// This one has the first of the blocks that have changed up to the object's end.
@@ -210,7 +212,9 @@ impl Changed {
 
     /// Every member of the acting set has all changes up to `version`. They are forgotten unless another is away.
     pub fn forget(&mut self, version: u64) {
-        if self.kept_from.is_some() || version < self.since + FORGET_EVERY {
+        if self.kept_from.is_some()
+            || !FORGET_EVERY.is_reached_by(version.saturating_sub(self.since) as usize)
+        {
             return;
         }
         if version >= self.newest {

@@ -10,6 +10,7 @@ use super::{Effect, LocalCopy, Targets};
 use messenger::message::Message;
 use messenger::messages::peer::{PgHead, RepOpHead, rep_op_message};
 use std::collections::VecDeque;
+use types::bound::Bound;
 
 use types::{Instant, OsdId};
 
@@ -29,8 +30,9 @@ struct InFlight {
 }
 
 /// Writes, and bytes of them, by which a recovery target may lag before clients wait for it.
-const LAG_WRITES_MAX: usize = 1024;
-const LAG_BYTES_MAX: usize = 8 << 20;
+const LAG_WRITES_MAX: Bound = Bound { name: "osd.target_lag_writes", value: 1024, least: 2 };
+const LAG_BYTES_MAX: Bound =
+    Bound { name: "osd.target_lag_bytes", value: 8 << 20, least: 16 << 10 };
 
 /// The form of a write for recovery targets that are missing its object.
 #[derive(Debug, Clone)]
@@ -204,7 +206,8 @@ impl Writes {
     /// count towards `min_size`.
     fn needed(&self, local: &LocalCopy, targets: &Targets) -> u32 {
         let members = local.info.mapping.acting.len();
-        let far = self.lag.writes >= LAG_WRITES_MAX || self.lag.bytes >= LAG_BYTES_MAX;
+        let far = LAG_WRITES_MAX.is_reached_by(self.lag.writes)
+            || LAG_BYTES_MAX.is_reached_by(self.lag.bytes);
         let needed = targets.iter().filter(|(_, t)| far || t.counts || t.lacks_nothing());
         needed.fold((1u64 << members).wrapping_sub(1) as u32, |all, (at, _)| {
             all | 1 << (members + at)

@@ -3,6 +3,7 @@
 
 use super::scheme::Replicas;
 pub use messenger::messages::peer::PastInterval;
+use types::bound::Bound;
 use types::enc::{Decode, Encode, Reader, Result};
 use types::{Epoch, OsdId};
 
@@ -165,13 +166,13 @@ pub struct PastIntervals {
 }
 
 /// More past intervals than this are remembered as unknown.
-const INTERVALS_MAX: usize = 64;
+const INTERVALS_MAX: Bound = Bound { name: "osd.past_intervals", value: 64, least: 3 };
 
 impl PastIntervals {
     /// Remembers that `mapping` held from `first` to `last`.
     pub fn add(&mut self, first: Epoch, last: Epoch, mapping: &Mapping) {
         let Some(primary) = mapping.primary.filter(|_| mapping.may_serve()) else { return };
-        if self.intervals.len() >= INTERVALS_MAX {
+        if INTERVALS_MAX.is_reached_by(self.intervals.len()) {
             // The first may be the one in which this copy was activated, and the newest explain its last entries.
             self.unknown = true;
             self.intervals.remove(1);

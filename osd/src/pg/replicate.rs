@@ -7,10 +7,11 @@ use super::totals::Totals;
 use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
+use types::bound::Bound;
 use types::{EVersion, HObject, OsdId, ReqId};
 
 /// The most writes that a replica keeps because it cannot apply them yet.
-pub const PARKED_MAX: usize = 4096;
+pub const PARKED_MAX: Bound = Bound { name: "osd.parked_writes", value: 4096, least: 1 };
 
 /// The most writes of which a primary remembers that they have waited and not run.
 const UNEXECUTED_MAX: usize = 4096;
@@ -215,7 +216,7 @@ impl Pg {
             if self.apply_next(change, fx) {
                 self.run_parked(fx);
             }
-        } else if parked.len() < PARKED_MAX {
+        } else if !PARKED_MAX.is_reached_by(parked.len()) {
             parked.insert(version, change);
             self.run_parked(fx);
         }

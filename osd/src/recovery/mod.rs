@@ -24,7 +24,7 @@ pub use receiver::Receiver;
 
 /// Keeps the PGs' records of changes within this shard's part of their memory.
 pub fn limit_changes(cx: &mut Context<'_>) {
-    let bytes_max = changed::OSD_BYTES_MAX / usize::from(cx.store.shards);
+    let bytes_max = changed::OSD_BYTES_MAX.get() / usize::from(cx.store.shards);
     changed::limit(cx.pgs.values_mut().map(|slot| &mut **slot), bytes_max);
 }
 

@@ -20,10 +20,12 @@ use messenger::messages::peer::{Body, Chunk};
 use seastore::{ReadError, Undecodable};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
+use types::bound::Bound;
 use types::{HObject, OsdId, PgId};
 
 /// Data of one chunk, bytes.
-const CHUNK_BYTES: u64 = 1 << 20;
+const CHUNK_BYTES: Bound =
+    Bound { name: "osd.push_chunk_bytes", value: 1 << 20, least: CHUNK_BYTES_MIN as usize };
 
 /// The smallest chunk, for an object that is written all the time. It is read quickly enough to be current when it is sent.
 const CHUNK_BYTES_MIN: u64 = 16 << 10;
@@ -284,6 +286,9 @@ impl Pushes {
     /// Sends a chunk of data, and moves the transfer past it.
     fn end_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey, mut chunk: Chunk) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
+        if t.chunk_bytes == CHUNK_BYTES.get() as u64 && t.offset + t.chunk_bytes < t.size {
+            CHUNK_BYTES.note_reached();
+        }
         t.offset += std::mem::replace(&mut t.chunk_bytes, chunk_bytes(cx, key.1));
         t.reads_failed = 0;
         chunk.last = t.is_at_end();
@@ -456,7 +461,8 @@ impl Pushes {
 /// The data of the next chunk, in bytes. Clients wait for a chunk that is not for a recovery target.
 fn chunk_bytes(cx: &PgContext<'_>, to: OsdId) -> u64 {
     let is_background = cx.pg.held_by(to).is_some();
-    if is_background && cx.has_clients() { CHUNK_BYTES_BESIDE_CLIENTS } else { CHUNK_BYTES }
+    let most = CHUNK_BYTES.get() as u64;
+    if is_background && cx.has_clients() { most.min(CHUNK_BYTES_BESIDE_CLIENTS) } else { most }
 }
 
 fn undecodable_xattr(object: &HObject, chunk: &Chunk) -> Option<Undecodable> {

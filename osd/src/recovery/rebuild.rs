@@ -155,7 +155,7 @@ impl Rebuild {
         let (lost, given_up) = (std::mem::take(&mut cx.store.lost), std::mem::take(self).given_up);
         let logs = given_up.keys().map(|id| meta_object(*id));
         let gone: Vec<HObject> = logs.chain(lost.objects().cloned()).collect();
-        for part in gone.chunks(REMOVALS_MAX) {
+        for part in gone.chunks(REMOVALS_MAX.get()) {
             let ops = part.iter().map(|o| TxnOp::Remove { o: Rc::new(o.clone()) });
             cx.store.submit_all(ops);
         }

@@ -23,6 +23,7 @@ use messenger::messages::peer::{Body, Chunk};
 use seastore::{Miss, ObjectName, ReadData, Transaction, TxnOp, VALUE_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{Decode, HObject, PgId, SnapId};
 
 /// A longer lost range is invalid, because a sender reports single blocks.
@@ -33,7 +34,7 @@ const LOST_BYTES_MAX: u64 = 1 << 20;
 const ROLLBACK_OMAP_BYTES_MAX: u64 = 1 << 20;
 
 /// The most missing objects that one search for old contents looks up.
-const SEARCHED_MAX: usize = 1024;
+const SEARCHED_MAX: Bound = Bound { name: "osd.searched_missing_objects", value: 1024, least: 1 };
 
 /// An object that this OSD is receiving.
 #[derive(Debug)]
@@ -429,7 +430,7 @@ impl Receiver {
         let after = after.max(self.searched.remove(&id));
         let (mut last, mut is_at_end) = (after.as_ref(), true);
         for (count, o) in cx.pg.local.dirty_after(after.as_ref()).enumerate() {
-            if count == SEARCHED_MAX || old.len() == REMOVALS_MAX {
+            if SEARCHED_MAX.is_reached_by(count) || REMOVALS_MAX.is_reached_by(old.len()) {
                 is_at_end = false;
                 break;
             }

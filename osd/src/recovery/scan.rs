@@ -12,6 +12,7 @@ use crate::scheduler::Class;
 use crate::space::ROOM_CAP;
 use messenger::messages::peer::Body;
 use seastore::{Miss, ObjectName, TxnOp};
+use types::bound::Bound;
 use types::{Decode, Epoch, HObject, OsdId};
 
 /// Lists the next objects of a PG after `after`: for this OSD, or for `to`. A listing that cannot be made now is
@@ -33,10 +34,10 @@ pub fn list(cx: &mut PgContext<'_>, after: HObject, to: Option<OsdId>) {
 
 /// The next objects of a PG after `after`, and whether they are the last.
 fn list_after(cx: &PgContext<'_>, after: &HObject) -> Result<(Vec<HObject>, bool), Miss> {
-    const PAGE: usize = 64;
+    const PAGE: Bound = Bound { name: "osd.backfill_page_objects", value: 64, least: 2 };
     let Some((_, end)) = pg_range(cx.view, cx.pg.id()) else { return Ok((Vec::new(), true)) };
-    let found = cx.store.list(after, &end, PAGE + 1)?;
-    let done = found.len() <= PAGE;
+    let found = cx.store.list(after, &end, PAGE.get() + 1)?;
+    let done = !PAGE.is_exceeded_by(found.len());
     let objects = found.iter().filter(|o| ***o > *after && !o.name.is_empty());
     Ok((objects.map(|o| (**o).clone()).collect(), done))
 }
@@ -45,7 +46,11 @@ fn list_after(cx: &PgContext<'_>, after: &HObject) -> Result<(Vec<HObject>, bool
 pub fn on_wipe_step(cx: &mut PgContext<'_>) {
     let has_left = cx.pg.is_deleting() || !cx.pg.mapping().names(cx.me);
     if has_left && cx.store.space().room() >= ROOM_CAP && cx.store.space().state() == 0 {
-        cx.schedule(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES, Step::Wipe(cx.pg.id()));
+        cx.schedule(
+            Class::Removal,
+            REMOVALS_MAX.get() as u64 * OBJECT_BYTES,
+            Step::Wipe(cx.pg.id()),
+        );
     } else {
         wipe_step(cx, false);
     }
@@ -58,7 +63,7 @@ pub fn wipe_step(cx: &mut PgContext<'_>, is_logged: bool) {
     let id = cx.pg.id();
     cx.pg.inventory.forget();
     let (start, end) = range_of(id, cx.pg.mapping().pg_num);
-    let found = match cx.store.list(&start, &end, REMOVALS_MAX + 1) {
+    let found = match cx.store.list(&start, &end, REMOVALS_MAX.get() + 1) {
         Ok(found) => found,
         Err(miss) => {
             let task = Task { work: Work::Wipe(id), is_logged };
@@ -86,8 +91,9 @@ fn surplus(
     s: &SurplusPage,
     end: &HObject,
 ) -> Result<(Vec<ObjectName>, Option<HObject>), Miss> {
-    let found = cx.store.list(&s.from, end, REMOVALS_MAX)?;
-    let more = (found.len() == REMOVALS_MAX).then(|| found.last().map(|last| (**last).clone()));
+    let found = cx.store.list(&s.from, end, REMOVALS_MAX.get())?;
+    let more =
+        REMOVALS_MAX.is_reached_by(found.len()).then(|| found.last().map(|last| (**last).clone()));
     let mut surplus = Vec::new();
     let is_own = |o: &&ObjectName| ***o > s.from && !o.name.is_empty();
     for object in found.iter().filter(is_own) {

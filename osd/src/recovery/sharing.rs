@@ -19,11 +19,12 @@ use bytes::Bytes;
 use messenger::messages::peer::{Beginning, Chunk};
 use seastore::{Miss, ObjectInfo, ObjectName, Store, TxnOp};
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{Decode, HObject, OsdId, SnapId};
 
 /// Older clones that are compared with an object, the newest ones: after a rollback it may share more with one
 /// further back than with its neighbour.
-const COMPARED_MAX: usize = 16;
+const COMPARED_MAX: Bound = Bound { name: "osd.compared_clones", value: 16, least: 1 };
 
 /// A clone with more omap than this is not copied for its data: the store copies the omap too, which then goes.
 const OMAP_KEYS_MAX: usize = 100;
@@ -131,7 +132,8 @@ pub fn find(
     let from_head = from_head.filter(|_| !is_costly(stat));
     let from_head = from_head.map(|parts| Offer::outdated(parts, Vec::new(), size));
     let mut best = from_head.filter(|offer| offer.bytes < stored);
-    for snap in older.take(COMPARED_MAX) {
+    for (_, snap) in older.enumerate().take_while(|(count, _)| !COMPARED_MAX.is_reached_by(*count))
+    {
         let clone = HObject { snap, ..object.clone() };
         let Some(info) = store.xattr(&clone, INFO_XATTR)? else { continue };
         let version = info::ObjectInfo::from_slice(info).map_or(0, |info| info.version.version);

@@ -11,18 +11,19 @@ use messenger::messages::peer::Chunk;
 use seastore::{Miss, Store};
 use std::collections::VecDeque;
 use std::ops::Range;
+use types::bound::Bound;
 use types::{HObject, OsdId};
 
 /// Unchanged data that are read with what has changed on both sides of them, at most.
 const GAP_BYTES_MAX: u64 = 64 << 10;
 
 /// Omap pairs of one chunk, and about how many bytes of them.
-const CHUNK_PAIRS: usize = 1000;
+const CHUNK_PAIRS: Bound = Bound { name: "osd.push_omap_pairs", value: 1000, least: 2 };
 
-const CHUNK_OMAP_BYTES: usize = 1 << 20;
+const CHUNK_OMAP_BYTES: Bound = Bound { name: "osd.push_omap_bytes", value: 1 << 20, least: 32 };
 
 /// The bytes of clients' xattrs in one chunk, unless it has only one. All xattrs of an object may not fit in a message.
-const CHUNK_XATTR_BYTES: usize = 1 << 20;
+const CHUNK_XATTR_BYTES: Bound = Bound { name: "osd.push_xattr_bytes", value: 1 << 20, least: 4 };
 
 /// The version of which the member has the object, if it does.
 pub type Base = Option<u64>;
@@ -209,7 +210,7 @@ fn first_xattrs(
     let (mut names, mut left, mut bytes) = (Vec::new(), VecDeque::new(), 0);
     store.xattr_lengths(object, &mut |name, len| {
         let len = if is_client_xattr(name) { name.len() + len } else { 0 };
-        if bytes + len > CHUNK_XATTR_BYTES {
+        if CHUNK_XATTR_BYTES.is_exceeded_by(bytes + len) {
             return left.push_back(copy(name));
         }
         bytes += len;
@@ -233,7 +234,7 @@ fn xattrs_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chu
         match store.xattr(object, name) {
             Err(miss) if chunk.xattrs.is_empty() => return Err(miss),
             Ok(None) => {}
-            Ok(Some(value)) if bytes == 0 || bytes + value.len() <= CHUNK_XATTR_BYTES => {
+            Ok(Some(value)) if bytes == 0 || bytes + value.len() <= CHUNK_XATTR_BYTES.get() => {
                 bytes += name.len() + value.len();
                 chunk.xattrs.push((name.clone(), Bytes::copy_from_slice(value)));
             }
@@ -255,7 +256,7 @@ fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Res
     let start = start.or_else(|| t.omap_after.clone());
     let (mut bytes, mut more) = (omap.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>(), false);
     let scanned = store.omap_scan(object, start.as_deref(), b"", &mut |k, v| {
-        if omap.len() == CHUNK_PAIRS || bytes > CHUNK_OMAP_BYTES {
+        if CHUNK_PAIRS.is_reached_by(omap.len()) || CHUNK_OMAP_BYTES.is_exceeded_by(bytes) {
             more = true;
             return false;
         }
@@ -279,16 +280,16 @@ fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk
     let (mut chunk, mut bytes) = (Chunk::default(), 0);
     let Some(keys) = &mut t.keys else { return Ok(chunk) };
     while let Some(key) = keys.single.first().cloned()
-        && bytes < CHUNK_OMAP_BYTES
+        && !CHUNK_OMAP_BYTES.is_reached_by(bytes)
     {
         let count = chunk.omap.len() + chunk.omap_gone.len();
         match store.omap_get(object, &key) {
             Err(miss) if count == 0 => return Err(miss),
-            Ok(Some(value)) if count < CHUNK_PAIRS => {
+            Ok(Some(value)) if !CHUNK_PAIRS.is_reached_by(count) => {
                 bytes += value.len();
                 chunk.omap.push((key, Bytes::copy_from_slice(value)));
             }
-            Ok(None) if count < CHUNK_PAIRS => {
+            Ok(None) if !CHUNK_PAIRS.is_reached_by(count) => {
                 chunk.omap_gone.push((key.clone(), [&key[..], &[0]].concat().into()))
             }
             _ => break,

@@ -11,10 +11,11 @@ use crate::ops::copy::{Copied, CopyFetch, CopySource};
 use messenger::messages::OsdOpReply;
 use std::collections::VecDeque;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{Instant, PgId};
 
 /// The most copies of one shard that fetch data at a time.
-const COPIES_MAX: usize = 4;
+const COPIES_MAX: Bound = Bound { name: "osd.copies_in_flight", value: 4, least: 1 };
 /// Without a reply for this long, the request is sent again.
 const RESEND: Duration = Duration::from_secs(5);
 /// Without progress for this long, the operation is dropped and its client sends it again.
@@ -86,7 +87,7 @@ impl Copies {
 
     /// Sends the fetches that are due, oldest first.
     pub fn send_copies<A, O>(&mut self, cx: &mut Context<'_, A, O>) {
-        for copying in self.copies.iter_mut().take(COPIES_MAX) {
+        for copying in self.copies.iter_mut().take(COPIES_MAX.get()) {
             if copying.request.is_some() {
                 continue;
             }
@@ -140,7 +141,7 @@ impl Copies {
     }
 
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
-        let (now, active) = (cx.now.mono, ..self.copies.len().min(COPIES_MAX));
+        let (now, active) = (cx.now.mono, ..self.copies.len().min(COPIES_MAX.get()));
         for copying in self.copies.extract_if(active, |c| now >= c.progress_at + GIVE_UP) {
             cx.drop_all(origins_of(copying));
         }
@@ -152,7 +153,7 @@ impl Copies {
         for (index, copying) in self.copies.iter_mut().enumerate() {
             copying.request.take_if(|_| now >= copying.sent_at + RESEND);
             // The timeout of a copy runs only while it is active.
-            if index >= COPIES_MAX {
+            if COPIES_MAX.is_reached_by(index) {
                 copying.progress_at = now;
             }
         }

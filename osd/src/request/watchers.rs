@@ -8,11 +8,13 @@ use crate::ops::{Execution, Limits, Need, ObjectReader, Op};
 use crate::watch::{Link, Sender, WatchMessage, Watches};
 use maps::OsdMap;
 use std::collections::VecDeque;
+use types::bound::Bound;
 use types::time::Now;
 use types::{Decode, Encode, EntityName, Epoch, Instant, PgId, ReqId};
 
 /// The messages to watchers that are sent at a time. The others follow in later turns.
-const MESSAGES_PER_TURN: usize = 128;
+const MESSAGES_PER_TURN: Bound =
+    Bound { name: "osd.watch_messages_per_turn", value: 128, least: 1 };
 
 #[derive(Debug, Default)]
 pub struct Watchers {
@@ -91,7 +93,13 @@ impl Watchers {
     }
 
     fn send(&mut self, out: &mut Vec<Out>) {
-        out.extend(self.outbox.drain(..self.outbox.len().min(MESSAGES_PER_TURN)).map(Out::Watch));
+        let waiting = self.outbox.len();
+        let count = if MESSAGES_PER_TURN.is_exceeded_by(waiting) {
+            MESSAGES_PER_TURN.get()
+        } else {
+            waiting
+        };
+        out.extend(self.outbox.drain(..count).map(Out::Watch));
     }
 
     /// A connection by which a client watched objects is gone.
@@ -256,6 +264,6 @@ mod tests {
             parts.requests.watchers.expire(cx);
             cx.out.iter().filter(|out| matches!(out, Out::Watch(_))).count()
         });
-        assert_eq!(sent, 200 - MESSAGES_PER_TURN);
+        assert_eq!(sent, 200 - MESSAGES_PER_TURN.value);
     }
 }

@@ -19,13 +19,15 @@ use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
 use seastore::{Miss, Piece, ReadData};
 use std::collections::BTreeMap;
+use types::bound::Bound;
 use types::hash::crc32c;
 use types::{FixedMap, HObject, Instant, PgId};
 
 /// The bytes of one object that one scan reads.
-pub const LOOK_BYTES: u64 = 512 << 10;
+pub const LOOK_BYTES: Bound =
+    Bound { name: "osd.scrub_read_bytes", value: 512 << 10, least: 16 << 10 };
 /// The omap pairs of one object that one scan reads.
-pub const LOOK_PAIRS: usize = 4096;
+pub const LOOK_PAIRS: Bound = Bound { name: "osd.scrub_omap_pairs", value: 4096, least: 4 };
 /// The most objects in one reply. The primary asks for fewer, but another replica may have more.
 const LOOK_OBJECTS: usize = 1024;
 /// The bytes of xattrs and omap after which a scan ends its turn.
@@ -153,7 +155,7 @@ impl Scanner {
                 continue;
             }
             let target = ReadTarget::Scan { id, index };
-            match cx.store.read(&object.object, offset, LOOK_BYTES, target, cx.out) {
+            match cx.store.read(&object.object, offset, LOOK_BYTES.get() as u64, target, cx.out) {
                 Some(Ok(data)) => object.data = checksum(object.data, &data),
                 Some(Err(_)) => object.unreadable = true,
                 None => scan.reads += 1,
@@ -207,7 +209,8 @@ fn has_changed(cx: &PgContext<'_>, Look { after, upto, .. }: &Look, version: u64
 /// Where the part of the last object begins that `request` has not covered.
 fn rest_after(ScanRequest { look, omap, .. }: ScanRequest, seen: &Seen) -> Option<Place> {
     let size = seen.objects.last().filter(|last| look.deep && last.object == look.upto)?.size;
-    let offset = look.from.offset.saturating_add(LOOK_BYTES).min(size.max(look.from.offset));
+    let offset =
+        look.from.offset.saturating_add(LOOK_BYTES.get() as u64).min(size.max(look.from.offset));
     let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(AFTER_EMPTY_KEY.to_vec()));
     let no_omap = key.is_none();
     let key = key.unwrap_or_default().into();
@@ -302,7 +305,7 @@ fn scan_object(
         data: !0,
         unreadable,
     });
-    request.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS });
+    request.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS.get() });
     scan_omap(cx, request, budget)
 }
 

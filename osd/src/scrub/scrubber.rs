@@ -21,11 +21,12 @@ use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use seastore::Miss;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{Epoch, HObject, Instant, OsdId, PgId};
 
 /// The objects of one request in a deep scrub, and in a light one.
-const OBJECTS_DEEP: usize = 64;
-const OBJECTS_LIGHT: usize = 256;
+const OBJECTS_DEEP: Bound = Bound { name: "osd.deep_scrub_objects", value: 64, least: 1 };
+const OBJECTS_LIGHT: Bound = Bound { name: "osd.scrub_objects", value: 256, least: 1 };
 
 /// Silence after which replicas are asked again.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -350,7 +351,11 @@ impl Scrubber {
         }
         let objects = replies.values().map(|seen| seen.objects.len() as u64).max().unwrap_or(0);
         let reads = scrub.level >= ScrubLevel::Deep && objects > 0;
-        let bytes = if reads { LOOK_BYTES } else { (objects * OBJECT_BYTES).min(LOOK_BYTES) };
+        let bytes = if reads {
+            LOOK_BYTES.get() as u64
+        } else {
+            (objects * OBJECT_BYTES).min(LOOK_BYTES.get() as u64)
+        };
         for (object, finding) in differences(replies) {
             let text = format!("pg {id}: replicas of {object} are not the same: {finding}");
             cx.alarm(text);
@@ -506,7 +511,7 @@ fn plan(
             stat => Ok((stat.ok().flatten().unwrap_or_default(), object)),
         });
         let (stat, object) = match found {
-            _ if index == most => return ended(),
+            _ if most.is_reached_by(index) => return ended(),
             Err(_) if index >= OBJECTS_AT_HAND => return ended(),
             found => found?,
         };
@@ -518,7 +523,7 @@ fn plan(
             (bytes, pairs) = (bytes + stat.size, pairs + stat.omap_count);
         }
         // An object that does not fit begins a request, and is continued by further ones.
-        if bytes > LOOK_BYTES || pairs > LOOK_PAIRS {
+        if LOOK_BYTES.is_exceeded_by(bytes as usize) || LOOK_PAIRS.is_exceeded_by(pairs) {
             return Ok(look(last.as_ref().unwrap_or(&object), Place::default()));
         }
         last = Some(object);

@@ -8,10 +8,11 @@ use maps::snaps::SnapSet;
 use seastore::{Miss, TxnOp};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{PgId, PoolId};
 
 /// The keys that one step removes, or the ranges of snapshots that it finds without keys.
-const STEP_KEYS: usize = 256;
+const STEP_KEYS: Bound = Bound { name: "osd.prune_step_keys", value: 256, least: 1 };
 
 /// The pause after a step that has failed.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
@@ -78,14 +79,14 @@ async fn run(io: Io, pg: PgId) {
 }
 
 fn step(cx: &mut PgContext<'_>) -> Result<Progress, Miss> {
-    for _ in 0..STEP_KEYS {
+    for _ in 0..STEP_KEYS.get() {
         let next = cx.pg.inventory.stale.ranges().next().filter(|_| may_prune(cx));
         let Some((first, count)) = next else {
             cx.pg.chores_mut().is_pruning = false;
             return Ok(Progress::Ended);
         };
         let snaps = first..first.saturating_add(count);
-        let keys = clone_index::scan(cx.store, cx.pg.meta(), snaps, None, STEP_KEYS)?;
+        let keys = clone_index::scan(cx.store, cx.pg.meta(), snaps, None, STEP_KEYS.get())?;
         if !keys.is_empty() {
             let keys = keys.into_iter().map(|key| key.to_bytes()).collect();
             let removal = TxnOp::OmapRemove { o: cx.pg.meta().clone(), keys };
@@ -93,5 +94,6 @@ fn step(cx: &mut PgContext<'_>) -> Result<Progress, Miss> {
         }
         cx.pg.inventory.stale.remove(first, count);
     }
+    STEP_KEYS.note_reached();
     Ok(Progress::Continues)
 }

@@ -18,10 +18,11 @@ use seastore::{Corrupt, Miss, ReadError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{HObject, PgId, PoolId, SnapId};
 
 /// The objects that are listed, and the index keys that are followed, in one step.
-const STEP_OBJECTS: usize = 16;
+const STEP_OBJECTS: Bound = Bound { name: "osd.trim_step_objects", value: 16, least: 2 };
 
 /// The pause after a pass in which an object could not be read or trimmed.
 const AGAIN_AFTER: Duration = Duration::from_secs(3);
@@ -154,7 +155,7 @@ impl Pass {
             self.io.take_turn(Class::Removal, OBJECT_BYTES).await;
             let snaps = snaps.clone();
             let scan = move |cx: &mut PgContext<'_>| {
-                clone_index::scan(cx.store, cx.pg.meta(), snaps.clone(), after, STEP_OBJECTS)
+                clone_index::scan(cx.store, cx.pg.meta(), snaps.clone(), after, STEP_OBJECTS.get())
             };
             let keys = self.io.look_up_in(self.pg, scan).await?;
             // An object has a key for each of its snapshots, and one search covers them all.
@@ -162,10 +163,10 @@ impl Pass {
             let ranges = hashes.into_iter().map(|hash| objects_of(self.pg.pool, hash));
             // A PG that has been split keeps the keys of the objects that it gave away.
             let own = ranges.filter(|range| self.objects.contains(&range.start));
-            for result in join(own.map(|range| self.search(range)), STEP_OBJECTS).await {
+            for result in join(own.map(|range| self.search(range)), STEP_OBJECTS.get()).await {
                 is_whole &= result?;
             }
-            match keys.get(STEP_OBJECTS - 1) {
+            match keys.get(STEP_OBJECTS.get() - 1) {
                 Some(last) => after = Some(*last),
                 None => return Ok(is_whole),
             }
@@ -216,7 +217,7 @@ struct Started {
 /// Starts to trim those of the first objects in a range that need it. Returns `None` if the PG may not trim now.
 fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Option<Started>, Miss> {
     let Some(removed) = trimmable(cx) else { return Ok(None) };
-    let found = cx.store.list(&objects.start, &objects.end, STEP_OBJECTS)?;
+    let found = cx.store.list(&objects.start, &objects.end, STEP_OBJECTS.get())?;
     let mut heads: Vec<(HObject, Vec<u64>)> = Vec::new();
     let mut has_skipped = false;
     for object in found.iter().filter(|object| !object.name.is_empty()) {
@@ -240,7 +241,10 @@ fn start_trims(cx: &mut PgContext<'_>, objects: &Range<HObject>) -> Result<Optio
             _ => heads.push((head, Vec::from_iter(clone))),
         }
     }
-    let next = found.get(STEP_OBJECTS - 1).map(|last| next_candidate(last, removed));
+    let next = found
+        .last()
+        .filter(|_| STEP_OBJECTS.is_reached_by(found.len()))
+        .map(|last| next_candidate(last, removed));
     let start = |(head, seen)| {
         let pending = cx.tasks.pending();
         let trim = Trim { seen, token: pending.token(), is_partial: false };

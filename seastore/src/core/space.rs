@@ -11,6 +11,7 @@ use crate::format::BLOCK;
 use crate::meta::touch::Toucher;
 use crate::root;
 use crate::tree::table::CHUNK_ENTRIES;
+use types::bound::Bound;
 
 /// Free segments that only the cleaner and checkpoints may use, in addition to a checkpoint's own.
 pub(crate) const RESERVE_CLEANER: u64 = 2;
@@ -18,19 +19,19 @@ pub(crate) const RESERVE_CLEANER: u64 = 2;
 pub(crate) const RESERVE_FREEING: u64 = 1;
 /// A checkpoint starts at this many [`crate::meta::Meta::replay_steps`], which take about a third of a second. Small
 /// changes of metadata reach that long before the journal is full, and so do random writes to a large LBA tree.
-const REPLAY_STEPS: u64 = 250_000;
+const REPLAY_STEPS: Bound = Bound { name: "seastore.replay_steps", value: 250_000, least: 2_000 };
 /// The cleaner keeps one more segment free for every this many that the shard has, up to [`CUSHION_MAX`].
 const SEGMENTS_PER_CUSHION: u64 = 128;
 const CUSHION_MAX: u64 = 3;
 /// Transactions wait while the write queue is longer than this.
-const QUEUE_LEN_MAX: usize = 4096;
+const QUEUE_LEN_MAX: Bound = Bound { name: "seastore.queued_transactions", value: 4096, least: 4 };
 
 /// When checkpoints start, and what they need.
 impl Core {
     pub fn is_checkpoint_due(&self) -> bool {
         self.checkpoint.is_requested
             || self.journal.blocks * BLOCK >= self.journal_bytes_limit()
-            || self.meta.replay_steps() >= REPLAY_STEPS
+            || REPLAY_STEPS.is_reached_by(self.meta.replay_steps() as usize)
             || self.meta.pager.dirty_bytes() >= self.dirty_bytes_limit()
     }
 
@@ -53,7 +54,8 @@ impl Core {
 
     /// Whether transactions must wait because checkpoints or the write queue have fallen far behind.
     pub fn is_overloaded(&self) -> bool {
-        self.exceeds_percent_of_checkpoint(200) || self.claims.queue.len > QUEUE_LEN_MAX
+        self.exceeds_percent_of_checkpoint(200)
+            || QUEUE_LEN_MAX.is_exceeded_by(self.claims.queue.len)
     }
 
     /// Whether clients and the cleaner have got ahead of the running checkpoint. Their limit rises with its progress,
@@ -70,7 +72,7 @@ impl Core {
     /// Whether the journal, its replay steps or the dirty pages exceed this share of what starts a checkpoint.
     fn exceeds_percent_of_checkpoint(&self, percent: u64) -> bool {
         100 * self.journal.blocks * BLOCK > percent * self.journal_bytes_limit()
-            || 100 * self.meta.replay_steps() > percent * REPLAY_STEPS
+            || 100 * self.meta.replay_steps() > percent * REPLAY_STEPS.get() as u64
             || 100 * self.meta.pager.dirty_bytes() as u64
                 > percent * self.dirty_bytes_limit() as u64
     }

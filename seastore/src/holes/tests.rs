@@ -50,8 +50,8 @@ fn a_free_segment_has_no_holes_at_any_stage() {
 fn the_smallest_holes_are_forgotten_first() {
     let mut holes = Holes::default();
     holes.insert(0..65);
-    (1..=HOLES_MAX as u32).for_each(|n| holes.insert(100 * n..100 * n + 66));
-    assert_eq!((holes.by_place.len(), holes.by_length.len()), (HOLES_MAX, HOLES_MAX));
+    (1..=HOLES_MAX.value as u32).for_each(|n| holes.insert(100 * n..100 * n + 66));
+    assert_eq!((holes.by_place.len(), holes.by_length.len()), (HOLES_MAX.value, HOLES_MAX.value));
     assert!(!holes.contains(0) && holes.contains(165) && !holes.contains(166));
 }
 

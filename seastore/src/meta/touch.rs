@@ -251,7 +251,7 @@ impl<'a> Toucher<'a> {
     }
     fn omap_removal(&mut self, onode: OnodeRef<'a>) {
         self.omap_reset = true;
-        if onode.omap_id() != 0 && onode.omap_count() <= REMOVE_KEYS_MAX {
+        if onode.omap_id() != 0 && onode.omap_count() <= REMOVE_KEYS_MAX.get() as u64 {
             let (first, last) = key::omap_range(onode.omap_id());
             self.omap_range(&first, &last);
         }

@@ -9,16 +9,18 @@ use crate::meta::key;
 use crate::tree::range::RangeSize;
 use crate::txn::ObjectName;
 use bytes::Bytes;
+use types::bound::Bound;
 
 /// The steps that the write queue takes in one turn. A step is about a microsecond.
-pub(super) const TURN_STEPS: u64 = 1024;
+pub(super) const TURN_STEPS: Bound =
+    Bound { name: "seastore.steps_per_turn", value: 1024, least: 8 };
 /// Copying a pair takes one step, and one more for this many bytes.
 const STEP_BYTES: u64 = 512;
 const LEAF_REMOVAL_STEPS: u64 = 16;
 
 /// Whether removing or copying these ranges may take more than one turn.
 pub(super) fn is_long(ranges: RangeSize) -> bool {
-    ranges.items as u64 + ranges.bytes / STEP_BYTES > TURN_STEPS
+    TURN_STEPS.is_exceeded_by((ranges.items as u64 + ranges.bytes / STEP_BYTES) as usize)
 }
 
 /// What is left of one such operation.

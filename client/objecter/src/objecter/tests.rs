@@ -228,8 +228,8 @@ fn a_hole_in_the_maps_is_reported() {
 #[test]
 fn room_is_bounded_and_given_in_order() {
     let mut w = World::with_map();
-    let tids: Vec<Tid> = (0..IN_FLIGHT_OPS_MAX + 2).map(|_| w.write()).collect();
-    let (first, late) = (tids[0], &tids[IN_FLIGHT_OPS_MAX..]);
+    let tids: Vec<Tid> = (0..IN_FLIGHT_OPS_MAX.value + 2).map(|_| w.write()).collect();
+    let (first, late) = (tids[0], &tids[IN_FLIGHT_OPS_MAX.value..]);
     assert_eq!((w.sent(late[0]).1, w.sent(late[1]).1), (0, 0));
     let conn = w.sent(first).0.unwrap();
     w.reply(conn, first, 0);

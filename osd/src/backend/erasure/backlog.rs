@@ -8,14 +8,15 @@
 
 use super::pressure::Pressure;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::Bound::{Excluded, Unbounded};
+use types::bound::Bound;
 use types::{HObject, Instant};
 
 /// The bytes that are owed for each byte written beyond the budget.
 const OWED_PER_BYTE: u64 = 2;
 
 /// The objects that are remembered. A survey finds the others.
-const OBJECTS_MAX: usize = 16384;
+const OBJECTS_MAX: Bound = Bound { name: "osd.erasure_backlog_objects", value: 16384, least: 2 };
 
 /// One search for the fullest objects yields this fraction of all objects.
 const FULLEST_DIVISOR: usize = 8;
@@ -78,7 +79,7 @@ impl Backlog {
             entry.paused_until = new.paused_until.max(entry.paused_until);
             entry.bytes += new.bytes;
             entry.pressure = new.pressure.max(entry.pressure);
-        } else if self.objects.len() < OBJECTS_MAX {
+        } else if !OBJECTS_MAX.is_reached_by(self.objects.len()) {
             self.objects.insert(object.clone(), new);
         } else {
             self.has_overflowed = true;
@@ -89,15 +90,14 @@ impl Backlog {
 
     /// A client has written `bytes`, which have been added.
     pub fn charge(&mut self, bytes: u64, budget: u64) {
-        if self.bytes > budget || self.objects.len() == OBJECTS_MAX {
+        if self.bytes > budget || OBJECTS_MAX.is_reached_by(self.objects.len()) {
             self.owed_bytes += OWED_PER_BYTE * bytes;
         }
     }
 
     /// The cold objects after this one.
     pub fn cold(&self, now: Instant, after: Option<&HObject>) -> impl Iterator<Item = &HObject> {
-        let rest =
-            self.objects.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        let rest = self.objects.range((after.map_or(Unbounded, Excluded), Unbounded));
         rest.filter(move |(_, entry)| entry.is_cold(now)).map(|(object, _)| object)
     }
 
@@ -147,7 +147,7 @@ impl Backlog {
 
     /// Returns true once when objects were left out and there is room for them.
     pub fn take_overflow(&mut self) -> bool {
-        self.objects.len() < OBJECTS_MAX / 2 && std::mem::take(&mut self.has_overflowed)
+        self.objects.len() < OBJECTS_MAX.get() / 2 && std::mem::take(&mut self.has_overflowed)
     }
 }
 
@@ -210,10 +210,11 @@ mod tests {
     #[test]
     fn a_full_queue_is_over_any_budget_and_asks_for_a_survey_when_it_has_room() {
         let mut backlog = Backlog::default();
-        (0..=OBJECTS_MAX).for_each(|number| backlog.add(&object(number), entry(1)));
+        (0..=OBJECTS_MAX.value).for_each(|number| backlog.add(&object(number), entry(1)));
         backlog.charge(1, u64::MAX);
         assert_eq!((backlog.owed_bytes(), backlog.take_overflow()), (2, false));
-        (0..=OBJECTS_MAX / 2).for_each(|number| assert!(backlog.take(&object(number)).is_some()));
+        (0..=OBJECTS_MAX.value / 2)
+            .for_each(|number| assert!(backlog.take(&object(number)).is_some()));
         assert_eq!([backlog.take_overflow(), backlog.take_overflow()], [true, false]);
     }
 }

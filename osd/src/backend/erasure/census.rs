@@ -86,7 +86,7 @@ async fn count(io: &Io) -> bool {
                 if !removal.succeeded().await {
                     return true;
                 }
-                io.take_turn(Class::Removal, REMOVALS_MAX as u64 * OBJECT_BYTES).await;
+                io.take_turn(Class::Removal, REMOVALS_MAX.get() as u64 * OBJECT_BYTES).await;
             }
             Err(_) => return true,
         }
@@ -105,7 +105,7 @@ fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {
         if pool_id.0 > i64::from(map.pool_max) {
             return Ok(Found::Pg { is_stray: false, next });
         }
-        let chunks = cx.store.list(from, &next, REMOVALS_MAX)?;
+        let chunks = cx.store.list(from, &next, REMOVALS_MAX.get())?;
         let removals: Vec<TxnOp> = chunks.into_iter().map(|o| TxnOp::Remove { o }).collect();
         return Ok(Found::Deleted(io.submit(cx, removals.into())));
     };

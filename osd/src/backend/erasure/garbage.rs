@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use types::OsdId;
+use types::bound::Bound;
 
 /// Suspects gather for this long, so that one request removes many chunks.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -28,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const IN_FLIGHT_MAX: usize = 8;
 
 /// The suspects that are judged and removed together.
-const BATCH_MAX: usize = 256;
+const BATCH_MAX: Bound = Bound { name: "osd.erasure_garbage_batch", value: 256, least: 1 };
 
 /// Stripes that may be dead, each with the copies of its chunks that are not at their positions.
 type Suspects = BTreeMap<StripeId, BTreeSet<(OsdId, u8)>>;
@@ -55,12 +56,16 @@ impl Garbage {
     }
 
     fn next_batch(&self) -> Option<Suspects> {
-        let batch = self.current.iter().take(BATCH_MAX).map(|(id, copies)| (*id, copies.clone()));
+        let batch =
+            self.current.iter().take(BATCH_MAX.get()).map(|(id, copies)| (*id, copies.clone()));
         Some(Suspects::from_iter(batch)).filter(|batch| !batch.is_empty())
     }
 
     fn end_batch(&mut self) {
-        (0..BATCH_MAX).for_each(|_| _ = self.current.pop_first());
+        if !BATCH_MAX.is_exceeded_by(self.current.len()) {
+            return self.current.clear();
+        }
+        (0..BATCH_MAX.get()).for_each(|_| _ = self.current.pop_first());
     }
 }
 
@@ -143,7 +148,7 @@ async fn judge(primary: &Rc<Primary>, mut suspects: Suspects) -> (Suspects, u64)
         let search = Search::new(primary.pg.pool, hash, group.keys().map(|stripe| stripe.tag));
         let state = Rc::new(RefCell::new((search, work)));
         let found = loop {
-            if state.borrow().1 >= STEP_WORK {
+            if STEP_WORK.is_reached_by(state.borrow().1) {
                 primary.end_turn().await;
                 state.borrow_mut().1 = 0;
             }

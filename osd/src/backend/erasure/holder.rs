@@ -26,16 +26,17 @@ use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::rc::Rc;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{Epoch, FixedMap, HObject, OsdId, PgId, PoolId, SnapId};
 
 /// The chunks of pool `p` are objects of the pool with the ID `CHUNK_POOLS.start + p`.
 pub const CHUNK_POOLS: Range<i64> = 1 << 62..3 << 61;
 
 /// The most chunks that one reply names.
-const LISTED_MAX: usize = 512;
+const LISTED_MAX: Bound = Bound { name: "osd.erasure_listed_chunks", value: 512, least: 4 };
 
 /// The most chunks that one request may remove.
-pub const REMOVED_MAX: usize = REMOVALS_MAX;
+pub const REMOVED_MAX: usize = REMOVALS_MAX.value;
 
 /// An empty chunk with this position marks its stripe as kept: no scrub removes it as an orphan.
 pub const KEPT_MARK: u8 = 0xfe;
@@ -303,7 +304,7 @@ async fn get_any(
 ) -> Reply {
     let chunk = |position| ChunkId { stripe, position };
     let [start, end] = [0, u8::MAX].map(|position| object_of(pool, chunk(position)));
-    let Ok(mut wanted) = io.look_up(move |cx| list(cx.store, &start, &end, LISTED_MAX)).await
+    let Ok(mut wanted) = io.look_up(move |cx| list(cx.store, &start, &end, u8::MAX.into())).await
     else {
         return Reply::Failed;
     };
@@ -359,14 +360,15 @@ async fn list_durable(
     for hashes in ranges {
         let stripe = StripeId { reversed_hash: *hashes.start(), ..StripeId::default() };
         let start = object_of(pool, from.max(ChunkId { stripe, position: 0 }));
-        let (end, most) = (bound_after(chunk_pool(pool), *hashes.end()), LISTED_MAX - chunks.len());
+        let (end, most) =
+            (bound_after(chunk_pool(pool), *hashes.end()), LISTED_MAX.get() - chunks.len());
         match io.look_up(move |cx| list(cx.store, &start, &end, most)).await {
             Ok(found) => chunks.extend(found),
             Err(_) => return Reply::Failed,
         }
     }
     match barrier(io).await {
-        true => Reply::Listed { is_last: chunks.len() < LISTED_MAX, chunks },
+        true => Reply::Listed { is_last: !LISTED_MAX.is_reached_by(chunks.len()), chunks },
         false => Reply::Failed,
     }
 }

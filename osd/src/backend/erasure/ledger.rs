@@ -18,15 +18,15 @@ use messenger::messages::peer::chunks::{Receipt, Reply, Request, Tag};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{Instant, OsdId};
 
 /// The most hashes that are remembered as written since the base, and the most objects and stripes that may wait for a
 /// fold or for removal. With more there is no receipt.
-const PENDING_MAX: usize = 16384;
+const PENDING_MAX: Bound = Bound { name: "osd.erasure_pending_hashes", value: 16384, least: 2 };
 
 /// A PG that is written gets a receipt after this many entries or new stripes, well before the log or the notes forget any.
 const RENEWAL_ENTRIES: u64 = ENTRIES_KEPT as u64 / 2;
-const RENEWAL_STRIPES: usize = NOTES_MAX / 4;
 
 /// It also gets one after a short pause if that spares a survey this many hashes, and after a long pause if it spares any. So
 /// occasional writes do not each cause k+m more.
@@ -99,7 +99,7 @@ impl History {
         self.hashes.sort();
         self.hashes.dedup();
         self.version = log.head().version;
-        (is_known && self.hashes.len() <= PENDING_MAX).then_some(self)
+        (is_known && !PENDING_MAX.is_exceeded_by(self.hashes.len())).then_some(self)
     }
 }
 
@@ -124,7 +124,7 @@ impl Ledger {
         let spared = head - version + pending.saturating_sub(needed) as u64;
         let pause = if spared >= SPARED_MIN { PAUSE_SHORT } else { PAUSE_LONG };
         head - version >= RENEWAL_ENTRIES
-            || self.new_stripes >= RENEWAL_STRIPES
+            || self.new_stripes >= NOTES_MAX.get() / 4
             || spared > 0 && now.since(self.head.1) >= pause
     }
 }
@@ -185,7 +185,7 @@ fn is_due(primary: &Primary, slot: &PgSlot, now: Instant) -> bool {
         && ledger.keepers.len() == primary.present().count()
         && primary.moves.positions() == 0
         && primary.serves(slot)
-        && unfinished <= PENDING_MAX
+        && !PENDING_MAX.is_exceeded_by(unfinished)
         && ledger.is_due((slot.log().head().version, now), unfinished)
 }
 

@@ -11,14 +11,15 @@ use seastore::{Miss, ObjectName, ReadError};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{HObject, OsdId};
 
 /// A page ends when it has this many hashes, or when reading it has taken a step's work. The objects with one hash are
 /// never divided.
-const HASHES_MAX: usize = 128;
+const HASHES_MAX: Bound = Bound { name: "osd.erasure_page_hashes", value: 128, least: 1 };
 
 /// It also ends when an OSD has listed this many chunks, which no object need name.
-const CHUNKS_MAX: usize = 512;
+const CHUNKS_MAX: Bound = Bound { name: "osd.erasure_page_chunks", value: 512, least: 4 };
 
 /// The reversed hashes that a survey looks at.
 #[derive(Debug, Clone, Default)]
@@ -128,7 +129,7 @@ impl Page {
             let covered = self.first..=self.last;
             all.extend(chunks.into_iter().filter(|chunk| covered.contains(&hash(chunk))));
             let Some(last) = last else { return is_last.then_some((all, self.last)) };
-            if all.len() >= CHUNKS_MAX && hash(&all[0]) < hash(&last) {
+            if CHUNKS_MAX.is_reached_by(all.len()) && hash(&all[0]) < hash(&last) {
                 return Some((all, hash(&last) - 1));
             }
             from = ChunkId { position: last.position.saturating_add(1), ..last };
@@ -153,8 +154,9 @@ impl Reading {
             }
             *walk = None;
             let Some(hash) = page.next_hash(cx, primary)? else { return Ok(Some(true)) };
-            let is_full = page.hashes.len() >= HASHES_MAX || page.stripes.len() >= STEP_WORK / 2;
-            if is_full || *work >= STEP_WORK && !page.hashes.is_empty() {
+            let is_full = HASHES_MAX.is_reached_by(page.hashes.len())
+                || page.stripes.len() >= STEP_WORK.get() / 2;
+            if is_full || STEP_WORK.is_reached_by(*work) && !page.hashes.is_empty() {
                 page.last = hash - 1;
                 return Ok(Some(true));
             }

@@ -14,6 +14,7 @@ use seastore::Miss;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use types::bound::Bound;
 use types::{HObject, Instant};
 
 /// An object that is written all the time counts as cold after this many times the usual delay.
@@ -26,7 +27,7 @@ const DELAYS_AFTER_FAILURE: u32 = 5;
 const IN_FLIGHT_MAX: usize = 4;
 
 /// The objects that a task takes from the backlog in one turn. Those that turn out not to be ripe wait for nothing.
-const STEP_OBJECTS: usize = 64;
+const STEP_OBJECTS: Bound = Bound { name: "osd.erasure_fold_objects", value: 64, least: 1 };
 
 #[derive(Default)]
 pub struct FoldPolicy {
@@ -122,7 +123,7 @@ pub fn on_removed(primary: &Primary, object: &HObject) {
 
 /// Frees a long backlog in a turn of its own, because one map may end the intervals of all PGs.
 pub fn end_interval(primary: &Primary) {
-    if primary.policy.borrow().backlog.objects().len() > STEP_OBJECTS {
+    if STEP_OBJECTS.is_exceeded_by(primary.policy.borrow().backlog.objects().len()) {
         let (io, policy) = (primary.io.clone(), primary.policy.take());
         primary.io.spawn(None, async move {
             io.take_turn(Class::Removal, 0).await;
@@ -162,7 +163,7 @@ async fn fold_cold(primary: Rc<Primary>) {
         };
         let next = |after: Option<&HObject>| -> Vec<HObject> {
             let backlog = &primary.policy.borrow().backlog;
-            backlog.cold(primary.io.now(), after).take(STEP_OBJECTS).cloned().collect()
+            backlog.cold(primary.io.now(), after).take(STEP_OBJECTS.get()).cloned().collect()
         };
         let mut cold = next(None);
         while !cold.is_empty() && !is_full.get() {
@@ -194,7 +195,7 @@ async fn fold_owed(primary: Rc<Primary>) {
         Some((object, entry))
     };
     for count in 1usize.. {
-        if count.is_multiple_of(STEP_OBJECTS) {
+        if count.is_multiple_of(STEP_OBJECTS.get()) {
             primary.end_turn().await;
         }
         let Some((object, entry)) = take() else { break };

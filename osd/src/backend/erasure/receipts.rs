@@ -19,10 +19,11 @@ use messenger::messages::peer::chunks::{Purpose, Receipt, Request, Tag};
 use seastore::{Miss, ObjectName, TxnOp};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use types::bound::Bound;
 use types::{Decode, Encode, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
 /// If a PG gets no receipt for this many chunks, its old one is removed, and so are its notes.
-pub const NOTES_MAX: usize = 4096;
+pub const NOTES_MAX: Bound = Bound { name: "osd.erasure_notes", value: 4096, least: 8 };
 
 /// The byte after a PG in a key.
 const RECEIPT: u8 = 0;
@@ -127,7 +128,7 @@ impl Receipts {
             _ if self.is_wiped => Vec::new(),
             Request::Put { chunk, purpose: Purpose::Write | Purpose::Fold, .. } => {
                 let notes = &mut self.pgs.entry(pg).or_default().notes;
-                *notes = (*notes + 1) % NOTES_MAX;
+                *notes = if NOTES_MAX.is_reached_by(*notes + 1) { 0 } else { *notes + 1 };
                 match notes {
                     0 => vec![remove(pg)],
                     _ => vec![set(note_key(pg, chunk.stripe.tag), chunk.stripe.reversed_hash)],

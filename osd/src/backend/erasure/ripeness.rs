@@ -16,13 +16,14 @@ use maps::snaps::SnapSet as ByteRanges;
 use messenger::messages::peer::chunks::StripeId;
 use seastore::Miss;
 use std::ops::Range;
+use types::bound::Bound;
 use types::{Epoch, HObject, SnapId};
 
 /// Without pressure, a stripe whose old chunks may be kept is ripe at this fraction: one half.
 const RIPE_DIVISOR_IF_KEPT: u64 = 2;
 
 /// A stripe with more live ranges is ripe in any case, to keep its layout short.
-const RANGES_MAX: usize = 256;
+const RANGES_MAX: Bound = Bound { name: "osd.erasure_live_ranges", value: 256, least: 2 };
 
 pub struct Ripe {
     pub index: u32,
@@ -52,7 +53,8 @@ impl Fill {
             is_encoded: stripe.is_some(),
             dead_bytes: dead.into(),
             overlay_bytes_max: len.next_multiple_of(BLOCK).saturating_sub(live_bytes),
-            is_fragmented: stripe.is_some_and(|stripe| stripe.live.count() > RANGES_MAX),
+            is_fragmented: stripe
+                .is_some_and(|stripe| RANGES_MAX.is_exceeded_by(stripe.live.count())),
         }
     }
 

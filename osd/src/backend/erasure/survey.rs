@@ -30,6 +30,7 @@ use messenger::messages::peer::chunks::{ChunkId, Purpose, Reply, Request, Stripe
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
+use types::bound::Bound;
 use types::{HObject, OsdId};
 
 /// The stripes that are compared in one turn. A page has more if one object has many clones.
@@ -49,7 +50,7 @@ const RETRY_MAX: Duration = Duration::from_secs(16);
 const UNFOUND_NAMED_MAX: usize = 1000;
 
 /// The most stripes that are repaired at a time because reads have found them damaged.
-const REPAIRS_MAX: usize = 16;
+const REPAIRS_MAX: Bound = Bound { name: "osd.erasure_repairs", value: 16, least: 1 };
 
 /// What a pass has found. Objects are counted once for each position concerned.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -147,7 +148,7 @@ pub fn request_giving_up(primary: &Rc<Primary>) {
 /// Rebuilds chunks that their OSDs have failed to read.
 pub fn repair_soon(primary: &Rc<Primary>, stripe: Encoded, unreadable: Positions) {
     let mut survey = primary.survey.borrow_mut();
-    if survey.repairing.len() >= REPAIRS_MAX || !survey.repairing.insert(stripe.id) {
+    if REPAIRS_MAX.is_reached_by(survey.repairing.len()) || !survey.repairing.insert(stripe.id) {
         return;
     }
     let (owner, pin) = (primary.clone(), primary.pins.pin(stripe));

@@ -9,13 +9,14 @@ use crate::pg::log::PgLog;
 use messenger::messages::peer::chunks::Tag;
 use seastore::{Miss, ObjectName, Store};
 use std::collections::{BTreeSet, VecDeque};
+use types::bound::Bound;
 use types::{HObject, PoolId};
 
 /// The objects and stripes that a task reads before it ends its turn.
-pub const STEP_WORK: usize = 512;
+pub const STEP_WORK: Bound = Bound { name: "osd.erasure_step_work", value: 512, least: 4 };
 
 /// The names that are listed at a time.
-const LISTED_MAX: usize = 128;
+const LISTED_MAX: Bound = Bound { name: "osd.erasure_listed_names", value: 128, least: 2 };
 
 pub struct Walk {
     pool: PoolId,
@@ -44,16 +45,19 @@ impl Walk {
         self.follow(log);
         loop {
             if let Some(object) = self.unvisited.front() {
-                if *work >= STEP_WORK {
+                if STEP_WORK.is_reached_by(*work) {
                     return Ok(false);
                 }
                 *work += if object.name.is_empty() { 0 } else { visit(object)? };
                 self.unvisited.pop_front();
             } else if let Some(from) = &self.unlisted {
                 let end = bound_after(self.pool, self.reversed_hash);
-                let mut found = store.list(from, &end, LISTED_MAX + 1)?;
-                self.unlisted =
-                    found.split_off(found.len().min(LISTED_MAX)).pop().map(|o| (*o).clone());
+                let mut found = store.list(from, &end, LISTED_MAX.get() + 1)?;
+                self.unlisted = LISTED_MAX
+                    .is_exceeded_by(found.len())
+                    .then(|| found.pop())
+                    .flatten()
+                    .map(|o| (*o).clone());
                 self.unvisited = found.into();
                 *work += 1;
             } else {
@@ -158,7 +162,7 @@ mod tests {
     fn each_object_is_visited_once_and_no_step_grows_with_their_number() {
         for clones in [70, 700] {
             let steps = steps(clones, |_| {});
-            assert_eq!(steps.iter().map(Vec::len).max(), Some(STEP_WORK / 8));
+            assert_eq!(steps.iter().map(Vec::len).max(), Some(STEP_WORK.value / 8));
             assert_eq!(steps.concat(), Vec::from_iter(0..clones));
         }
     }

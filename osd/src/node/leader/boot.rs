@@ -18,6 +18,7 @@ use messenger::messages::{SubscribeItem, TypedMessage};
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
 use std::time::Duration;
+use types::bound::Bound;
 use types::node::{Effect, LogLevel};
 use types::time::Now;
 use types::{EntityKind, Epoch, Fsid, Instant, PoolId, features};
@@ -26,7 +27,7 @@ const BOOT_AGAIN: Duration = Duration::from_secs(1);
 /// The map is stored so often while it changes; at once when there are more PGs.
 const STORE_MAP_EVERY: Duration = Duration::from_secs(5);
 /// It is also stored after this many epochs, because monitors keep only 500 before the one that an OSD has reported.
-const STORE_MAP_EPOCHS: u32 = 256;
+const STORE_MAP_EPOCHS: Bound = Bound { name: "osd.unstored_epochs", value: 256, least: 2 };
 /// The process's exit code when the device is not this cluster's OSD.
 const EXIT_NOT_OURS: i32 = 1;
 /// For the monitor's answer before the process ends. The driver may take 0.8 s more to send what
@@ -265,7 +266,8 @@ impl Leader {
             return;
         };
         let boot = &mut self.boot;
-        let is_far_behind = map.epoch.0.saturating_sub(boot.stored.0) >= STORE_MAP_EPOCHS;
+        let is_far_behind =
+            STORE_MAP_EPOCHS.is_reached_by(map.epoch.0.saturating_sub(boot.stored.0) as usize);
         if map.epoch == boot.stored || !(at_once || is_far_behind || now.mono >= boot.store_at) {
             return;
         }

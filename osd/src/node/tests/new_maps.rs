@@ -27,7 +27,7 @@ pub(super) fn publish(w: &mut World, edit: impl FnOnce(&mut Incremental)) {
 
 /// Creates a pool whose placement takes each of two cores a little more than `turns` turns. Its last PG is on this OSD.
 fn create_pool(w: &mut World, turns: usize) -> PgId {
-    let pg_num = (2 * turns * CHOICES_PER_TURN / 8 + 2) as u32;
+    let pg_num = (2 * turns * CHOICES_PER_TURN.value / 8 + 2) as u32;
     let last = PgId { pool: LARGE, seed: pg_num - 1 };
     publish(w, |inc| {
         inc.new_pools.insert(LARGE, PgPool::new_replicated(8, pg_num, 0, inc.epoch, inc.modified));

@@ -1,9 +1,11 @@
 //! The bound on the memory that the records of all PGs take together.
 
 use crate::pg::Pg;
+use types::bound::Bound;
 
 /// The memory for the records of one OSD, which its store shards divide equally.
-pub const OSD_BYTES_MAX: usize = 128 << 20;
+pub const OSD_BYTES_MAX: Bound =
+    Bound { name: "osd.changed_records_bytes", value: 128 << 20, least: 2 << 10 };
 
 /// What can be given up of a PG's record, from the smallest loss to the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +35,7 @@ fn smallest_loss(pg: &Pg) -> (Loss, usize) {
 pub fn limit<'a>(pgs: impl Iterator<Item = &'a mut Pg>, bytes_max: usize) {
     let mut pgs: Vec<&mut Pg> = pgs.collect();
     while pgs.iter().map(|pg| pg.local.changed.bytes()).sum::<usize>() > bytes_max {
+        OSD_BYTES_MAX.note_reached();
         let losses = pgs.iter_mut().map(|pg| (smallest_loss(pg), pg));
         let useful = losses.filter(|((_, bytes), _)| *bytes > 0);
         match useful.min_by_key(|((loss, bytes), _)| (*loss, std::cmp::Reverse(*bytes))) {

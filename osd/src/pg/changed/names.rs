@@ -3,9 +3,10 @@
 use super::name_bytes;
 use std::collections::BTreeMap;
 use types::HObject;
+use types::bound::Bound;
 
 /// The most names of one PG. They all travel in one message, and both ends keep them in memory during the recovery.
-const NAMES_MAX: usize = 8192;
+const NAMES_MAX: Bound = Bound { name: "osd.changed_names", value: 8192, least: 1 };
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Names {
@@ -38,7 +39,7 @@ impl Names {
         if self.objects.insert(object, version).is_none() {
             self.bytes += bytes;
         }
-        if self.objects.len() > NAMES_MAX {
+        if NAMES_MAX.is_exceeded_by(self.objects.len()) {
             *self = Self::after_version(version);
         }
     }

@@ -6,9 +6,10 @@ use super::parts::Keys;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::HObject;
+use types::bound::Bound;
 
 /// The memory for the keys of one PG, in bytes. An object with more is copied in full.
-const BYTES_MAX: usize = 1 << 20;
+const BYTES_MAX: Bound = Bound { name: "osd.changed_keys_bytes", value: 1 << 20, least: 400 };
 /// The memory that a key takes in addition to its own bytes.
 pub(super) const KEY_OVERHEAD: usize = 80;
 
@@ -59,7 +60,7 @@ impl ChangedKeys {
         for key in keys {
             if let Some(last) = object.single.get_mut(key) {
                 *last = version.max(*last);
-            } else if *bytes <= BYTES_MAX {
+            } else if !BYTES_MAX.is_exceeded_by(*bytes) {
                 *bytes += key_bytes(key);
                 object.single.insert(Bytes::copy_from_slice(key), version);
             }
@@ -75,7 +76,7 @@ impl ChangedKeys {
     /// Whether the keys exceed their memory limit. The object that was added last may then be missing keys, and has to
     /// be removed.
     pub fn has_overflowed(&self) -> bool {
-        self.bytes > BYTES_MAX
+        BYTES_MAX.is_exceeded_by(self.bytes)
     }
 
     pub fn remove(&mut self, name: &HObject) {

@@ -175,7 +175,10 @@ fn the_clones_of_one_object_are_removed_a_few_in_each_turn() {
         w.with(NOW, |parts, cx| parts.start_chores(cx));
         while w.step() {
             let entries = version(&w) - std::mem::replace(&mut before, version(&w));
-            assert!(entries <= TRIM_CLONES_MAX as u64 + 2, "{entries} log entries in one turn");
+            assert!(
+                entries <= TRIM_CLONES_MAX.value as u64 + 2,
+                "{entries} log entries in one turn"
+            );
         }
         assert!(w.shard.shared.pgs[&PG].chores().purged.contains(2 * clones));
         assert_eq!((w.clone_count(), w.findings()), (1, vec![]));
@@ -236,7 +239,10 @@ fn a_store_of_an_earlier_release_gets_both_in_short_turns_while_it_is_written() 
     let (mut turns, mut counted) = (0, 0);
     while w.step() {
         let Some(tally) = &w.shard.shared.pgs[&PG].inventory.tally else { continue };
-        assert!(tally.usage.objects <= counted + STEP_LOOKUPS as u64 + 2, "one step in a turn");
+        assert!(
+            tally.usage.objects <= counted + STEP_LOOKUPS.value as u64 + 2,
+            "one step in a turn"
+        );
         (turns, counted) = (turns + 1, tally.usage.objects);
         if turns <= 30 {
             let tid = 1 << 20 | turns;

@@ -99,7 +99,7 @@ impl Pair {
     /// Has the primary's tick enforce a budget that leaves the blocks of its record and not the names.
     fn lose_names(&mut self) {
         let bytes = self.primary.shard.shared.pgs[&PG].local.changed().bytes();
-        let shards = crate::pg::changed::OSD_BYTES_MAX / bytes + 1;
+        let shards = crate::pg::changed::OSD_BYTES_MAX.value / bytes + 1;
         self.primary.shard.shared.store.shards = shards.try_into().unwrap();
         self.primary.shard.on_tick(NOW, &self.primary.view, &mut Vec::new());
         self.primary.shard.shared.store.shards = 1;

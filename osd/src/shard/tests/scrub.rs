@@ -77,7 +77,8 @@ impl World {
         let data = vec![7; 1 << 20];
         for object in &mut objects {
             let from = (look.after == look.upto) as u64 * look.from.offset;
-            let len = (object.size - from.min(object.size)).min(crate::scrub::LOOK_BYTES) as usize;
+            let len = (object.size - from.min(object.size))
+                .min(crate::scrub::LOOK_BYTES.value as u64) as usize;
             object.data = types::hash::crc32c(!0, &data[..len]);
         }
         let as_of = self.shard.shared.pgs[&PG].log().head().version;
@@ -110,7 +111,10 @@ fn equal_copies_are_compared_to_the_last_byte() {
     w.order(false);
     assert!(w.state() & pg_state::SCRUBBING != 0 && w.state() & pg_state::DEEP_SCRUB != 0);
     let looks = w.scrub(|_| ());
-    assert!(looks.iter().any(|look| look.from.offset == crate::scrub::LOOK_BYTES), "{looks:?}");
+    assert!(
+        looks.iter().any(|look| look.from.offset == crate::scrub::LOOK_BYTES.value as u64),
+        "{looks:?}"
+    );
     assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
     assert_eq!(w.state() & (pg_state::SCRUBBING | pg_state::INCONSISTENT), 0);
     assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 3);
