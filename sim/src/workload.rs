@@ -5,9 +5,7 @@
 //! `content`.
 
 mod content;
-pub(crate) mod editor;
 mod snapshots;
-pub(crate) mod tally;
 mod watchers;
 
 use crate::chance::Chance;
