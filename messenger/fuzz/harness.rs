@@ -337,6 +337,7 @@ pub fn message(bytes: &[u8]) {
         messages::quorum::Standing,
         messages::quorum::StateRequest,
         messages::quorum::StatePart,
+        messages::quorum::LogPart,
         messages::quorum::Wish,
         messages::quorum::Caller,
         messages::quorum::Forward,

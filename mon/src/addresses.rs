@@ -87,6 +87,11 @@ impl Addresses {
         self.sessions.remove(&conn);
     }
 
+    /// How long the monitor of a session has sent nothing.
+    pub fn silence(&self, now: Instant, conn: ConnId) -> Duration {
+        self.sessions.get(&conn).map_or(Duration::ZERO, |(_, heard)| now.since(*heard))
+    }
+
     /// Where the monitor of a session listens; `None` for other sessions.
     pub fn socket(&self, conn: ConnId) -> Option<SocketAddr> {
         self.sessions.get(&conn).map(|(sock, _)| *sock)

@@ -54,10 +54,12 @@ pub mod services;
 mod session;
 pub mod sick;
 pub mod snap_purge;
+pub mod snapshot;
+mod state;
 pub mod text;
 
 pub use auth_service::AuthConfig;
-pub use commands::mon::STATE as STATE_COMMAND;
+pub use commands::mon::{STATE as STATE_COMMAND, STATE_PART};
 pub use mkfs::{MkfsError, MkfsParams, NewOsd, mkfs};
 pub use monitor::{Config, Monitor, StartError};
 

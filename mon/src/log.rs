@@ -13,21 +13,23 @@
 //! After each call, the caller collects the results with the `take_*` methods.
 
 use crate::kv::KvMap;
-pub(crate) use crate::kv::apply;
 pub(crate) use crate::quorum::committed_in;
 use crate::quorum::disks::Disks;
-use crate::quorum::{Entry as QuorumEntry, Members, Quorum, committed_change};
+use crate::quorum::{Members, Quorum, committed_change};
+use crate::snapshot::{self, Outgoing};
+use crate::state::State;
 use bytes::Bytes;
-use messenger::messages::quorum::LogMessage;
+use messenger::messages::quorum::{LogMessage, StatePart};
 use std::collections::VecDeque;
 use std::time::Duration;
-use types::enc::{Decode, Encode};
-use types::node::{Effect, IoError, KvChange};
+use types::bound::Bound;
+use types::node::{ConnId, Effect, IoError, KvChange};
 use types::{DecodeError, Instant};
 
-/// After this many entries the same monitors begin a new configuration, which is how the Paxos log is trimmed. A monitor that
-/// misses the change fetches a [`Log::snapshot`].
-const ENTRIES_MAX: usize = 2048;
+/// At either of these the same monitors begin a new configuration, which is how the Paxos log is trimmed. A monitor that
+/// misses the change fetches a [snapshot].
+const ENTRIES_MAX: Bound = Bound { name: "mon.log_entries", value: 2048, least: 8 };
+const BYTES_MAX: Bound = Bound { name: "mon.log_bytes", value: 16 << 20, least: 16 << 10 };
 
 /// The key under which a new store names the configuration in which its monitor must not vote. The monitor may have voted in
 /// it with an earlier store, and could otherwise break the promises that it made then.
@@ -95,7 +97,7 @@ pub struct Log {
     /// This monitor's name.
     name: String,
     /// The committed state, which is the same on all monitors. It excludes the Paxos records.
-    state: KvMap,
+    state: State,
     /// The Paxos records that were in the store. They move into `quorum` when this monitor has a vote.
     kept: KvMap,
     /// The index of the last entry in `state`.
@@ -105,6 +107,8 @@ pub struct Log {
     quorum: Option<Quorum>,
     /// The entry that this monitor has proposed, until its outcome is known.
     proposed: Option<Vec<KvChange>>,
+    /// Whether all monitors take long messages in parts, so that the log may grow with the state.
+    pub may_grow: bool,
     /// See [`Log::reserve`].
     is_reserved: bool,
     /// The writes in flight with their IDs, oldest first.
@@ -130,7 +134,8 @@ impl Log {
         let (kept, state) = store.into_iter().partition(|(key, _)| Quorum::owns(key));
         Ok(Self {
             name: name.to_owned(),
-            state,
+            state: State::new(state),
+            may_grow: false,
             kept,
             committed,
             quorum: None,
@@ -173,7 +178,7 @@ impl Log {
 
     /// The committed state.
     pub fn state(&self) -> &KvMap {
-        &self.state
+        self.state.pairs()
     }
 
     pub fn members(&self) -> &Members {
@@ -251,18 +256,26 @@ impl Log {
     ) -> Result<(), LogError> {
         assert!(self.is_idle(), "one entry at a time");
         let index = self.committed + 1;
-        let is_long =
-            self.quorum.as_ref().is_some_and(|quorum| quorum.entry_count() >= ENTRIES_MAX);
-        if let Some(members) = members.or_else(|| is_long.then(|| self.members.clone())) {
+        if let Some(members) = members.or_else(|| self.is_long().then(|| self.members.clone())) {
             changes.push(Members { config: self.members.config, ..members }.change(index));
         }
         changes.push(committed_change(index));
         match &mut self.quorum {
-            Some(quorum) => quorum.propose(now, changes.clone()),
+            Some(quorum) => quorum.propose(now, &changes),
             None => self.write(now, Write::Entry(changes.clone()), changes.clone(), fx),
         }
         self.proposed = Some(changes);
         self.settle(now, fx)
+    }
+
+    /// Whether the Paxos log is to end. The limits grow with a state that is larger than they are, because otherwise each
+    /// configuration could end before a monitor has fetched its snapshot.
+    fn is_long(&self) -> bool {
+        let Some(quorum) = &self.quorum else { return false };
+        let state_bytes = if self.may_grow { self.state.size_bytes() } else { 0 };
+        let scale = (state_bytes / BYTES_MAX.get()).max(1);
+        ENTRIES_MAX.is_reached_by(quorum.entry_count() / scale)
+            || BYTES_MAX.is_reached_by(quorum.size_bytes() / scale)
     }
 
     fn write<H>(
@@ -378,6 +391,13 @@ impl Log {
         self.settle(now, fx)
     }
 
+    /// Takes the news that a long message to a monitor, or from it, has advanced by one part.
+    pub fn on_part(&mut self, now: Instant, name: &str) {
+        if let (Some(quorum), Some(number)) = (&mut self.quorum, self.members.number_of(name)) {
+            quorum.on_part(now, number);
+        }
+    }
+
     /// Commits the entries that Paxos has decided, and writes its new records. Every input ends with this.
     fn settle<H>(&mut self, now: Instant, fx: &mut Vec<Effect<H>>) -> Result<(), LogError> {
         while let Some(quorum) = &mut self.quorum {
@@ -385,9 +405,10 @@ impl Log {
             if decided.is_empty() {
                 break;
             }
-            for QuorumEntry(changes) in decided {
+            for entry in decided {
+                let changes = entry.changes();
                 self.later.extend(changes.iter().cloned());
-                self.commit(now, changes.to_vec())?;
+                self.commit(now, changes)?;
             }
         }
         // The proposal is neither committed nor in the Paxos log, so another leader has truncated it.
@@ -409,7 +430,7 @@ impl Log {
     fn commit(&mut self, now: Instant, changes: Vec<KvChange>) -> Result<(), LogError> {
         let leads = self.leads(now);
         self.committed += 1;
-        apply(&mut self.state, &changes);
+        self.state.apply(now, &changes);
         if let Some(proposed) = self.proposed.take() {
             let is_mine = proposed == changes;
             self.outcome = Some(if is_mine { Proposal::Committed } else { Proposal::Lost });
@@ -460,53 +481,69 @@ impl Log {
         all
     }
 
-    /// Encodes the committed state and the decided entries of this configuration, for a monitor that is new or far behind.
-    pub fn snapshot(&self) -> Bytes {
+    fn begin_snapshot(&self) -> Outgoing {
+        let (key, members) = self.members.record();
+        let mut records = vec![(key, members.into())];
         // A monitor without a vote has its entries in `kept`. They came with a snapshot, so all of them are decided.
         let entries = self.kept.iter().filter(|(key, _)| key.starts_with(b"paxos/entry"));
-        let state = self.state.iter().chain(entries);
-        let mut all: Vec<KvChange> = state
-            .map(|(key, value)| KvChange::Put { key: key.clone(), value: value.clone() })
-            .collect();
-        all.push(self.members.record());
-        all.extend(self.quorum.iter().flat_map(Quorum::decided_changes));
-        QuorumEntry(all.into()).to_vec().into()
+        records.extend(entries.map(|(key, entry)| (key.clone(), Bytes::copy_from_slice(entry))));
+        records.extend(self.quorum.iter().flat_map(Quorum::decided_records));
+        Outgoing::new(self.members.config, self.committed, self.state(), records)
     }
 
-    /// Replaces the store's contents with another monitor's [`Log::snapshot`], in one write. It is ignored while an earlier
-    /// snapshot is being written.
+    /// Encodes a whole snapshot, for a program that does not ask for parts.
+    pub fn snapshot(&self) -> Bytes {
+        self.begin_snapshot().next_part(self.state(), usize::MAX).bytes
+    }
+
+    /// Returns a part of a snapshot for a session. Offset 0 begins a new one, and any other must continue the session's last.
+    pub fn snapshot_part(&mut self, now: Instant, conn: ConnId, offset: u64) -> Option<StatePart> {
+        if offset == 0 {
+            self.state.add_reader(now, conn, self.begin_snapshot());
+        }
+        self.state.read_part(now, conn, offset)
+    }
+
+    /// Whether a snapshot is being written.
+    pub fn is_installing(&self) -> bool {
+        self.writes.iter().any(|(_, write)| matches!(write, Write::State(_)))
+    }
+
+    /// Replaces the store's contents with those of a snapshot, in one write of the keys that differ. It is ignored while an
+    /// earlier snapshot is being written.
     pub fn install<H>(
         &mut self,
         now: Instant,
-        snapshot: &[u8],
+        store: KvMap,
         fx: &mut Vec<Effect<H>>,
     ) -> Result<(), LogError> {
-        if self.writes.iter().any(|(_, write)| matches!(write, Write::State(_))) {
+        if self.is_installing() {
             return Ok(());
         }
-        let changes = changes_in(snapshot)?;
-        let mut store = KvMap::new();
-        apply(&mut store, &changes);
-        let own = self.quorum.take().map(|quorum| quorum.clearing_changes()).unwrap_or_default();
-        let old = self.state.keys().chain(self.kept.keys()).filter(|key| !store.contains_key(*key));
-        let gone = old.map(|key| KvChange::Delete { key: key.clone() });
-        let all = own.into_iter().chain(gone).chain(changes).collect();
-        self.later.clear();
+        // The differences are from the state in memory, so the store has to reach that first.
+        let mut changes = std::mem::take(&mut self.later);
+        changes.extend(self.quorum.take().iter().flat_map(Quorum::clearing_changes));
+        let state = self.state();
+        let gone = state.keys().chain(self.kept.keys()).filter(|key| !store.contains_key(*key));
+        changes.extend(gone.map(|key| KvChange::Delete { key: key.clone() }));
+        for (key, value) in store.iter().filter(|(key, value)| state.get(*key) != Some(value)) {
+            changes.push(KvChange::Put { key: key.clone(), value: value.clone() });
+        }
         // This monitor must neither vote nor lead until the snapshot is durable.
         self.members = Members::default();
-        self.write(now, Write::State(store), all, fx);
+        self.write(now, Write::State(store), changes, fx);
         Ok(())
     }
 }
 
-/// Returns the contents of a new store, made from a [`Log::snapshot`]. Its monitor has no vote until the others grant one.
-pub fn state_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
-    let mut changes = changes_in(snapshot)?;
-    let config = Members::in_changes(&changes).transpose()?.map_or(0, |members| members.config);
-    changes.push(KvChange::Put { key: ABSTAINS.to_vec(), value: config.to_le_bytes().to_vec() });
-    Ok(changes)
+/// Returns the changes that make a new store from a snapshot's contents. Its monitor has no vote until the others grant one.
+pub fn new_store(mut store: KvMap) -> Result<Vec<KvChange>, DecodeError> {
+    let config = Members::load(&store, "")?.config;
+    store.insert(ABSTAINS.to_vec(), config.to_le_bytes().to_vec());
+    Ok(store.into_iter().map(|(key, value)| KvChange::Put { key, value }).collect())
 }
 
-fn changes_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
-    QuorumEntry::from_slice(snapshot).map(|entry| entry.0.to_vec())
+/// [`new_store`] for a whole [`Log::snapshot`].
+pub fn state_in(snapshot: &[u8]) -> Result<Vec<KvChange>, DecodeError> {
+    new_store(snapshot::decode(snapshot)?)
 }

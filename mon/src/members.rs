@@ -37,13 +37,14 @@ impl Members {
     pub fn change(mut self, index: u64) -> KvChange {
         self.config += 1;
         self.base = index;
-        self.record()
+        let (key, value) = self.record();
+        KvChange::Put { key, value }
     }
 
-    /// The change that writes them down as they are. A monitor that has always been alone has not done so, and
+    /// Their key and value in the store. A monitor that has always been alone has not done so, and
     /// to another one its state has to say who has the vote.
-    pub fn record(&self) -> KvChange {
-        kv::put(SECTION, NAME, self.to_vec())
+    pub fn record(&self) -> (Vec<u8>, Vec<u8>) {
+        (kv::key(SECTION, NAME), self.to_vec())
     }
 
     /// The members that an entry makes, if it does.

@@ -28,6 +28,8 @@ pub mod level {
     pub const LATENCY_TARGETS: u16 = 5;
     /// It refuses OSDs of earlier releases when the map says so.
     pub const RELEASE_0_4: u16 = 5;
+    /// It takes long messages of the log in parts.
+    pub const LOG_PARTS: u16 = 6;
 }
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty

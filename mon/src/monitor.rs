@@ -21,6 +21,7 @@ mod files;
 mod forwarder;
 mod health;
 mod listings;
+mod log_channel;
 mod nvmeof;
 mod osd_gate;
 mod osd_messages;
@@ -30,6 +31,7 @@ mod pool_ops;
 mod probes;
 mod proposer;
 mod publisher;
+mod rejoin;
 mod reports;
 mod stale_store;
 mod startup;
@@ -55,7 +57,9 @@ use forwarder::{Forwarder, Role};
 use messenger::Message;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::kind;
-use messenger::messages::quorum::{Caller, DiskRoom, Forward, Forwarded, LogMessage, Standing};
+use messenger::messages::quorum::{
+    Caller, DiskRoom, Forward, Forwarded, LogMessage, Standing, StateRequest,
+};
 use messenger::table::Event;
 use proposer::{Proposer, Staged};
 use std::cmp::Ordering;
@@ -283,23 +287,32 @@ impl Monitor {
             self.drive_log(|log, fx| log.reconnected(now, &theirs.name, fx));
             self.resend_to(&theirs.name);
         }
-        let (cx, transfer) = (&mut self.cx, &mut self.peers.transfer);
+        let cx = &mut self.cx;
         match msg.kind {
             kind::MON_LOG => {
                 let message = LogMessage::from_message(&msg)?;
+                let Some(message) = self.peers.on_log(cx, conn, message) else { return Ok(()) };
                 match message.config.cmp(&cx.log.members().config) {
                     Ordering::Equal => self.drive_log(|log, fx| log.handle(now, message, fx)),
-                    Ordering::Greater => transfer.fetch(cx, conn),
+                    Ordering::Greater => self.peers.transfer.fetch(cx, conn),
                     Ordering::Less => peers::send_standing(cx, conn),
                 }
             }
             kind::MON_STANDING => self.peers.on_standing(cx, conn, &msg)?,
+            kind::MON_LOG_PART => {
+                self.peers.on_log_part(cx, conn, TypedMessage::from_message(&msg)?)
+            }
+            kind::MON_LOG_PART_ACK => self.peers.on_log_part_ack(cx, conn),
             kind::MON_STATE_REQUEST => {
-                transfer.on_request(cx, conn, TypedMessage::from_message(&msg)?)
+                let StateRequest { offset } = TypedMessage::from_message(&msg)?;
+                if let Some(part) = cx.log.snapshot_part(now, conn, offset) {
+                    cx.send(conn, part.into_message(0));
+                }
             }
             kind::MON_STATE => {
-                if let Some(state) = transfer.on_part(cx, conn, TypedMessage::from_message(&msg)?) {
-                    self.drive_log(|log, fx| log.install(now, &state, fx));
+                let part = TypedMessage::from_message(&msg)?;
+                if let Some(store) = self.peers.transfer.on_part(cx, conn, part)? {
+                    self.drive_log(|log, fx| log.install(now, store, fx));
                 }
             }
             // Only a leader can grant a wish, and the sender repeats it.
@@ -444,11 +457,7 @@ impl Monitor {
             Some(Proposal::Lost) => self.on_proposal_lost(),
             None => {}
         }
-        for (name, message) in self.cx.log.take_messages() {
-            if let Some(conn) = self.cx.peer(&name) {
-                self.cx.send(conn, message.into_message(0));
-            }
-        }
+        self.peers.send_log(&mut self.cx);
         if has_committed {
             self.forwarder.release_replies(&mut self.cx);
             self.review_mon_map();

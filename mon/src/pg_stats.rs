@@ -715,7 +715,7 @@ pub(crate) mod tests {
         (0..4).for_each(|osd| tell(&mut stats, osd, 1));
         stats.on_stop();
         stats.stage(&mut changes);
-        crate::log::apply(&mut store, &changes);
+        crate::kv::apply(&mut store, &changes);
         let of = |stats: &PgStats| (stats.sum(&map(), None).counts.num_objects, stats.has_sums());
         let mut stats = PgStats::load(&store);
         assert_eq!(of(&stats), (10_000, false));

@@ -5,6 +5,7 @@ mod legacy_port;
 mod rbd;
 mod rebuild;
 mod schedules;
+mod snapshot;
 mod store;
 mod tasks;
 mod web;
@@ -258,8 +259,7 @@ pub async fn fetch_store(args: &JoinArgs) -> anyhow::Result<()> {
         }
         None => ensure!(is_known, "mon.{} is new: set its address with --listen", args.name),
     }
-    let state = order(&cluster, json!({"prefix": mon::STATE_COMMAND})).await?;
-    let changes = mon::log::state_in(&state)?;
+    let changes = mon::log::new_store(snapshot::fetch(&cluster).await?)?;
     store::write(&args.data, &changes)
 }
 

@@ -68,6 +68,8 @@ pub mod kind {
     pub const MON_CALLER: u16 = 0x6b55;
     pub const MON_FORWARD: u16 = 0x6b56;
     pub const MON_FORWARDED: u16 = 0x6b57;
+    pub const MON_LOG_PART: u16 = 0x6b58;
+    pub const MON_LOG_PART_ACK: u16 = 0x6b59;
     pub const TOKEN_REQUEST: u16 = 0x6b60;
     pub const TOKEN_GRANTS: u16 = 0x6b61;
     pub const TENANT_STATS: u16 = 0x6b62;

@@ -222,6 +222,38 @@ impl TypedMessage for LogMessage {
     }
 }
 
+/// Bytes of the entries of a long [`LogMessage`], which follows its last part without them.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LogPart {
+    /// Each of these completes an entry.
+    pub ends: Vec<Bytes>,
+    /// Bytes of an entry that the next part continues.
+    pub unfinished: Bytes,
+}
+impl TypedMessage for LogPart {
+    const KIND: u16 = kind::MON_LOG_PART;
+    const PRIORITY: u16 = priority::HIGHEST;
+    fn encode_front(&self, out: &mut Vec<u8>) {
+        self.ends.encode(out);
+        self.unfinished.encode(out);
+    }
+    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
+        Ok(Self { ends: r.get()?, unfinished: r.get()? })
+    }
+}
+
+/// Lets the sender of a [`LogPart`] send the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogPartAck;
+impl TypedMessage for LogPartAck {
+    const KIND: u16 = kind::MON_LOG_PART_ACK;
+    const PRIORITY: u16 = priority::HIGHEST;
+    fn encode_front(&self, _: &mut Vec<u8>) {}
+    fn decode_front(_: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
+        Ok(Self)
+    }
+}
+
 /// The file system of a monitor's store, in bytes. A monitor that does not know has a total of 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct DiskRoom {
@@ -253,7 +285,7 @@ impl TypedMessage for Standing {
     const KIND: u16 = kind::MON_STANDING;
     /// The encoding is that of version 1. The number tells other monitors which replicated state the sender
     /// understands (`mon_service::level`).
-    const VERSION: u16 = 5;
+    const VERSION: u16 = 6;
     const PRIORITY: u16 = priority::HIGH;
     fn encode_front(&self, out: &mut Vec<u8>) {
         let table = schema::MonStanding {

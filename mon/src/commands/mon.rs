@@ -10,12 +10,14 @@ use types::{AddrKind, EntityAddr, EntityAddrVec};
 
 /// All that the monitors keep, for the store of a new one.
 pub const STATE: &str = "mon state";
+/// The status of its reply to a request with an offset. Earlier releases ignore the offset, and send the whole state.
+pub const STATE_PART: &str = "one part of the state";
 
 pub const COMMANDS: &[Spec] = &[
     // Every key is in it.
     cmd(
         STATE,
-        "",
+        "offset:Int,range=0,req=false",
         "mon",
         "rwx",
         "the monitors' complete state, for the store of a new monitor",

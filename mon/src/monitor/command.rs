@@ -164,7 +164,13 @@ pub fn begin(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Progr
         return Progress::Done(Err(denied));
     }
     let outcome = match args.prefix() {
-        commands::mon::STATE => Ok(Reply::data(cx.log.snapshot().to_vec())),
+        commands::mon::STATE => match args.int("offset") {
+            Ok(None) => Ok(Reply::data(cx.log.snapshot())),
+            Ok(Some(0)) => state_part(cx, conn, 0),
+            // The audit log has the request for the first part, without which there is no other.
+            Ok(Some(offset)) => return Progress::Done(state_part(cx, conn, offset as u64)),
+            Err(invalid) => Err(invalid),
+        },
         "osd down" if services.catch_up.is_waiting() => stale_store::give_up(services, args),
         prefix => {
             if prefix == "osd down" {
@@ -179,6 +185,14 @@ pub fn begin(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Progr
         (Ok(Reply { status, .. }), Some(job)) => Progress::Unfinished(Ending { spec, status }, job),
         (outcome, _) => Progress::Done(end(cx, conn, spec, args, outcome)),
     }
+}
+
+fn state_part(cx: &mut Context, conn: ConnId, offset: u64) -> Outcome {
+    let Some(part) = cx.log.snapshot_part(cx.now.mono, conn, offset) else {
+        let text = format!("no copy of the state continues at byte {offset}; begin again at 0");
+        return Err(Failure::new(errno::EAGAIN, text));
+    };
+    Ok(Reply::data(part.into_message(0).front).with_status(commands::mon::STATE_PART))
 }
 
 /// Writes the audit log, and gives the output its format.

@@ -4,6 +4,8 @@
 //! state of one that is, and then asks for a vote. A log entry grants the vote, and the monitor copies the state once more.
 
 use super::context::Context;
+use super::log_channel::LogChannel;
+use super::rejoin::Rejoin;
 use super::state_transfer::StateTransfer;
 use crate::addresses::{self, Addresses};
 use crate::auth_service::pending_keys::UsedKeys;
@@ -13,13 +15,17 @@ use crate::quorum::disks::STUCK;
 use messenger::Message;
 use messenger::auth::{AuthMethod, AuthName, ClientAuth};
 use messenger::messages::TypedMessage;
-use messenger::messages::quorum::{Standing, Wish};
+use messenger::messages::quorum::{LogMessage, LogPart, LogPartAck, Standing, Wish};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::net::SocketAddr;
+use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityAddr, EntityAddrVec, EntityKind};
+
+/// The session with a silent monitor ends after this many seconds, because it keeps every message that is sent on it.
+const SILENCE_SECONDS: Bound = Bound { name: "mon.peer_silence", value: 60, least: 5 };
 
 #[derive(Default)]
 pub struct Peers {
@@ -27,16 +33,21 @@ pub struct Peers {
     pub transfer: StateTransfer,
     /// Sessions by the address of the other monitor, including those that are not ready.
     dialled: BTreeMap<SocketAddr, ConnId>,
+    /// One for each session that has been admitted.
+    channels: BTreeMap<ConnId, LogChannel>,
+    rejoin: Rejoin,
 }
 
 impl Peers {
-    /// Opens sessions with the addresses of monitors that have none, and closes those with obsolete addresses.
+    /// Opens sessions with the addresses of monitors that have none, and closes those that are silent or have obsolete addresses.
     pub fn dial(&mut self, cx: &mut Context) {
         let (mon, Some(listen)) = (&cx.services.mon, own_socket(cx)) else { return };
         let targets = self.addresses.targets(&mon.map, &mon.name, listen);
         for (sock, conn) in self.dialled.clone() {
             // A monitor that was removed learns of it over its session.
-            if !targets.contains(&sock) && !cx.peer_names.contains_key(&conn) {
+            let is_obsolete = !targets.contains(&sock) && !cx.peer_names.contains_key(&conn);
+            let silence = self.addresses.silence(cx.now.mono, conn);
+            if is_obsolete || SILENCE_SECONDS.is_reached_by(silence.as_secs() as usize) {
                 self.close(cx, conn);
             }
         }
@@ -60,6 +71,7 @@ impl Peers {
         self.dialled.insert(sock, conn);
         cx.remove_callers(|peer| peer == conn);
         cx.peer_names.remove(&conn);
+        self.channels.remove(&conn);
         send_standing(cx, conn);
     }
 
@@ -85,7 +97,49 @@ impl Peers {
         }
         previous.into_iter().for_each(|previous| self.close(cx, previous));
         cx.peer_names.insert(conn, name.clone());
+        self.channels.insert(conn, LogChannel::new(level >= level::LOG_PARTS));
+        if level < level::LOG_PARTS {
+            self.rejoin.on_admitted(cx.now.mono, &cx.log, theirs);
+        }
         true
+    }
+
+    /// Sends the log's messages to the monitors that have a session.
+    pub fn send_log(&mut self, cx: &mut Context) {
+        for (name, message) in cx.log.take_messages() {
+            let Some(conn) = cx.peer(&name) else { continue };
+            match self.channel(conn).send(message) {
+                Ok(messages) => messages.into_iter().for_each(|msg| cx.send(conn, msg)),
+                Err(e) => cx.log_line(LogLevel::Warn, format!("mon.{name} {e}")),
+            }
+        }
+    }
+
+    /// Returns a message of the log with all its entries, unless it is to be ignored.
+    pub fn on_log(
+        &mut self,
+        cx: &Context,
+        conn: ConnId,
+        mut message: LogMessage,
+    ) -> Option<LogMessage> {
+        self.channel(conn).complete(&mut message);
+        (!self.rejoin.ignores(cx.now.mono, &cx.log, &message.body)).then_some(message)
+    }
+
+    pub fn on_log_part(&mut self, cx: &mut Context, conn: ConnId, part: LogPart) {
+        cx.log.on_part(cx.now.mono, &cx.peer_names[&conn]);
+        if self.channel(conn).on_part(part) {
+            cx.send(conn, LogPartAck.into_message(0));
+        }
+    }
+
+    pub fn on_log_part_ack(&mut self, cx: &mut Context, conn: ConnId) {
+        cx.log.on_part(cx.now.mono, &cx.peer_names[&conn]);
+        self.channel(conn).on_ack().into_iter().for_each(|msg| cx.send(conn, msg));
+    }
+
+    fn channel(&mut self, conn: ConnId) -> &mut LogChannel {
+        self.channels.get_mut(&conn).expect("the session has been admitted")
     }
 
     pub fn on_standing(
@@ -115,6 +169,7 @@ impl Peers {
     pub fn on_closed(&mut self, cx: &mut Context, conn: ConnId) {
         cx.remove_callers(|peer| peer == conn);
         cx.peer_names.remove(&conn);
+        self.channels.remove(&conn);
         self.addresses.on_closed(conn);
         self.transfer.on_closed(conn);
         self.on_dial_failed(conn);
@@ -127,7 +182,9 @@ impl Peers {
 
     /// Asks the leader for a vote or for global IDs, if this monitor needs them.
     pub fn send_wish(&self, cx: &mut Context) {
-        let join = !cx.log.is_member() && !self.transfer.is_fetching();
+        let needs_vote = !cx.log.is_member() || self.rejoin.is_wanted(cx.now.mono, &cx.log);
+        // A vote begins a new configuration, which would make the snapshot obsolete.
+        let join = needs_vote && !self.transfer.is_running(cx);
         let global_ids = cx.services.auth.wants_ids() && !cx.leads();
         let used_keys = cx.services.auth.pending.used();
         if !join && !global_ids && used_keys.is_empty() || cx.log.is_alone() {

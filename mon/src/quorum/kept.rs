@@ -11,11 +11,12 @@
 
 use super::entry::Entry;
 use crate::kv::{self, KvMap};
+use bytes::Bytes;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 use std::cell::RefCell;
 use std::rc::Rc;
-use types::enc::{Decode, DecodeError, Encode, Reader};
+use types::enc::{DecodeError, Encode, Reader};
 use types::node::KvChange;
 
 const SECTION: &str = "paxos";
@@ -24,6 +25,8 @@ const ENTRIES: &str = "paxos/entry";
 #[derive(Debug, Default)]
 pub struct Kept {
     pub entries: Vec<Entry>,
+    /// The size of `entries`.
+    pub size_bytes: usize,
     promise: Option<Ballot>,
     accepted: Option<Ballot>,
     decided: usize,
@@ -55,9 +58,9 @@ impl Kept {
             |name| store.get(&kv::key(SECTION, name)).map(|v| decode_ballot(v)).transpose();
         let (mut entries, mut changes) = (Vec::new(), Vec::new());
         for (name, value) in kv::scan(store, ENTRIES) {
-            let entry = Entry::from_slice(value)?;
+            let entry = Entry::from_bytes(Bytes::copy_from_slice(value))?;
             // A monitor that took another's state while it had no vote still has those of an earlier log.
-            match super::index_of(&entry.0).is_some_and(|index| index <= base) {
+            match super::index_of(&entry.changes()).is_some_and(|index| index <= base) {
                 true => changes.push(kv::delete(ENTRIES, name)),
                 false => entries.push(entry),
             }
@@ -67,6 +70,7 @@ impl Kept {
             return Err(DecodeError::Invalid { what, value: entries.len() as u64 });
         }
         Ok(Self {
+            size_bytes: entries.iter().map(|entry| entry.bytes().len()).sum(),
             entries,
             promise: ballot("promise")?,
             accepted: ballot("accepted")?,
@@ -76,9 +80,11 @@ impl Kept {
     }
 
     /// The first `decided` entries, for the store of another member.
-    pub fn decided_changes(&self, decided: usize) -> Vec<KvChange> {
+    pub fn decided_records(&self, decided: usize) -> Vec<(Vec<u8>, Bytes)> {
         let entries = self.entries.iter().take(decided).enumerate();
-        entries.map(|(at, entry)| kv::put_number(ENTRIES, at as u64, entry.to_vec())).collect()
+        entries
+            .map(|(at, entry)| (kv::number_key(ENTRIES, at as u64), entry.bytes().clone()))
+            .collect()
     }
 
     /// Whether this member has followed a leader of this log.
@@ -89,7 +95,13 @@ impl Kept {
     /// Removes all of it from the store.
     pub fn clearing_changes(&self) -> Vec<KvChange> {
         let entries = (0..self.entries.len()).map(|at| kv::delete_number(ENTRIES, at as u64));
-        entries.chain(["promise", "accepted"].map(|name| kv::delete(SECTION, name))).collect()
+        // The changes that have not been taken may remove entries beyond those.
+        let removals =
+            self.changes.iter().filter(|change| matches!(change, KvChange::Delete { .. }));
+        entries
+            .chain(removals.cloned())
+            .chain(["promise", "accepted"].map(|name| kv::delete(SECTION, name)))
+            .collect()
     }
 
     /// Whether a key belongs to one member alone, and not to the state of all.
@@ -99,12 +111,14 @@ impl Kept {
 
     fn append(&mut self, entry: Entry) {
         let at = self.entries.len() as u64;
-        self.changes.push(kv::put_number(ENTRIES, at, entry.to_vec()));
+        self.changes.push(kv::put_number(ENTRIES, at, Vec::from(&entry.bytes()[..])));
+        self.size_bytes += entry.bytes().len();
         self.entries.push(entry);
     }
 
     fn truncate(&mut self, len: usize) {
         for at in len..self.entries.len() {
+            self.size_bytes -= self.entries[at].bytes().len();
             self.changes.push(kv::delete_number(ENTRIES, at as u64));
         }
         self.entries.truncate(len);

@@ -9,11 +9,12 @@
 
 pub mod catch_up;
 pub mod disks;
-mod entry;
+pub(crate) mod entry;
 pub mod history;
 mod kept;
 mod lease;
 mod patience;
+mod repeats;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -25,6 +26,7 @@ use kept::Kept;
 
 use crate::kv::KvMap;
 use crate::mon_service::MonService;
+use bytes::Bytes;
 pub(crate) use entry::{committed_change, committed_in, index_of};
 use kept::SharedKept;
 use lease::Leases;
@@ -32,6 +34,7 @@ use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use omnipaxos::messages::Message;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 use patience::Patience;
+use repeats::Repeats;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::node::KvChange;
@@ -57,7 +60,7 @@ pub fn alone(
     let decided = if names.len() > 1 { committed_in(store).saturating_sub(base) } else { 0 };
     let kept = Kept::load(store, base, decided as usize)?;
     let later = kept.entries.iter().skip(decided as usize);
-    let mut changes: Vec<KvChange> = later.flat_map(|entry| entry.0.iter().cloned()).collect();
+    let mut changes: Vec<KvChange> = later.flat_map(Entry::changes).collect();
     let mut state = store.clone();
     crate::kv::apply(&mut state, &changes);
     let mut mon = MonService::load(&state, name, now)?.ok_or(AloneError::NoMonMap)?;
@@ -103,6 +106,13 @@ impl From<DecodeError> for AloneError {
     }
 }
 
+/// Why OmniPaxos has messages. After a tick, a promise is a repeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Input,
+    Tick,
+}
+
 /// One member's part of the log of one configuration.
 pub struct Quorum {
     paxos: OmniPaxos<Entry, SharedKept>,
@@ -113,6 +123,7 @@ pub struct Quorum {
     others: Vec<u64>,
     leases: Leases,
     patience: Patience,
+    repeats: Repeats,
     /// Decided entries that were handed out.
     taken: usize,
     /// What was heard while the disk was writing.
@@ -168,6 +179,7 @@ impl Quorum {
             others: members.names.keys().copied().filter(|member| *member != me).collect(),
             leases: if restarted { Leases::after_restart(now) } else { Leases::default() },
             patience: Patience::default(),
+            repeats: Repeats::default(),
             taken: decided as usize,
             inbox: VecDeque::new(),
             held: Vec::new(),
@@ -238,10 +250,15 @@ impl Quorum {
         self.paxos.get_accepted_idx()
     }
 
+    /// The size of those entries.
+    pub fn size_bytes(&self) -> usize {
+        self.kept.0.borrow().size_bytes
+    }
+
     /// Puts an entry into the log. The caller leads.
-    pub fn propose(&mut self, now: Instant, changes: Vec<KvChange>) {
+    pub fn propose(&mut self, now: Instant, changes: &[KvChange]) {
         // Refused only after a stop sign, which this log never has.
-        let _ = self.paxos.append(Entry(std::rc::Rc::new(changes)));
+        let _ = self.paxos.append(Entry::new(changes));
         self.collect(now);
     }
 
@@ -258,7 +275,7 @@ impl Quorum {
         match message.body {
             LogBody::HeartbeatRequest { .. } | LogBody::LeaseRequest { .. }
                 if self.is_withdrawn => {}
-            LogBody::HeartbeatRequest { .. } => self.take(message)?,
+            LogBody::HeartbeatRequest { .. } => self.take(now, message)?,
             LogBody::HeartbeatReply { ref mut happy, .. } => {
                 if message.from == leader {
                     self.patience.on_leader_heartbeat(*happy);
@@ -266,7 +283,7 @@ impl Quorum {
                     // OmniPaxos stands for election at the end of a round in which no other member is happy.
                     *happy |= self.patience.waits(self.next_round);
                 }
-                self.take(message)?;
+                self.take(now, message)?;
             }
             LogBody::LeaseRequest { ballot, time } => {
                 if ballot == self.promise() && ballot.member == message.from {
@@ -294,7 +311,7 @@ impl Quorum {
                     self.inbox.push_back(message);
                 }
             }
-            _ => self.take(message)?,
+            _ => self.take(now, message)?,
         }
         self.collect(now);
         Ok(())
@@ -305,7 +322,13 @@ impl Quorum {
         self.writing || !self.kept.0.borrow().changes.is_empty()
     }
 
-    fn take(&mut self, mut message: LogMessage) -> Result<(), DecodeError> {
+    fn take(&mut self, now: Instant, mut message: LogMessage) -> Result<(), DecodeError> {
+        // Earlier releases do not pace their promises.
+        if matches!(message.body, LogBody::Promise { ballot, .. } if ballot == self.promise())
+            && !self.repeats.admit(now, message.from)
+        {
+            return Ok(());
+        }
         if let LogBody::AcceptSync { entries, .. } = &mut message.body {
             // Entries that came with another's state were accepted under no ballot, and the leader may send them again.
             let known = self.paxos.get_decided_idx().saturating_sub(entries.after as usize);
@@ -341,7 +364,7 @@ impl Quorum {
         }
         self.paxos.tick();
         self.ask_for_leases(now);
-        self.collect(now);
+        self.collect_from(now, Cause::Tick);
     }
 
     fn ask_for_leases(&mut self, now: Instant) {
@@ -366,14 +389,30 @@ impl Quorum {
         }
     }
 
-    /// Sorts what OmniPaxos wants to say by what has to be durable first.
+    /// A part of a long message has passed between this member and `member`.
+    pub fn on_part(&mut self, now: Instant, member: u64) {
+        self.repeats.postpone(now, member);
+    }
+
     fn collect(&mut self, now: Instant) {
+        self.collect_from(now, Cause::Input);
+    }
+
+    /// Sorts what OmniPaxos wants to say by what has to be durable first.
+    fn collect_from(&mut self, now: Instant, cause: Cause) {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         let must_write = self.must_write();
         let mut leads_now = false;
         for message in messages {
             let Some(wire) = wire::encode(self.config, &message) else { continue };
+            let is_promise = matches!(wire.body, LogBody::Promise { .. });
+            if matches!(wire.body, LogBody::Prepare { .. }) || is_promise && cause == Cause::Input {
+                self.repeats.forget(wire.to);
+            }
+            if is_promise && !self.repeats.admit(now, wire.to) {
+                continue;
+            }
             // Who has granted a lease does not stand for leader until it ends. The next round repeats this.
             if matches!(wire.body, LogBody::Prepare { .. })
                 && self.leases.forbids(now, self.promise())
@@ -421,7 +460,7 @@ impl Quorum {
         while !self.must_write()
             && let Some(message) = self.inbox.pop_front()
         {
-            self.take(message)?;
+            self.take(now, message)?;
             self.collect(now);
         }
         Ok(())
@@ -443,8 +482,8 @@ impl Quorum {
     }
 
     /// Decided entries, as another member keeps them.
-    pub fn decided_changes(&self) -> Vec<KvChange> {
-        self.kept.0.borrow().decided_changes(self.taken)
+    pub fn decided_records(&self) -> Vec<(Vec<u8>, Bytes)> {
+        self.kept.0.borrow().decided_records(self.taken)
     }
 
     /// What a later log has to remove from the store.

@@ -181,7 +181,8 @@ impl World {
         let Some(mine) = config(self, to) else { return };
         if message.config > mine && config(self, from).is_some_and(|theirs| theirs > mine) {
             let state = self.members[from].log.as_ref().unwrap().snapshot();
-            return self.with(to, |log, now, fx| log.install(now, &state, fx));
+            let store = crate::snapshot::decode(&state).unwrap();
+            return self.with(to, |log, now, fx| log.install(now, store, fx));
         }
         self.with(to, |log, now, fx| log.handle(now, message, fx));
     }
@@ -559,4 +560,55 @@ fn members_agree_while_disks_get_stuck() {
         world.heal();
     }
     assert!(withdrawn_steps > 10_000, "{withdrawn_steps}");
+}
+
+#[test]
+fn a_snapshot_replaces_a_store_that_is_behind_its_state() {
+    let mut world = World::new(1, 3);
+    world.heal();
+    let leader = world.leader().unwrap();
+    for change in [kv::put("test", "gone", vec![1]), kv::delete("test", "gone")] {
+        let before = world.acknowledged;
+        world.with(&leader, |log, now, fx| log.propose(now, vec![change], None, fx));
+        while world.acknowledged == before {
+            world.step();
+        }
+    }
+    let has_key =
+        |world: &World| world.members[&leader].disk.contains_key(&kv::key("test", "gone"));
+    assert!(has_key(&world));
+    world.with(&leader, |log, now, fx| {
+        log.install(now, crate::snapshot::decode(&log.snapshot())?, fx)
+    });
+    while !world.members[&leader].writes.is_empty() {
+        world.step();
+    }
+    assert!(!has_key(&world));
+}
+
+#[test]
+fn the_log_is_bounded_in_bytes_by_the_size_of_the_state() {
+    for (keys, may_grow, expected) in [(1, true, 16), (32, false, 16), (32, true, 32)] {
+        let mut world = World::new(1, 3);
+        let mut longest = 0;
+        while world.acknowledged < 70 {
+            world.step();
+            let Some(leader) = world.leader() else { continue };
+            let key = world.acknowledged % keys;
+            world.with(&leader, |log, now, fx| {
+                longest = longest.max(log.committed() - log.members().base);
+                log.may_grow = may_grow;
+                match log.is_idle() {
+                    true => log.propose(
+                        now,
+                        vec![kv::put_number("test", key, vec![0; 1 << 20])],
+                        None,
+                        fx,
+                    ),
+                    false => Ok(()),
+                }
+            });
+        }
+        assert_eq!(longest, expected, "{keys} MiB of state");
+    }
 }

@@ -13,7 +13,6 @@ use omnipaxos::messages::sequence_paxos::{
 };
 use omnipaxos::util::{LogSync, SequenceNumber};
 use types::DecodeError;
-use types::enc::{Decode, Encode};
 
 pub fn ballot(b: PaxosBallot) -> Ballot {
     Ballot { number: b.n, priority: b.priority, member: b.pid }
@@ -34,11 +33,11 @@ fn sequence(p: Place) -> SequenceNumber {
 }
 
 fn encoded(entries: &[Entry]) -> Vec<bytes::Bytes> {
-    entries.iter().map(|entry| entry.to_vec().into()).collect()
+    entries.iter().map(|entry| entry.bytes().clone()).collect()
 }
 
 fn decoded(entries: &[bytes::Bytes]) -> Result<Vec<Entry>, DecodeError> {
-    entries.iter().map(|bytes| Entry::from_slice(bytes)).collect()
+    entries.iter().cloned().map(Entry::from_bytes).collect()
 }
 
 fn entries(sync: &LogSync<Entry>) -> Entries {

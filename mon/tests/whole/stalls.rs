@@ -1,6 +1,8 @@
 //! Three whole monitors whose turns or writes take long, each with one client. A node reads nothing during a turn, and the effects
 //! of the turn happen at its end.
 
+mod lag;
+
 use crate::world::{apply, key};
 use bytes::BytesMut;
 use maps::{OsdMap, WEIGHT_IN, map_flags, osd_state};
@@ -60,6 +62,9 @@ struct Host {
     disk_time: Duration,
     /// The writes in flight, and when each was submitted.
     writes: VecDeque<(u64, Instant)>,
+    /// The bytes that it has sent in all, and the most in one effect.
+    sent_bytes: usize,
+    burst_bytes: usize,
 }
 
 struct Socket {
@@ -266,6 +271,9 @@ impl Quorum {
                 let other = self.sockets.get(&(node, conn)).map(|socket| socket.other);
                 if let Some(socket) = other.and_then(|other| self.sockets.get_mut(&other)) {
                     let bytes = bufs.concat();
+                    let host = &mut self.hosts[node];
+                    host.sent_bytes += bytes.len();
+                    host.burst_bytes = host.burst_bytes.max(bytes.len());
                     socket.bytes.extend_from_slice(&bytes);
                     self.hosts[node].inputs.push_back(Input::Sent { conn, bytes: bytes.len() });
                 }
