@@ -9,12 +9,13 @@ use messenger::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use types::Instant;
+use types::bound::Bound;
 use types::node::{ConnId, Input};
 
 /// The session that barriers name when they are forwarded. No connection has this ID.
 pub const SESSION: u64 = 0;
 /// Barriers that are remembered. A later barrier can stand in for an earlier one.
-const IN_FLIGHT_MAX: usize = 256;
+const IN_FLIGHT_MAX: Bound = Bound { name: "mon.barriers", value: 256, least: 2 };
 /// How long a handshake waits for its barrier: longer than an election, and shorter than the 3 s after which librados
 /// gives up a connection for `ceph tell`.
 const PROOF_PATIENCE: Duration = Duration::from_millis(1500);
@@ -97,7 +98,9 @@ impl Barriers {
 
     pub fn on_sent(&mut self, now: Instant, number: u64) {
         (self.sent, self.is_due) = (Serial(self.sent.0 + 1), false);
-        self.in_flight.truncate(IN_FLIGHT_MAX - 1);
+        if IN_FLIGHT_MAX.is_reached_by(self.in_flight.len()) {
+            self.in_flight.pop_back();
+        }
         self.in_flight.push_back(Barrier { serial: self.sent, number, sent_at: now, index: None });
     }
 
@@ -194,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_later_barrier_stands_in_for_those_that_were_lost() {
-        let (mut barriers, count) = (Barriers::default(), 2 * IN_FLIGHT_MAX as u64);
+        let (mut barriers, count) = (Barriers::default(), 2 * IN_FLIGHT_MAX.value as u64);
         for number in 0..count {
             read(&mut barriers, number);
             barriers.on_sent(NOW, number);

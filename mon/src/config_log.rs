@@ -4,11 +4,12 @@ use crate::kv;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::UTime;
+use types::bound::Bound;
 use types::node::KvChange;
 
 const SECTION: &str = "config-log";
 /// Older changes are forgotten.
-const KEPT: u64 = 1000;
+const KEPT: Bound = Bound { name: "mon.config_changes", value: 1000, least: 1 };
 
 /// One option of one target: `osd/osd_max_backfills`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl ConfigLog {
     pub fn stage(&self, change: &Change, out: &mut Vec<KvChange>) {
         let number = self.last() + 1;
         out.push(kv::put_number(SECTION, number, change.bytes()));
-        let old = self.0.keys().take_while(|old| **old + KEPT <= number);
+        let old = self.0.keys().take_while(|old| KEPT.is_reached_by((number - **old) as usize));
         out.extend(old.map(|old| kv::delete_number(SECTION, *old)));
     }
 

@@ -5,13 +5,14 @@ use crate::kv::{self, KvMap};
 use crate::text;
 use messenger::messages::LogEntry;
 use std::collections::BTreeMap;
+use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
 use types::{EntityAddrVec, EntityKind, EntityName, UTime};
 
 /// Lines that are kept of the audit channel, and of all others together: a script that runs many
 /// commands must not push the cluster's events out.
-const LINES_KEPT: usize = 1000;
+const LINES_KEPT: Bound = Bound { name: "mon.cluster_log_lines", value: 1000, least: 50 };
 const AUDIT: &str = "audit";
 /// Lines that may wait for one log entry; more are dropped.
 const STAGED_MAX: usize = 1000;
@@ -57,7 +58,8 @@ impl LogService {
             let new = staged.iter().filter(|entry| belongs(entry)).count();
             if new > 0 {
                 let newest_first = self.lines.iter().rev().filter(|(_, entry)| belongs(entry));
-                let surplus = newest_first.skip(LINES_KEPT.saturating_sub(new));
+                let surplus = newest_first.skip(LINES_KEPT.get().saturating_sub(new));
+                let surplus = surplus.inspect(|_| LINES_KEPT.note_reached());
                 out.extend(surplus.map(|(number, _)| kv::delete_number("clog", *number)));
             }
         }
@@ -203,7 +205,7 @@ mod tests {
             }
         }
         let audit = log.last(usize::MAX, priority::DEBUG, AUDIT);
-        assert_eq!((audit.len(), &*audit[0].text), (LINES_KEPT, "1 200"));
+        assert_eq!((audit.len(), &*audit[0].text), (LINES_KEPT.value, "1 200"));
         assert_eq!(log.last(9, priority::DEBUG, "cluster").len(), 1);
     }
 

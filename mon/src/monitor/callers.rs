@@ -6,6 +6,7 @@ use messenger::Message;
 use messenger::messages::quorum::{Caller, Forward};
 use messenger::table::{PeerInfo, Policy};
 use std::collections::{BTreeMap, BTreeSet};
+use types::bound::Bound;
 use types::node::ConnId;
 
 /// Set in the IDs of callers. Neither the driver nor the messenger makes such IDs.
@@ -26,7 +27,7 @@ pub struct Request {
 }
 
 /// The number of requests that are remembered for each monitor.
-const SEEN_MAX: usize = 1 << 14;
+const SEEN_MAX: Bound = Bound { name: "mon.forwarded_requests", value: 1 << 14, least: 8 };
 
 /// The numbers of the requests from one monitor. It resends incomplete requests with their old numbers, so these may
 /// arrive after newer ones.
@@ -37,7 +38,7 @@ impl Seen {
     /// Whether the request is new.
     fn note(&mut self, number: u64) -> bool {
         let is_new = self.0.insert(number);
-        if self.0.len() > SEEN_MAX {
+        if SEEN_MAX.is_exceeded_by(self.0.len()) {
             self.0.pop_first();
         }
         is_new

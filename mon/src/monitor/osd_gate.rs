@@ -10,12 +10,13 @@ use maps::{MapStamp, map_flags};
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, Subscribe, SubscribeItem, TypedMessage, internal, kind};
 use std::collections::{BTreeMap, BTreeSet};
+use types::bound::Bound;
 use types::enc::Decode;
 use types::node::ConnId;
 use types::{Epoch, OsdId};
 
 /// The requests that are kept for one OSD. It repeats those that are dropped.
-const HELD_MAX: usize = 64;
+const HELD_MAX: Bound = Bound { name: "mon.requests_at_gate", value: 64, least: 1 };
 
 struct Waiting {
     osd: OsdId,
@@ -71,7 +72,7 @@ impl OsdGate {
         let Some(waiting) = self.waiting.get_mut(&conn) else { return false };
         if msg.kind != kind::OSD_MAP {
             // A boot is repeated every second, and must not overtake the maps that the OSD is about to get.
-            if waiting.held.len() < HELD_MAX && msg.kind != internal::kind::OSD_BOOT {
+            if msg.kind != internal::kind::OSD_BOOT && !HELD_MAX.is_reached_by(waiting.held.len()) {
                 waiting.held.push(msg.clone());
             }
             return true;

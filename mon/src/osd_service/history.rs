@@ -9,6 +9,7 @@ use crate::pg_stats::{PgStats, pg_state};
 use bytes::Bytes;
 use maps::OsdMap;
 use std::collections::BTreeMap;
+use types::bound::Bound;
 use types::node::KvChange;
 use types::{Epoch, OsdId};
 
@@ -16,9 +17,9 @@ pub const FULLS: &str = "osdmap/full";
 pub const INCREMENTALS: &str = "osdmap/inc";
 
 /// Epochs between two full maps that are stored; the maps between are made from the first.
-const CHECKPOINT_EPOCHS: u32 = 64;
+const CHECKPOINT_EPOCHS: Bound = Bound { name: "mon.checkpoint_epochs", value: 64, least: 3 };
 /// The most incrementals that one log entry removes, so that the entry stays small.
-const TRIM_EPOCHS_MAX: usize = 4096;
+const TRIM_EPOCHS_MAX: Bound = Bound { name: "mon.trimmed_epochs", value: 4096, least: 1 };
 
 #[derive(Debug, Clone)]
 pub struct History {
@@ -54,7 +55,7 @@ impl History {
     }
 
     fn is_checkpoint(&self, epoch: Epoch) -> bool {
-        epoch.0.is_multiple_of(CHECKPOINT_EPOCHS.min(self.epochs_min))
+        epoch.0.is_multiple_of(self.epochs_min.min(CHECKPOINT_EPOCHS.get() as u32))
     }
 
     /// Finds the oldest epoch that is needed, if the one after `map` will trim the history. OSDs that are down count only
@@ -85,6 +86,7 @@ impl History {
         if !self.is_checkpoint(epoch) {
             return;
         }
+        CHECKPOINT_EPOCHS.note_reached();
         out.push(kv::put_number(FULLS, epoch.0.into(), full.to_vec()));
         let before = |epoch: Epoch| Epoch(epoch.0.saturating_sub(self.epochs_min));
         let Some((base, _)) = self.checkpoints.range(..=before(epoch)).next_back() else { return };
@@ -95,8 +97,9 @@ impl History {
         let unneeded = before(self.needed);
         let old = self.incrementals.range(..=*base);
         let mut bytes: u64 = old.clone().map(|(_, inc)| inc.len() as u64).sum();
-        for (epoch, inc) in old.take(TRIM_EPOCHS_MAX) {
-            if *epoch > unneeded && bytes <= self.bytes_max {
+        for (trimmed, (epoch, inc)) in old.enumerate() {
+            let is_kept = *epoch > unneeded && bytes <= self.bytes_max;
+            if is_kept || TRIM_EPOCHS_MAX.is_reached_by(trimmed) {
                 break;
             }
             bytes -= inc.len() as u64;

@@ -36,6 +36,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
+use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
 use types::{DecodeError, Epoch, OsdId, PgId, UTime};
@@ -45,7 +46,7 @@ pub(crate) use group_flags::{Transition, is_forbidden};
 pub use liveness::{Boot, BootRefused, Liveness};
 
 /// Maps in one message.
-const MAPS_PER_MESSAGE: usize = 40;
+const MAPS_PER_MESSAGE: Bound = Bound { name: "mon.maps_per_message", value: 40, least: 1 };
 /// The time of an edit of the CRUSH map, for each of its items.
 const CRUSH_EDIT_PER_ITEM: Duration = Duration::from_nanos(500);
 
@@ -419,8 +420,11 @@ impl OsdService {
             return vec![OsdMapUpdate { oldest, ..update(BTreeMap::new(), fulls) }];
         }
         let wanted: Vec<_> = self.history.incrementals.range(start..=newest).collect();
+        if wanted.len() > MAPS_PER_MESSAGE.get() {
+            MAPS_PER_MESSAGE.note_reached();
+        }
         wanted
-            .chunks(MAPS_PER_MESSAGE)
+            .chunks(MAPS_PER_MESSAGE.get())
             .map(|chunk| {
                 let maps = chunk.iter().map(|(epoch, bytes)| (**epoch, (*bytes).clone()));
                 update(maps.collect(), BTreeMap::new())
@@ -435,7 +439,7 @@ impl OsdService {
         if start >= self.oldest() || !old.contains_key(&start) {
             return None;
         }
-        let page = old.range(start..).take(MAPS_PER_MESSAGE);
+        let page = old.range(start..).take(MAPS_PER_MESSAGE.get());
         let incrementals: BTreeMap<_, _> = page.map(|(epoch, inc)| (*epoch, inc.clone())).collect();
         let next = incrementals.last_key_value()?.0.next();
         let (fsid, newest, fulls) = (self.map.fsid, self.map.epoch, BTreeMap::new());
