@@ -57,6 +57,7 @@ pub mod snap_purge;
 pub mod snapshot;
 mod state;
 pub mod text;
+pub mod viewer;
 
 pub use auth_service::AuthConfig;
 pub use commands::mon::{STATE as STATE_COMMAND, STATE_PART};

@@ -13,7 +13,7 @@ use types::{EntityAddrVec, EntityKind, EntityName, UTime};
 /// Lines that are kept of the audit channel, and of all others together: a script that runs many
 /// commands must not push the cluster's events out.
 const LINES_KEPT: Bound = Bound { name: "mon.cluster_log_lines", value: 1000, least: 50 };
-const AUDIT: &str = "audit";
+pub const AUDIT: &str = "audit";
 /// Lines that may wait for one log entry; more are dropped.
 const STAGED_MAX: usize = 1000;
 

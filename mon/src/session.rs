@@ -1,9 +1,11 @@
 //! A session of a client or a daemon: its identity, and what its capabilities allow.
 
+use crate::auth_service::AuthService;
 use crate::commands::errno::EACCES;
 use crate::commands::mon::STATE;
 use crate::commands::table::Spec;
 use crate::commands::{Args, Failure, fs, of_manager};
+use crate::viewer::Viewer;
 use messenger::auth::PeerCaps;
 use messenger::caps::{MgrAccess, MgrCaps, MonAccess, MonCaps};
 use messenger::messages::internal::kind as internal;
@@ -126,6 +128,17 @@ impl Session {
     /// Whether the peer may ask this monitor itself (`ceph tell mon.a`).
     pub fn may_tell(&self, args: &Args) -> bool {
         self.allows("mon", args.prefix(), &args.for_caps(), "rwx")
+    }
+
+    /// Which names the peer may see. One that may change the settings of any image sees all.
+    pub fn viewer(&self, auth: &AuthService) -> Viewer {
+        if ["osd", "config", "mgr", "nvmeof"].iter().any(|service| self.may_write(service)) {
+            return Viewer::of_all();
+        }
+        match auth.get(&self.peer.auth_name) {
+            Some(entity) => Viewer::of_key(&entity.caps, self.peer.socket.ip()),
+            None => Viewer::default(),
+        }
     }
 
     /// `rwx` has the letters of what is wanted.

@@ -146,6 +146,7 @@ const LOG_LINES: usize = 10;
 fn log(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let count = args.int("num")?.and_then(|n| usize::try_from(n).ok()).unwrap_or(LOG_LINES);
     let changes: Vec<_> = cx.services.config.log.changes().take(count).collect();
+    let is_shown = |edit: &&Edit| cx.viewer.sees_option(&edit.name);
     let json = || {
         let edit = |edit: &Edit| {
             let mut value = json!({"name": edit.name});
@@ -157,7 +158,7 @@ fn log(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             value
         };
         let change = |(version, change): &(u64, &Change)| {
-            let edits: Vec<Value> = change.edits.iter().map(edit).collect();
+            let edits: Vec<Value> = change.edits.iter().filter(is_shown).map(edit).collect();
             json!({"version": version, "timestamp": stamp(change.at), "name": "", "changes": edits})
         };
         changes.iter().map(change).collect()
@@ -166,7 +167,7 @@ fn log(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let mut out = String::new();
         for (version, change) in &changes {
             out += &format!("--- {version} --- {} ---\n", stamp(change.at));
-            for edit in &change.edits {
+            for edit in change.edits.iter().filter(is_shown) {
                 for (sign, text) in [('-', &edit.before), ('+', &edit.after)] {
                     if let Some(text) = text {
                         out += &format!("{sign} {} = {text}\n", edit.name);
@@ -272,7 +273,10 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn resolve<'a>(cx: &'a Cx<'_>, name: &AuthName) -> Resolved<'a> {
     let s = &*cx.services;
     let is_self = name.kind == EntityKind::Mon && name.id == s.mon.name;
-    s.config.resolve(s.osd.crush(), name, if is_self { &s.mon.hostname } else { "" })
+    let mut options =
+        s.config.resolve(s.osd.crush(), name, if is_self { &s.mon.hostname } else { "" });
+    options.retain(|name, _| cx.viewer.sees_option(name));
+    options
 }
 
 fn is_runtime(name: &str) -> bool {
@@ -311,8 +315,9 @@ fn mask_json(who: &Target) -> Map<String, Value> {
 fn dump(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let owned =
         |(who, name, value): (&Target, &str, &str)| (who.clone(), name.into(), value.into());
-    let all: Vec<(Target, String, String)> =
-        cx.services.config.dump().into_iter().map(owned).collect();
+    let shown =
+        cx.services.config.dump().into_iter().filter(|(_, name, _)| cx.viewer.sees_option(name));
+    let all: Vec<(Target, String, String)> = shown.map(owned).collect();
     if args.format() == Format::Plain {
         let rows =
             all.into_iter().map(|(who, name, value)| table_row(&who, &name, &value, who.depth()));

@@ -35,6 +35,7 @@ fn stats(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let mut images = cx.services.stats.images.all();
     images.retain(|image| image.operations() > 0.0);
+    images.retain(|image| cx.viewer.sees(map, image.namespace.0, &image.namespace.1));
     if let Some(spec) = args.text("pool_spec").filter(|spec| !spec.is_empty()) {
         let (name, nspace) = spec.split_once('/').unwrap_or((&spec, ""));
         let pool = map

@@ -37,7 +37,8 @@ fn last(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         _ => priority::INFO,
     };
     let channel = args.text("channel").unwrap_or_else(|| "cluster".into());
-    let lines = cx.services.log.last(count, level, &channel);
+    let mut lines = cx.services.log.last(count, level, &channel);
+    lines.retain(|line| cx.viewer.sees_line(line));
     let json = || {
         lines
             .iter()

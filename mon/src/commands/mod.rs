@@ -60,6 +60,7 @@ pub(crate) use crush::{kind, name, walk};
 pub(crate) use status::{PoolSpace, pool_spaces};
 
 use crate::services::Services;
+use crate::viewer::Viewer;
 use bytes::Bytes;
 use maps::json::pretty;
 use messenger::auth::AuthName;
@@ -76,6 +77,8 @@ pub struct Cx<'a> {
     pub services: &'a mut Services,
     /// Who asks.
     pub caller: &'a AuthName,
+    /// An output that names images or namespaces shows only those that this sees.
+    pub viewer: Viewer,
     /// What the caller gave with `-i`.
     pub input: Bytes,
 }

@@ -4,6 +4,7 @@ use super::listing::{Lists, Section, reply_with_sections};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
 use crate::mon_service::level;
+use crate::qos::usage::Detail;
 use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
 use messenger::messages::qos::{NAME_BYTES_MAX, Rule, Setting};
@@ -149,6 +150,7 @@ fn table(left: &[&str], right: &[&str]) -> Table {
 fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let all = rules::all(&cx.services.config).into_values();
+    let all = all.filter(|rule| cx.viewer.sees_rule(map, rule));
     let mut all: Vec<_> = all.map(|rule| (rules::spec(map, &rule), rule)).collect();
     all.sort_by(|(a, _), (b, _)| a.cmp(b));
     let scope = |rule: &Rule| match (&rule.namespace, &rule.image) {
@@ -188,7 +190,9 @@ fn top(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if let Some(osd) = osd.filter(|osd| !cx.services.osd.map().exists(*osd)) {
         return Err(Failure::not_found(format!("osd.{osd} does not exist")));
     }
-    let mut tenants = usage::busiest(cx.services, osd, true);
+    let mut tenants = usage::busiest(cx.services, osd, Detail::Keys);
+    let map = cx.services.osd.map();
+    tenants.retain(|(label, _)| cx.viewer.sees(map, label.pool_id, label.namespace));
     tenants.truncate(args.int("count")?.unwrap_or(TOP_DEFAULT).max(1) as usize);
     answer(
         args,

@@ -26,7 +26,7 @@ pub const COMMANDS: &[Spec] = &[cmd(
 
 fn report(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &*cx.services;
-    let checks = health::checks(s);
+    let checks = cx.viewer.redact(health::checks(s));
     let map = s.osd.map();
     let names_of_keys = s.auth.list().count();
     let states = s.stats.by_state(map);

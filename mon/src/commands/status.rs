@@ -60,7 +60,7 @@ fn fsid(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn health(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let checks = health::checks(cx.services);
+    let checks = cx.viewer.redact(health::checks(cx.services));
     let detail = args.has("detail");
     let mutes = &cx.services.mutes;
     let json = || health::to_json(&checks, mutes, detail);

@@ -1,6 +1,7 @@
 //! The cluster at one moment, for people: what `/api/status` answers (docs/monitoring.md) and the web page
 //! draws. It has no keys, no names of clients and no commands.
 
+use super::tenants::viewer;
 use super::{Reading, known};
 use crate::commands::{VERSION, kind, name, pool_spaces, walk};
 use crate::health;
@@ -100,7 +101,7 @@ fn monitors(s: &Services) -> Value {
 }
 
 fn health_json(s: &Services) -> Value {
-    let checks = health::checks(s);
+    let checks = viewer(s).redact(health::checks(s));
     let check = |check: &health::Check| {
         json!({
             "code": check.code,
@@ -246,6 +247,9 @@ fn pools(s: &Services) -> Value {
 }
 
 fn images(s: &Services) -> Value {
+    if !viewer(s).sees_all() {
+        return json!([]);
+    }
     let rows = s.stats.images.all().into_iter().filter_map(|image| {
         Some(json!({
             "pool": s.osd.map().pool_name(image.namespace.0)?,

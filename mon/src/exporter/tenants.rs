@@ -1,8 +1,9 @@
 //! The busiest tenants, as metrics and for `/api/status`. Neither names a key, because they are served without one.
 
 use super::exposition::Exposition;
-use crate::qos::usage::{self, Label, Rates};
+use crate::qos::usage::{self, Detail, Label, Rates};
 use crate::services::Services;
+use crate::viewer::Viewer;
 use serde_json::Value;
 
 /// This bounds the number of series.
@@ -21,8 +22,14 @@ const GAUGES: [(&str, &str, Figure); 7] = [
     ("kermes_tenant_limit_wait_seconds", "The part of it spent waiting for a limit.", |r| r.means_us()[2] as f64 / 1e6),
 ];
 
+/// The reader of the metrics and the web page, who has no key.
+pub(super) fn viewer(s: &Services) -> Viewer {
+    if s.config.flag("kermes_metrics_image_names") { Viewer::of_all() } else { Viewer::default() }
+}
+
 fn busiest(s: &Services) -> Vec<(Label<'_>, Rates)> {
-    usage::busiest(s, None, false).into_iter().take(TENANTS_MAX).collect()
+    let detail = if viewer(s).sees_all() { Detail::Images } else { Detail::Namespaces };
+    usage::busiest(s, None, detail).into_iter().take(TENANTS_MAX).collect()
 }
 
 pub(super) fn metrics(s: &Services, out: &mut Exposition) {

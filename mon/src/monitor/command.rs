@@ -15,6 +15,7 @@ use crate::service_map::REPORT_PERIOD_SEC;
 use crate::service_map::messages::{NO_COUNTERS, OPEN, Open, REPORT, Report, configure};
 use crate::services::Conclusion;
 use crate::session::Session;
+use crate::viewer::Viewer;
 use bytes::Bytes;
 use maps::json::pretty;
 use messenger::Message;
@@ -107,7 +108,8 @@ pub fn run_local(cx: &mut Context, text: &str) -> Outcome {
     };
     let caller = &messenger::auth::AuthName::new(EntityKind::Mon, &cx.services.mon.name);
     let (now, services) = (cx.now, &mut cx.services);
-    commands::local::run(&mut Cx { now, services, caller, input: Bytes::new() }, &local, text)
+    let mut cx = Cx { now, services, caller, viewer: Viewer::of_all(), input: Bytes::new() };
+    commands::local::run(&mut cx, &local, text)
 }
 
 fn parse_and_run(cx: &mut Context, conn: ConnId, cmd: &[String], input: Bytes) -> Outcome {
@@ -178,7 +180,8 @@ pub fn begin(cx: &mut Context, conn: ConnId, args: &Args, input: Bytes) -> Progr
                 let _ = stale_store::give_up(services, args);
             }
             let caller = &session.peer.auth_name;
-            spec.execute(&mut Cx { now: cx.now, services, caller, input }, args)
+            let viewer = session.viewer(&services.auth);
+            spec.execute(&mut Cx { now: cx.now, services, caller, viewer, input }, args)
         }
     };
     match (outcome, cx.services.listing.take()) {

@@ -245,7 +245,9 @@ impl Subscriber {
                 Some(messages::MgrMapUpdate { map: manager::map(&services.mon) }.into_message(0))
             }
             (_, Some(level)) => {
-                let lines = services.log.since(start, level);
+                let viewer = session.viewer(&services.auth);
+                let mut lines = services.log.since(start, level);
+                lines.retain(|line| viewer.sees_line(line));
                 (!lines.is_empty()).then(|| log_message(services, lines))
             }
             (_, None) => {

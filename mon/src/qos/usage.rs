@@ -5,7 +5,7 @@ use crate::qos_state::Figures;
 use crate::services::Services;
 use messenger::messages::qos::{Tenant, is_missed};
 use std::collections::BTreeMap;
-use types::OsdId;
+use types::{OsdId, PoolId};
 
 /// A target counts as missed only with this many late requests in the last reports. Fewer may be one stall.
 const LATE_MIN: u64 = 10;
@@ -66,10 +66,20 @@ impl Rates {
     }
 }
 
+/// What labels name. Tenants with the same label count as one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    Namespaces,
+    Images,
+    /// Images, and the keys of other tenants.
+    Keys,
+}
+
 /// A tenant as people know it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Label<'a> {
     pub pool: &'a str,
+    pub pool_id: PoolId,
     pub namespace: &'a str,
     /// The name of an image, or its ID while no OSD has reported the name. Empty for other tenants.
     pub image: &'a str,
@@ -86,41 +96,48 @@ impl Label<'_> {
     }
 }
 
-fn label<'a>(s: &'a Services, tenant: &'a Tenant, shows_keys: bool) -> Option<Label<'a>> {
+fn label<'a>(s: &'a Services, tenant: &'a Tenant, detail: Detail) -> Option<Label<'a>> {
     let (pool, image, key) = match tenant.image() {
+        Some((pool, _)) if detail == Detail::Namespaces => (pool, "", ""),
         Some((pool, id)) => {
             let names = s.stats.images.directory(&(pool, tenant.namespace.clone()));
             (pool, names.and_then(|names| names.get(id)).map_or(id, String::as_str), "")
         }
-        None => (tenant.pool, "", if shows_keys { tenant.name.as_str() } else { "" }),
+        None => (tenant.pool, "", if detail == Detail::Keys { tenant.name.as_str() } else { "" }),
     };
-    Some(Label { pool: s.osd.map().pool_name(pool)?, namespace: &tenant.namespace, image, key })
+    Some(Label {
+        pool: s.osd.map().pool_name(pool)?,
+        pool_id: pool,
+        namespace: &tenant.namespace,
+        image,
+        key,
+    })
 }
 
-/// The tenants of one OSD or of all, the one with the most requests first. Without `shows_keys`, the keys of a
-/// namespace count as one tenant.
-pub fn busiest(s: &Services, osd: Option<OsdId>, shows_keys: bool) -> Vec<(Label<'_>, Rates)> {
+/// The tenants of one OSD or of all, the one with the most requests first.
+pub fn busiest(s: &Services, osd: Option<OsdId>, detail: Detail) -> Vec<(Label<'_>, Rates)> {
     match osd {
-        Some(osd) => sums(s, shows_keys, s.qos.used.rows_of(osd)),
-        None => sums(s, shows_keys, s.qos.used.sums()),
+        Some(osd) => sums(s, detail, s.qos.used.rows_of(osd)),
+        None => sums(s, detail, s.qos.used.sums()),
     }
 }
 
 /// The tenants that miss their latency targets, the one with the most requests first.
 pub fn with_missed_targets(s: &Services) -> Vec<(Label<'_>, Rates)> {
-    let mut all = sums(s, false, s.qos.used.sums().filter(|(_, sum)| Rates::of(sum).target_us > 0));
+    let mut all =
+        sums(s, Detail::Images, s.qos.used.sums().filter(|(_, sum)| Rates::of(sum).target_us > 0));
     all.retain(|(_, rates)| rates.is_target_missed());
     all
 }
 
 fn sums<'a>(
     s: &'a Services,
-    shows_keys: bool,
+    detail: Detail,
     rows: impl Iterator<Item = (&'a Tenant, &'a Figures)>,
 ) -> Vec<(Label<'a>, Rates)> {
     let mut sums = BTreeMap::<_, Figures>::new();
     for (tenant, row) in rows {
-        if let Some(label) = label(s, tenant, shows_keys) {
+        if let Some(label) = label(s, tenant, detail) {
             let sum = sums.entry(label).or_default();
             sum.iter_mut().zip(row).for_each(|(sum, more)| *sum = sum.saturating_add(*more));
         }

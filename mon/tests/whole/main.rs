@@ -15,6 +15,7 @@ mod health;
 mod keys;
 mod large_maps;
 mod manager;
+mod names;
 mod nvmeof;
 mod pg_num;
 mod qos;

@@ -65,6 +65,8 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("fsid", Kind::Uuid, "", "", ALL, File, "the cluster's id"),
     option("kermes_busy_poll_us", Kind::Uint, "..65535", "0", CLIENTS, File,
         "how long a thread of libkermes_rbd.so polls for a reply before it sleeps (microseconds)"),
+    option("kermes_metrics_image_names", Kind::Bool, "", "true", MON, AnyTime,
+        "shows the names of images in the metrics and on the web page, which need no key"),
     option("kermes_rbd_wait_in_poll", Kind::Bool, "", "false", CLIENTS, AnyTime,
         "lets `rbd_poll_io_events` of libkermes_rbd.so wait for a completion; in fio, which is faster that way, the default is true"),
     option("kermes_set_aside", Kind::Bool, "", "true", BOTH, AnyTime,

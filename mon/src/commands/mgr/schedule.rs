@@ -7,6 +7,7 @@ use crate::manager::schedules::{self, Level, Schedule, Task};
 use maps::OsdMap;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 const ADD: &str = "level_spec:String interval:String start_time:String,req=false";
 const REMOVE: &str = "level_spec:String interval:String,req=false start_time:String,req=false";
@@ -115,10 +116,22 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::default())
 }
 
+fn visible(cx: &Cx<'_>, mut all: BTreeMap<Level, Schedule>) -> BTreeMap<Level, Schedule> {
+    let sees = |pool, namespace: &str| cx.viewer.sees(cx.services.osd.map(), pool, namespace);
+    all.retain(|level, _| match level {
+        Level::Cluster | Level::Pool(_) => true,
+        Level::Namespace(pool, namespace) | Level::Image(pool, namespace, _) => {
+            sees(*pool, namespace)
+        }
+    });
+    all
+}
+
 /// Lists the schedules at and below a level. If it has none itself, the one that it inherits too.
 fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
-    let (asked, all) = (level(map, args)?, schedules::all(&cx.services.config, task(args)));
+    let asked = level(map, args)?;
+    let all = visible(cx, schedules::all(&cx.services.config, task(args)));
     let inherited = all.keys().rfind(|level| level.contains(&asked));
     let entry = |(interval, start): &(u32, Option<u32>)| {
         let (unit, minutes) =
@@ -140,7 +153,7 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let asked = level(map, args)?;
-    let effective = schedules::effective(cx.services, task(args));
+    let effective = visible(cx, schedules::effective(cx.services, task(args)));
     let inherited = effective.keys().rfind(|level| level.contains(&asked));
     let next = |(level, schedule): (&Level, &Schedule)| {
         let pool = level.pool().filter(|_| asked.contains(level) || inherited == Some(level))?;

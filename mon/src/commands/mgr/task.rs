@@ -76,7 +76,10 @@ fn id(cx: &Cx<'_>, task: &Task) -> String {
 }
 
 fn queued(cx: &Cx<'_>) -> Vec<Task> {
-    cx.services.rbd_tasks.all(&cx.services.config)
+    let map = cx.services.osd.view();
+    let mut tasks = cx.services.rbd_tasks.all(&cx.services.config);
+    tasks.retain(|task| cx.viewer.sees(map, task.work.pool, &task.work.namespace));
+    tasks
 }
 
 fn find(cx: &Cx<'_>, wanted: &str) -> Result<Task, Failure> {

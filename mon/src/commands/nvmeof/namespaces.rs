@@ -298,6 +298,7 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         nqn.as_ref().is_none_or(|nqn| *nqn == id.subsystem)
             && number.is_none_or(|number| number == id.number)
             && uuid.is_none_or(|uuid| uuid == volume.namespace.uuid)
+            && cx.viewer.sees(map, PoolId(volume.namespace.pool), &volume.namespace.rados_namespace)
     });
     let rows = shown.map(|(id, Volume { namespace, image_name, .. })| {
         json!({

@@ -1,0 +1,112 @@
+//! Which names of images and namespaces the reader of an output may see.
+//!
+//! Every client has `mon` capabilities for reading, because it needs the maps. So those do not decide: a key sees the names
+//! of a namespace if it could list them at the OSDs or at the manager. docs/security.md#names-of-images
+
+use crate::health_check::Check;
+use maps::OsdMap;
+use messenger::caps::{MgrAccess, MgrCaps, ObjectAccess, OsdCaps};
+use messenger::messages::LogEntry;
+use messenger::messages::qos::{RULE_PREFIX, Rule};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use types::PoolId;
+
+/// The health checks whose details name images.
+const NAMING_CHECKS: [&str; 2] = ["NVMEOF_IMAGE_UNUSABLE", "OSD_LATENCY_TARGET_MISSED"];
+/// The beginnings of the commands whose arguments may name an image, a subvolume or an object.
+const NAMING_COMMANDS: [&str; 8] =
+    ["config-key", "fs clone", "fs quiesce", "fs subvolume", "nvmeof", "osd map", "osd qos", "rbd"];
+
+/// The default sees no names.
+#[derive(Default)]
+pub struct Viewer {
+    sees_all: bool,
+    osd: OsdCaps,
+    mgr: MgrCaps,
+    addr: Option<IpAddr>,
+}
+
+impl Viewer {
+    pub fn of_all() -> Self {
+        Self { sees_all: true, ..Self::default() }
+    }
+
+    /// The holder of a key with these capabilities, by service.
+    pub fn of_key(caps: &BTreeMap<String, String>, addr: IpAddr) -> Self {
+        let text = |service| caps.get(service).map_or("", String::as_str);
+        let mut viewer = Self {
+            sees_all: false,
+            osd: OsdCaps::parse(text("osd")).unwrap_or_default(),
+            mgr: MgrCaps::parse(text("mgr")).unwrap_or_default(),
+            addr: Some(addr),
+        };
+        // Only a grant without conditions covers a target without a pool and a namespace.
+        viewer.sees_all = viewer.osd.is_allow_all() || viewer.manager_lists(&BTreeMap::new());
+        viewer
+    }
+
+    pub fn sees_all(&self) -> bool {
+        self.sees_all
+    }
+
+    pub fn sees(&self, map: &OsdMap, pool: PoolId, namespace: &str) -> bool {
+        if self.sees_all {
+            return true;
+        }
+        let (Some(name), Some(pool)) = (map.pool_name(pool), map.pool(pool)) else { return false };
+        let directory = ObjectAccess {
+            pool: name,
+            namespace,
+            applications: &pool.applications,
+            object: "rbd_directory",
+            read: true,
+            write: false,
+            classes: &[],
+            addr: self.addr,
+        };
+        let target = || [("pool".into(), name.into()), ("namespace".into(), namespace.into())];
+        self.osd.allows(&directory) || self.manager_lists(&target().into())
+    }
+
+    fn manager_lists(&self, target: &BTreeMap<String, String>) -> bool {
+        self.mgr.allows(&MgrAccess {
+            service: "py",
+            module: "rbd_support",
+            command: "",
+            args: &BTreeMap::new(),
+            target: Some(target),
+            perm: "r",
+            addr: self.addr,
+        })
+    }
+
+    pub fn sees_rule(&self, map: &OsdMap, rule: &Rule) -> bool {
+        rule.namespace.as_ref().is_none_or(|namespace| self.sees(map, rule.pool, namespace))
+    }
+
+    /// Whether it sees an option of the central configuration, which is where rules are stored.
+    pub fn sees_option(&self, name: &str) -> bool {
+        self.sees_all || !name.contains(RULE_PREFIX)
+    }
+
+    /// Whether it sees a line of the cluster log. A long command may have lost its prefix.
+    pub fn sees_line(&self, line: &LogEntry) -> bool {
+        if self.sees_all || line.channel != crate::log_service::AUDIT {
+            return true;
+        }
+        let Some((_, command)) = line.text.split_once(r#""prefix": ""#) else { return false };
+        !line.text.contains("...}")
+            && !NAMING_COMMANDS.iter().any(|words| command.starts_with(words))
+    }
+
+    /// Removes the details that it may not see.
+    pub fn redact(&self, mut checks: Vec<Check>) -> Vec<Check> {
+        for check in &mut checks {
+            if !self.sees_all && NAMING_CHECKS.contains(&check.code) {
+                check.detail.clear();
+            }
+        }
+        checks
+    }
+}
