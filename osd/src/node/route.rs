@@ -491,15 +491,11 @@ impl OsdNode {
     }
 
     pub(super) fn follow_rules(&mut self, now: Now, changes: RuleChanges) {
-        // The monitor needs the directory of these namespaces, to find the IDs of the images.
-        for (_, rule) in changes.added.iter().filter(|(_, rule)| rule.image.is_some()) {
-            let namespace = (rule.pool, rule.namespace.clone().unwrap_or_default());
-            for shard in &mut self.shards {
-                shard.shared.images.note_namespace(namespace.clone(), rule.image_id.is_none());
-            }
-            if rule.image_id.is_none() {
-                self.stats.request_at(now.mono + super::stats::IMAGES_EVERY_MIN);
-            }
+        for shard in &mut self.shards {
+            shard.shared.images.follow_rules(&changes.added, &changes.removed);
+        }
+        if changes.added.iter().any(|(_, rule)| rule.image.is_some() && rule.image_id.is_none()) {
+            self.stats.request_at(now.mono + super::stats::IMAGES_EVERY_MIN);
         }
         self.scheduler.change_rules(now.mono, changes);
     }
