@@ -1,6 +1,7 @@
 //! The manager that clients and people hear of. No process is one: monitors answer its commands, at an address
 //! that differs from theirs in its nonce. What the MgrMap says here, `ceph mgr` and `ceph status` say too.
 
+pub mod orphans;
 pub mod schedules;
 
 use crate::mon_service::MonService;

@@ -178,6 +178,11 @@ impl Monitor {
         &mut self.cx.services.rbd_tasks
     }
 
+    /// Where the driver reports the schedules whose namespaces or images are gone.
+    pub fn orphans(&mut self) -> &mut crate::manager::orphans::Orphans {
+        &mut self.cx.services.orphans
+    }
+
     /// Whether the last turn has left work for the next one.
     pub fn has_deferred_work(&self) -> bool {
         self.has_deferred && !self.cx.has_exited()
@@ -741,6 +746,7 @@ fn tick_services(cx: &mut Context) {
     crate::qos::on_tick(now.mono, s);
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
+    s.orphans.on_tick(s.osd.map(), &mut s.config);
     let mut lines = s.osd.on_tick(now);
     lines.extend(s.sick.on_tick(now, &mut s.osd, &s.stats, s.config.flag("kermes_set_aside")));
     s.budget.renew();

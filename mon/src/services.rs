@@ -11,6 +11,7 @@ use crate::fs_service::{FsConfig, FsService};
 use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
+use crate::manager::orphans::Orphans;
 use crate::mon_service::MonService;
 use crate::mon_service::level;
 use crate::nvmeof_service::NvmeofService;
@@ -58,6 +59,7 @@ pub struct Services {
     pub merges: Merges,
     pub scrub_orders: ScrubOrders,
     pub rbd_tasks: rbd_tasks::Queue,
+    pub orphans: Orphans,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
     /// The rest of the command that has just run.

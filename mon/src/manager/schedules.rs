@@ -5,14 +5,13 @@
 //! client I/O, so its driver does the work, as [`Task::entity`].
 
 use crate::config_service::ConfigService;
-use crate::services::Services;
 use maps::OsdMap;
 use messenger::auth::AuthName;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EntityKind, PoolId, UTime};
 
 /// What a schedule makes happen.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Task {
     TrashPurge,
     MirrorSnapshot,
@@ -153,8 +152,8 @@ pub fn is_rbd_pool(map: &OsdMap, pool: PoolId) -> bool {
 }
 
 /// The schedule that applies to each RBD pool, and to each namespace and image that has its own.
-pub fn effective(s: &Services, task: Task) -> BTreeMap<Level, Schedule> {
-    let (map, mut all) = (s.osd.map(), all(&s.config, task));
+pub fn effective(map: &OsdMap, config: &ConfigService, task: Task) -> BTreeMap<Level, Schedule> {
+    let mut all = all(config, task);
     if let Some(default) = all.remove(&Level::Cluster) {
         for pool in map.pools.keys() {
             all.entry(Level::Pool(*pool)).or_insert_with(|| default.clone());
@@ -182,13 +181,15 @@ impl Due {
 }
 
 /// The work whose time lies in `(since, now]`.
-pub fn due(s: &Services, task: Task, since: UTime, now: UTime) -> Vec<Due> {
-    let schedules = effective(s, task);
+pub fn due(map: &OsdMap, config: &ConfigService, task: Task, since: UTime, now: UTime) -> Vec<Due> {
+    let schedules = effective(map, config, task);
     let due = |(level, schedule): (&Level, &Schedule)| {
         next_run(schedule, since).filter(|at| *at <= now)?;
-        let below = schedules.keys().filter(|other| *other != level && level.contains(other));
+        // There may be thousands of images, and nothing is below one.
+        let others = schedules.keys().take_while(|_| !matches!(level, Level::Image(..)));
+        let below = others.filter(|other| *other != level && level.contains(other));
         let pool = level.pool()?;
-        let pool_name = s.osd.map().pool_name(pool)?.to_owned();
+        let pool_name = map.pool_name(pool)?.to_owned();
         Some(Due { pool, pool_name, level: level.clone(), except: below.cloned().collect() })
     };
     schedules.iter().filter_map(due).collect()

@@ -104,6 +104,7 @@ pub fn load_services(
         autoscaler: Autoscaler::load(store),
         scrub_orders: Default::default(),
         rbd_tasks: Default::default(),
+        orphans: Default::default(),
         listing: Default::default(),
         orders: Vec::new(),
     };

@@ -46,8 +46,19 @@ pub fn spawn(
                 .call(move |monitor, _, _| drop(reply.send(Work::due(monitor, task, since, now))));
             let Ok(work) = replied.recv() else { return };
             since = now;
-            for error in work.due.iter().flat_map(|due| work.run(due)) {
-                log(clock.now(), LogLevel::Warn, &format!("scheduled {what}: {error:#}"));
+            for due in &work.due {
+                let errors = work.run(due);
+                for error in &errors {
+                    log(clock.now(), LogLevel::Warn, &format!("scheduled {what}: {error:#}"));
+                }
+                let is_suspect = !errors.is_empty() || matches!(due.level, Level::Namespace(..));
+                if is_suspect && work.check_orphan(&monitor, due) {
+                    let text = format!(
+                        "removing the {what} schedule of {}, which does not exist",
+                        due.level.id()
+                    );
+                    log(clock.now(), LogLevel::Warn, &text);
+                }
             }
         }
     });
@@ -58,7 +69,11 @@ impl Work {
         let s = monitor.services();
         Self {
             task,
-            due: if s.mon.leads() { schedules::due(s, task, since, now) } else { Vec::new() },
+            due: if s.mon.leads() {
+                schedules::due(s.osd.map(), &s.config, task, since, now)
+            } else {
+                Vec::new()
+            },
             client: Client::new(s, &task.entity()),
         }
     }
@@ -86,11 +101,40 @@ impl Work {
         errors
     }
 
+    /// Reports to the monitor whether the namespace or the image of a schedule is gone, and returns that.
+    fn check_orphan(&self, monitor: &Handle<Monitor>, due: &Due) -> bool {
+        let (task, level) = (self.task, due.level.clone());
+        let (reply, replied) = mpsc::channel();
+        monitor.call(move |monitor, _, _| {
+            monitor.orphans().begin_check(task, level.clone());
+            drop(reply.send(level));
+        });
+        let Ok(level) = replied.recv() else { return false };
+        // A listing that fails proves nothing.
+        let is_gone = matches!(self.exists(due), Ok(false));
+        monitor.call(move |monitor, _, _| monitor.orphans().end_check(task, level, is_gone));
+        is_gone
+    }
+
+    fn exists(&self, due: &Due) -> Result<bool> {
+        let Some(namespace) = due.level.namespace() else { return Ok(true) };
+        if !self.namespaces_of_pool(due)?.iter().any(|name| name == namespace) {
+            return Ok(false);
+        }
+        let Level::Image(_, _, image) = &due.level else { return Ok(true) };
+        let listed = self.query(&["ls"], &rbd::place(&due.pool_name, namespace))?;
+        Ok(serde_json::from_value::<Vec<String>>(listed)?.contains(image))
+    }
+
     /// The namespace of the level, or all of its pool with the default one.
     fn namespaces(&self, due: &Due) -> Result<Vec<String>> {
-        if let Some(namespace) = due.level.namespace() {
-            return Ok(vec![namespace.into()]);
+        match due.level.namespace() {
+            Some(namespace) => Ok(vec![namespace.into()]),
+            None => self.namespaces_of_pool(due),
         }
+    }
+
+    fn namespaces_of_pool(&self, due: &Due) -> Result<Vec<String>> {
         let listed = self.query(&["namespace", "ls"], &[format!("--pool={}", due.pool_name)])?;
         let names =
             listed.as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());

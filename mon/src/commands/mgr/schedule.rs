@@ -101,6 +101,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     schedule.insert(entry(args)?);
     super::create_rbd_key(cx, args, task(args).entity())?;
     schedules::store(&mut cx.services.config, task(args), &level, &schedule);
+    cx.services.orphans.on_added(task(args), level);
     Ok(Reply::default())
 }
 
@@ -153,7 +154,7 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let asked = level(map, args)?;
-    let effective = visible(cx, schedules::effective(cx.services, task(args)));
+    let effective = visible(cx, schedules::effective(map, &cx.services.config, task(args)));
     let inherited = effective.keys().rfind(|level| level.contains(&asked));
     let next = |(level, schedule): (&Level, &Schedule)| {
         let pool = level.pool().filter(|_| asked.contains(level) || inherited == Some(level))?;

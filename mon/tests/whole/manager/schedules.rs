@@ -1,8 +1,9 @@
 //! Which purges of the RBD trash and which mirror snapshots are due.
 
 use crate::world::World;
-use mon::manager::schedules::{Level, Task, due};
+use mon::manager::schedules::{Level, Task, all, due};
 use serde_json::json;
+use std::time::Duration;
 use types::{PoolId, UTime};
 
 #[test]
@@ -37,7 +38,8 @@ fn the_most_specific_schedule_applies() {
     // How often each target is worked on between two minutes.
     let covered = |task, since: u32, now: u32| {
         let at = |minute: u32| UTime { sec: minute * 60, nsec: 0 };
-        let due = due(w.monitor().services(), task, at(since), at(now));
+        let s = w.monitor().services();
+        let due = due(s.osd.map(), &s.config, task, at(since), at(now));
         targets.each_ref().map(|target| due.iter().filter(|due| due.covers(target)).count())
     };
     let week = 7 * 24 * 60;
@@ -47,4 +49,38 @@ fn the_most_specific_schedule_applies() {
     assert_eq!(covered(Task::TrashPurge, week - 1, week), [1, 1, 0, 0, 0]);
     assert_eq!(covered(Task::MirrorSnapshot, 4, 5), [0, 0, 1, 0, 0]);
     assert_eq!(covered(Task::MirrorSnapshot, 59, 60), [0, 0, 1, 1, 0]);
+}
+
+#[test]
+fn a_schedule_ends_with_its_image_or_pool_unless_it_is_added_again() {
+    let mut w = World::new(1);
+    let admin = w.add_client();
+    let run = |w: &mut World, command: serde_json::Value| {
+        assert_eq!(w.command(admin, &command.to_string()).0, 0, "{command}");
+    };
+    let add = |image| json!({"prefix": "rbd mirror snapshot schedule add", "level_spec": format!("p/{image}"), "interval": "1m"});
+    let level = |image: &str| Level::Image(PoolId(1), String::new(), image.into());
+    let task = Task::MirrorSnapshot;
+    let left = |w: &mut World| {
+        w.after(Duration::from_secs(2));
+        Vec::from_iter(all(&w.monitor().services().config, task).into_keys())
+    };
+    run(&mut w, json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}));
+    run(&mut w, json!({"prefix": "osd pool application enable", "pool": "p", "app": "rbd"}));
+    for image in ["again", "gone", "kept"] {
+        run(&mut w, add(image));
+        w.monitor.as_mut().unwrap().orphans().begin_check(task, level(image));
+        run(&mut w, add("again"));
+        w.monitor.as_mut().unwrap().orphans().end_check(task, level(image), image != "kept");
+        assert_eq!(left(&mut w).contains(&level(image)), image != "gone", "{image}");
+    }
+    run(
+        &mut w,
+        json!({"prefix": "config set", "who": "mon", "name": "mon_allow_pool_delete", "value": "true"}),
+    );
+    run(
+        &mut w,
+        json!({"prefix": "osd pool rm", "pool": "p", "pool2": "p", "yes_i_really_really_mean_it": true}),
+    );
+    assert_eq!(left(&mut w), []);
 }
