@@ -187,6 +187,11 @@ fn reset(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let last = config.log.last();
         return Err(Failure::invalid(format!("there is no version {number}, the last is {last}")));
     }
+    if !config.log.reaches(number) {
+        return Err(Failure::invalid(format!(
+            "version {number} is older than `ceph config log` reaches"
+        )));
+    }
     config.reset(number);
     Ok(Reply::default())
 }

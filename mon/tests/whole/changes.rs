@@ -248,3 +248,18 @@ fn a_burst_of_commands_loses_no_line() {
     w.run();
     assert_eq!(lines_written(&w, peer), 1200);
 }
+
+#[test]
+fn a_configuration_is_not_reset_to_a_version_that_is_forgotten() {
+    let mut w = World::new(0);
+    let admin = w.add_client();
+    for value in 1..=1002 {
+        let set = format!(
+            r#"{{"prefix":"config set","who":"osd","name":"osd_max_scrubs","value":"{value}"}}"#
+        );
+        assert_eq!(w.command(admin, &set).0, 0);
+        w.heard.clear();
+    }
+    let reset = |num| w.command(admin, &format!(r#"{{"prefix":"config reset","num":{num}}}"#)).0;
+    assert_eq!([1, 2].map(reset), [types::errno::EINVAL, 0]);
+}
