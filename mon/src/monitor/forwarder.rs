@@ -92,6 +92,11 @@ impl Forwarder {
         conn: ConnId,
         stats: OsdStats,
     ) {
+        let map = cx.services.osd.map();
+        // An OSD may know of a new pool before this monitor does.
+        if stats.epoch <= map.epoch && !stats.pgs.is_empty() {
+            self.reports.forget(conn, |pg| map.pool(pg.pool).is_none());
+        }
         self.reports.add(conn, stats);
         self.send_reports(cx, proposer);
         if let (Some(route), Some(beacon)) = (self.route(cx), self.reports.beacon(conn)) {

@@ -57,6 +57,16 @@ impl Reports {
         self.due.add(conn);
     }
 
+    /// Forgets the PGs of an OSD that `is_deleted` selects, because a session may last for years.
+    pub fn forget(&mut self, conn: ConnId, is_deleted: impl Fn(&PgId) -> bool) {
+        let Some(report) = self.by_session.get_mut(&conn) else { return };
+        for (pg, _) in report.pgs.extract_if(.., |pg, _| is_deleted(pg)) {
+            if let Some(unsent) = &mut report.unsent {
+                unsent.remove(&pg);
+            }
+        }
+    }
+
     pub fn remove(&mut self, conn: ConnId) {
         self.by_session.remove(&conn);
     }
@@ -124,6 +134,15 @@ mod tests {
     fn sent(reports: &mut Reports) -> Vec<usize> {
         let now = reports.next_deadline();
         std::iter::from_fn(|| reports.next(now)).map(|(_, stats)| stats.pgs.len()).collect()
+    }
+
+    #[test]
+    fn deleted_pgs_are_not_repeated() {
+        let mut reports = Reports::default();
+        reports.add(ConnId(1), stats(0..4));
+        reports.forget(ConnId(1), |pg| pg.seed > 0);
+        reports.repeat();
+        assert_eq!(reports.next(Instant::ZERO).unwrap().1.pgs.len(), 1);
     }
 
     #[test]
