@@ -2,6 +2,7 @@
 //! entries. Times of beacons and reports are soft state: a monitor that starts gives every OSD a
 //! full grace period.
 
+use super::failure_reports::FailureReports;
 use super::group_flags::{Transition, is_forbidden};
 use super::{OsdService, subtree};
 use maps::{OsdAddrs, WEIGHT_IN, osd_state};
@@ -95,8 +96,7 @@ pub struct Liveness {
     boots: BTreeMap<u32, Boot>,
     /// Lines for the cluster log: OSDs that could not be put where they asked to be, or are kept down.
     pub remarks: Vec<String>,
-    /// Failed OSD -> reporter -> when it was reported, and for how long it had been silent then.
-    reports: BTreeMap<u32, BTreeMap<u32, (Instant, Duration)>>,
+    reports: FailureReports,
     /// OSDs whose addresses refuse connections, by when that was heard last.
     refused: BTreeMap<u32, Instant>,
     /// When an OSD was marked down because others did not hear it, oldest first.
@@ -173,7 +173,7 @@ impl OsdService {
             && map.weight[i] == 0
             && map.state[i] & (osd_state::AUTOOUT | osd_state::NEW) != 0;
         self.liveness.beacons.insert(id.0, now.mono);
-        self.liveness.reports.remove(&id.0);
+        self.liveness.reports.forget(id);
         self.liveness.refused.remove(&id.0);
         self.liveness.down_since.remove(&id.0);
         self.set_metadata(id.0, Some(boot.metadata.clone()));
@@ -254,7 +254,7 @@ impl OsdService {
         let map = self.edit();
         map.state[id.0 as usize] &= !osd_state::UP;
         map.last_up_change = now.wall;
-        self.liveness.reports.remove(&id.0);
+        self.liveness.reports.forget(id);
         self.liveness.refused.remove(&id.0);
         self.liveness.down_since.insert(id.0, now.mono);
         self.forget_joins();
@@ -349,11 +349,7 @@ impl OsdService {
         if !self.view().is_up(reporter) || !self.may_go_down(failed) || reporter == failed {
             return false;
         }
-        let reports = self.liveness.reports.entry(failed.0).or_default();
-        let (at, before) = reports.entry(reporter.0).or_insert((now.mono, silent));
-        if silent > *before + now.mono.since(*at) {
-            (*at, *before) = (now.mono, silent);
-        }
+        self.liveness.reports.add(now.mono, reporter, failed, silent);
         let fails = self.is_failed(now, failed);
         if fails {
             self.mark_silent(now, failed);
@@ -381,20 +377,15 @@ impl OsdService {
 
     /// `reporter` hears `osd` again.
     pub fn on_failure_withdrawn(&mut self, reporter: OsdId, osd: OsdId) {
-        if let Some(reports) = self.liveness.reports.get_mut(&osd.0) {
-            reports.remove(&reporter.0);
-        }
+        self.liveness.reports.withdraw(reporter, osd);
         self.liveness.refused.remove(&osd.0);
     }
 
     fn is_failed(&self, now: Now, failed: OsdId) -> bool {
-        let Some(reports) = self.liveness.reports.get(&failed.0) else { return false };
         let map = self.view();
         let LivenessConfig { grace, reporters_min, reporters_level, .. } = &self.liveness.config;
-        let patient = reports.iter().filter(|(r, (at, silent))| {
-            map.is_up(OsdId(**r)) && now.mono.since(*at) + *silent >= *grace
-        });
-        let patient: Vec<u32> = patient.map(|(reporter, _)| *reporter).collect();
+        let patient = self.liveness.reports.reporters(now.mono, failed, *grace);
+        let patient: Vec<u32> = patient.filter(|osd| map.is_up(*osd)).map(|osd| osd.0).collect();
         if patient.is_empty() {
             return false;
         }
@@ -435,13 +426,15 @@ impl OsdService {
     pub fn on_tick(&mut self, now: Now) -> Vec<String> {
         let mut lines = Vec::new();
         let map = self.map.clone();
+        self.liveness.reports.expire(now.mono);
         for id in map.osds() {
             if map.is_up(id) {
                 let heard = *self.liveness.beacons.entry(id.0).or_insert(now.mono);
                 let silent =
                     now.mono.since(heard) >= self.liveness.config.grace.max(BEACON_PATIENCE);
                 if (silent || self.is_failed(now, id)) && self.may_go_down(id) {
-                    lines.push(format!("osd.{id} marked down after no beacon"));
+                    let why = if silent { "no beacon" } else { "failure reports of its peers" };
+                    lines.push(format!("osd.{id} marked down after {why}"));
                     self.mark_silent(now, id);
                 }
             } else {

@@ -8,6 +8,7 @@
 mod diff;
 mod draft;
 pub mod erasure;
+mod failure_reports;
 pub mod features;
 mod group_flags;
 mod history;

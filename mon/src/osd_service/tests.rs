@@ -240,6 +240,37 @@ fn two_reporters_take_an_osd_down_and_one_does_not() {
     assert_eq!(world.osd.map().info[1].down_at, world.osd.epoch());
 }
 
+#[test]
+fn a_failure_report_counts_only_while_it_is_repeated() {
+    let silent = Duration::from_secs(7);
+    for (reported_at, silence, counts) in [
+        (&[10][..], silent, false),
+        (&[10, 15, 25], silent, true),
+        // Refused connections.
+        (&[22], Duration::ZERO, false),
+        (&[10, 29], Duration::ZERO, false),
+        (&[22, 29], Duration::ZERO, true),
+    ] {
+        let mut world = World::up(3);
+        for second in reported_at {
+            world.osd.on_failure_report(at(*second), OsdId(0), OsdId(1), silence);
+        }
+        let goes_down = world.osd.on_failure_report(at(30), OsdId(2), OsdId(1), silent);
+        assert_eq!(goes_down, counts, "{reported_at:?}");
+    }
+}
+
+#[test]
+fn a_failure_report_ends_when_its_reporter_goes_down() {
+    let (mut world, silent) = (World::up(3), Duration::from_secs(7));
+    world.osd.on_failure_report(at(10), OsdId(0), OsdId(1), silent);
+    world.osd.mark_down(at(10), OsdId(0));
+    world.commit(at(10));
+    world.boot(at(11), 0, 8000).unwrap();
+    world.commit(at(11));
+    assert!(!world.osd.on_failure_report(at(12), OsdId(2), OsdId(1), silent));
+}
+
 /// OSDs 0 to 2 are on one host, 3 and 4 on others.
 fn on_three_hosts() -> World {
     let mut world = World::new(5);
