@@ -47,6 +47,7 @@ pub mod pools;
 mod procedure;
 pub mod resize;
 mod shared;
+mod signature;
 pub mod snapshot;
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,7 @@ use crate::calls::object_map::{self as calls, Map, State};
 use crate::calls::{features, header};
 use crate::header::image::Snapshot;
 use crate::shared::{Shared, Waiters};
+use crate::signature::Signature;
 use crate::{Cluster, Image, IoError, found};
 use futures_util::future::join_all;
 use objecter::Failure;
@@ -31,6 +32,7 @@ pub struct ObjectMap {
 
 struct Loaded {
     stored: Map,
+    signature: Signature,
     /// The changes that the next update will make.
     queued: BTreeMap<u64, State>,
     is_updating: bool,
@@ -42,8 +44,13 @@ impl ObjectMap {
     }
 
     /// Locks and loads the map, if the image has a valid one.
-    pub async fn open<C: Cluster>(&self, image: &Image<C>) -> Result<(), Failure> {
-        let stored = if image.has_valid_map() { lock_and_load(image).await? } else { None };
+    pub async fn open<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        signature: &Signature,
+    ) -> Result<(), Failure> {
+        let stored =
+            if image.has_valid_map() { lock_and_load(image, signature).await? } else { None };
         if image.has(features::OBJECT_MAP) && !image.has_valid_map() {
             // This client's writes will not be in it, and a snapshot may copy it.
             reset(image, SnapId::HEAD, image.size).await?;
@@ -51,7 +58,9 @@ impl ObjectMap {
         if image.has(features::OBJECT_MAP) && !self.has_checked_snapshots.replace(true) {
             repair_snapshots(image).await?;
         }
-        let loaded = |stored| Loaded { stored, queued: BTreeMap::new(), is_updating: false };
+        let signature = signature.clone();
+        let loaded =
+            |stored| Loaded { stored, signature, queued: BTreeMap::new(), is_updating: false };
         self.loaded.change(|map| *map = stored.map(loaded));
         Ok(())
     }
@@ -106,13 +115,7 @@ impl ObjectMap {
         image: &Image<C>,
         batch: BTreeMap<u64, State>,
     ) -> Result<(), IoError> {
-        let object = calls::object(&image.id, SnapId::HEAD);
-        // A call does not see the writes of earlier calls in its request, and would undo them.
-        let updates = ranges(&batch).into_iter().map(|(first, end, to)| {
-            let lock = lock::assert_locked(NAME, Kind::Exclusive, "", "");
-            image.pool.write_when_full(&object, vec![lock, calls::update(first, end, to, None)])
-        });
-        let is_valid = match join_all(updates).await.into_iter().collect() {
+        let is_valid = match self.store(image, &batch).await {
             Ok(()) => Ok(true),
             Err(Failure::Errno(errno @ EBUSY)) => Err(IoError::Lost { errno }),
             Err(_) => invalidate(image, SnapId::HEAD, image.size)
@@ -131,13 +134,48 @@ impl ObjectMap {
         });
         is_valid.map(drop)
     }
+
+    /// Fails with EBUSY if another client has broken the map's lock.
+    async fn store<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        batch: &BTreeMap<u64, State>,
+    ) -> Result<(), Failure> {
+        let object = calls::object(&image.id, SnapId::HEAD);
+        loop {
+            // A call does not see the writes of earlier calls in its request, and would undo them.
+            let updates = ranges(batch).into_iter().map(|(first, end, to)| {
+                let lock = lock::assert_locked(NAME, Kind::Exclusive, "", "");
+                image.pool.write_when_full(&object, vec![lock, calls::update(first, end, to, None)])
+            });
+            let result: Result<(), Failure> = join_all(updates).await.into_iter().collect();
+            if result != Err(Failure::Errno(EBUSY)) || self.relock(image, &object).await != Ok(true)
+            {
+                return result;
+            }
+        }
+    }
+
+    /// Moves the map's lock from an earlier global ID of this client to the present one. Returns false if there is no such lock.
+    async fn relock<C: Cluster>(&self, image: &Image<C>, object: &str) -> Result<bool, Failure> {
+        let signature = self.loaded.read(|map| Some(map.as_ref()?.signature.clone()));
+        let Some(signature) = signature else { return Ok(false) };
+        if !signature.break_own(image, object, "").await? {
+            return Ok(false);
+        }
+        let op = lock::lock(NAME, Kind::Exclusive, "", "", signature.as_str());
+        image.pool.write_when_full(object, vec![op]).await.map(|()| true)
+    }
 }
 
 /// Flags a map that turns out to be missing, damaged or too small as invalid.
-async fn lock_and_load<C: Cluster>(image: &Image<C>) -> Result<Option<Map>, Failure> {
+async fn lock_and_load<C: Cluster>(
+    image: &Image<C>,
+    signature: &Signature,
+) -> Result<Option<Map>, Failure> {
     let object = calls::object(&image.id, SnapId::HEAD);
     loop {
-        let op = lock::lock(NAME, Kind::Exclusive, "", "", "");
+        let op = lock::lock(NAME, Kind::Exclusive, "", "", signature.as_str());
         match image.pool.write_when_full(&object, vec![op]).await {
             Ok(()) | Err(Failure::Errno(EEXIST)) => break,
             Err(Failure::Errno(EBUSY)) => {}

@@ -34,6 +34,8 @@ const MAP: &str = "rbd_object_map.id";
 
 /// An image of 8 objects without parent.
 struct Store {
+    /// The global ID of the client.
+    client: u64,
     order: u8,
     /// The version that replies report for every object.
     version: u64,
@@ -41,6 +43,8 @@ struct Store {
     map: Vec<u8>,
     /// Holders of locks by object.
     locks: BTreeMap<String, (u64, String)>,
+    /// The description with which each global ID has locked.
+    descriptions: BTreeMap<u64, String>,
     watchers: Vec<(u64, u64)>,
     features: u64,
     flags: u64,
@@ -60,11 +64,13 @@ struct Store {
 impl Store {
     fn new() -> Self {
         Self {
+            client: ME,
             order: ORDER,
             version: 1,
             objects: BTreeMap::new(),
             map: vec![0; 8],
             locks: BTreeMap::new(),
+            descriptions: BTreeMap::new(),
             watchers: Vec::new(),
             features: features::EXCLUSIVE_LOCK | features::OBJECT_MAP,
             flags: 0,
@@ -224,24 +230,32 @@ impl Store {
                 Vec::new()
             }
             "lock.lock" => match self.locks.get(name) {
-                Some((client, _)) if *client != ME => return Err(-16),
+                Some((client, _)) if *client != self.client => return Err(-16),
                 Some(_) => return Err(-17),
                 None => {
+                    let mut request = types::enc::Reader::new(&input[6..]);
+                    let (_name, _kind): (String, u8) = request.get().unwrap();
+                    let [cookie, _tag, description] =
+                        [(); 3].map(|()| request.get::<String>().unwrap());
                     self.log.push(format!("lock {name}"));
-                    self.locks.insert(name.to_owned(), (ME, "auto 1".into()));
+                    self.locks.insert(name.to_owned(), (self.client, cookie));
+                    self.descriptions.insert(self.client, description);
                     Vec::new()
                 }
             },
+            "lock.unlock" if self.locks.get(name).is_some_and(|(by, _)| *by != self.client) => {
+                return Err(-2);
+            }
             "lock.unlock" | "lock.break_lock" => {
                 self.log.push(format!("{} {name}", &method[5..]));
                 self.locks.remove(name);
                 Vec::new()
             }
             "lock.assert_locked" => match self.locks.get(name) {
-                Some((ME, _)) => Vec::new(),
+                Some((client, _)) if *client == self.client => Vec::new(),
                 _ => return Err(-16),
             },
-            "lock.get_info" => lock_info(self.locks.get(name)),
+            "lock.get_info" => lock_info(self.locks.get(name), &self.descriptions),
             other => panic!("{other} of {name}"),
         })
     }
@@ -273,7 +287,7 @@ fn watchers(all: &[(u64, u64)]) -> Vec<u8> {
     out
 }
 
-fn lock_info(holder: Option<&(u64, String)>) -> Vec<u8> {
+fn lock_info(holder: Option<&(u64, String)>, descriptions: &BTreeMap<u64, String>) -> Vec<u8> {
     let mut out = Vec::new();
     versioned(&mut out, 1, 1, |out| {
         (holder.is_some() as u32).encode(out);
@@ -281,7 +295,7 @@ fn lock_info(holder: Option<&(u64, String)>) -> Vec<u8> {
             versioned(out, 1, 1, |out| (entity(*client), cookie.clone()).encode(out));
             versioned(out, 1, 1, |out| {
                 (UTime::default(), addr(*client)).encode(out);
-                String::new().encode(out);
+                descriptions.get(client).cloned().unwrap_or_default().encode(out);
             });
         }
         1u8.encode(out);
@@ -351,7 +365,7 @@ impl<T: 'static> World<T> {
             Question::Heard(_) => return None,
             Question::Request(request) => request,
         };
-        let connected = Completion::Connected { global_id: ME, epoch: Epoch(1) };
+        let connected = Completion::Connected { global_id: store.client, epoch: Epoch(1) };
         Some(Answer::Request(Ok(match request {
             Request::Op(spec) => Completion::Op(store.op(spec)),
             Request::Connect => connected,
@@ -522,6 +536,35 @@ fn the_lock_is_given_up_after_writes_under_way() {
     // It is locked again for the second write.
     assert!(unlock < place("lock rbd_header.id"), "{log:?}");
     assert!(world.result.is_some());
+}
+
+#[test]
+fn a_client_with_a_new_global_id_recognizes_its_locks() {
+    for loses_watch in [false, true] {
+        let mut world = World::new(Store::new(), |disk| async move {
+            for object in 0..3 {
+                disk.write(object << ORDER, "data".into()).await?;
+            }
+            disk.close().await;
+            Ok::<_, IoError>(())
+        });
+        world.holds = writes_data;
+        world.run();
+        for _ in 0..3 {
+            world.store.borrow_mut().client += 1;
+            if loses_watch {
+                world.hear(Heard::Lost { errno: types::errno::ENOTCONN });
+            }
+            let held = world.open.iter().position(|(_, question)| writes_data(question));
+            let (asked, write) = world.open.remove(held.expect("the client still writes"));
+            let reply = world.answer(&write).map(|answer| (asked, answer));
+            world.result = world.procedure.step(UTime::default(), reply, &mut world.open);
+            world.run();
+        }
+        assert_eq!(world.result, Some(Ok(())));
+        assert!(!world.log().iter().any(|line| line.contains("blocklist")));
+        assert_eq!(world.store.borrow().locks.get(HEADER), None);
+    }
 }
 
 #[test]

@@ -9,12 +9,13 @@ pub mod owner;
 pub mod watcher;
 
 use crate::calls::features;
-use crate::calls::lock::{self, Kind, NAME};
+use crate::calls::lock::{self, Holder, HolderId, Kind, NAME};
 use crate::header::{Header, Layers, support};
 use crate::notify::messages::{ClientId, Message};
 use crate::notify::{self, Notifier};
 use crate::object_map::ObjectMap;
 use crate::shared::{OnDrop, Shared, Waiters};
+use crate::signature::Signature;
 use crate::{Cluster, Error, Image, IoError, found};
 use futures_util::future::select;
 use objecter::{Failure, WatchId};
@@ -39,6 +40,7 @@ pub struct ExclusiveLock<C> {
     header: Rc<Header<C>>,
     map: Rc<ObjectMap>,
     notifier: Rc<Notifier<C>>,
+    signature: Signature,
     is_read_only: bool,
     state: Shared<State>,
     /// The changes in flight, which are woken only if the image is lost.
@@ -82,7 +84,16 @@ impl<C: Cluster> ExclusiveLock<C> {
     ) -> Self {
         let is_read_only = notifier.watch_id().is_none() || header.cached()[0].at != SnapId::HEAD;
         let state = Shared::new(State::default(), waiters);
-        Self { header, map, notifier, is_read_only, state, abortable: RefCell::default() }
+        let signature = Signature::new(notifier.me().client);
+        Self {
+            header,
+            map,
+            notifier,
+            signature,
+            is_read_only,
+            state,
+            abortable: RefCell::default(),
+        }
     }
 
     pub fn is_read_only(&self) -> bool {
@@ -242,12 +253,14 @@ impl<C: Cluster> ExclusiveLock<C> {
         let _end = OnDrop(|| _ = self.advance(Phase::Acquiring, Phase::Free));
         let (image, cookie) = (self.image(), self.cookie());
         // This client's writes under an earlier watch arrive before its new ones. An invalid setting keeps fencing on.
-        let must_fence = |client| {
-            client != self.notifier.me().client
-                && self.header.settings().blocklists_on_break_lock() != Ok(false)
+        let must_fence = |id: &HolderId, holder: &Holder| {
+            let is_own = holder.description == self.signature.as_str()
+                || id.client.num as u64 == self.notifier.me().client;
+            !is_own && self.header.settings().blocklists_on_break_lock() != Ok(false)
         };
         loop {
-            let op = lock::lock(NAME, Kind::Exclusive, &cookie, owner::TAG, "");
+            let op =
+                lock::lock(NAME, Kind::Exclusive, &cookie, owner::TAG, self.signature.as_str());
             match image.pool.write_when_full(&image.header(), vec![op]).await {
                 // A cancelled attempt may have succeeded.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
@@ -294,7 +307,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.header.expire();
         let image = self.header.layers().await?[0].clone();
         support::check_write(&image)?;
-        self.map.open(&image).await?;
+        self.map.open(&image, &self.signature).await?;
         Ok(image.has(features::EXCLUSIVE_LOCK))
     }
 
@@ -325,7 +338,11 @@ impl<C: Cluster> ExclusiveLock<C> {
         let unlock = async {
             self.map.close(&image).await?;
             let ops = vec![lock::unlock(NAME, &cookie)];
-            found(image.pool.write_when_full(&image.header(), ops).await)
+            if found(image.pool.write_when_full(&image.header(), ops).await)?.is_none() {
+                // The next owner would blocklist this client for a lock that it has left under an earlier global ID.
+                self.signature.break_own(&image, &image.header(), &cookie).await?;
+            }
+            Ok::<_, Failure>(())
         };
         if let Err(failure) = unlock.await {
             self.lose(-failure.errno());

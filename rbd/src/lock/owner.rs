@@ -3,7 +3,7 @@
 //! The lock belongs to the class `lock` and lies on the header object. Its cookie names the owner's watch, and an owner
 //! whose watch is gone is dead.
 
-use crate::calls::lock::{self, HolderId, Kind, NAME};
+use crate::calls::lock::{self, Holder, HolderId, Kind, NAME};
 use crate::{Cluster, Image, IoError, found, notify};
 use objecter::{Completion, Failure, Request, WatchId, Watcher};
 use types::EntityAddr;
@@ -16,7 +16,7 @@ pub fn cookie(watch: WatchId) -> String {
 }
 
 /// Fails with [`IoError::Locked`] if the lock is a user's, which is never handed over.
-pub async fn find<C: Cluster>(image: &Image<C>) -> Result<Option<(HolderId, EntityAddr)>, IoError> {
+pub async fn find<C: Cluster>(image: &Image<C>) -> Result<Option<(HolderId, Holder)>, IoError> {
     let Some(lock) = found(image.pool.ask(&image.header(), lock::get_info(NAME)).await)? else {
         return Ok(None);
     };
@@ -24,16 +24,17 @@ pub async fn find<C: Cluster>(image: &Image<C>) -> Result<Option<(HolderId, Enti
     if lock.tag != TAG || lock.kind != Kind::Exclusive || !id.cookie.starts_with("auto ") {
         return Err(IoError::Locked);
     }
-    Ok(Some((id, holder.addr)))
+    Ok(Some((id, holder)))
 }
 
-/// Breaks the lock of a dead owner, after blocklisting that client if `must_fence` returns true for its global ID.
+/// Breaks the lock of a dead owner, after blocklisting that client if `must_fence` returns true for it.
 /// Returns whether there is a live owner.
 pub async fn break_unless_alive<C: Cluster>(
     image: &Image<C>,
-    must_fence: impl FnOnce(u64) -> bool,
+    must_fence: impl FnOnce(&HolderId, &Holder) -> bool,
 ) -> Result<bool, IoError> {
-    let Some((id, addr)) = find(image).await? else { return Ok(false) };
+    let Some((id, holder)) = find(image).await? else { return Ok(false) };
+    let addr = holder.addr;
     // The two addresses may differ in their kind.
     let is_owner = |watcher: &Watcher| {
         id.cookie == cookie(WatchId(watcher.cookie))
@@ -41,7 +42,7 @@ pub async fn break_unless_alive<C: Cluster>(
     };
     let is_alive = notify::watchers(&image.pool, &image.id).await?.iter().any(is_owner);
     if !is_alive && find(image).await?.is_some_and(|(now, _)| now == id) {
-        if must_fence(id.client.num as u64) {
+        if must_fence(&id, &holder) {
             blocklist(&image.pool.cluster, &addr).await?;
         }
         found(

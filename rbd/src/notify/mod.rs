@@ -28,8 +28,8 @@ const QUIESCE_ATTEMPTS: usize = 10;
 pub struct Notifier<C> {
     pool: Pool<C>,
     object: String,
-    /// The global ID of this client.
-    client: u64,
+    /// The global ID of this client when it registered the watch.
+    client: Cell<u64>,
     watch: Cell<Option<WatchId>>,
     watch_timeout: Option<Duration>,
     /// It has waiters of its own, because a future always waits for it and must not be woken by each write.
@@ -43,16 +43,11 @@ impl<C: Cluster> Notifier<C> {
         let outbox = Shared::new(VecDeque::new(), &Waiters::default());
         let watch_timeout =
             (!image.has(features::EXCLUSIVE_LOCK)).then_some(UNLOCKED_WATCH_TIMEOUT);
-        Self { pool, object, client: 0, watch: Cell::new(None), watch_timeout, outbox }
+        Self { pool, object, client: Cell::new(0), watch: Cell::new(None), watch_timeout, outbox }
     }
 
     pub async fn watching(image: &Image<C>) -> Result<Self, Failure> {
-        let notifier = match image.pool.cluster.request(Request::Connect).await? {
-            Completion::Connected { global_id, .. } => {
-                Self { client: global_id, ..Self::new(image) }
-            }
-            _ => return Err(Failure::BadReply),
-        };
+        let notifier = Self::new(image);
         notifier.watch().await.map(|()| notifier)
     }
 
@@ -69,6 +64,12 @@ impl<C: Cluster> Notifier<C> {
             return Err(Failure::BadReply);
         };
         self.watch.set(Some(watch));
+        let Completion::Connected { global_id, .. } =
+            self.cluster().request(Request::Connect).await?
+        else {
+            return Err(Failure::BadReply);
+        };
+        self.client.set(global_id);
         Ok(())
     }
 
@@ -90,7 +91,7 @@ impl<C: Cluster> Notifier<C> {
     }
 
     pub fn me(&self) -> ClientId {
-        ClientId { client: self.client, watch: self.watch.get().map_or(0, |watch| watch.0) }
+        ClientId { client: self.client.get(), watch: self.watch.get().map_or(0, |watch| watch.0) }
     }
 
     pub fn cluster(&self) -> &C {
