@@ -241,6 +241,13 @@ impl Messenger {
         self.transports.get(&conn).is_some_and(|t| t.link.awaits_proof())
     }
 
+    /// Sets a message that is sent just before this end closes a ready lossy session, for whatever reason.
+    pub fn send_before_close(&mut self, conn: ConnId, msg: Message) {
+        if let Some(s) = self.sessions.get_mut(&conn) {
+            s.last_message = Some(Box::new(msg));
+        }
+    }
+
     /// Ends the session; what was sent before still goes out. No event.
     pub fn close<H>(&mut self, conn: ConnId, fx: &mut Vec<Effect<H>>) {
         if self.sessions.contains_key(&conn) {
@@ -556,8 +563,21 @@ impl Messenger {
         }
     }
 
+    /// Sends the message of [`Messenger::send_before_close`], unless the connection is gone.
+    fn send_last_message<H>(&mut self, conn: ConnId, fx: &mut Vec<Effect<H>>) {
+        if self.transports.get(&conn).is_some_and(|t| !t.closed)
+            && let Some(s) = self.sessions.get_mut(&conn)
+            && let Some(msg) = s.last_message.take()
+        {
+            s.waiting_bytes += message_bytes(&msg);
+            s.waiting.push_back(*msg);
+            self.flush_waiting(conn, fx);
+        }
+    }
+
     /// Forgets a connection and closes it, unless the driver said that it is gone.
     fn drop_transport<H>(&mut self, conn: ConnId, fx: &mut Vec<Effect<H>>) {
+        self.send_last_message(conn, fx);
         let Some(t) = self.transports.remove(&conn) else { return };
         self.timers.remove(&(t.timer, timers::Timer::Transport(conn)));
         self.counters.closed += 1;
@@ -571,6 +591,7 @@ impl Messenger {
 
     /// Forgets a session and its connection.
     fn end_session<H>(&mut self, id: ConnId, fx: &mut Vec<Effect<H>>) {
+        self.send_last_message(id, fx);
         let Some(s) = self.sessions.remove(&id) else { return };
         self.timers.remove(&(s.timer, timers::Timer::Session(id)));
         if let Some(key) = s.key

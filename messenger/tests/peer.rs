@@ -56,7 +56,14 @@ fn travels<T: TypedMessage + PartialEq + std::fmt::Debug + Clone>(sent: T) {
 fn what_is_about_osds_round_trips() {
     let [device, probe] = [900, 80].map(std::time::Duration::from_micros);
     let condition = Condition { device, probe, cpu_permille: 70, is_link_busy: true };
-    travels(Heartbeat { reply: true, epoch: Epoch(7), stamp: 99, wants_probe: true, condition });
+    travels(Heartbeat {
+        reply: true,
+        epoch: Epoch(7),
+        stamp: 99,
+        wants_probe: true,
+        is_lifeline: true,
+        condition,
+    });
     let (osd, symptom) = (OsdId(3), Symptom::SlowDevice);
     travels(Findings(vec![Finding {
         osd,

@@ -217,6 +217,7 @@ fn messages() {
         alive: false,
         target_up_from: Epoch(5),
         refused: false,
+        exited: false,
     };
     let command = MonCommand {
         fsid: Fsid([1; 16]),

@@ -15,6 +15,7 @@ mod device;
 mod fetch;
 mod intake;
 pub mod leader;
+mod lifelines;
 mod log_queue;
 mod map_requests;
 mod options;
@@ -273,6 +274,7 @@ pub struct OsdNode {
     hops: HopCounts,
     turns: Turns,
     peers: Peers,
+    lifelines: lifelines::Lifelines,
     /// Where the driver has more than TCP.
     transports: Option<Rc<dyn Transports>>,
 
@@ -343,6 +345,7 @@ impl OsdNode {
             hops: HopCounts::default(),
             turns: Turns::default(),
             peers: Peers::default(),
+            lifelines: Default::default(),
             transports: None,
             map_requests: MapRequests::default(),
             outs: Vec::new(),
@@ -542,6 +545,7 @@ impl OsdNode {
             }
             Event::Closed { conn, why } => {
                 self.clients.forget(conn);
+                self.report_exit(now, conn, &why, fx);
                 let refusing = self.peers.on_closed(&mut self.core, now, conn, why, fx);
                 if let Some((heartbeats, mut links)) =
                     self.leader.as_mut().map(|leader| leader.watch(&mut self.peers))

@@ -61,6 +61,7 @@ impl Plan {
                 let client = *c.world.chance.pick(&c.clients);
                 cut_off(c, &[osd, client]);
             }
+            Fault::Firewall => firewall(c, osd),
             Fault::Partition => {
                 let mut group = [c.hosts(), c.clients.clone()].concat();
                 group.retain(|_| c.world.chance.once_in(3));
@@ -183,6 +184,20 @@ pub(crate) fn pool_set(var: &str, value: u64) -> Value {
 
 fn some_osd(c: &mut Cluster) -> ProcessId {
     c.osds[c.world.chance.within(0..c.osds.len() as u64) as usize].host
+}
+
+/// Only its lease keeps the OSD from serving old data to the clients that hear of no new map.
+fn firewall(c: &mut Cluster, osd: ProcessId) {
+    let duration = Duration::from_millis(c.world.chance.within(1_000..6_000));
+    c.world.raise_firewall(osd, duration);
+    for client in c.clients.clone() {
+        if c.world.chance.once_in(2) {
+            let delay = duration / c.world.chance.within(1..8) as u32;
+            c.world.hold(client, osd, delay / 2);
+            let others = c.hosts().into_iter().filter(|host| *host != osd);
+            others.for_each(|other| c.world.hold(other, client, delay));
+        }
+    }
 }
 
 /// These processes reach each other and no others. Earlier cuts end.

@@ -33,6 +33,8 @@ pub enum Fault {
     Cut,
     /// An OSD and a client reach each other and nothing else.
     Island,
+    /// A firewall rejects an OSD's traffic with other daemons, and some clients get no new maps.
+    Firewall,
     /// Daemons and clients fall into two groups.
     Partition,
     LinksBreak,
@@ -168,6 +170,9 @@ impl Plan {
             if chance.once_in(2) && is_survived {
                 faults.extend(std::iter::repeat_n(fault, times));
             }
+        }
+        if faults.contains(&Fault::Island) {
+            faults.extend([Fault::Firewall; 2]);
         }
         if faults.contains(&Fault::SlowDisk) {
             faults.extend([Fault::HungDisk, Fault::SlowLink]);

@@ -4,6 +4,7 @@
 //! drivers do: TCP streams arrive in pieces, connections break with their tails lost, disks answer
 //! late and out of order, clocks differ.
 
+mod firewall;
 mod hardware;
 mod meter;
 mod network;
@@ -62,6 +63,8 @@ pub struct Host {
     pub has_jumbo_frames: bool,
     /// Its switch port drops packets above 1500 bytes.
     pub has_small_mtu: bool,
+    /// Until then, a firewall refuses its connections with other daemons.
+    firewall_until: Instant,
     /// If set, its disk also transfers data at this rate, one request after the other.
     pub disk_bytes_per_second: Option<u64>,
     disk_busy_until: Instant,
@@ -292,6 +295,7 @@ impl World {
             link_slowness: 1,
             has_jumbo_frames: false,
             has_small_mtu: false,
+            firewall_until: Instant::ZERO,
             disk_bytes_per_second: None,
             disk_busy_until: Instant::ZERO,
             flash: None,
@@ -410,6 +414,7 @@ impl World {
     pub fn mend_slow_parts(&mut self) {
         for host in &mut self.hosts {
             (host.slowness, host.link_slowness, host.has_small_mtu) = (1, 1, false);
+            host.firewall_until = Instant::ZERO;
         }
     }
 

@@ -1692,6 +1692,8 @@ mod root {
             pub target_up_from: u32,
             /// The field `refused` in the table `OsdFailure`
             pub refused: bool,
+            /// The field `exited` in the table `OsdFailure`
+            pub exited: bool,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -1705,6 +1707,7 @@ mod root {
                     alive: false,
                     target_up_from: 0,
                     refused: false,
+                    exited: false,
                 }
             }
         }
@@ -1726,6 +1729,7 @@ mod root {
                 field_alive: impl ::planus::WriteAsDefault<bool, bool>,
                 field_target_up_from: impl ::planus::WriteAsDefault<u32, u32>,
                 field_refused: impl ::planus::WriteAsDefault<bool, bool>,
+                field_exited: impl ::planus::WriteAsDefault<bool, bool>,
             ) -> ::planus::Offset<Self> {
                 let prepared_target = field_target.prepare(builder, &0);
                 let prepared_reporter = field_reporter.prepare(builder, &0);
@@ -1734,8 +1738,9 @@ mod root {
                 let prepared_alive = field_alive.prepare(builder, &false);
                 let prepared_target_up_from = field_target_up_from.prepare(builder, &0);
                 let prepared_refused = field_refused.prepare(builder, &false);
+                let prepared_exited = field_exited.prepare(builder, &false);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<18> =
+                let mut table_writer: ::planus::table_writer::TableWriter<20> =
                     ::core::default::Default::default();
                 if prepared_failed_for_ms.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -1757,6 +1762,9 @@ mod root {
                 }
                 if prepared_refused.is_some() {
                     table_writer.write_entry::<bool>(6);
+                }
+                if prepared_exited.is_some() {
+                    table_writer.write_entry::<bool>(7);
                 }
 
                 unsafe {
@@ -1785,6 +1793,9 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_refused) = prepared_refused {
                             object_writer.write::<_, _, 1>(&prepared_refused);
+                        }
+                        if let ::core::option::Option::Some(prepared_exited) = prepared_exited {
+                            object_writer.write::<_, _, 1>(&prepared_exited);
                         }
                     });
                 }
@@ -1825,6 +1836,7 @@ mod root {
                     self.alive,
                     self.target_up_from,
                     self.refused,
+                    self.exited,
                 )
             }
         }
@@ -1987,6 +1999,32 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5, T6> OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)> {
+            /// Setter for the [`exited` field](OsdFailure#structfield.exited).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn exited<T7>(
+                self,
+                value: T7,
+            ) -> OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            where
+                T7: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6) = self.0;
+                OsdFailureBuilder((v0, v1, v2, v3, v4, v5, v6, value))
+            }
+
+            /// Sets the [`exited` field](OsdFailure#structfield.exited) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn exited_as_default(
+                self,
+            ) -> OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, ::planus::DefaultValue)>
+            {
+                self.exited(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7> OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdFailure].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdFailure>
@@ -2005,8 +2043,9 @@ mod root {
             T4: ::planus::WriteAsDefault<bool, bool>,
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAs<::planus::Offset<OsdFailure>>
-            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<OsdFailure>;
 
@@ -2024,8 +2063,9 @@ mod root {
             T4: ::planus::WriteAsDefault<bool, bool>,
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<bool, bool>,
+            T7: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdFailure>>
-            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             type Prepared = ::planus::Offset<OsdFailure>;
 
@@ -2046,12 +2086,14 @@ mod root {
             T4: ::planus::WriteAsDefault<bool, bool>,
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<bool, bool>,
-        > ::planus::WriteAsOffset<OsdFailure> for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            T7: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<OsdFailure>
+            for OsdFailureBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdFailure> {
-                let (v0, v1, v2, v3, v4, v5, v6) = &self.0;
-                OsdFailure::create(builder, v0, v1, v2, v3, v4, v5, v6)
+                let (v0, v1, v2, v3, v4, v5, v6, v7) = &self.0;
+                OsdFailure::create(builder, v0, v1, v2, v3, v4, v5, v6, v7)
             }
         }
 
@@ -2109,6 +2151,14 @@ mod root {
                     self.0.access(6, "OsdFailure", "refused")?.unwrap_or(false),
                 )
             }
+
+            /// Getter for the [`exited` field](OsdFailure#structfield.exited).
+            #[inline]
+            pub fn exited(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(7, "OsdFailure", "exited")?.unwrap_or(false),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdFailureRef<'a> {
@@ -2121,6 +2171,7 @@ mod root {
                 f.field("alive", &self.alive());
                 f.field("target_up_from", &self.target_up_from());
                 f.field("refused", &self.refused());
+                f.field("exited", &self.exited());
                 f.finish()
             }
         }
@@ -2138,6 +2189,7 @@ mod root {
                     alive: ::core::convert::TryInto::try_into(value.alive()?)?,
                     target_up_from: ::core::convert::TryInto::try_into(value.target_up_from()?)?,
                     refused: ::core::convert::TryInto::try_into(value.refused()?)?,
+                    exited: ::core::convert::TryInto::try_into(value.exited()?)?,
                 })
             }
         }
@@ -2215,7 +2267,7 @@ mod root {
         /// The table `OsdStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdStats` in the file `messenger/schema/kermes.fbs:52`
+        /// * Table `OsdStats` in the file `messenger/schema/kermes.fbs:54`
         #[derive(
             Clone,
             Debug,
@@ -3387,7 +3439,7 @@ mod root {
         /// The table `ImageStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:74`
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:76`
         #[derive(
             Clone,
             Debug,
@@ -3819,7 +3871,7 @@ mod root {
         /// The table `ImageUse` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:81`
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:83`
         #[derive(
             Clone,
             Debug,
@@ -4281,7 +4333,7 @@ mod root {
         /// The table `ImageDirectory` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:89`
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:91`
         #[derive(
             Clone,
             Debug,
@@ -4703,7 +4755,7 @@ mod root {
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:96`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:98`
         #[derive(
             Clone,
             Debug,
@@ -5138,7 +5190,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:104`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:106`
         #[derive(
             Clone,
             Debug,
@@ -12616,7 +12668,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:161`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:163`
         #[derive(
             Clone,
             Debug,
@@ -12998,7 +13050,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:168`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:170`
         #[derive(
             Clone,
             Debug,
@@ -13296,7 +13348,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:169`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:171`
         #[derive(
             Clone,
             Debug,
@@ -13645,7 +13697,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:171`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:173`
         #[derive(
             Clone,
             Debug,
@@ -14002,7 +14054,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:172`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:174`
         #[derive(
             Clone,
             Debug,
@@ -14355,7 +14407,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:175`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:177`
         #[derive(
             Clone,
             Debug,
@@ -14717,7 +14769,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:178`
         #[derive(
             Clone,
             Debug,
@@ -15010,7 +15062,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:179`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:181`
         #[derive(
             Clone,
             Debug,
@@ -15374,7 +15426,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:181`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Clone,
             Debug,
@@ -15656,7 +15708,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:182`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:184`
         #[derive(
             Clone,
             Debug,
@@ -15995,7 +16047,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:183`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:185`
         #[derive(
             Clone,
             Debug,
@@ -16454,7 +16506,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:196`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:198`
         #[derive(
             Clone,
             Debug,
@@ -16483,6 +16535,8 @@ mod root {
             pub cpu_permille: u16,
             /// The field `is_link_busy` in the table `Heartbeat`
             pub is_link_busy: bool,
+            /// The field `is_lifeline` in the table `Heartbeat`
+            pub is_lifeline: bool,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -16497,6 +16551,7 @@ mod root {
                     probe_us: 0,
                     cpu_permille: 0,
                     is_link_busy: false,
+                    is_lifeline: false,
                 }
             }
         }
@@ -16519,6 +16574,7 @@ mod root {
                 field_probe_us: impl ::planus::WriteAsDefault<u32, u32>,
                 field_cpu_permille: impl ::planus::WriteAsDefault<u16, u16>,
                 field_is_link_busy: impl ::planus::WriteAsDefault<bool, bool>,
+                field_is_lifeline: impl ::planus::WriteAsDefault<bool, bool>,
             ) -> ::planus::Offset<Self> {
                 let prepared_reply = field_reply.prepare(builder, &false);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -16528,8 +16584,9 @@ mod root {
                 let prepared_probe_us = field_probe_us.prepare(builder, &0);
                 let prepared_cpu_permille = field_cpu_permille.prepare(builder, &0);
                 let prepared_is_link_busy = field_is_link_busy.prepare(builder, &false);
+                let prepared_is_lifeline = field_is_lifeline.prepare(builder, &false);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<20> =
+                let mut table_writer: ::planus::table_writer::TableWriter<22> =
                     ::core::default::Default::default();
                 if prepared_stamp.is_some() {
                     table_writer.write_entry::<u64>(2);
@@ -16554,6 +16611,9 @@ mod root {
                 }
                 if prepared_is_link_busy.is_some() {
                     table_writer.write_entry::<bool>(7);
+                }
+                if prepared_is_lifeline.is_some() {
+                    table_writer.write_entry::<bool>(8);
                 }
 
                 unsafe {
@@ -16588,6 +16648,11 @@ mod root {
                             prepared_is_link_busy
                         {
                             object_writer.write::<_, _, 1>(&prepared_is_link_busy);
+                        }
+                        if let ::core::option::Option::Some(prepared_is_lifeline) =
+                            prepared_is_lifeline
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_is_lifeline);
                         }
                     });
                 }
@@ -16629,6 +16694,7 @@ mod root {
                     self.probe_us,
                     self.cpu_permille,
                     self.is_link_busy,
+                    self.is_lifeline,
                 )
             }
         }
@@ -16817,6 +16883,32 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5, T6, T7> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)> {
+            /// Setter for the [`is_lifeline` field](Heartbeat#structfield.is_lifeline).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn is_lifeline<T8>(
+                self,
+                value: T8,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            where
+                T8: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, v4, v5, v6, v7, value))
+            }
+
+            /// Sets the [`is_lifeline` field](Heartbeat#structfield.is_lifeline) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn is_lifeline_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, ::planus::DefaultValue)>
+            {
+                self.is_lifeline(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [Heartbeat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat>
@@ -16836,8 +16928,9 @@ mod root {
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
+            T8: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAs<::planus::Offset<Heartbeat>>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16856,8 +16949,9 @@ mod root {
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
+            T8: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAsOptional<::planus::Offset<Heartbeat>>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16879,13 +16973,14 @@ mod root {
             T5: ::planus::WriteAsDefault<u32, u32>,
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
+            T8: ::planus::WriteAsDefault<bool, bool>,
         > ::planus::WriteAsOffset<Heartbeat>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7) = &self.0;
-                Heartbeat::create(builder, v0, v1, v2, v3, v4, v5, v6, v7)
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = &self.0;
+                Heartbeat::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8)
             }
         }
 
@@ -16947,6 +17042,14 @@ mod root {
                     self.0.access(7, "Heartbeat", "is_link_busy")?.unwrap_or(false),
                 )
             }
+
+            /// Getter for the [`is_lifeline` field](Heartbeat#structfield.is_lifeline).
+            #[inline]
+            pub fn is_lifeline(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(8, "Heartbeat", "is_lifeline")?.unwrap_or(false),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for HeartbeatRef<'a> {
@@ -16960,6 +17063,7 @@ mod root {
                 f.field("probe_us", &self.probe_us());
                 f.field("cpu_permille", &self.cpu_permille());
                 f.field("is_link_busy", &self.is_link_busy());
+                f.field("is_lifeline", &self.is_lifeline());
                 f.finish()
             }
         }
@@ -16978,6 +17082,7 @@ mod root {
                     probe_us: ::core::convert::TryInto::try_into(value.probe_us()?)?,
                     cpu_permille: ::core::convert::TryInto::try_into(value.cpu_permille()?)?,
                     is_link_busy: ::core::convert::TryInto::try_into(value.is_link_busy()?)?,
+                    is_lifeline: ::core::convert::TryInto::try_into(value.is_lifeline()?)?,
                 })
             }
         }
@@ -17055,7 +17160,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:211`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:215`
         #[derive(
             Clone,
             Debug,
@@ -17325,7 +17430,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:212`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:216`
         #[derive(
             Clone,
             Debug,
@@ -17763,7 +17868,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:222`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:226`
         #[derive(
             Clone,
             Debug,
@@ -18079,7 +18184,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:229`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:233`
         #[derive(
             Copy,
             Clone,
@@ -18302,7 +18407,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:235`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:239`
         #[derive(
             Copy,
             Clone,
@@ -18507,7 +18612,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:238`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:242`
         #[derive(
             Copy,
             Clone,
@@ -18680,7 +18785,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:240`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:244`
         #[derive(
             Clone,
             Debug,
@@ -19167,7 +19272,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:250`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:254`
         #[derive(
             Clone,
             Debug,
@@ -19628,7 +19733,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:253`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:257`
         #[derive(
             Clone,
             Debug,
@@ -19883,7 +19988,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:254`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:258`
         #[derive(
             Clone,
             Debug,
@@ -20189,7 +20294,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:257`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:261`
         #[derive(
             Clone,
             Debug,
@@ -20437,7 +20542,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:259`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:263`
         #[derive(
             Clone,
             Debug,
@@ -20719,7 +20824,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:261`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:265`
         #[derive(
             Clone,
             Debug,
@@ -21148,7 +21253,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:272`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:276`
         #[derive(
             Clone,
             Debug,
@@ -21447,7 +21552,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:273`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:277`
         #[derive(
             Clone,
             Debug,
@@ -21837,7 +21942,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:280`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:284`
         #[derive(
             Clone,
             Debug,
@@ -22229,7 +22334,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:282`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -23583,7 +23688,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:313`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:317`
         #[derive(
             Clone,
             Debug,
@@ -23942,7 +24047,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:314`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:318`
         #[derive(
             Clone,
             Debug,
@@ -24332,7 +24437,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:315`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:319`
         #[derive(
             Clone,
             Debug,
@@ -24715,7 +24820,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:319`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:323`
         #[derive(
             Clone,
             Debug,
@@ -25282,7 +25387,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:331`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:335`
         #[derive(
             Clone,
             Debug,
@@ -25724,7 +25829,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:336`
         #[derive(
             Clone,
             Debug,
@@ -26270,7 +26375,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:344`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:348`
         #[derive(
             Clone,
             Debug,
@@ -26567,7 +26672,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:353`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:357`
         #[derive(
             Clone,
             Debug,
@@ -26912,7 +27017,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:356`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:360`
         #[derive(
             Clone,
             Debug,
@@ -28026,7 +28131,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:379`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:383`
         #[derive(
             Clone,
             Debug,
@@ -28789,7 +28894,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:381`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:385`
         #[derive(
             Clone,
             Debug,
@@ -29066,7 +29171,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:383`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:387`
         #[derive(
             Clone,
             Debug,
@@ -29505,7 +29610,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:385`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:389`
         #[derive(
             Clone,
             Debug,
@@ -29904,7 +30009,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:388`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:392`
         #[derive(
             Clone,
             Debug,
@@ -30852,7 +30957,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:405`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:409`
         #[derive(
             Clone,
             Debug,
@@ -31530,7 +31635,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:420`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:424`
         #[derive(
             Clone,
             Debug,

@@ -374,8 +374,10 @@ small_table! {
         alive: bool, same, same;
         /// The target's incarnation, so that a report does not hit a restarted OSD.
         target_up_from: Epoch, epoch_number, Epoch;
-        /// Its address refuses connections: nothing is left to wait for.
+        /// Its address refuses connections.
         refused: bool, same, same;
+        /// Its lifeline was closed without an announcement, so its process has ended.
+        exited: bool, same, same;
     }
 }
 small_table! {

@@ -29,6 +29,8 @@ pub struct Heartbeat {
     pub stamp: u64,
     /// In a request: the receiver is to measure [`Condition::probe`] for the next seconds.
     pub wants_probe: bool,
+    /// In a request: the sender closes this session only after a request without this flag.
+    pub is_lifeline: bool,
     /// In a reply: that of the sender.
     pub condition: Condition,
 }
@@ -52,6 +54,7 @@ impl TypedMessage for Heartbeat {
             epoch: self.epoch.0,
             stamp: self.stamp,
             wants_probe: self.wants_probe,
+            is_lifeline: self.is_lifeline,
             device_us: micros(self.condition.device),
             probe_us: micros(self.condition.probe),
             cpu_permille: self.condition.cpu_permille,
@@ -67,8 +70,8 @@ impl TypedMessage for Heartbeat {
             cpu_permille: t.cpu_permille,
             is_link_busy: t.is_link_busy,
         };
-        let (reply, stamp, wants_probe) = (t.reply, t.stamp, t.wants_probe);
-        Ok(Self { reply, epoch: Epoch(t.epoch), stamp, wants_probe, condition })
+        let schema::Heartbeat { reply, stamp, wants_probe, is_lifeline, .. } = t;
+        Ok(Self { reply, epoch: Epoch(t.epoch), stamp, wants_probe, is_lifeline, condition })
     }
 }
 

@@ -382,6 +382,7 @@ fn our_own_messages_round_trip() {
         alive: true,
         target_up_from: Epoch(2),
         refused: false,
+        exited: false,
     });
     let stat = PgStat {
         pgid: pg(),
@@ -524,6 +525,7 @@ proptest! {
             alive: false,
             target_up_from: Epoch(5),
             refused: false,
+            exited: false,
         };
         for msg in [
             an_op().into_message(1),

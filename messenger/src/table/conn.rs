@@ -130,6 +130,8 @@ pub(super) struct Session {
     pub out_seq: u64,
     pub waiting: VecDeque<Message>,
     pub waiting_bytes: usize,
+    /// See [`super::Messenger::send_before_close`].
+    pub last_message: Option<Box<Message>>,
     /// Lossless: sent and not acknowledged, by seq.
     pub unacked: VecDeque<(u64, Message)>,
     pub unacked_bytes: usize,
@@ -162,6 +164,7 @@ impl Session {
             out_seq: 0,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
+            last_message: None,
             unacked: VecDeque::new(),
             unacked_bytes: 0,
             held_bytes: 0,

@@ -655,6 +655,24 @@ fn silence_ends_connections_and_keepalives_prevent_it() {
 }
 
 #[test]
+fn the_last_message_precedes_a_close_and_a_timeout() {
+    for times_out in [false, true] {
+        let (mut net, credentials) = osds(Some(Mode::Crc), 1);
+        let conn = net.connect(0, EntityKind::Osd, Policy::Lossy, credentials[0].clone());
+        net.settle();
+        let (end, mut fx) = (&mut net.ends[0], Vec::<Effect<()>>::new());
+        end.m.send_before_close(conn, Message::default());
+        if times_out {
+            net.now.mono = net.now.mono + std::time::Duration::from_secs(3600);
+            end.m.handle(net.now, Input::Tick, &mut end.auth, &mut end.events, &mut fx);
+        } else {
+            end.m.close(conn, &mut fx);
+        }
+        assert!(matches!(fx[..], [Effect::Send { .. }, Effect::Close { .. }]), "{fx:?}");
+    }
+}
+
+#[test]
 fn strangers_are_closed_and_counted() {
     let (mut net, _) = osds(Some(Mode::Crc), 1);
     let stranger = ConnId(ConnId::ACCEPTED | 9);

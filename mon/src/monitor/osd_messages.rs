@@ -217,8 +217,13 @@ pub fn note_remarks(cx: &mut Context) {
 fn on_failure(cx: &mut Context, report: internal::OsdFailure) {
     let map = cx.services.osd.map();
     let current = map.info_of(report.target).is_some_and(|i| i.up_from == report.target_up_from);
-    if !current {
+    let has_booted_again =
+        cx.services.osd.view().addrs_of(report.target) != map.addrs_of(report.target);
+    if !current || has_booted_again {
         return;
+    }
+    if report.exited {
+        return cx.services.osd.on_exited(cx.now, report.target);
     }
     if report.alive {
         cx.services.osd.on_failure_withdrawn(report.reporter, report.target);
@@ -246,8 +251,8 @@ pub fn mark_exited_osds_down(cx: &mut Context) {
     }
     let sessions = &cx.sessions;
     let is_here = |osd| sessions.of_osd(osd).is_some();
-    for osd in cx.services.osd.bury(cx.now, is_here) {
-        cx.note(priority::INFO, format!("osd.{osd} failed (its process has ended)"));
+    for line in cx.services.osd.bury(cx.now, is_here) {
+        cx.note(priority::INFO, line);
     }
 }
 

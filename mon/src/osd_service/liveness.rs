@@ -99,6 +99,8 @@ pub struct Liveness {
     reports: FailureReports,
     /// OSDs whose addresses refuse connections, by when that was heard last.
     refused: BTreeMap<u32, Instant>,
+    /// OSDs whose exit a peer has seen, by when that was heard last.
+    exited: BTreeMap<u32, Instant>,
     /// When an OSD was marked down because others did not hear it, oldest first.
     markdowns: BTreeMap<u32, Vec<Instant>>,
 }
@@ -123,7 +125,7 @@ impl Liveness {
 
 /// Silence towards the monitor alone, after which an OSD is down: other OSDs may hear it well.
 const BEACON_PATIENCE: Duration = Duration::from_secs(20);
-/// A refusal counts for so long; it is reported again while it lasts.
+/// A refusal or an exit counts for so long. A refusal is reported again while it lasts.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 
 impl OsdService {
@@ -175,9 +177,13 @@ impl OsdService {
         self.liveness.beacons.insert(id.0, now.mono);
         self.liveness.reports.forget(id);
         self.liveness.refused.remove(&id.0);
+        self.liveness.exited.remove(&id.0);
         self.liveness.down_since.remove(&id.0);
         self.set_metadata(id.0, Some(boot.metadata.clone()));
+        // A death in the epoch of this boot would count for the new process.
+        let dead_epoch = self.map.xinfo.get(i).map_or(Epoch(0), |extra| extra.dead_epoch);
         let map = self.edit();
+        map.xinfo[i].dead_epoch = dead_epoch;
         map.state[i] = map.state[i] & !osd_state::ASIDE | osd_state::UP;
         map.addrs[i] = boot.addrs.clone();
         map.uuid[i] = boot.uuid;
@@ -255,7 +261,6 @@ impl OsdService {
         map.state[id.0 as usize] &= !osd_state::UP;
         map.last_up_change = now.wall;
         self.liveness.reports.forget(id);
-        self.liveness.refused.remove(&id.0);
         self.liveness.down_since.insert(id.0, now.mono);
         self.forget_joins();
     }
@@ -364,15 +369,33 @@ impl OsdService {
         }
     }
 
-    /// Marks down the OSDs that refuse connections and have no session with us either: their processes
-    /// have ended. `is_here`: whether there is a session.
-    pub fn bury(&mut self, now: Now, is_here: impl Fn(OsdId) -> bool) -> Vec<OsdId> {
+    /// A peer has seen the kernel close the lifeline of `osd`.
+    pub fn on_exited(&mut self, now: Now, osd: OsdId) {
+        self.liveness.exited.insert(osd.0, now.mono);
+    }
+
+    /// Marks down the OSDs that refuse connections and have no session with us either. `is_here`: whether there is a session.
+    /// Returns lines for the cluster log.
+    ///
+    /// Such an OSD may still serve reads behind a firewall. So it is dead only once a peer has also seen its exit.
+    pub fn bury(&mut self, now: Now, is_here: impl Fn(OsdId) -> bool) -> Vec<String> {
         self.liveness.refused.retain(|_, at| now.mono < *at + REFUSED_FOR);
+        self.liveness.exited.retain(|_, at| now.mono < *at + REFUSED_FOR);
         let refused = self.liveness.refused.keys().map(|id| OsdId(*id));
-        let gone = refused.filter(|id| self.may_go_down(*id) && !is_here(*id));
-        let gone: Vec<OsdId> = gone.collect();
-        gone.iter().for_each(|id| self.mark_dead(now, *id));
-        gone
+        let gone = Vec::from_iter(refused.filter(|id| self.view().exists(*id) && !is_here(*id)));
+        let mut lines = Vec::new();
+        for id in gone {
+            let goes_down = self.may_go_down(id);
+            if self.liveness.exited.contains_key(&id.0) && (goes_down || !self.view().is_up(id)) {
+                self.liveness.refused.remove(&id.0);
+                self.mark_dead(now, id);
+                lines.push(format!("osd.{id} failed (its process has ended)"));
+            } else if goes_down {
+                self.mark_down(now, id);
+                lines.push(format!("osd.{id} failed (its address refuses connections)"));
+            }
+        }
+        lines
     }
 
     /// `reporter` hears `osd` again.

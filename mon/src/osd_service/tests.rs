@@ -362,19 +362,32 @@ fn an_osd_that_flaps_is_kept_down_longer_each_time() {
 }
 
 #[test]
-fn who_refuses_connections_is_dead_when_its_session_is_gone() {
+fn an_osd_that_refuses_connections_is_down_without_a_session_and_dead_after_its_exit() {
     let mut world = World::up(3);
     // The monitor itself has just started.
     assert!(world.osd.bury(at(2), |_| false).is_empty());
     world.osd.on_refused(at(2), OsdId(0), OsdId(1));
     assert!(world.osd.bury(at(2), |_| true).is_empty(), "others may not reach it");
-    assert_eq!(world.osd.bury(at(3), |osd| osd != OsdId(1)), [OsdId(1)]);
+    assert_eq!(world.osd.bury(at(3), |osd| osd != OsdId(1)).len(), 1);
+    world.commit(at(3));
+    assert!(world.osd.map().is_down(OsdId(1)) && world.osd.map().xinfo[1].dead_epoch == Epoch(0));
+    [1, 2].into_iter().for_each(|osd| world.osd.on_exited(at(3), OsdId(osd)));
+    assert_eq!(world.osd.bury(at(3), |_| false), ["osd.1 failed (its process has ended)"]);
     world.commit(at(3));
     let (map, epoch) = (world.osd.map(), world.osd.epoch());
     assert!(map.is_down(OsdId(1)) && map.xinfo[1].dead_epoch == epoch);
     assert_eq!(map.xinfo[1].down_stamp, at(3).wall);
     world.osd.on_refused(at(4), OsdId(0), OsdId(2));
     assert!(world.osd.bury(at(10), |_| false).is_empty(), "that was long ago");
+}
+
+#[test]
+fn a_death_does_not_count_for_a_process_that_boots_in_the_same_epoch() {
+    let mut world = World::up(1);
+    world.osd.mark_dead(at(2), OsdId(0));
+    world.boot(at(2), 0, 8000).unwrap();
+    world.commit(at(2));
+    assert!(world.osd.map().xinfo[0].dead_epoch < world.osd.map().info[0].up_from);
 }
 
 #[test]

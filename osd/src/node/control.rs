@@ -16,7 +16,7 @@ use messenger::messages::qos::TokenGrants;
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
 use messenger::mon_client::MonEvent;
-use messenger::table::Event;
+use messenger::table::{CloseCause, Event};
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -483,11 +483,22 @@ impl OsdNode {
         beat: Heartbeat,
         fx: &mut Fx,
     ) {
+        if let Some(map) = self.core.history.map() {
+            self.lifelines.on_heartbeat(map, conn, osd, beat);
+        }
         if self.core.is_leader() {
             let beat = self.confirm(now, osd, beat);
             self.answer(now, conn, beat, fx);
         } else {
             fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Asked { conn, osd, beat } });
+        }
+    }
+
+    /// Tells the monitor if the end of a session proves that a peer's process has ended.
+    pub(super) fn report_exit(&mut self, now: Now, conn: ConnId, why: &CloseCause, fx: &mut Fx) {
+        if let Some(peer) = self.lifelines.on_closed(conn, why) {
+            let report = peer.exit_report(self.core.me, self.epoch());
+            self.send_to_monitor(now, report.into_message(0), fx);
         }
     }
 
@@ -506,7 +517,7 @@ impl OsdNode {
             }
             leader.sickness.condition(now.mono)
         });
-        Heartbeat { reply: true, epoch, stamp: beat.stamp, wants_probe: false, condition }
+        Heartbeat { reply: true, epoch, stamp: beat.stamp, condition, ..Heartbeat::default() }
     }
 
     pub(super) fn answer(&mut self, now: Now, conn: ConnId, beat: Heartbeat, fx: &mut Fx) {

@@ -5,7 +5,7 @@
 //! hops. What is sent before waits for that: the messages of a PG stay in order, as they never change to
 //! another session but by a loss, of which the PGs hear. docs/design/0006
 //!
-//! Heartbeats have a session of their own, so that they never wait behind data.
+//! Heartbeats have a session of their own, so that they never wait behind data. It is this OSD's [lifeline](super::lifelines).
 
 mod backlog;
 mod unwritten;
@@ -14,7 +14,8 @@ use super::{Core, Fx, log};
 use backlog::{Backlog, bytes_of};
 use messenger::auth::ClientAuth;
 use messenger::message::Message;
-use messenger::messages::peer::OsdCores;
+use messenger::messages::TypedMessage;
+use messenger::messages::peer::{Heartbeat, OsdCores};
 use messenger::table::{CloseCause, Messenger, Policy};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -377,7 +378,8 @@ impl Peers {
         core: &mut Core,
         now: Now,
         to: OsdId,
-        message: Message,
+        beat: Heartbeat,
+        padding: usize,
         fx: &mut Fx,
     ) {
         if !self.reach(core, now, to, fx) {
@@ -385,17 +387,21 @@ impl Peers {
         }
         let peer = &self.by_osd[&to];
         let addrs = match (peer.heartbeats, &peer.way) {
-            (HeartbeatConn::Ready(conn), _) => return core.messenger.send(now, conn, message, fx),
+            (HeartbeatConn::Ready(conn), _) => {
+                let message = Heartbeat { is_lifeline: true, ..beat }.padded(padding);
+                return core.messenger.send(now, conn, message, fx);
+            }
             (HeartbeatConn::Absent { dial_at }, _) if now.mono < dial_at => None,
             (HeartbeatConn::Absent { .. }, Way::Map) => Some(peer.addrs.clone()),
             (HeartbeatConn::Absent { .. }, Way::Cores(cores)) => cores.addrs_of(0).cloned(),
             _ => None,
         };
         if let Some(conn) = addrs.and_then(|addrs| self.dial(core, now, &addrs, fx)) {
+            core.messenger.send_before_close(conn, beat.into_message(0));
             self.by_conn.insert(conn, (to, Line::Heartbeats));
             self.by_osd.entry(to).and_modify(|peer| peer.heartbeats = HeartbeatConn::Opening(conn));
         }
-        self.send_to_osd(core, now, to, message, fx);
+        self.send_to_osd(core, now, to, beat.padded(padding), fx);
     }
 
     /// Whether there are sessions with an OSD that is up or set aside, the first one dialled if need be.

@@ -1,5 +1,6 @@
 //! Worlds in which one chosen thing goes wrong.
 
+mod leases;
 mod moves;
 mod reads;
 mod restores;

@@ -309,6 +309,7 @@ impl Member {
             alive: false,
             target_up_from: map.info_of(*osd).map_or(Epoch(0), |info| info.up_from),
             refused: false,
+            exited: false,
         };
         // Whom this OSD has seen go down it does not report.
         let down = |osd: &OsdId| {

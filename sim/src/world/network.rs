@@ -93,7 +93,10 @@ impl World {
         let ends = link.ends;
         for (side, end) in ends.into_iter().enumerate() {
             if Some(end.process) != except {
-                let reason = CloseReason::Os(-ECONNRESET);
+                // The kernel of a process that has ended closes in order, unless bytes are unread, as requests often are.
+                let is_orderly = except.is_some() && end.conn.is_accepted();
+                let reason =
+                    if is_orderly { CloseReason::Eof } else { CloseReason::Os(-ECONNRESET) };
                 let delay = self.net_delay();
                 self.schedule(end.process, delay, Happening::Fin { link: number, side, reason });
             }
@@ -158,7 +161,11 @@ impl World {
                 let fin = |side, reason| Happening::Fin { link: number, side, reason };
                 self.schedule(near, after, fin(side, CloseReason::Os(-ECONNRESET)));
                 let after = stall.duration + self.net_delay();
-                self.schedule(far, after, fin(1 - side, CloseReason::Eof));
+                // Read leases assume that no proxy closes a connection in the name of a daemon.
+                let is_daemon = self.host(near).listen.is_some();
+                let reason =
+                    if is_daemon { CloseReason::Os(-ECONNRESET) } else { CloseReason::Eof };
+                self.schedule(far, after, fin(1 - side, reason));
             }
         }
     }
@@ -183,7 +190,7 @@ impl World {
             let notice = Duration::from_millis(self.chance.within(1000..4000));
             return self.schedule(from, notice, Happening::Unreachable { conn });
         }
-        let target = target.filter(|t| self.is_running(*t));
+        let target = target.filter(|t| self.is_running(*t) && !self.is_rejected(from, *t));
         let delay = self.net_delay();
         let Some(target) = target else {
             self.schedule(from, delay, Happening::Refused { conn });
@@ -271,6 +278,7 @@ impl World {
             self.schedule_at(target, arrival, what);
         }
         if broken {
+            self.links.get_mut(&number).expect("looked up above").dead = true;
             self.break_link(number, None);
         } else {
             let delay = Duration::from_nanos(self.chance.within(1_000..50_000));
@@ -343,13 +351,15 @@ impl World {
         let link = &self.links[&number];
         let other = link.ends[1 - side];
         let after = link.streams[1 - side].last_arrival;
+        // TCP delivers no orderly end behind bytes that were lost.
+        let reason = if link.dead { CloseReason::Os(-ECONNRESET) } else { CloseReason::Eof };
         if self.by_end.get(&other) != Some(&(number, 1 - side)) {
             self.links.remove(&number);
             return;
         }
         let delay = self.net_delay();
         let at = (self.departure(id, other.process) + delay).max(after);
-        let what = Happening::Fin { link: number, side: 1 - side, reason: CloseReason::Eof };
+        let what = Happening::Fin { link: number, side: 1 - side, reason };
         self.schedule_at(other.process, at, what);
     }
 

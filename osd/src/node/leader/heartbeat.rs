@@ -249,10 +249,10 @@ impl Heartbeats {
         let (epoch, wants_probe) = (core.history.epoch(), self.suspects.is_device_suspect(osd));
         let beat = Heartbeat { epoch, stamp: now.mono.0, wants_probe, ..Heartbeat::default() };
         let is_aside = core.view.as_ref().is_some_and(|view| view.map.is_aside(osd));
-        let message = beat.padded(padding(core).max(if is_aside { ASIDE_PADDING } else { 0 }));
-        links.peers.send_heartbeat(core, now, osd, message.clone(), fx);
+        let padding = padding(core).max(if is_aside { ASIDE_PADDING } else { 0 });
+        links.peers.send_heartbeat(core, now, osd, beat, padding, fx);
         if let Some(conn) = self.reach_front(core, links, now, osd, fx) {
-            core.messenger.send(now, conn, message, fx);
+            core.messenger.send(now, conn, beat.padded(padding), fx);
         }
     }
 
@@ -290,7 +290,7 @@ impl Heartbeats {
         }
     }
 
-    /// No process listens at its address: it is gone, there is no need to wait.
+    /// Its address refuses connections, so it is reported without a grace period.
     pub(crate) fn on_refused(
         &mut self,
         core: &mut Core,
@@ -377,6 +377,7 @@ fn report(
         alive: matches!(heard, Heard::Answer),
         target_up_from: up_from,
         refused: matches!(heard, Heard::Refusal),
+        exited: false,
     };
     links.mon.send(now, &mut core.messenger, report.into_message(0), fx);
 }
