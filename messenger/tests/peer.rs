@@ -55,7 +55,8 @@ fn travels<T: TypedMessage + PartialEq + std::fmt::Debug + Clone>(sent: T) {
 #[test]
 fn what_is_about_osds_round_trips() {
     let [device, probe] = [900, 80].map(std::time::Duration::from_micros);
-    let condition = Condition { device, probe, cpu_permille: 70, is_link_busy: true };
+    let condition =
+        Condition { device, probe, cpu_permille: 70, cpu_wait: 3 * probe, is_link_busy: true };
     travels(Heartbeat {
         reply: true,
         epoch: Epoch(7),

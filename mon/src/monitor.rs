@@ -759,5 +759,5 @@ fn tick_services(cx: &mut Context) {
     lines.extend(autoscaler::on_tick(now, s));
     let warn_for = s.config.number("mgr/crash/warn_recent_interval");
     s.crashes.on_tick(now.wall, Duration::from_secs(warn_for));
-    lines.into_iter().for_each(|line| cx.note(priority::INFO, line));
+    lines.into_iter().for_each(|line| cx.note_decision(line));
 }

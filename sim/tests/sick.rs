@@ -29,3 +29,8 @@ fn an_osd_serves_when_it_is_needed_or_the_operator_says_so() {
 fn load_is_not_taken_for_sickness() {
     run(sim::sick::healthy::run, [1, 2, 8, 9]);
 }
+
+#[test]
+fn busy_cpus_are_not_taken_for_sickness() {
+    run(sim::sick::stories::run, [13]);
+}

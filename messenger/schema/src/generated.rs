@@ -16537,6 +16537,8 @@ mod root {
             pub is_link_busy: bool,
             /// The field `is_lifeline` in the table `Heartbeat`
             pub is_lifeline: bool,
+            /// The field `cpu_wait_us` in the table `Heartbeat`
+            pub cpu_wait_us: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -16552,6 +16554,7 @@ mod root {
                     cpu_permille: 0,
                     is_link_busy: false,
                     is_lifeline: false,
+                    cpu_wait_us: 0,
                 }
             }
         }
@@ -16575,6 +16578,7 @@ mod root {
                 field_cpu_permille: impl ::planus::WriteAsDefault<u16, u16>,
                 field_is_link_busy: impl ::planus::WriteAsDefault<bool, bool>,
                 field_is_lifeline: impl ::planus::WriteAsDefault<bool, bool>,
+                field_cpu_wait_us: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_reply = field_reply.prepare(builder, &false);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -16585,8 +16589,9 @@ mod root {
                 let prepared_cpu_permille = field_cpu_permille.prepare(builder, &0);
                 let prepared_is_link_busy = field_is_link_busy.prepare(builder, &false);
                 let prepared_is_lifeline = field_is_lifeline.prepare(builder, &false);
+                let prepared_cpu_wait_us = field_cpu_wait_us.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<22> =
+                let mut table_writer: ::planus::table_writer::TableWriter<24> =
                     ::core::default::Default::default();
                 if prepared_stamp.is_some() {
                     table_writer.write_entry::<u64>(2);
@@ -16599,6 +16604,9 @@ mod root {
                 }
                 if prepared_probe_us.is_some() {
                     table_writer.write_entry::<u32>(5);
+                }
+                if prepared_cpu_wait_us.is_some() {
+                    table_writer.write_entry::<u32>(9);
                 }
                 if prepared_cpu_permille.is_some() {
                     table_writer.write_entry::<u16>(6);
@@ -16630,6 +16638,11 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_probe_us) = prepared_probe_us {
                             object_writer.write::<_, _, 4>(&prepared_probe_us);
+                        }
+                        if let ::core::option::Option::Some(prepared_cpu_wait_us) =
+                            prepared_cpu_wait_us
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_cpu_wait_us);
                         }
                         if let ::core::option::Option::Some(prepared_cpu_permille) =
                             prepared_cpu_permille
@@ -16695,6 +16708,7 @@ mod root {
                     self.cpu_permille,
                     self.is_link_busy,
                     self.is_lifeline,
+                    self.cpu_wait_us,
                 )
             }
         }
@@ -16909,6 +16923,34 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)> {
+            /// Setter for the [`cpu_wait_us` field](Heartbeat#structfield.cpu_wait_us).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn cpu_wait_us<T9>(
+                self,
+                value: T9,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+            where
+                T9: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = self.0;
+                HeartbeatBuilder((v0, v1, v2, v3, v4, v5, v6, v7, v8, value))
+            }
+
+            /// Sets the [`cpu_wait_us` field](Heartbeat#structfield.cpu_wait_us) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn cpu_wait_us_as_default(
+                self,
+            ) -> HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, ::planus::DefaultValue)>
+            {
+                self.cpu_wait_us(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9>
+            HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [Heartbeat].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat>
@@ -16929,8 +16971,9 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
             T8: ::planus::WriteAsDefault<bool, bool>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<Heartbeat>>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16950,8 +16993,9 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
             T8: ::planus::WriteAsDefault<bool, bool>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<Heartbeat>>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             type Prepared = ::planus::Offset<Heartbeat>;
 
@@ -16974,13 +17018,14 @@ mod root {
             T6: ::planus::WriteAsDefault<u16, u16>,
             T7: ::planus::WriteAsDefault<bool, bool>,
             T8: ::planus::WriteAsDefault<bool, bool>,
+            T9: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOffset<Heartbeat>
-            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            for HeartbeatBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<Heartbeat> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = &self.0;
-                Heartbeat::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8)
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9) = &self.0;
+                Heartbeat::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9)
             }
         }
 
@@ -17050,6 +17095,14 @@ mod root {
                     self.0.access(8, "Heartbeat", "is_lifeline")?.unwrap_or(false),
                 )
             }
+
+            /// Getter for the [`cpu_wait_us` field](Heartbeat#structfield.cpu_wait_us).
+            #[inline]
+            pub fn cpu_wait_us(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(9, "Heartbeat", "cpu_wait_us")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for HeartbeatRef<'a> {
@@ -17064,6 +17117,7 @@ mod root {
                 f.field("cpu_permille", &self.cpu_permille());
                 f.field("is_link_busy", &self.is_link_busy());
                 f.field("is_lifeline", &self.is_lifeline());
+                f.field("cpu_wait_us", &self.cpu_wait_us());
                 f.finish()
             }
         }
@@ -17083,6 +17137,7 @@ mod root {
                     cpu_permille: ::core::convert::TryInto::try_into(value.cpu_permille()?)?,
                     is_link_busy: ::core::convert::TryInto::try_into(value.is_link_busy()?)?,
                     is_lifeline: ::core::convert::TryInto::try_into(value.is_lifeline()?)?,
+                    cpu_wait_us: ::core::convert::TryInto::try_into(value.cpu_wait_us()?)?,
                 })
             }
         }
@@ -17160,7 +17215,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:215`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:217`
         #[derive(
             Clone,
             Debug,
@@ -17430,7 +17485,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:216`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:218`
         #[derive(
             Clone,
             Debug,
@@ -17868,7 +17923,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:226`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:228`
         #[derive(
             Clone,
             Debug,
@@ -18184,7 +18239,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:233`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:235`
         #[derive(
             Copy,
             Clone,
@@ -18407,7 +18462,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:239`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:241`
         #[derive(
             Copy,
             Clone,
@@ -18612,7 +18667,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:242`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:244`
         #[derive(
             Copy,
             Clone,
@@ -18785,7 +18840,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:244`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:246`
         #[derive(
             Clone,
             Debug,
@@ -19272,7 +19327,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:254`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:256`
         #[derive(
             Clone,
             Debug,
@@ -19733,7 +19788,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:257`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:259`
         #[derive(
             Clone,
             Debug,
@@ -19988,7 +20043,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:258`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:260`
         #[derive(
             Clone,
             Debug,
@@ -20294,7 +20349,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:261`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:263`
         #[derive(
             Clone,
             Debug,
@@ -20542,7 +20597,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:263`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:265`
         #[derive(
             Clone,
             Debug,
@@ -20824,7 +20879,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:265`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:267`
         #[derive(
             Clone,
             Debug,
@@ -21253,7 +21308,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:276`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:278`
         #[derive(
             Clone,
             Debug,
@@ -21552,7 +21607,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:277`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:279`
         #[derive(
             Clone,
             Debug,
@@ -21942,7 +21997,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:284`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -22334,7 +22389,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:286`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:288`
         #[derive(
             Clone,
             Debug,
@@ -23688,7 +23743,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:317`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:319`
         #[derive(
             Clone,
             Debug,
@@ -24047,7 +24102,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:318`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:320`
         #[derive(
             Clone,
             Debug,
@@ -24437,7 +24492,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:319`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:321`
         #[derive(
             Clone,
             Debug,
@@ -24820,7 +24875,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:323`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:325`
         #[derive(
             Clone,
             Debug,
@@ -25387,7 +25442,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:337`
         #[derive(
             Clone,
             Debug,
@@ -25829,7 +25884,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:336`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:338`
         #[derive(
             Clone,
             Debug,
@@ -26375,7 +26430,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:348`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:350`
         #[derive(
             Clone,
             Debug,
@@ -26672,7 +26727,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:357`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:359`
         #[derive(
             Clone,
             Debug,
@@ -27017,7 +27072,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:360`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:362`
         #[derive(
             Clone,
             Debug,
@@ -28131,7 +28186,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:383`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:385`
         #[derive(
             Clone,
             Debug,
@@ -28894,7 +28949,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:385`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:387`
         #[derive(
             Clone,
             Debug,
@@ -29171,7 +29226,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:387`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:389`
         #[derive(
             Clone,
             Debug,
@@ -29610,7 +29665,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:389`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:391`
         #[derive(
             Clone,
             Debug,
@@ -30009,7 +30064,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:392`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:394`
         #[derive(
             Clone,
             Debug,
@@ -30957,7 +31012,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:409`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:411`
         #[derive(
             Clone,
             Debug,
@@ -31635,7 +31690,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:424`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:426`
         #[derive(
             Clone,
             Debug,

@@ -58,6 +58,7 @@ impl TypedMessage for Heartbeat {
             device_us: micros(self.condition.device),
             probe_us: micros(self.condition.probe),
             cpu_permille: self.condition.cpu_permille,
+            cpu_wait_us: micros(self.condition.cpu_wait),
             is_link_busy: self.condition.is_link_busy,
         };
         out.extend_from_slice(Builder::new().finish(&table, None));
@@ -68,6 +69,7 @@ impl TypedMessage for Heartbeat {
             device: from_micros(t.device_us),
             probe: from_micros(t.probe_us),
             cpu_permille: t.cpu_permille,
+            cpu_wait: from_micros(t.cpu_wait_us),
             is_link_busy: t.is_link_busy,
         };
         let schema::Heartbeat { reply, stamp, wants_probe, is_lifeline, .. } = t;

@@ -16,6 +16,8 @@ pub struct Condition {
     pub probe: Duration,
     /// The CPU use of its busiest core, in thousandths.
     pub cpu_permille: u16,
+    /// How long it has lately had to wait for a CPU, which delays its replies and its probes.
+    pub cpu_wait: Duration,
     /// It moves so much data that a healthy link may be saturated.
     pub is_link_busy: bool,
 }

@@ -197,6 +197,12 @@ impl Context {
         self.services.log.note(self.now.wall, who, rank, level, text);
     }
 
+    /// Adds a decision to the cluster log, and to this daemon's own log, which outlasts it.
+    pub fn note_decision(&mut self, text: String) {
+        self.log_line(LogLevel::Info, text.clone());
+        self.note(crate::log_service::priority::INFO, text);
+    }
+
     /// Adds lines to the audit channel of the cluster log.
     pub fn audit(&mut self, lines: Vec<String>) {
         let Services { log, mon, .. } = &mut self.services;

@@ -239,6 +239,7 @@ fn on_failure(cx: &mut Context, report: internal::OsdFailure) {
         let text = format!("osd.{} failed (reported by osd.{})", report.target, report.reporter);
         let id = report.reporter.to_string();
         let who = (EntityKind::Osd as u32, id.as_str());
+        cx.log_line(LogLevel::Info, text.clone());
         cx.services.log.note(cx.now.wall, who, rank, priority::INFO, text);
         note_remarks(cx);
     }
@@ -252,7 +253,7 @@ pub fn mark_exited_osds_down(cx: &mut Context) {
     let sessions = &cx.sessions;
     let is_here = |osd| sessions.of_osd(osd).is_some();
     for line in cx.services.osd.bury(cx.now, is_here) {
-        cx.note(priority::INFO, line);
+        cx.note_decision(line);
     }
 }
 

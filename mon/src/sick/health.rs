@@ -43,6 +43,12 @@ pub fn patients(sick: &SickOsds) -> impl Iterator<Item = Patient<'_>> {
     })
 }
 
+/// What the observers of an OSD find now.
+pub(super) fn fault_of(sick: &SickOsds, osd: OsdId) -> Option<String> {
+    let patient = patients(sick).find(|patient| patient.osd == osd)?;
+    Some(patient.fault(patient.case?))
+}
+
 impl Patient<'_> {
     /// How many times as long as usual the part takes, if it is slow now.
     pub fn slowdown(&self) -> Option<f64> {

@@ -191,6 +191,13 @@ impl SickOsds {
             let is_replaced = !map.is_aside(osd) || map.is_destroyed(osd);
             let is_forbidden = tick.obstacle.is_some()
                 || map.is_up(osd) && is_forbidden(tick.osd, osd, Transition::Down);
+            let why = || match (is_quiet, is_forbidden) {
+                (true, _) => format!("it has been well for {} s", record.wait().as_secs()),
+                (false, true) => {
+                    "a flag, an option or an earlier release forbids holding it back".into()
+                }
+                (false, false) => "it was restarted or replaced".into(),
+            };
             match record.stage {
                 Stage::Aside if is_needed => {
                     times.needed_until = now + record.wait();
@@ -205,12 +212,15 @@ impl SickOsds {
                     tick,
                     osd,
                     back(Stage::Demoted),
-                    "may boot again, and is no primary yet",
+                    &format!("may boot again, and is no primary yet: {}", why()),
                 ),
                 Stage::Aside if age >= WITHDRAWS_WITHIN => tick.osd.mark_down(tick.now, osd),
-                Stage::Demoted if is_quiet || tick.obstacle.is_some() => {
-                    self.set(tick, osd, back(Stage::Well), "may be a primary again")
-                }
+                Stage::Demoted if is_quiet || tick.obstacle.is_some() => self.set(
+                    tick,
+                    osd,
+                    back(Stage::Well),
+                    &format!("may be a primary again: {}", why()),
+                ),
                 Stage::Well if age >= record.wait().max(REMEMBERED_MIN) => self.forget(osd),
                 _ => {}
             }
@@ -284,7 +294,7 @@ impl SickOsds {
                             tick,
                             osd,
                             Record { stage: Stage::Well, ..record },
-                            "may be a primary again",
+                            "may be a primary again: another failure domain has a sick OSD",
                         );
                     }
                 }
@@ -328,7 +338,7 @@ impl SickOsds {
         }
         for osd in chosen {
             self.obstacles.remove(&osd);
-            self.advance(tick, osd, Stage::Aside, "is set aside: its PGs serve without it");
+            self.advance(tick, osd, Stage::Aside, "is set aside, and its PGs serve without it");
         }
     }
 
@@ -345,7 +355,8 @@ impl SickOsds {
                 affinity,
             },
         };
-        self.set(tick, osd, record, news);
+        let fault = health::fault_of(self, osd).expect("it has a case");
+        self.set(tick, osd, record, &format!("{news}: {fault}"));
     }
 }
 

@@ -198,7 +198,8 @@ impl OsdNode {
         if let Some(up_from) = leader.sickness.withdraw_if_unfit(&self.core, now.mono) {
             leader.sickness.on_withdrawn(now.mono, up_from);
             self.core.to_others(fx, || OsdHop::Withdraw(up_from));
-            log(fx, LogLevel::Warn, format!("osd.{} has itself marked down", self.core.me));
+            let why = leader.sickness.reason(leader.heartbeats.cpu_wait());
+            log(fx, LogLevel::Warn, format!("osd.{} has itself marked down: {why}", self.core.me));
             self.boot_again(now, up_from.next(), fx);
         }
         if let Some(Leader { sickness, heartbeats, mon, .. }) = self.leader.as_deref_mut() {
@@ -515,7 +516,7 @@ impl OsdNode {
             if beat.wants_probe {
                 leader.sickness.probe.want(now.mono);
             }
-            leader.sickness.condition(now.mono)
+            leader.sickness.condition(now.mono, leader.heartbeats.cpu_wait())
         });
         Heartbeat { reply: true, epoch, stamp: beat.stamp, condition, ..Heartbeat::default() }
     }

@@ -2,6 +2,7 @@
 //! OSDs ([`heartbeat`]), maps from them ([`relay`]), sick parts ([`sickness`]), and statistics.
 
 pub mod boot;
+mod cpu_waits;
 pub mod heartbeat;
 pub mod probe;
 pub mod relay;

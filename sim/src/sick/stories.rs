@@ -47,9 +47,11 @@ enum Story {
     /// The option or the flag forbids everything but a warning.
     Forbidden,
     NeverRecovers,
+    /// Other programs use the CPUs of all hosts, and most of one host's.
+    BusyCpus,
 }
 
-const STORIES: [Story; 13] = [
+const STORIES: [Story; 14] = [
     Story::Slow(Slow::Disk),
     Story::Slow(Slow::Link),
     Story::Slow(Slow::Host),
@@ -63,6 +65,7 @@ const STORIES: [Story; 13] = [
     Story::NoSpareCopy,
     Story::Forbidden,
     Story::NeverRecovers,
+    Story::BusyCpus,
 ];
 
 /// The seeds below this tell each story once, with three OSDs where it allows that.
@@ -116,6 +119,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
             Story::NoSpareCopy => patient.no_spare_copy(),
             Story::Forbidden => patient.forbidden(),
             Story::NeverRecovers => patient.never_recovers(),
+            Story::BusyCpus => patient.busy_cpus(),
         }
     })
 }
@@ -259,6 +263,13 @@ impl Patient<'_> {
     fn second_failure(&mut self) -> Checked {
         self.set_slow(Slow::Disk, SLOWNESS);
         self.wait_until_aside()?;
+        for reason in
+            ["serve without it: its device takes", "marked down: the monitors have set it aside"]
+        {
+            let is_logged =
+                self.ward.shares.cluster.world.tail.iter().any(|line| line.contains(reason));
+            self.ward.demand(&format!("a daemon logs {reason:?}"), is_logged)?;
+        }
         self.ward.pass(2 * SECOND);
         self.crash(self.other[0]);
         let longest = self.ward.pass(30 * SECOND).longest.as_secs_f64();
@@ -304,6 +315,23 @@ impl Patient<'_> {
         self.ward.shares.order(flag("osd set"))?;
         let victim = self.victim;
         self.ward.wait("the flag brings it back", |ward| ward.service(victim) == Service::Full)
+    }
+
+    fn busy_cpus(&mut self) -> Checked {
+        const TIME_SLICE: Duration = Duration::from_millis(4);
+        let end = self.ward.now() + 30 * SECOND;
+        while self.ward.now() < end {
+            let cluster = &mut self.ward.shares.cluster;
+            for osd in &cluster.osds {
+                if self.host.contains(&OsdId(osd.id)) || cluster.world.chance.once_in(8) {
+                    cluster.world.pause(osd.host, 2 * TIME_SLICE);
+                }
+            }
+            let running = TIME_SLICE / cluster.world.chance.within(2..8) as u32;
+            cluster.world.run_for(2 * TIME_SLICE + running);
+            self.ward.demand("health names no OSD", self.ward.health().is_empty())?;
+        }
+        Ok(())
     }
 
     fn never_recovers(&mut self) -> Checked {

@@ -5,6 +5,7 @@
 //! An OSD with a cluster network is asked at its address for clients too, its *front*, and is silent if either is.
 //! The replies also go to [`Suspects`], which finds slow peers. A peer that is set aside is asked although it is down.
 
+use super::cpu_waits::CpuWaits;
 use super::suspects::{Network, Suspects};
 use crate::node::{Core, Fx, Peers};
 use crate::pg::LEASE;
@@ -89,6 +90,7 @@ pub struct Heartbeats {
     /// The extensions of leases that the cores do not have yet, and when they are to get them.
     leases: Option<(Instant, BTreeMap<OsdId, Instant>)>,
     pub suspects: Suspects,
+    cpu_waits: CpuWaits,
     /// The peers have been looked at since the last [`Self::take_findings`].
     has_looked: bool,
 }
@@ -108,6 +110,9 @@ impl Heartbeats {
     pub fn is_heard(&self, now: Instant) -> bool {
         let answers = |peer: &&Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
         3 * self.peers.values().filter(answers).count() >= self.peers.len()
+    }
+    pub fn cpu_wait(&self) -> Duration {
+        self.cpu_waits.long()
     }
     fn front_of(&mut self, conn: ConnId) -> Option<(OsdId, &mut Front)> {
         self.peers
@@ -181,6 +186,9 @@ impl Heartbeats {
         let late =
             if self.peers.is_empty() { Duration::ZERO } else { now.mono.since(self.look_at) };
         let is_look_due = now.mono >= self.look_at;
+        if is_look_due {
+            self.cpu_waits.on_timer(late);
+        }
         (self.look_at, self.has_looked) = (now.mono + LOOK, true);
         let grace = Duration::from_secs(core.settings.number("osd_heartbeat_grace").max(1));
         let asks = now.mono >= self.next;

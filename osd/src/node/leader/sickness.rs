@@ -30,8 +30,8 @@ pub struct Sickness {
 }
 
 impl Sickness {
-    pub fn condition(&self, now: Instant) -> Condition {
-        Condition { probe: self.probe.result(now), ..self.vitals.condition() }
+    pub fn condition(&self, now: Instant, cpu_wait: Duration) -> Condition {
+        Condition { probe: self.probe.result(now), cpu_wait, ..self.vitals.condition() }
     }
 
     pub fn next_deadline(&self) -> Instant {
@@ -54,16 +54,8 @@ impl Sickness {
         let stuck = self.vitals.stuck(grace.max(STUCK_MIN));
         let me = core.me;
         match (std::mem::replace(&mut self.stuck, stuck), stuck) {
-            (None, Some((symptom, time))) => {
-                let part = match symptom {
-                    Symptom::StuckDevice => "a request to its device has not completed",
-                    _ => "one of its cores has not run",
-                };
-                log(
-                    fx,
-                    LogLevel::Error,
-                    format!("osd.{me} is stuck: {part} for {} s", time.as_secs()),
-                );
+            (None, Some(stuck)) => {
+                log(fx, LogLevel::Error, format!("osd.{me} is stuck: {}", describe(stuck)))
             }
             (Some(_), None) => log(fx, LogLevel::Info, format!("osd.{me} works again")),
             _ => {}
@@ -78,7 +70,8 @@ impl Sickness {
         (heartbeats, mon): (&mut Heartbeats, &mut MonClient),
         fx: &mut Fx,
     ) {
-        let own = || self.condition(now.mono);
+        let cpu_wait = heartbeats.cpu_wait();
+        let own = || self.condition(now.mono, cpu_wait);
         if let Some((findings, needs_probe)) = heartbeats.take_findings(core, now.mono, own) {
             self.of_peers = findings;
             // The peer's probe is compared with one of this OSD.
@@ -112,9 +105,28 @@ impl Sickness {
         Some(up_from)
     }
 
+    /// Why an unfit OSD withdraws. The map does not name the symptom of one that is set aside, so it adds its own figures.
+    pub fn reason(&self, cpu_wait: Duration) -> String {
+        let device = self.vitals.condition().device;
+        match self.stuck {
+            Some(stuck) => describe(stuck),
+            None => format!(
+                "the monitors have set it aside as slow or cut off (see their log); its device requests take {device:.1?}, and it waits up to {cpu_wait:.1?} for a CPU"
+            ),
+        }
+    }
+
     pub fn on_withdrawn(&mut self, now: Instant, up_from: Epoch) {
         self.withdrawal.iter_mut().for_each(|withdrawal| withdrawal.on_withdrawn(now, up_from));
     }
+}
+
+fn describe((symptom, time): (Symptom, Duration)) -> String {
+    let part = match symptom {
+        Symptom::StuckDevice => "a request to its device has not completed",
+        _ => "one of its cores has not run",
+    };
+    format!("{part} for {} s", time.as_secs())
 }
 
 /// Whether the operator allows a stuck OSD to have itself marked down.

@@ -27,6 +27,8 @@ const WRITES_COUNT_FOR: Duration = Duration::from_secs(3);
 const CPU_SATURATED: u16 = 500;
 /// Differences in CPU use below this, in thousandths, are no sign of load.
 const CPU_NOISE: u16 = 20;
+/// A few time slices of Linux's scheduler. Any host that shares its CPUs makes an OSD wait this long.
+const CPU_WAIT_NORMAL: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Network {
@@ -39,6 +41,12 @@ const NETWORKS: [(Network, Symptom); 2] =
 
 fn exceeds(time: Duration, usual: Duration, factor: u32) -> bool {
     !usual.is_zero() && time >= (usual * factor).max(usual + NOISE)
+}
+
+/// The part of a peer's times that waiting for CPUs excuses. A peer that waits far longer than is normal, and than this OSD, is
+/// starved, and clients gain if it stops serving.
+fn excused_wait(own: Condition, theirs: Condition) -> Duration {
+    own.cpu_wait + theirs.cpu_wait.min(CPU_WAIT_NORMAL.max(own.cpu_wait * SUSPECT_FACTOR))
 }
 
 /// The time that `parts` of 4 others do not exceed, or zero if there is none.
@@ -145,6 +153,7 @@ impl Suspects {
                 || theirs.cpu_permille
                     > own.cpu_permille.saturating_add(own.cpu_permille / 2 + CPU_NOISE);
             let is_compared = silence.is_none() && !is_busy;
+            let net = |time: Duration| time.saturating_sub(excused_wait(own, theirs));
             let mut found = silence.map(|time| (Symptom::Silent, time, Duration::ZERO));
 
             peer.is_link_suspect = false;
@@ -153,8 +162,8 @@ impl Suspects {
                 let Some(newest) = recent.front() else { continue };
                 let shortest = self.shortest.get(&(host_of(map, *osd), network)).copied();
                 let usual = usual_round_trips[network as usize].max(shortest.unwrap_or(*median));
-                peer.is_link_suspect |= exceeds(*median.max(newest), usual, SUSPECT_FACTOR);
-                if exceeds(*median, usual, SLOW_FACTOR) {
+                peer.is_link_suspect |= exceeds(net(*median.max(newest)), usual, SUSPECT_FACTOR);
+                if exceeds(net(*median), usual, SLOW_FACTOR) {
                     let symptom = if theirs.is_link_busy { Symptom::BusyLink } else { symptom };
                     found.get_or_insert((symptom, *median, usual));
                 }
@@ -165,8 +174,8 @@ impl Suspects {
                 map.is_aside(*osd) || matches!(peer.symptom, Some((Symptom::SlowDevice, _)));
             peer.is_device_suspect = is_compared
                 && is_alike(*osd)
-                && (was_slow || exceeds(theirs.device, usual_device, SUSPECT_FACTOR));
-            if peer.is_device_suspect && exceeds(theirs.probe, own.probe, SLOW_FACTOR) {
+                && (was_slow || exceeds(net(theirs.device), usual_device, SUSPECT_FACTOR));
+            if peer.is_device_suspect && exceeds(net(theirs.probe), own.probe, SLOW_FACTOR) {
                 found.get_or_insert((Symptom::SlowDevice, theirs.probe, own.probe));
             }
 
@@ -200,6 +209,15 @@ mod tests {
 
     /// The findings of osd.0 after some seconds in which osd.1 and osd.2 have shown `before`, and some more with `after`.
     fn findings(before: [Figures; 2], after: [Figures; 2]) -> Vec<(u32, Symptom)> {
+        findings_with_waits([0; 3], before, after)
+    }
+
+    /// The same if each OSD waits for a CPU for these microseconds.
+    fn findings_with_waits(
+        waits: [u32; 3],
+        before: [Figures; 2],
+        after: [Figures; 2],
+    ) -> Vec<(u32, Symptom)> {
         let mut map = OsdMap::new(Fsid::default(), UTime::default());
         map.set_max_osd(3);
         for osd in 0..3 {
@@ -207,20 +225,26 @@ mod tests {
             let addr = EntityAddr::msgr2(([10, 0, 0, osd as u8], 6800).into(), 1);
             map.addrs[osd].cluster = EntityAddrVec::one(addr);
         }
-        let condition = |(_, device, probe, cpu_permille): Figures| Condition {
+        let condition = |osd: u32, (_, device, probe, cpu_permille): Figures| Condition {
             device: device * US,
             probe: probe * US,
             cpu_permille,
+            cpu_wait: waits[osd as usize] * US,
             is_link_busy: false,
         };
         let peers = BTreeMap::from([(OsdId(1), None), (OsdId(2), None)]);
         let (mut suspects, mut found) = (Suspects::default(), Vec::new());
         for second in 0..12 {
             for (osd, figures) in peers.keys().zip(if second < 6 { before } else { after }) {
-                suspects.on_reply(&map, (*osd, Network::Back), figures.0 * US, condition(figures));
+                suspects.on_reply(
+                    &map,
+                    (*osd, Network::Back),
+                    figures.0 * US,
+                    condition(osd.0, figures),
+                );
             }
             let now = Instant::ZERO + Duration::from_secs(second);
-            found = suspects.review(now, &map, (OsdId(0), condition(HEALTHY)), &peers);
+            found = suspects.review(now, &map, (OsdId(0), condition(0, HEALTHY)), &peers);
         }
         found.iter().map(|finding| (finding.osd.0, finding.symptom)).collect()
     }
@@ -235,5 +259,17 @@ mod tests {
         assert_eq!(turning((2000, 2000, 2000, 300)), [], "a busier core");
         assert_eq!(findings([HEALTHY; 2], [far; 2]), [], "a slow observer");
         assert_eq!(findings([HEALTHY, far], [HEALTHY, far]), [], "a distant site");
+    }
+
+    #[test]
+    fn waiting_for_a_cpu_is_excused_unless_one_osd_is_starved() {
+        let is_slow = |waits, time| {
+            !findings_with_waits(waits, [HEALTHY; 2], [HEALTHY, (time, time, time, 100)]).is_empty()
+        };
+        assert!(!is_slow([0, 0, 4000], 4000), "a busy host");
+        assert!(!is_slow([4000, 0, 0], 4000), "a busy observer");
+        assert!(!is_slow([20_000, 20_000, 60_000], 60_000), "an overloaded cluster");
+        assert!(is_slow([100, 100, 60_000], 60_000), "a starved OSD");
+        assert!(is_slow([4000; 3], 20_000), "a sick part of a busy host");
     }
 }

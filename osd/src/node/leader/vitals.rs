@@ -37,13 +37,13 @@ impl Vitals {
         let busy_from = self.peak_bytes_per_second / BUSY_PART_OF_PEAK;
         self.condition = Condition {
             device: Duration::from_nanos(requests.sum_ns.checked_div(requests.count).unwrap_or(0)),
-            probe: Duration::ZERO,
             cpu_permille: (cpu * 1000.0) as u16,
             is_link_busy: bytes_per_second >= busy_from.max(BUSY_BYTES_PER_SECOND_MIN),
+            ..Condition::default()
         };
     }
 
-    /// The condition without the result of a probe.
+    /// The condition without the result of a probe and the wait for a CPU.
     pub fn condition(&self) -> Condition {
         self.condition
     }
