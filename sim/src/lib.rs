@@ -26,6 +26,7 @@ pub mod operator;
 pub mod papers;
 pub mod plan;
 mod probe;
+mod programs;
 pub mod rare;
 pub mod replication;
 pub mod scale;

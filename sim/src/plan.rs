@@ -4,11 +4,13 @@
 //! With all of them in every world, some would always undo what others have built up.
 
 mod ordinary;
+mod program;
 
 use crate::chance::Chance;
 use crate::workload::Habits;
 use crate::world::Weather;
 use osd::backend::erasure::Tuning;
+pub use program::Program;
 use serde_json::{Value, json};
 use std::ops::Range;
 use std::time::Duration;
@@ -110,6 +112,7 @@ pub struct Plan {
     pub zones: ZoneTraits,
     pub zone_count: u64,
     pub habits: Habits,
+    pub programs: Vec<Program>,
     pub weather: Weather,
     /// The longest time between two faults.
     pub calm_ms_max: u64,
@@ -229,6 +232,7 @@ impl Plan {
             zones,
             zone_count: if full { 31 } else { 100 },
             habits,
+            programs: Vec::new(),
             weather: Weather {
                 net_delay: Duration::from_micros(chance.within(100..20_000)),
                 break_once_in: *chance.pick(&[0, 0, 400, 100]),

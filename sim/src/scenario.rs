@@ -71,6 +71,7 @@ pub fn run_plan(
     let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
     let start_schemes = || crate::replication::Schemes::start(seed, &report);
     let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
+    crate::programs::start(&mut cluster, &plan, end, &history);
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
@@ -183,6 +184,8 @@ pub(crate) fn heal(
         let (pending, look) = (history.borrow().pending(), history.borrow().last_look);
         failures.push(format!("{pending} operations have no answer; last look: {look:?}"));
         let history = history.borrow();
+        failures
+            .extend(history.programs.iter().map(|(name, step)| format!("{name} waits for {step}")));
         let some = history.unanswered().take(3);
         failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
     }

@@ -70,6 +70,8 @@ pub struct History {
     pub objects: BTreeMap<u32, Vec<Operation>>,
     /// What no order of operations could explain.
     pub anomalies: Vec<String>,
+    /// The hosts of [`crate::programs`] that still run, and what each waits for.
+    pub programs: BTreeMap<String, &'static str>,
     pub answered: u64,
     /// Answers of ENOSPC, and of EIO to reads.
     pub refused: u64,
@@ -95,7 +97,7 @@ impl History {
         self.next_tag
     }
     pub fn pending(&self) -> usize {
-        self.unanswered().count()
+        self.unanswered().count() + self.programs.len()
     }
     /// Operations without an answer, with their objects.
     pub fn unanswered(&self) -> impl Iterator<Item = (u32, &Operation)> {

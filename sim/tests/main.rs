@@ -7,6 +7,7 @@ mod fills;
 mod full;
 mod gateways;
 mod large;
+mod programs;
 mod scale;
 mod shares;
 mod sick;

@@ -1,7 +1,7 @@
 //! The plan of an ordinary world, in which features combine freely. Each is drawn independently of the others, and
 //! a combination is left out only if no cluster could survive it.
 
-use super::{Fault, Plan, encode, plan_of};
+use super::{Fault, Plan, Program, encode, plan_of};
 use crate::chance::Chance;
 use osd::pg::executed::WINDOW;
 use std::time::Duration;
@@ -21,6 +21,7 @@ impl Plan {
         let mut plan = plan_of(seed);
         // Writes to full devices wait for the removals of the last look.
         let has_space = !plan.habits.full;
+        plan.programs = Program::draw(seed);
         plan.mixes_releases = chance.once_in(6);
         plan.keeps_faults = chance.once_in(3) && has_space;
         plan.iops_limit = (chance.once_in(4) && has_space).then(|| chance.within(10..60));
