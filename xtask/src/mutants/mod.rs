@@ -44,6 +44,8 @@ enum Of {
     Nvmeof,
     /// How slow and stuck OSDs and monitors are found and taken out of service.
     Sick,
+    /// The guarantees that the client programs of the simulator check.
+    Guarantees,
 }
 
 impl Of {
@@ -55,6 +57,7 @@ impl Of {
             Self::Erasure => "xtask/testdata/mutants-erasure.txt",
             Self::Nvmeof => "xtask/testdata/mutants-nvmeof.txt",
             Self::Sick => "xtask/testdata/mutants-sick.txt",
+            Self::Guarantees => "xtask/testdata/mutants-guarantees.txt",
         }
     }
 
@@ -63,7 +66,7 @@ impl Of {
             Self::Seastore => "kermes-seastore",
             Self::Messenger => "kermes-messenger",
             Self::Osd => "kermes-osd",
-            Self::Erasure | Self::Nvmeof | Self::Sick => "kermes-sim",
+            Self::Erasure | Self::Nvmeof | Self::Sick | Self::Guarantees => "kermes-sim",
         }
     }
 
@@ -89,6 +92,12 @@ impl Of {
                 ("--package kermes-mon --test whole", "stalls::"),
                 ("--package kermes-osd --lib", "node::"),
                 ("--test sim-tests", "sick::"),
+            ],
+            Self::Guarantees => &[
+                ("--test sim-tests", "programs::"),
+                ("--package kermes-osd --lib", "watch::"),
+                ("--package kermes-osd --lib", "pgls::"),
+                ("--package kermes-osd --lib", "request::"),
             ],
         }
     }

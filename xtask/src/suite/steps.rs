@@ -333,6 +333,7 @@ pub const STEPS: &[Step] = &[
     Step::mutants("mutants-erasure", "each broken rule of erasure coding fails a test"),
     Step::mutants("mutants-nvmeof", "each broken rule of NVMe-oF gateways fails a test"),
     Step::mutants("mutants-sick", "each broken rule for slow and stuck parts fails a test"),
+    Step::mutants("mutants-guarantees", "each broken guarantee to clients fails a test"),
 ];
 
 pub fn named(name: &str) -> anyhow::Result<&'static Step> {
