@@ -46,7 +46,8 @@ fn exceeds(time: Duration, usual: Duration, factor: u32) -> bool {
 /// The part of a peer's times that waiting for CPUs excuses. A peer that waits far longer than is normal, and than this OSD, is
 /// starved, and clients gain if it stops serving.
 fn excused_wait(own: Condition, theirs: Condition) -> Duration {
-    own.cpu_wait + theirs.cpu_wait.min(CPU_WAIT_NORMAL.max(own.cpu_wait * SUSPECT_FACTOR))
+    let is_starved = theirs.cpu_wait > CPU_WAIT_NORMAL.max(own.cpu_wait * SUSPECT_FACTOR);
+    own.cpu_wait + if is_starved { CPU_WAIT_NORMAL } else { theirs.cpu_wait }
 }
 
 /// The time that `parts` of 4 others do not exceed, or zero if there is none.
@@ -270,6 +271,7 @@ mod tests {
         assert!(!is_slow([4000, 0, 0], 4000), "a busy observer");
         assert!(!is_slow([20_000, 20_000, 60_000], 60_000), "an overloaded cluster");
         assert!(is_slow([100, 100, 60_000], 60_000), "a starved OSD");
+        assert!(is_slow([12_000, 12_000, 95_000], 50_000), "a starved OSD among busy ones");
         assert!(is_slow([4000; 3], 20_000), "a sick part of a busy host");
     }
 }
