@@ -21,12 +21,12 @@ impl Plan {
         let mut plan = plan_of(seed);
         // Writes to full devices wait for the removals of the last look.
         let has_space = !plan.habits.full;
-        plan.programs = Program::draw(seed);
         plan.mixes_releases = chance.once_in(6);
         plan.keeps_faults = chance.once_in(3) && has_space;
         plan.iops_limit = (chance.once_in(4) && has_space).then(|| chance.within(10..60));
         plan.habits.refusals = chance.once_in(3);
         plan.shrinks_bounds = !chance.once_in(8);
+        plan.programs = Program::draw(seed, plan.shrinks_bounds);
         plan.has_cephs_clients = !chance.once_in(3);
         plan.tally_depths = [4, 48].into_iter().filter(|_| !chance.once_in(3)).collect();
         plan.has_editor = chance.once_in(2) && has_space;

@@ -25,9 +25,14 @@ impl Program {
         Self::Independence,
     ];
 
-    /// Returns the programs of a seed's world. Each runs in one world of four.
-    pub fn draw(seed: u64) -> Vec<Self> {
+    /// Returns the programs of a seed's world.
+    pub fn draw(seed: u64, shrinks_bounds: bool) -> Vec<Self> {
         let mut chance = Chance::new(seed ^ 0x7072_6f67_7261_6d73);
-        Self::ALL.into_iter().filter(|_| chance.once_in(4)).collect()
+        let is_drawn = |program: &Self| match program {
+            // Its waiting requests would exceed the shrunk budgets of a client or a connection.
+            Self::Independence => !shrinks_bounds,
+            _ => chance.once_in(4),
+        };
+        Self::ALL.into_iter().filter(is_drawn).collect()
     }
 }
