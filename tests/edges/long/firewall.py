@@ -10,7 +10,6 @@ import sys
 import time
 
 import rados
-
 from harness import Cluster, run, skip, until
 
 
