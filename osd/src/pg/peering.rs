@@ -70,7 +70,7 @@ pub(super) enum Step {
     /// none of it with `reset`, and continues with the entries of `log`.
     Own {
         from: OsdId,
-        log: PgLog,
+        log: Box<PgLog>,
         keep: EVersion,
         reset: Option<Executed>,
         copy: Box<Copying>,
@@ -429,7 +429,7 @@ impl Pg {
         let wipe = reset.is_some();
         let nothing = copy.queue.is_empty() && !wipe;
         let p = self.peering().expect("called while peering");
-        let (copy, pulled) = (Box::new(copy), Pulled::default());
+        let (log, copy, pulled) = (Box::new(log), Box::new(copy), Pulled::default());
         p.step = Step::Own { from, log, keep, reset, copy, pulled };
         if nothing {
             self.on_prepared_here(fx);
