@@ -190,9 +190,6 @@ class Image(Workload):
 
 def check_versions(cluster, old_version, daemons, last_upgraded):
     new_version = f"(kermes {run(NEW, '--version').split()[1]})"
-    if new_version in old_version:
-        # A build has the version of the last release until the next one is begun.
-        return
     done = daemons.index(last_upgraded) + 1
     leader = "mon." + cluster.command("quorum_status")["quorum_leader_name"]
     if leader in daemons[done:]:
