@@ -6,12 +6,12 @@ use std::path::Path;
 
 /// The directories of the core crates, apart from `types`, which only defines what a bound is.
 const CORE: [&str; 11] = [
-    "executor",
-    "crush",
-    "maps",
+    "common/executor",
+    "common/crush",
+    "common/maps",
     "messenger",
     "seastore",
-    "erasure",
+    "common/erasure",
     "osd",
     "mon",
     "client/objecter",

@@ -8,23 +8,23 @@ use std::process::Command;
 /// Crates in the order of the layering: each may use those before it, as Cargo.toml says, and no
 /// core crate may use a driver.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("runtime/crc32c", &[]),
-    ("runtime/gf256", &[]),
-    ("erasure", &["gf256"]),
-    ("types", &["crc32c"]),
-    ("executor", &["types"]),
-    ("crush", &["types"]),
-    ("maps", &["types", "crush"]),
+    ("common/crc32c", &[]),
+    ("common/gf256", &[]),
+    ("common/erasure", &["gf256"]),
+    ("common/types", &["crc32c"]),
+    ("common/executor", &["types"]),
+    ("common/crush", &["types"]),
+    ("common/maps", &["types", "crush"]),
     ("messenger/schema", &[]),
     ("messenger", &["types", "maps", "schema"]),
     ("seastore", &["types"]),
-    ("rbd/format", &["types"]),
+    ("common/rbd-format", &["types"]),
     ("osd/classes", &["types", "rbd-format"]),
     ("osd", &["types", "executor", "erasure", "maps", "messenger", "seastore", "classes"]),
     ("mon", &["types", "erasure", "crush", "maps", "messenger", "nvmeof-config"]),
     ("client/objecter", &["types", "maps", "messenger"]),
     ("rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
-    ("nvmeof/config", &[]),
+    ("common/nvmeof-config", &[]),
     ("nvmeof", &["types", "executor", "maps", "messenger", "objecter", "rbd", "nvmeof-config"]),
     (
         "sim",
@@ -44,7 +44,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "chart",
         ],
     ),
-    ("runtime", &["types"]),
+    ("common/runtime", &["types"]),
     ("serve", &["client", "rbd", "runtime", "types"]),
     ("librbd", &["types", "executor", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
@@ -52,25 +52,25 @@ const LAYERS: &[(&str, &[&str])] = &[
 /// Libraries that core crates must not have.
 const DRIVERS: &[&str] = &["tokio", "glommio", "io-uring", "libc", "redb", "rtrb"];
 const CORE: &[&str] = &[
-    "erasure",
-    "types",
-    "executor",
-    "crush",
-    "maps",
+    "common/erasure",
+    "common/types",
+    "common/executor",
+    "common/crush",
+    "common/maps",
     "messenger",
     "seastore",
     "osd",
     "osd/classes",
-    "rbd/format",
+    "common/rbd-format",
     "mon",
     "client/objecter",
     "rbd",
-    "nvmeof/config",
+    "common/nvmeof-config",
     "nvmeof",
 ];
 /// A file longer than this has a second subject. Tables of numbers and generated code are exempt.
 const LINES_MAX: usize = 1000;
-const EXEMPT: &[&str] = &["crush/src/ln.rs", "messenger/schema/src/generated.rs"];
+const EXEMPT: &[&str] = &["common/crush/src/ln.rs", "messenger/schema/src/generated.rs"];
 
 pub fn tidy() -> anyhow::Result<()> {
     let mut findings = Vec::new();

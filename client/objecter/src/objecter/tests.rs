@@ -108,7 +108,7 @@ impl World {
     }
 }
 
-const MAP: &[u8] = include_bytes!("../../../../maps/testdata/osdmap.full");
+const MAP: &[u8] = include_bytes!("../../../../common/maps/testdata/osdmap.full");
 
 #[test]
 fn an_operation_waits_for_the_first_map() {

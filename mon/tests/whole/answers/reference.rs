@@ -281,7 +281,7 @@ fn every_option_of_ceph_that_the_code_names_is_on_the_page() {
             let missing = named.filter_map(options::find).find(|option| option.help.is_empty());
             assert!(
                 missing.is_none(),
-                "{} reads {missing:?}: move it to types/src/options/followed.rs",
+                "{} reads {missing:?}: move it to common/types/src/options/followed.rs",
                 path.display()
             );
         }

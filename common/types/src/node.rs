@@ -1,7 +1,7 @@
 //! The vocabulary between a core and its driver.
 //!
 //! A daemon, a client or one core of an OSD is a [`Node`]: it takes an [`Input`], changes only
-//! itself and appends [`Effect`]s. The drivers in `runtime/` (io_uring, glommio, tokio) and the
+//! itself and appends [`Effect`]s. The drivers in `common/runtime/` (io_uring, glommio, tokio) and the
 //! simulator perform the effects; they decide nothing. Nothing here waits, and a node never reads a
 //! clock or a random source: time comes with each input, and a node is given a seed when it is made.
 
