@@ -15,8 +15,8 @@ const CORE: [&str; 11] = [
     "osd",
     "mon",
     "client/objecter",
-    "rbd",
-    "nvmeof",
+    "client/rbd",
+    "gateways/nvmeof",
 ];
 
 /// Each row of its tables that begins with the name of a bound says why no ordinary world has to reach that.

@@ -35,6 +35,6 @@ pub fn run() -> anyhow::Result<Outcome> {
             ensure!(text.contains(part), "{example} should print {part:?}, it printed:\n{text}");
         }
     }
-    cargo(&["test", "--quiet", "--workspace", "--doc", "--", "client/src", "rbd/src"])?;
+    cargo(&["test", "--quiet", "--workspace", "--doc", "--", "client/src", "client/rbd/src"])?;
     Ok(Outcome::Passed(format!("{} examples", EXAMPLES.len())))
 }

@@ -1,7 +1,7 @@
 //! Developer commands: `cargo xtask test`, `cargo xtask tidy` and others.
 //!
 //! This program links no crate of the product, so it starts within seconds of a fresh clone. Commands that run
-//! clusters are in programs of their own (tests/, bench/compare/, deploy/package/), which this one builds and starts.
+//! clusters are in programs of their own (tests/, xtask/compare/, deploy/package/), which this one builds and starts.
 
 mod cargo;
 mod codegen;

@@ -23,9 +23,12 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("osd", &["types", "executor", "erasure", "maps", "messenger", "seastore", "classes"]),
     ("mon", &["types", "erasure", "crush", "maps", "messenger", "nvmeof-config"]),
     ("client/objecter", &["types", "maps", "messenger"]),
-    ("rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
+    ("client/rbd", &["types", "executor", "rbd-format", "messenger", "objecter"]),
     ("common/nvmeof-config", &[]),
-    ("nvmeof", &["types", "executor", "maps", "messenger", "objecter", "rbd", "nvmeof-config"]),
+    (
+        "gateways/nvmeof",
+        &["types", "executor", "maps", "messenger", "objecter", "rbd", "nvmeof-config"],
+    ),
     (
         "sim",
         &[
@@ -45,8 +48,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("common/runtime", &["types"]),
-    ("serve", &["client", "rbd", "runtime", "types"]),
-    ("librbd", &["types", "executor", "messenger", "objecter", "client", "rbd", "runtime"]),
+    ("gateways/serve", &["client", "rbd", "runtime", "types"]),
+    ("client/librbd", &["types", "executor", "messenger", "objecter", "client", "rbd", "runtime"]),
     ("client", &["types", "maps", "messenger", "objecter", "runtime"]),
 ];
 /// Libraries that core crates must not have.
@@ -64,9 +67,9 @@ const CORE: &[&str] = &[
     "common/rbd-format",
     "mon",
     "client/objecter",
-    "rbd",
+    "client/rbd",
     "common/nvmeof-config",
-    "nvmeof",
+    "gateways/nvmeof",
 ];
 /// A file longer than this has a second subject. Tables of numbers and generated code are exempt.
 const LINES_MAX: usize = 1000;
@@ -156,7 +159,7 @@ fn check_file(file: &Path, findings: &mut Vec<String>) -> anyhow::Result<()> {
     if lines > LINES_MAX && !EXEMPT.contains(&name.as_ref()) {
         findings.push(format!("{name}: {lines} lines; is there a second subject in it?"));
     }
-    if name.starts_with("xtask/") {
+    if name.starts_with("xtask/src/") {
         return Ok(());
     }
     for (i, line) in text.lines().enumerate() {

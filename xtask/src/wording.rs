@@ -8,10 +8,10 @@ pub const READ_BY_USERS: &[&str] = &[
     "deploy/prometheus/alerts.yml",
     "kermes/src/page/page.html",
     "bench/src/*.rs",
-    "cli/src/*.rs",
+    "client/cli/src/*.rs",
     "kermes/src/*.rs",
-    "provision/src/*.rs",
-    "storetool/src/*.rs",
+    "kermes/provision/src/*.rs",
+    "kermes/storetool/src/*.rs",
 ];
 
 /// Each phrase, and the field's term for it.

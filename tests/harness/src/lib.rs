@@ -1,5 +1,5 @@
 //! Throw-away clusters of real daemons on one machine, for the scenarios in `tests/`, the comparisons in
-//! `bench/compare/` and the training of the package's build.
+//! `xtask/compare/` and the training of the package's build.
 //!
 //! * [`cluster`] starts Kermes, [`peer`] Ceph, and [`msgr`] a server of the messenger benchmark;
 //! * [`faults`] kills, stops and cuts off daemons, which [`hosts`] puts into network namespaces;

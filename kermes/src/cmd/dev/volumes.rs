@@ -14,7 +14,7 @@ const CAPS: [&str; 8] = ["mon", "profile mgr", "mgr", "allow r", "osd", "allow r
 
 macro_rules! sources {
     ($($name:literal),*) => {
-        [$(($name, include_str!(concat!("../../../../volumes/", $name)))),*]
+        [$(($name, include_str!(concat!("../../../../gateways/volumes/", $name)))),*]
     };
 }
 /// The program is written into the cluster's directory at each start, so that it matches the monitors.
