@@ -1,5 +1,5 @@
 //! The legacy protocol against a scripted client: what the server accepts, and what it must refuse. That the
-//! layouts are Ceph's is shown with librados in tests/edges/wire/legacy.py.
+//! layouts are Ceph's is shown with librados in tests/scripts/edges/wire/legacy.py.
 
 use crate::harness::{KEY, NOW, OneKey, rng};
 use crate::legacy_server::{MESSAGE_BYTES_MAX, Server};

@@ -30,7 +30,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &["types", "executor", "maps", "messenger", "objecter", "rbd", "nvmeof-config"],
     ),
     (
-        "sim",
+        "tests/sim",
         &[
             "types",
             "erasure",

@@ -18,7 +18,7 @@ const PROGRAMS: &[&str] = &["ceph-mon", "ceph-osd", "monmaptool", "ceph-authtool
 /// The directory of the unpacked release whose daemons run, if it is not the installed one.
 static RELEASE: OnceLock<PathBuf> = OnceLock::new();
 
-/// Makes all peers of this process run the daemons of a release that `tests/ceph/unpack` has unpacked.
+/// Makes all peers of this process run the daemons of a release that `tests/scripts/ceph/unpack` has unpacked.
 pub fn use_release(directory: &Path) -> anyhow::Result<()> {
     let directory = std::path::absolute(directory)?;
     RELEASE.set(directory).ok().context("a release of Ceph is chosen already")
@@ -64,7 +64,7 @@ pub fn missing() -> Option<String> {
     let absent = programs.find(|name| !has(name))?;
     Some(match RELEASE.get() {
         Some(release) => format!(
-            "{absent} is missing; run `tests/ceph/unpack sid {} daemons`",
+            "{absent} is missing; run `tests/scripts/ceph/unpack sid {} daemons`",
             release.display()
         ),
         None => {

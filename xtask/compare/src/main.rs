@@ -31,7 +31,7 @@ struct CompareArgs {
     /// Measure this build of `kermes`, instead of building the profile `dist`
     #[arg(long, value_name = "PATH", global = true)]
     program: Option<PathBuf>,
-    /// The Ceph whose daemons are measured: a directory of `tests/ceph/unpack`, or `installed` [default: $CEPH_20, or
+    /// The Ceph whose daemons are measured: a directory of `tests/scripts/ceph/unpack`, or `installed` [default: $CEPH_20, or
     /// target/tools/ceph-20]. Clients are the installed ones
     #[arg(long, value_name = "DIR", global = true)]
     ceph_release: Option<PathBuf>,

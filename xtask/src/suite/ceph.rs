@@ -23,7 +23,7 @@ pub enum Parts {
 }
 
 impl Parts {
-    /// Returns the argument of `tests/ceph/unpack`.
+    /// Returns the argument of `tests/scripts/ceph/unpack`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Clients => "clients",

@@ -78,7 +78,7 @@ fn ceph_releases(job: &Job<'_>) -> anyhow::Result<()> {
             _ => None,
         });
         if let Some(parts) = needed.max().filter(|parts| !release.has(*parts)) {
-            let mut unpack = job.command("tests/ceph/unpack")?;
+            let mut unpack = job.command("tests/scripts/ceph/unpack")?;
             job.succeed(unpack.arg(release.suite).arg(release.directory()).arg(parts.name()))?;
         }
     }

@@ -68,7 +68,7 @@ mod tests {
         let of = |path, line| kind(Path::new(path), line);
         assert_eq!(of("deploy/plot.py", "import sys"), Some(Kind::Python));
         assert_eq!(of("deploy/plot", "#!/usr/bin/env python3"), Some(Kind::Python));
-        assert_eq!(of("tests/edges/full/omap.py", ""), Some(Kind::PythonTest));
+        assert_eq!(of("tests/scripts/edges/full/omap.py", ""), Some(Kind::PythonTest));
         assert_eq!(of("deploy/debian/preinst", "#!/bin/sh -e"), Some(Kind::Shell));
         assert_eq!(of("osd/src/lib.rs", "#![forbid(unsafe_code)]"), None);
     }

@@ -137,7 +137,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("chaos", "OSDs die, hang, lose disks and networks under load")
         .load(Load::Hosts)
         .needs(&[CEPH, RADOS, HOSTS]),
-    Step::cluster("edges", "tests/edges: full clusters, damage, images, access, commands")
+    Step::cluster("edges", "tests/scripts/edges: full clusters, damage, images, access, commands")
         .needs(IMAGES),
     Step::cluster("s3", "radosgw with boto3, s3cmd and rclone, while an OSD is killed").needs(&[
         CEPH,
@@ -207,7 +207,7 @@ pub const STEPS: &[Step] = &[
     Step::cluster("released", "clusters that released versions stored")
         .needs(&[CEPH, Python("rbd")]),
     Step::cpu("releases", "the programs of released versions, from git history", releases).long(),
-    Step::cluster("edges-long", "tests/edges/long, with upgrades from released versions")
+    Step::cluster("edges-long", "tests/scripts/edges/long, with upgrades from released versions")
         .long()
         .after(&["build", "releases"])
         .needs(&[
