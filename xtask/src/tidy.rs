@@ -141,7 +141,7 @@ fn check_dependencies(
 fn check_lints(name: &str, findings: &mut Vec<String>) -> anyhow::Result<()> {
     let path = format!("{name}/Cargo.toml");
     let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-    if !text.lines().any(|l| l == "unsafe_code = \"forbid\"") {
+    if !text.contains("[lints]\nworkspace = true") {
         findings.push(format!("{path}: a core crate forbids unsafe_code"));
     }
     let rules = std::fs::read_link(format!("{name}/clippy.toml"));
