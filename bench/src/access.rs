@@ -1,6 +1,7 @@
 //! Which block of which object comes next.
 
 use clap::ValueEnum;
+use types::Xorshift;
 
 /// Of a hundred operations of the mixed pattern.
 const MIXED_READS: u64 = 70;
@@ -35,35 +36,17 @@ pub struct Choice {
     pub is_read: bool,
 }
 
-/// Random numbers, independent in their low bits, which are what is used: a xorshift* of 64 bits, of
-/// whose state alone the low bits of one say the low bits of the next.
-#[derive(Debug, Clone)]
-pub struct Random(u64);
-
-impl Random {
-    pub fn new(seed: u64) -> Self {
-        Self(seed | 1)
-    }
-    /// 48 bits.
-    pub fn next(&mut self) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 16
-    }
-}
-
 /// Chooses blocks in the order of an [`Access`].
 #[derive(Debug, Clone)]
 pub struct Chooser {
     access: Access,
-    random: Random,
+    random: Xorshift,
     sequence: u64,
 }
 
 impl Chooser {
     pub fn new(access: Access, seed: u64) -> Self {
-        Self { access, random: Random::new(seed), sequence: 0 }
+        Self { access, random: Xorshift::new(seed | 1), sequence: 0 }
     }
 
     /// One of `objects` objects, each of `blocks_per_object` blocks.
@@ -72,7 +55,7 @@ impl Chooser {
         let is_read = match self.access {
             Access::Randread | Access::Seqread => true,
             Access::Randwrite | Access::Seqwrite => false,
-            Access::Mixed => self.random.next() % 100 < MIXED_READS,
+            Access::Mixed => self.random.below(100) < MIXED_READS,
         };
         let at = match self.access {
             Access::Seqread | Access::Seqwrite => {
@@ -80,7 +63,7 @@ impl Chooser {
                 self.sequence = (at + 1) % blocks;
                 at
             }
-            _ => self.random.next() % blocks,
+            _ => self.random.below(blocks),
         };
         Choice { object: at / blocks_per_object, block: at % blocks_per_object, is_read }
     }

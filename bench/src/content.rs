@@ -2,6 +2,7 @@
 //! generation it is of.
 
 use bytes::Bytes;
+use types::Xorshift;
 use types::node::aligned_buf;
 
 /// Unit of content, and the least size of an operation, bytes.
@@ -38,14 +39,8 @@ fn mix(object: u64, offset: u64, generation: u64) -> u64 {
 
 impl Content {
     pub fn new() -> Self {
-        let mut state = 0x9e37_79b9_7f4a_7c15u64;
-        let mut noise = [0; WORDS];
-        for word in &mut noise {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            *word = state;
-        }
+        let mut random = Xorshift::new(0x9e37_79b9_7f4a_7c15);
+        let noise = std::array::from_fn(|_| random.draw());
         Self { noise }
     }
 

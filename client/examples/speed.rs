@@ -27,14 +27,11 @@ async fn main() -> Result<(), Error> {
     for task in 0..depth {
         let (objects, done) = (objects.clone(), done.clone());
         tasks.spawn(async move {
-            let mut random = 0x2545_f491_4f6c_dd1d ^ (task + 1);
+            let mut random = types::Xorshift::new(task + 1);
             let data = bytes::Bytes::from(vec![task as u8; BLOCK as usize]);
             while Instant::now() < until {
-                random ^= random << 13;
-                random ^= random >> 7;
-                random ^= random << 17;
-                let object = &objects[(random % OBJECTS) as usize];
-                let offset = (random >> 8) % (OBJECT_BYTES / BLOCK) * BLOCK;
+                let object = &objects[random.below(OBJECTS) as usize];
+                let offset = random.below(OBJECT_BYTES / BLOCK) * BLOCK;
                 match writes {
                     true => object.write(offset, data.clone()).await?,
                     false => drop(object.read(offset, BLOCK).await?),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use types::HObject;
+use types::Xorshift;
 use types::node::{BLOCK_SIZE, IoError};
 
 /// What has been fetched does not miss again for this many accesses.
@@ -27,7 +28,7 @@ pub(crate) enum Access {
 pub(crate) struct InjectedMisses {
     one_in: u32,
     /// The state of an xorshift generator.
-    random: Cell<u64>,
+    random: Cell<Xorshift>,
     accesses: Cell<u64>,
     /// The keys that have been fetched, and the last access for which each is kept.
     kept: BTreeMap<u64, u64>,
@@ -39,7 +40,7 @@ impl InjectedMisses {
     /// With `one_in` 0 nothing misses.
     pub fn new(one_in: u32, seed: u64) -> Self {
         // Zero is the one state that xorshift never leaves.
-        let random = Cell::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        let random = Cell::new(Xorshift::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1));
         Self {
             one_in,
             random,
@@ -77,11 +78,9 @@ impl InjectedMisses {
 
     fn draw(&self) -> u64 {
         let mut random = self.random.get();
-        random ^= random << 13;
-        random ^= random >> 7;
-        random ^= random << 17;
+        let drawn = random.draw();
         self.random.set(random);
-        random >> 16
+        drawn >> 16
     }
 
     /// Reads the superblock, which every device has, so that the fetch takes as long as a real one and may fail.

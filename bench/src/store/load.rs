@@ -5,7 +5,7 @@
 
 use super::Workload;
 use super::engine::{Cache, Engine, Missed, News, Refused, Request, Traffic, object_name};
-use crate::access::{Chooser, Random};
+use crate::access::Chooser;
 use crate::age::{self, AgeArgs, Preconditioning};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
 use crate::options::{LoadArgs, Pace};
@@ -18,6 +18,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
+use types::Xorshift;
 use types::node::{Effect, Input, LogLevel, Node, WriteMemory};
 use types::time::{Instant, Now};
 
@@ -143,7 +144,7 @@ pub struct Load {
     under_way: usize,
     chooser: Option<Chooser>,
     /// For keys, whose order knows no blocks.
-    random: Random,
+    random: Xorshift,
     pace: Pace,
     value: Bytes,
     news: Vec<News>,
@@ -169,7 +170,7 @@ impl Load {
         Self {
             value: content.make(0, 0, 0, plan.load.bs as usize),
             chooser: plan.workload.access().map(|access| Chooser::new(access, plan.seed)),
-            random: Random::new(plan.seed),
+            random: Xorshift::new(plan.seed | 1),
             pace: Pace::new(plan.load.rate),
             preconditioning: Preconditioning::new(&plan.age, 0, plan.seed),
             cache: None,
@@ -381,7 +382,7 @@ impl Load {
         let len = self.plan.load.bs;
         let count = self.objects.len() as u64;
         let Some(chooser) = &mut self.chooser else {
-            let (object, key) = (self.random.next() % count, self.random.next() % OMAP_KEYS);
+            let (object, key) = (self.random.below(count), self.random.below(OMAP_KEYS));
             return Op::OmapSet { object, key };
         };
         let next = chooser.next(count, OBJECT_BYTES / len);

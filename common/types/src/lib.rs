@@ -21,6 +21,7 @@ pub mod options;
 pub mod shard;
 pub mod text;
 pub mod time;
+mod xorshift;
 pub mod zone;
 
 pub use addr::{AddrKind, EntityAddr, EntityAddrVec};
@@ -32,3 +33,4 @@ pub use id::{
 };
 pub use object::{HObject, ObjectLocator, SnapContext, SnapId};
 pub use time::{Instant, UTime};
+pub use xorshift::Xorshift;

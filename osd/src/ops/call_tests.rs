@@ -46,13 +46,8 @@ const OBJECT_BYTES_MAX: usize = 65 << 20;
 
 /// Random numbers below a bound, the same in each run.
 pub(super) fn random_numbers() -> impl FnMut(usize) -> usize {
-    let mut state = 0x2545_f491_4f6c_dd1du64;
-    move |below| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        (state >> 33) as usize % below.max(1)
-    }
+    let mut random = types::Xorshift::new(0x2545_f491_4f6c_dd1d);
+    move |below| (random.draw() >> 33) as usize % below.max(1)
 }
 
 /// Some bytes, and some runs of the length of a number, become what numbers are most often wrong with.

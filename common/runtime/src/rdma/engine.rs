@@ -26,6 +26,7 @@ use std::net::SocketAddr;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::sync::Arc;
+use types::Xorshift;
 use types::fixed_map::FixedMap;
 use types::node::{ConnId, CoreId, LogLevel};
 use types::time::Instant;
@@ -114,7 +115,7 @@ pub struct Rdma {
     pub(super) is_dead: bool,
     pub(super) now: Instant,
     /// The state of the xorshift generator for first packet sequence numbers.
-    pub(super) random: u64,
+    pub(super) random: Xorshift,
 }
 
 impl Rdma {
@@ -195,9 +196,9 @@ impl Rdma {
             is_up: port.is_active,
             is_dead: false,
             now: Instant::ZERO,
-            random: u64::from_le_bytes(
+            random: Xorshift::new(u64::from_le_bytes(
                 crate::clock::seed().map_or([7; 8], |seed| seed[..8].try_into().expect("8 of 32")),
-            ) | 1,
+            )),
             config,
             context,
         };

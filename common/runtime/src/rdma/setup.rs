@@ -233,10 +233,7 @@ impl Rdma {
         link.sends_max = sends;
         self.by_pair.insert(pair.number, key);
         link.pair = Some(pair);
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        link.packet = (self.random >> 24) as u32 & 0xff_ffff;
+        link.packet = (self.random.draw() >> 24) as u32 & 0xff_ffff;
         self.receives.reserve(link)
     }
 

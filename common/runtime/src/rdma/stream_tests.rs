@@ -4,15 +4,12 @@ use super::super::room::Room;
 use super::*;
 use bytes::BytesMut;
 use std::collections::{BTreeMap, BTreeSet};
+use types::Xorshift;
 
-/// A seeded xorshift generator.
-struct Dice(u64);
+struct Dice(Xorshift);
 impl Dice {
     fn roll(&mut self, sides: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) as usize % sides
+        (self.0.draw() >> 11) as usize % sides
     }
 }
 
@@ -251,7 +248,7 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        let mut dice = Dice(Xorshift::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1));
         let (a, b) = (4 + dice.roll(12) as u16, 4 + dice.roll(12) as u16);
         let lent_max = 1 + dice.roll(4);
         let ends = [Peer::new(terms(a, b), lent_max), Peer::new(terms(b, a), lent_max)];
@@ -464,7 +461,7 @@ fn numbers_begin_again_after_65_536_messages() {
 
 #[test]
 fn any_bytes_at_all_are_no_panic() {
-    let mut dice = Dice(77);
+    let mut dice = Dice(Xorshift::new(77));
     for _ in 0..20_000 {
         let mut s = stream();
         for buffer in 0..4 {

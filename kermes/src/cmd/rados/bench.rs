@@ -10,6 +10,7 @@ use std::cell::{Cell, RefCell};
 use std::io::{IsTerminal, Write};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
+use types::Xorshift;
 
 pub const RUN_NAME: &str = "kermes_bench";
 
@@ -60,13 +61,10 @@ struct Tally {
 
 /// The same bytes in every object of a size, so that reads can be checked.
 fn content(len: usize) -> Bytes {
-    let mut state = 0x9e37_79b9_7f4a_7c15u64;
+    let mut random = Xorshift::new(0x9e37_79b9_7f4a_7c15);
     let mut all = Vec::with_capacity(len + 8);
     while all.len() < len {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        all.extend_from_slice(&state.to_le_bytes());
+        all.extend_from_slice(&random.draw().to_le_bytes());
     }
     all.truncate(len);
     all.into()
@@ -165,7 +163,7 @@ pub async fn measure(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
                 objects,
                 limit,
                 until,
-                random: 0x2545_f491_4f6c_dd1d ^ (worker as u64 + 1),
+                random: Xorshift::new(worker as u64 + 1),
             };
             tokio::task::spawn_local(work.run())
         })
@@ -213,7 +211,7 @@ struct Work {
     objects: u64,
     limit: u64,
     until: Instant,
-    random: u64,
+    random: Xorshift,
 }
 impl Work {
     async fn run(mut self) -> Result<()> {
@@ -222,12 +220,7 @@ impl Work {
             let index = self.tally.next.get();
             self.tally.next.set(index + 1);
             let object = match self.pattern {
-                Pattern::Rand => {
-                    self.random ^= self.random << 13;
-                    self.random ^= self.random >> 7;
-                    self.random ^= self.random << 17;
-                    self.random % self.objects
-                }
+                Pattern::Rand => self.random.below(self.objects),
                 _ => index,
             };
             let ops = match self.pattern {

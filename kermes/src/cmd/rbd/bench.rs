@@ -15,6 +15,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::task::spawn_local;
+use types::Xorshift;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum IoType {
@@ -84,7 +85,7 @@ impl BenchArgs {
 /// What has been done so far.
 struct Tally {
     next: u64,
-    random: u64,
+    random: Xorshift,
     reads: Histogram<u64>,
     writes: Histogram<u64>,
 }
@@ -95,16 +96,13 @@ impl Tally {
         let latencies = || Histogram::new_with_bounds(1, 600_000_000, 3);
         Ok(Self {
             next: 0,
-            random: 0x2545_f491_4f6c_dd1d,
+            random: Xorshift::new(0x2545_f491_4f6c_dd1d),
             reads: latencies()?,
             writes: latencies()?,
         })
     }
     fn random(&mut self) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random >> 8
+        self.random.draw() >> 8
     }
     fn done(&self) -> u64 {
         self.reads.len() + self.writes.len()
