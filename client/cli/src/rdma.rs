@@ -5,7 +5,7 @@ use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use client::ClientConfig;
 use runtime::rdma::{Fault, RdmaConfig, Settings, Way, counters};
-use std::fmt::Write;
+use types::prometheus::Exposition;
 
 /// Has tests of the other end, with a peer that does wrong.
 const FAULT: &str = "KERMES_RDMA_FAULT";
@@ -131,13 +131,12 @@ pub fn metrics(daemon: &str) -> String {
             &counters::OFFERED_COPIED_BYTES,
         ),
     ];
-    let mut out = String::new();
+    let mut out = Exposition::default();
     for (name, kind, help, gauge) in all {
-        let (name, value) = (format!("kermes_rdma_{name}"), gauge.get());
-        let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        let _ = writeln!(out, "{name}{{ceph_daemon=\"{daemon}\"}} {value}");
+        let mut metric = out.metric(&format!("kermes_rdma_{name}"), kind, help);
+        metric.add(&[("ceph_daemon", daemon)], gauge.get() as f64);
     }
-    out
+    out.into_text()
 }
 
 impl RdmaArgs {

@@ -18,6 +18,7 @@ pub mod ini;
 pub mod node;
 pub mod object;
 pub mod options;
+pub mod prometheus;
 pub mod shard;
 pub mod text;
 pub mod time;

@@ -1,12 +1,12 @@
 //! Metrics of file systems and their metadata servers. The two `_metadata` series are those of Ceph's exporter.
 
-use super::exposition::Exposition;
 use crate::fs_service::FsService;
 use crate::services::Services;
 use maps::fs::{Daemon, MdsMap, MdsState};
 use maps::text;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use types::prometheus::Exposition;
 
 pub(super) fn metrics(service: &FsService, out: &mut Exposition) {
     let map = service.map();

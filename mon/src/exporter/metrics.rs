@@ -4,7 +4,6 @@
 //! What OSDs count comes from their reports, so that one address tells of the whole cluster.
 
 use super::Reading;
-use super::exposition::{Exposition, Metric};
 use super::known::KNOWN;
 use crate::commands::{PoolSpace, VERSION, pool_spaces};
 use crate::health::{self, Severity};
@@ -14,6 +13,7 @@ use maps::{OsdMap, map_flags};
 use messenger::messages::op_totals::{OpTotals, OpsDone};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use types::prometheus::{Exposition, Metric};
 use types::{EntityAddrVec, OsdId, UTime};
 
 /// The OSDs of one step, which takes about 4 ms for them.

@@ -1,7 +1,6 @@
 //! What can be seen of the cluster from outside without a key: metrics under the names of Ceph's exporter
 //! ([`Scrape`]), and JSON for the web page ([`Snapshot`]). The driver decides who may ask, and how often.
 
-mod exposition;
 mod files;
 pub mod known;
 mod metrics;

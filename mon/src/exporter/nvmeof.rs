@@ -1,8 +1,8 @@
 //! Metrics of the NVMe-oF gateways. No series is per host or per namespace, so their number is bounded.
 
-use super::exposition::Exposition;
 use crate::nvmeof_service::NvmeofService;
 use nvmeof_config::beacon::{Beacon, Tally};
+use types::prometheus::Exposition;
 
 pub(super) fn metrics(service: &NvmeofService, out: &mut Exposition) {
     let (state, gateways) = (service.view(), &service.gateways);

@@ -1,8 +1,8 @@
 //! Metrics of sick OSDs. A healthy cluster has none.
 
-use super::exposition::Exposition;
 use crate::sick::health::{Patient, patients};
 use crate::sick::{SickOsds, Stage};
+use types::prometheus::Exposition;
 
 pub(super) fn metrics(sick: &SickOsds, out: &mut Exposition) {
     let mut gauge = |name, help, value: fn(&Patient<'_>) -> Option<f64>| {

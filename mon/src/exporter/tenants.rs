@@ -1,10 +1,10 @@
 //! The busiest tenants, as metrics and for `/api/status`. Neither names a key, because they are served without one.
 
-use super::exposition::Exposition;
 use crate::qos::usage::{self, Detail, Label, Rates};
 use crate::services::Services;
 use crate::viewer::Viewer;
 use serde_json::Value;
+use types::prometheus::Exposition;
 
 /// This bounds the number of series.
 const TENANTS_MAX: usize = 50;

@@ -14,7 +14,7 @@ pub struct Metric<'a> {
 }
 
 impl Exposition {
-    /// Begins a metric, or continues the one of this name. `kind`: `counter`, `gauge` or `untyped`.
+    /// Begins a metric, or continues the one of this name. `kind`: `counter`, `gauge`, `histogram` or `untyped`.
     pub fn metric(&mut self, name: &str, kind: &str, help: &str) -> Metric<'_> {
         let at = self.0.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
             self.0.push((name.to_owned(), format!("# HELP {name} {help}\n# TYPE {name} {kind}\n")));
@@ -36,7 +36,13 @@ impl Exposition {
 
 impl Metric<'_> {
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
+        self.add_part("", labels, value);
+    }
+
+    /// Adds a sample whose name has a suffix, as `_bucket`, `_sum` and `_count` of a histogram.
+    pub fn add_part(&mut self, suffix: &str, labels: &[(&str, &str)], value: f64) {
         self.out.push_str(self.name);
+        self.out.push_str(suffix);
         for (index, (label, text)) in labels.iter().enumerate() {
             self.out.push(if index == 0 { '{' } else { ',' });
             self.out.push_str(label);
