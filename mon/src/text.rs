@@ -3,37 +3,7 @@
 use serde_json::Value;
 use std::time::Duration;
 use types::UTime;
-
-fn scaled(value: u64, base: u64, units: &[&str]) -> String {
-    let mut index = 0;
-    let mut multiple = 1u64;
-    while value / multiple >= base && index + 1 < units.len() {
-        multiple *= base;
-        index += 1;
-    }
-    let unit = units[index];
-    if value.is_multiple_of(multiple) {
-        return format!("{}{unit}", value / multiple);
-    }
-    let exact = value as f64 / multiple as f64;
-    for digits in [2, 1] {
-        let text = format!("{exact:.digits$}{unit}");
-        if text.len() <= 7 {
-            return text;
-        }
-    }
-    format!("{exact:.0}{unit}")
-}
-
-/// `5.1 GiB`: binary units, at most three digits.
-pub fn bytes(value: u64) -> String {
-    scaled(value, 1024, &[" B", " KiB", " MiB", " GiB", " TiB", " PiB", " EiB"])
-}
-
-/// `10.05k`: decimal units.
-pub fn count(value: u64) -> String {
-    scaled(value, 1000, &["", "k", "M", "G", "T", "P", "E"])
-}
+pub use types::units::{bytes, count};
 
 /// `0.25s`, `119s`, `3m`, `5h`, `3d`: one unit, rounded down; below two seconds with a fraction.
 pub fn span(d: Duration) -> String {

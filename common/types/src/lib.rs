@@ -3,7 +3,8 @@
 //! Reading order: [`enc`] (how bytes are written and read), [`id`] (who and where), [`addr`],
 //! [`object`] (names of objects and their order), [`shard`] (which core serves what), [`node`] (the
 //! vocabulary between a core and its driver), [`time`], [`zone`], [`histogram`]. What people write:
-//! [`text`] (bytes of a file), [`ini`] (the syntax of ceph.conf and keyrings), [`options`].
+//! [`text`] (bytes of a file), [`ini`] (the syntax of ceph.conf and keyrings), [`options`]. What they read: [`units`],
+//! [`prometheus`].
 
 pub mod addr;
 pub mod bound;
@@ -22,6 +23,7 @@ pub mod prometheus;
 pub mod shard;
 pub mod text;
 pub mod time;
+pub mod units;
 mod xorshift;
 pub mod zone;
 

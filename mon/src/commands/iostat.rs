@@ -30,7 +30,7 @@ fn iostat(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         out = format!("{line}{}{line}", row(HEADING.map(str::to_owned)));
     }
     let io = cx.services.stats.client_io(None);
-    let bytes = |kib: u64| format!("{}B/s", whole(kib << 10));
+    let bytes = |kib: u64| types::units::whole_bytes(kib << 10) + "/s";
     out += &row([
         bytes(io.read_kib),
         bytes(io.write_kib),
@@ -40,27 +40,4 @@ fn iostat(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         (io.reads + io.writes).to_string(),
     ]);
     Ok(Reply::data(out))
-}
-
-/// In a unit of which there are more than ten, rounded down: `195 Mi`.
-fn whole(n: u64) -> String {
-    let units = ["Ki", "Mi", "Gi", "Ti", "Pi"].iter().zip([10, 20, 30, 40, 50]);
-    let fits = |(_, bits): &(&&str, u32)| n > 10 << bits;
-    match units.rev().find(fits) {
-        Some((unit, bits)) => format!("{} {unit}", n >> bits),
-        None => format!("{n} "),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn units_are_as_large_as_leaves_two_digits() {
-        assert_eq!(
-            [0, 10_240, 10_241, 204_733_686].map(whole),
-            ["0 ", "10240 ", "10 Ki", "195 Mi"]
-        );
-    }
 }

@@ -2,19 +2,7 @@
 
 use serde_json::Value;
 use types::UTime;
-
-/// `8.6 MiB`: at most seven characters, whole numbers without a fraction.
-pub fn size(bytes: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let unit = (bytes.max(1).ilog2() / 10) as usize;
-    let of_unit = 1u64 << (10 * unit);
-    if bytes.is_multiple_of(of_unit) {
-        return format!("{} {}", bytes / of_unit, UNITS[unit]);
-    }
-    let with =
-        |digits: usize| format!("{:.digits$} {}", bytes as f64 / of_unit as f64, UNITS[unit]);
-    (0..=2).rev().map(with).find(|text| text.len() <= 7).unwrap_or_else(|| with(0))
-}
+pub use types::units::bytes as size;
 
 /// `Thu Dec 24 11:30:07 2026`, UTC.
 pub fn time(time: UTime) -> String {
