@@ -189,29 +189,22 @@ mod tests {
     const KEY: &str = "AQBSv+FjAAAAABAAEiM0RVZneImaq7zN3u8BAQ==";
 
     /// A folder that is gone with the test.
-    struct Folder(PathBuf);
+    struct Folder(tempfile::TempDir);
     impl Folder {
         fn new(name: &str) -> Self {
-            let path = std::env::temp_dir().join(format!("kermes-{name}-{}", std::process::id()));
-            std::fs::create_dir_all(&path).unwrap();
-            Self(path)
+            Self(tempfile::TempDir::with_prefix(name).unwrap())
         }
         fn file(&self, name: &str, content: &[u8]) -> PathBuf {
-            let path = self.0.join(name);
+            let path = self.0.path().join(name);
             std::fs::write(&path, content).unwrap();
             path
-        }
-    }
-    impl Drop for Folder {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 
     #[test]
     fn a_key_is_found_wherever_ceph_has_it() {
         let folder = Folder::new("keys");
-        let dir = folder.0.display().to_string();
+        let dir = folder.0.path().display().to_string();
         folder.file("bad", b"[client.admin]\nkey = x\n");
         folder.file(
             "good",
@@ -256,6 +249,6 @@ mod tests {
         assert_eq!(log(&path, Some("y"), &environment).unwrap(), "y");
         environment.options.insert("log_file".into(), "other".into());
         assert_eq!(log(&path, None, &environment).unwrap(), "other");
-        assert!(log(&folder.0.join("none"), None, &environment).is_err());
+        assert!(log(&folder.0.path().join("none"), None, &environment).is_err());
     }
 }

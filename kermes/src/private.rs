@@ -113,24 +113,16 @@ pub fn close_cluster(folder: &Path) {
 mod tests {
     use super::*;
 
-    struct Folder(PathBuf);
+    struct Folder(tempfile::TempDir);
     impl Folder {
         fn new(name: &str) -> Self {
-            let path = std::env::temp_dir().join(format!("kermes-{name}-{}", std::process::id()));
-            let _ = std::fs::remove_dir_all(&path);
-            std::fs::create_dir(&path).unwrap();
-            Self(path)
+            Self(tempfile::TempDir::with_prefix(name).unwrap())
         }
         fn file(&self, name: &str, mode: u32) -> PathBuf {
-            let path = self.0.join(name);
+            let path = self.0.path().join(name);
             std::fs::write(&path, "").unwrap();
             std::fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
             path
-        }
-    }
-    impl Drop for Folder {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 
@@ -141,11 +133,11 @@ mod tests {
     #[test]
     fn only_the_last_folder_is_made_private() {
         let d = Folder::new("make-folder");
-        let path = d.0.join("a/b");
+        let path = d.0.path().join("a/b");
         make_folder(&path).unwrap();
         make_folder(&path).unwrap();
         assert_eq!(mode(&path), 0o700);
-        assert_ne!(mode(&d.0.join("a")) & 0o055, 0);
+        assert_ne!(mode(&d.0.path().join("a")) & 0o055, 0);
         let file = d.file("f", 0o600);
         assert!(make_folder(&file).is_err());
     }
@@ -153,35 +145,35 @@ mod tests {
     #[test]
     fn a_store_of_an_earlier_release_is_closed_once() {
         let d = Folder::new("close-store");
-        std::fs::set_permissions(&d.0, Permissions::from_mode(0o755)).unwrap();
+        std::fs::set_permissions(d.0.path(), Permissions::from_mode(0o755)).unwrap();
         let store = d.file("store.redb", 0o644);
-        let notes = close_store(&d.0, &store);
-        assert_eq!((mode(&d.0), mode(&store)), (0o700, 0o600));
+        let notes = close_store(d.0.path(), &store);
+        assert_eq!((mode(d.0.path()), mode(&store)), (0o700, 0o600));
         let [(LogLevel::Warn, text)] = &notes[..] else { panic!("{notes:?}") };
         assert!(
             text.contains("(its mode was 0755), ")
                 && text.ends_with("store.redb (its mode was 0644)")
         );
-        assert_eq!(close_store(&d.0, &store), []);
+        assert_eq!(close_store(d.0.path(), &store), []);
     }
 
     #[test]
     fn a_folder_with_other_things_stays_open() {
         let d = Folder::new("shared");
-        std::fs::set_permissions(&d.0, Permissions::from_mode(0o755)).unwrap();
+        std::fs::set_permissions(d.0.path(), Permissions::from_mode(0o755)).unwrap();
         let (store, page) = (d.file("store.redb", 0o644), d.file("index.html", 0o644));
-        let notes = close_store(&d.0, &store);
-        assert_eq!((mode(&d.0), mode(&store), mode(&page)), (0o755, 0o600, 0o644));
+        let notes = close_store(d.0.path(), &store);
+        assert_eq!((mode(d.0.path()), mode(&store), mode(&page)), (0o755, 0o600, 0o644));
         assert!(notes[1].1.ends_with("(mode 0755), and stays so: index.html is in it too"));
     }
 
     #[test]
     fn only_files_and_folders_are_closed() {
         let d = Folder::new("others");
-        let socket = d.0.join("socket");
+        let socket = d.0.path().join("socket");
         let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
         std::fs::set_permissions(&socket, Permissions::from_mode(0o666)).unwrap();
-        assert_eq!(close(&[&socket, &d.0.join("none")]), []);
+        assert_eq!(close(&[&socket, &d.0.path().join("none")]), []);
         assert_eq!(mode(&socket), 0o666);
     }
 }

@@ -14,21 +14,13 @@ use types::{Fsid, HObject, OsdId, PgId, PoolId};
 const DEVICE_BYTES: u64 = 128 << 20;
 
 /// A folder of our own.
-struct Dir(PathBuf);
+struct Dir(tempfile::TempDir);
 impl Dir {
     fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("kermes-store-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).unwrap();
-        Self(path)
+        Self(tempfile::TempDir::with_prefix(name).unwrap())
     }
     fn path(&self, name: &str) -> PathBuf {
-        self.0.join(name)
-    }
-}
-impl Drop for Dir {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
+        self.0.path().join(name)
     }
 }
 

@@ -330,13 +330,12 @@ mod tests {
     }
 
     /// A file of its own for each test, gone with it.
-    struct Scratch(PathBuf);
+    struct Scratch(tempfile::TempPath);
     impl Scratch {
         fn new(name: &str) -> Self {
-            let name = format!("kermes-bench-{name}-{}", std::process::id());
-            let path = std::env::temp_dir().join(name);
-            std::fs::File::create(&path).and_then(|f| f.set_len(64 << 20)).unwrap();
-            Self(path)
+            let file = tempfile::NamedTempFile::with_prefix(name).unwrap();
+            file.as_file().set_len(64 << 20).unwrap();
+            Self(file.into_temp_path())
         }
         fn args(&self, more: &str) -> StoreArgs {
             let path = self.0.to_str().expect("a name of our own");
@@ -350,11 +349,6 @@ mod tests {
         }
         fn run(&self, more: &str) -> anyhow::Result<Outcome> {
             measure(&self.args(more))
-        }
-    }
-    impl Drop for Scratch {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_file(&self.0);
         }
     }
 

@@ -226,24 +226,13 @@ impl Kv {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
+    use tempfile::{NamedTempFile, TempPath};
 
     const FIRST: Format = Format { version: 1, release: "kermes 1" };
 
-    /// A store in a file that is removed with this.
-    struct Scratch(PathBuf);
-    impl Scratch {
-        fn new(name: &str) -> (Self, Kv) {
-            let path =
-                std::env::temp_dir().join(format!("kermes-kv-{name}-{}", std::process::id()));
-            let kv = Kv::create(File::create_new(&path).unwrap(), FIRST).unwrap();
-            (Self(path), kv)
-        }
-    }
-    impl Drop for Scratch {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_file(&self.0);
-        }
+    fn scratch(name: &str) -> (TempPath, Kv) {
+        let (file, path) = NamedTempFile::with_prefix(name).unwrap().into_parts();
+        (path, Kv::create(file, FIRST).unwrap())
     }
 
     fn put(key: &str, value: &str) -> KvChange {
@@ -252,50 +241,50 @@ mod tests {
 
     #[test]
     fn changes_survive_reopening() {
-        let (file, kv) = Scratch::new("reopen");
+        let (file, kv) = scratch("reopen");
         assert!(kv.load().unwrap().is_empty());
         kv.apply(&[put("a", "1"), put("b", "2")]).unwrap();
         kv.apply(&[KvChange::Delete { key: "a".into() }]).unwrap();
-        assert!(matches!(Kv::lock(&file.0), Err(KvError::InUse)));
+        assert!(matches!(Kv::lock(&file), Err(KvError::InUse)));
         drop(kv);
-        let lock = Kv::lock(&file.0).unwrap();
-        assert!(matches!(Kv::open(&file.0, FIRST), Err(KvError::InUse)));
+        let lock = Kv::lock(&file).unwrap();
+        assert!(matches!(Kv::open(&file, FIRST), Err(KvError::InUse)));
         drop(lock);
-        let kv = Kv::open(&file.0, FIRST).unwrap();
+        let kv = Kv::open(&file, FIRST).unwrap();
         assert_eq!(kv.load().unwrap(), BTreeMap::from([(b"b".to_vec(), b"2".to_vec())]));
     }
 
     #[test]
     fn a_flipped_bit_in_the_last_commit_is_refused_after_a_stop_and_after_a_crash() {
-        let (file, kv) = Scratch::new("flip");
+        let (file, kv) = scratch("flip");
         kv.apply(&[put("k", "older")]).unwrap();
         kv.apply(&[put("k", "passphrase")]).unwrap();
-        let crashed = std::fs::read(&file.0).unwrap();
+        let crashed = std::fs::read(&file).unwrap();
         drop(kv);
-        for mut bytes in [std::fs::read(&file.0).unwrap(), crashed] {
+        for mut bytes in [std::fs::read(&file).unwrap(), crashed] {
             let at = bytes.windows(10).position(|w| w == b"passphrase").unwrap();
             bytes[at] ^= 1;
-            std::fs::write(&file.0, bytes).unwrap();
-            let loaded = Kv::open(&file.0, FIRST).and_then(|kv| kv.load());
+            std::fs::write(&file, bytes).unwrap();
+            let loaded = Kv::open(&file, FIRST).and_then(|kv| kv.load());
             assert!(matches!(loaded, Err(KvError::Damaged(_))), "{loaded:?}");
         }
     }
 
     #[test]
     fn a_store_of_the_first_releases_is_migrated_and_then_refused_by_them() {
-        let (file, kv) = Scratch::new("first");
+        let (file, kv) = scratch("first");
         drop(kv);
-        std::fs::remove_file(&file.0).unwrap();
-        let db = Database::create(&file.0).unwrap();
+        std::fs::remove_file(&file).unwrap();
+        let db = Database::create(&file).unwrap();
         let txn = db.begin_write().unwrap();
         txn.open_table(FIRST_TABLE).unwrap().insert(&b"a"[..], &b"1"[..]).unwrap();
         txn.commit().unwrap();
         drop(db);
         for version in [2, 2, 3] {
-            let kv = Kv::open(&file.0, Format { version, release: "kermes 2" }).unwrap();
+            let kv = Kv::open(&file, Format { version, release: "kermes 2" }).unwrap();
             assert_eq!(kv.load().unwrap(), BTreeMap::from([(b"a".to_vec(), b"1".to_vec())]));
         }
-        let db = Database::open(&file.0).unwrap();
+        let db = Database::open(&file).unwrap();
         let txn = db.begin_read().unwrap();
         let refusal = txn.open_table(FIRST_TABLE).unwrap_err().to_string();
         assert!(refusal.contains("which kermes 0.1.0 cannot read"), "{refusal}");
@@ -303,11 +292,11 @@ mod tests {
 
     #[test]
     fn a_store_of_a_later_release_is_refused_by_name() {
-        let (file, kv) = Scratch::new("newer");
+        let (file, kv) = scratch("newer");
         drop(kv);
-        drop(Kv::open(&file.0, Format { version: 2, release: "kermes 2" }).unwrap());
+        drop(Kv::open(&file, Format { version: 2, release: "kermes 2" }).unwrap());
         assert_eq!(
-            Kv::open(&file.0, FIRST).err().unwrap().to_string(),
+            Kv::open(&file, FIRST).err().unwrap().to_string(),
             "the store has format 2, written by kermes 2; this release reads formats up to 1"
         );
     }

@@ -1,32 +1,31 @@
 //! The checks on directory trees that are laid out as sysfs and procfs are.
 
 use super::*;
-use std::path::PathBuf;
 
 const NVME: &str = "sys/devices/pci0000:00/0000:00:01.1/0000:01:00.0";
 const OTHER_NVME: &str = "sys/devices/pci0000:80/0000:80:01.1/0000:81:00.0";
 const CARD: &str = "sys/devices/pci0000:00/0000:00:03.1/0000:02:00.0";
 const SUBSYSTEM: &str = "sys/devices/virtual/nvme-subsystem/nvme-subsys0";
 
-struct Tree(PathBuf);
+struct Tree(tempfile::TempDir);
 
 impl Tree {
     fn new(name: &str) -> Self {
-        Self(std::env::temp_dir().join(format!("kermes-rig-{name}-{}", std::process::id())))
+        Self(tempfile::TempDir::with_prefix(name).unwrap())
     }
 
     fn write(&self, directory: &str, files: &[(&str, &str)]) {
         for (name, text) in files {
-            let path = self.0.join(directory).join(name);
+            let path = self.0.path().join(directory).join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, format!("{text}\n")).unwrap();
         }
     }
 
     fn link(&self, link: &str, target: &str) {
-        let link = self.0.join(link);
+        let link = self.0.path().join(link);
         std::fs::create_dir_all(link.parent().unwrap()).unwrap();
-        std::os::unix::fs::symlink(self.0.join(target), link).unwrap();
+        std::os::unix::fs::symlink(self.0.path().join(target), link).unwrap();
     }
 
     /// Gives a PCI function one interrupt for each of `cpus`, numbered from `first`.
@@ -103,18 +102,12 @@ impl Tree {
     }
 
     fn findings(&self, limit_us: Option<u32>) -> Vec<Finding> {
-        of(&Host::read(&self.0), limit_us)
+        of(&Host::read(self.0.path()), limit_us)
     }
 
     fn warnings(&self) -> Vec<String> {
         let warnings = self.findings(None).into_iter().filter(|finding| finding.remedy.is_some());
         warnings.map(|finding| finding.statement()).collect()
-    }
-}
-
-impl Drop for Tree {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
@@ -203,7 +196,7 @@ fn nodes_of_one_socket_are_near() {
         tree.warnings(),
         ["nvme1n1: on node 1, but every network card is in another socket"]
     );
-    let mut host = Host::read(&tree.0);
+    let mut host = Host::read(tree.0.path());
     assert!(
         host.keep_only(&["nvme2n1".into()]).unwrap_err().to_string().contains("nvme1n1, ens1f0")
     );
