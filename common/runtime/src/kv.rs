@@ -223,6 +223,12 @@ impl Kv {
     }
 }
 
+impl crate::tokio_driver::Persist for Kv {
+    fn persist(&self, changes: &mut dyn Iterator<Item = &KvChange>) -> Result<(), IoError> {
+        self.apply(changes).map_err(|e| e.io_error())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

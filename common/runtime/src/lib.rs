@@ -6,7 +6,7 @@
 //! * `glommio_driver` does the same on a glommio executor (feature `glommio`);
 //! * [`outside`] lets a tokio task talk to those cores;
 //! * [`network`] and [`sockets`] have the connections of a client that runs on its caller's thread;
-//! * [`device`] opens block devices and files for direct I/O; [`kv`] is the monitors' store.
+//! * [`device`] opens block devices and files for direct I/O; `kv` is the monitors' store (feature `kv`).
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
@@ -21,6 +21,7 @@ pub mod glommio_driver;
 mod hang_ups;
 mod holders;
 pub mod hop;
+#[cfg(feature = "kv")]
 pub mod kv;
 mod library;
 pub mod limits;

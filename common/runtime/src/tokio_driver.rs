@@ -8,7 +8,6 @@ use crate::clock::Clock;
 use crate::device::Device;
 use crate::hang_ups::HangUps;
 use crate::hop::Port;
-use crate::kv::Kv;
 use crate::limits::{self, Descriptors};
 use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
 use crate::turns::TurnMeter;
@@ -37,11 +36,17 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests that the device may have at once.
 const DEVICE_THREADS: usize = 8;
 
+/// The store that performs [`Effect::Persist`].
+pub trait Persist: Send {
+    /// Applies all changes or none. They are durable when this returns.
+    fn persist(&self, changes: &mut dyn Iterator<Item = &KvChange>) -> Result<(), IoError>;
+}
+
 /// What the node may use.
 pub struct Resources {
     pub listeners: Vec<StdListener>,
     pub device: Option<Device>,
-    pub kv: Option<Kv>,
+    pub kv: Option<Box<dyn Persist>>,
     /// Called for each [`Effect::Log`].
     pub log: crate::LogSink,
 }
@@ -682,7 +687,7 @@ fn device_threads(
 }
 
 fn kv_thread(
-    kv: Kv,
+    kv: Box<dyn Persist>,
     reports: UnboundedSender<Report>,
 ) -> std::sync::mpsc::Sender<(u64, Vec<KvChange>)> {
     let (requests, queue) = std::sync::mpsc::channel::<(u64, Vec<KvChange>)>();
@@ -692,8 +697,8 @@ fn kv_thread(
         while let Ok(first) = queue.recv() {
             // Batches that wait together become durable together.
             let batches: Vec<_> = std::iter::once(first).chain(queue.try_iter()).collect();
-            let changes = batches.iter().flat_map(|(_, changes)| changes);
-            failed = failed.or_else(|| kv.apply(changes).err().map(|e| e.io_error()));
+            let mut changes = batches.iter().flat_map(|(_, changes)| changes);
+            failed = failed.or_else(|| kv.persist(&mut changes).err());
             for (id, _) in &batches {
                 let result = failed.map_or(Ok(()), Err);
                 if reports.send(Report::Persisted { id: *id, result }).is_err() {

@@ -363,8 +363,12 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     // Removed when this returns.
     let _file = served.file();
     let listener = daemon::listen(sock, daemon::OSD_PORTS).map_err(address::explain)?;
-    let resources =
-        tokio_driver::Resources { listeners: vec![listener], device: None, kv: Some(kv), log };
+    let resources = tokio_driver::Resources {
+        listeners: vec![listener],
+        device: None,
+        kv: Some(Box::new(kv)),
+        log,
+    };
     let (handle, calls) = tokio_driver::handle::<mon::Monitor>();
     let (name, level) = (format!("mon.{}", args.name), args.log.into());
     for task in [Task::TrashPurge, Task::MirrorSnapshot] {
