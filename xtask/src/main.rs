@@ -6,6 +6,7 @@
 mod cargo;
 mod codegen;
 mod cycles;
+mod layers;
 mod links;
 mod mutants;
 mod spread;
