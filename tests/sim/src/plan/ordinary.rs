@@ -47,6 +47,7 @@ impl Plan {
         }
         plan.habits.forgets = chance.once_in(4) && plan.shrinks_bounds;
         plan.has_editor &= !plan.habits.forgets;
+        plan.to_cores = chance.once_in(2);
         plan
     }
 
