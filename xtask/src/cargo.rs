@@ -19,9 +19,8 @@ pub const BUILD_PROGRAMS: &[&str] = &[
     "--test=kermes-tests",
 ];
 
-/// Builds every test program, and lists them on standard output for [`test_programs`].
-pub const BUILD_TESTS: &[&str] =
-    &["test", "--workspace", "--tests", "--no-run", "--message-format=json-render-diagnostics"];
+/// Builds every test program and example, and lists the former on standard output for [`test_programs`].
+pub const BUILD_TESTS: &[&str] = &["test", "--no-run", "--message-format=json-render-diagnostics"];
 
 /// Returns the directory where Cargo puts what it builds.
 pub fn target() -> PathBuf {

@@ -79,7 +79,7 @@ fn find_library(program: &Path) -> Result<PathBuf> {
     match places.iter().find(|place| place.is_file()) {
         Some(library) => Ok(library.clone()),
         None => bail!(
-            "there is no {} or {}; in the source tree, `cargo build --release` builds it",
+            "there is no {} or {}; in the source tree, `cargo build --release -p kermes-librbd` builds it",
             places[0].display(),
             places[1].display()
         ),

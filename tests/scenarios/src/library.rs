@@ -1,4 +1,4 @@
-//! The libraries for programs: their promises and their examples, on a cluster.
+//! The examples of the libraries, on a cluster.
 
 use crate::cluster::{Cluster, Shell, describe, target};
 use crate::outcome::Outcome;
@@ -19,22 +19,16 @@ pub fn run() -> anyhow::Result<Outcome> {
     let (c, _) = Cluster::up(&directory("library"), &args)?;
     let conf = c.dir().join("ceph.conf");
     let run = |command: &mut Command| -> anyhow::Result<String> {
-        command.env("CEPH_CONF", &conf).env("KERMES_CLUSTER", &conf);
+        command.env("CEPH_CONF", &conf);
         let output = command.output().with_context(|| format!("{command:?}"))?;
         ensure!(output.status.success(), "{command:?}: {}", describe(&output));
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     };
-    let cargo = |args: &[&str]| run(Command::new("cargo").args(args));
-    // Always the whole workspace, or dependencies would be built again with other features.
-    cargo(&["test", "--quiet", "--workspace", "--test", "cluster", "--", "--ignored"])?;
-    let examples = EXAMPLES.iter().flat_map(|(example, _)| ["--example", example]);
-    cargo(&["build", "--quiet", "--workspace"].into_iter().chain(examples).collect::<Vec<_>>())?;
     for (example, wanted) in EXAMPLES {
         let text = run(&mut Command::new(target().join("debug/examples").join(example)))?;
         for part in *wanted {
             ensure!(text.contains(part), "{example} should print {part:?}, it printed:\n{text}");
         }
     }
-    cargo(&["test", "--quiet", "--workspace", "--doc", "--", "client/src", "client/rbd/src"])?;
     Ok(Outcome::Passed(format!("{} examples", EXAMPLES.len())))
 }

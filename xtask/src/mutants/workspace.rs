@@ -28,7 +28,7 @@ impl Workspace {
             let bytes = std::fs::read(file)?;
             // An unchanged file keeps its time, so Cargo does not build it again.
             if std::fs::read(&copy).ok().as_ref() != Some(&bytes) {
-                std::fs::write(&copy, bytes)?;
+                std::fs::copy(file, &copy)?;
             }
             copies.insert(copy);
         }
@@ -57,23 +57,14 @@ impl Workspace {
     pub fn build(&self, package: &str, target: &str) -> anyhow::Result<TestProgram> {
         let mut command = Command::new("cargo");
         command.args(["test", "--no-run", "--message-format=json-render-diagnostics"]);
-        let other = target.strip_prefix("--package ").and_then(|rest| rest.split(' ').next());
-        if other.is_none() {
+        if !target.starts_with("--package ") {
             command.args(["--package", package]);
-        }
-        // As in CI, optimising a library for its unit tests takes longer than they run, except for the simulator.
-        let package = other.unwrap_or(package);
-        if target.ends_with("--lib") && package != "kermes-sim" {
-            command.arg(format!("--config=profile.dev.package.{package}.opt-level=0"));
         }
         command.args(target.split(' '));
         command.current_dir(&self.source).env("CARGO_TARGET_DIR", &self.target);
         // Each mutant changes a few lines. With these settings only their module is compiled again.
         command.env("CARGO_INCREMENTAL", "1").env("CARGO_PROFILE_DEV_LTO", "off");
-        for name in ["CARGO_PROFILE_DEV_OPT_LEVEL", "CARGO_PROFILE_DEV_CODEGEN_UNITS"] {
-            command.env_remove(name);
-        }
-        command.env_remove("RUSTC_WRAPPER").stdin(Stdio::null());
+        command.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "256").stdin(Stdio::null());
         let built = cargo::hide_own_package(&mut command).output()?;
         let errors = String::from_utf8_lossy(&built.stderr);
         ensure!(built.status.success(), "it does not build:\n{errors}");

@@ -34,6 +34,9 @@ pub struct TestArgs {
     /// is missing afterwards is a failure.
     #[arg(long)]
     install_deps: bool,
+    /// Stop after the installation.
+    #[arg(long, requires = "install_deps")]
+    install_only: bool,
     /// The everyday check: style, the unit tests that were rebuilt since they last passed, a few
     /// seeds and one cluster.
     #[arg(long, conflicts_with = "long")]
@@ -45,6 +48,9 @@ pub struct TestArgs {
     /// Run only these steps, separated by commas, and the builds that they need.
     #[arg(long, value_name = "STEP,..", value_delimiter = ',')]
     only: Vec<String>,
+    /// Leave out these steps, separated by commas, unless others need them.
+    #[arg(long, value_name = "STEP,..", value_delimiter = ',')]
+    skip: Vec<String>,
     /// Leave out the steps that have passed on the current commit, or on any since COMMIT.
     #[arg(long, value_name = "COMMIT", num_args = 0..=1, default_missing_value = "HEAD")]
     resume: Option<String>,
@@ -111,6 +117,10 @@ impl TestArgs {
         }
         if names.is_empty() {
             names.extend(STEPS.iter().filter(|s| s.suite <= self.suite()).map(|s| s.name));
+        }
+        for name in &self.skip {
+            let skipped = steps::named(name)?.name;
+            names.retain(|name| *name != skipped);
         }
         names.retain(|name| !steps::named(name).is_ok_and(&is_done));
         // A step depends only on steps above it, so one pass from the end finds them all.
@@ -192,7 +202,7 @@ pub fn test(args: &TestArgs) -> anyhow::Result<()> {
 fn resume(args: &TestArgs, ledger: &Ledger) -> anyhow::Result<(Vec<&'static Step>, Vec<Report>)> {
     let commits = args.resume.as_deref().map_or(Ok(Vec::new()), ledger::commits_since)?;
     let pass = |step: &Step| ledger.pass(step.name, &commits, args.size(step));
-    let steps = args.selection_without(|step| pass(step).is_some())?;
+    let steps = args.selection_without(|step| args.install_only || pass(step).is_some())?;
     let earlier = args.selection()?.into_iter().filter_map(|step| {
         let pass = pass(step).filter(|_| steps.iter().all(|other| other.name != step.name))?;
         let outcome = Outcome::Passed(format!("(on {:.8}) {}", pass.commit, pass.summary));
@@ -370,6 +380,7 @@ mod tests {
     fn a_named_step_brings_the_builds_that_it_needs() {
         assert_eq!(selected("test --only library"), ["build", "build-tests", "library"]);
         assert_eq!(selected("test --only sim --install-deps"), ["install", "build", "sim"]);
+        assert_eq!(selected("test --only sim,unit --skip unit,build"), ["build", "sim"]);
     }
 
     #[test]

@@ -196,7 +196,7 @@ pub const STEPS: &[Step] = &[
         .needs(&[CEPH, HOSTS]),
     Step::cluster("strangers", "mutated requests of clients with valid keys, then fsck --deep"),
     Step::cluster("differential", "every object operation answers as Ceph's OSD does").quick(),
-    Step::cluster("library", "kermes-client and kermes-rbd on a cluster, and their examples")
+    Step::cluster("library", "the examples of kermes-client and kermes-rbd on a cluster")
         .after(&["build", "build-tests"])
         .needs(&[]),
     Step::cluster("disks", "mkfs refuses disks that hold something else").needs(&[

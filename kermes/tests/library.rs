@@ -1,19 +1,46 @@
-//! What the library promises, on the cluster of `$KERMES_CLUSTER`, a ceph.conf. Its pool `p` is used. `cargo xtask test
-//! --only library` brings a cluster up and runs these tests.
+//! What the library promises, on a real cluster of one monitor and two OSDs.
 
 use bytes::Bytes;
 use client::{Cluster, Error, ReadOps, SnapId, WriteOps};
+use std::path::Path;
+use std::process::{Command, Output};
 use std::time::Duration;
+use tempfile::TempDir;
 
-async fn cluster() -> Cluster {
-    let conf = std::env::var_os("KERMES_CLUSTER").expect("KERMES_CLUSTER names a ceph.conf");
-    Cluster::connect(conf).await.expect("a cluster")
+/// The daemons of `kermes dev up`, which stop when this is dropped.
+struct Daemons(TempDir);
+
+impl Daemons {
+    fn dev(&self, words: &str) -> Output {
+        let mut kermes = Command::new(env!("CARGO_BIN_EXE_kermes"));
+        kermes.arg("dev").args(words.split(' ')).args(["--dir", "cluster"]);
+        kermes.current_dir(&self.0).output().unwrap()
+    }
+}
+
+impl Drop for Daemons {
+    fn drop(&mut self) {
+        self.dev("down");
+    }
 }
 
 #[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn bytes_attributes_and_omap() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn the_library_works_on_a_real_cluster() {
+    let daemons = Daemons(TempDir::new().unwrap());
+    let up = daemons.dev("up --osds 2 --pool p:2:16 --osd-size 4GiB --cpu-latency off");
+    assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
+    let conf = &daemons.0.path().join("cluster/ceph.conf");
+    bytes_attributes_and_omap(conf).await.unwrap();
+    several_operations_are_one(conf).await.unwrap();
+    any_thread_and_runtime(conf).await.unwrap();
+    dropped_futures_do_no_harm(conf).await.unwrap();
+    watches_and_notifications(conf).await.unwrap();
+    locks_and_classes(conf).await.unwrap();
+    snapshots(conf).await.unwrap();
+}
+
+async fn bytes_attributes_and_omap(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let pool = cluster.pool("p").await?.namespace("bytes");
     let object = pool.object("o");
     let missing = object.read_full().await.unwrap_err();
@@ -51,10 +78,8 @@ async fn bytes_attributes_and_omap() -> Result<(), Error> {
     object.remove().await
 }
 
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn several_operations_are_one() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn several_operations_are_one(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let object = cluster.pool("p").await?.object("compound");
     object.write_full("draft").await?;
     let mut ops = ReadOps::new().if_exists();
@@ -75,10 +100,8 @@ async fn several_operations_are_one() -> Result<(), Error> {
     object.remove().await
 }
 
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn any_thread_and_runtime() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn any_thread_and_runtime(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let pool = cluster.pool("p").await?.namespace("threads");
     // More bytes than may be under way.
     let work = async move |thread: u64| {
@@ -106,10 +129,8 @@ async fn any_thread_and_runtime() -> Result<(), Error> {
 }
 
 /// Futures are dropped at every stage; what is written then is there, and the room that they had is free.
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn dropped_futures_do_no_harm() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn dropped_futures_do_no_harm(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let object = cluster.pool("p").await?.object("dropped");
     let whole = [Bytes::from(vec![1; 100_000]), Bytes::from(vec![2; 100_000])];
     object.write_full(whole[0].clone()).await?;
@@ -137,10 +158,8 @@ async fn dropped_futures_do_no_harm() -> Result<(), Error> {
     object.remove().await
 }
 
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn watches_and_notifications() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn watches_and_notifications(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let object = cluster.pool("p").await?.object("watched");
     assert!(matches!(object.watch().await, Err(Error::NotFound(_))));
     object.create().await?;
@@ -155,13 +174,11 @@ async fn watches_and_notifications() -> Result<(), Error> {
     object.remove().await
 }
 
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn locks_and_classes() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn locks_and_classes(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let object = cluster.pool("p").await?.object("locked");
     object.lock("l", "mine").await?;
-    let other = self::cluster().await.pool("p").await?.object("locked");
+    let other = self::Cluster::connect(conf).await?.pool("p").await?.object("locked");
     assert!(matches!(other.lock("l", "theirs").await, Err(Error::Busy(_))));
     let held = other.lock_holders("l").await?;
     let (holder, _) = held.holders.first_key_value().expect("one has it");
@@ -170,10 +187,8 @@ async fn locks_and_classes() -> Result<(), Error> {
     object.remove().await
 }
 
-#[tokio::test]
-#[ignore = "needs a cluster; the step library runs it"]
-async fn snapshots() -> Result<(), Error> {
-    let cluster = cluster().await;
+async fn snapshots(conf: &Path) -> Result<(), Error> {
+    let cluster = Cluster::connect(conf).await?;
     let pool = cluster.pool("p").await?;
     let object = pool.object("kept");
     object.write_full("old").await?;
