@@ -361,7 +361,12 @@ impl<T: Encode> Encode for BTreeSet<T> {
 impl<T: Decode + Ord> Decode for BTreeSet<T> {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let count = r.count("item count", 1)?;
-        (0..count).map(|_| T::decode(r)).collect()
+        // `collect` would instantiate a sort for each type, here and for maps.
+        let mut set = Self::new();
+        for _ in 0..count {
+            set.insert(T::decode(r)?);
+        }
+        Ok(set)
     }
 }
 impl<K: Encode, V: Encode> Encode for BTreeMap<K, V> {
@@ -376,7 +381,11 @@ impl<K: Encode, V: Encode> Encode for BTreeMap<K, V> {
 impl<K: Decode + Ord, V: Decode> Decode for BTreeMap<K, V> {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let count = r.count("item count", 2)?;
-        (0..count).map(|_| Ok((K::decode(r)?, V::decode(r)?))).collect()
+        let mut map = Self::new();
+        for _ in 0..count {
+            map.insert(K::decode(r)?, V::decode(r)?);
+        }
+        Ok(map)
     }
 }
 impl<A: Encode, B: Encode> Encode for (A, B) {
