@@ -1,5 +1,8 @@
 //! `kermes bench`: `rados`, the whole path through a cluster; `store`, what one shard of a store does on
 //! a device; `msgr`, what a message costs; `nvmeof`, any NVMe/TCP target. They share options, counting, output and comparison.
+//!
+//! [`rados_bench`] and [`rbd_bench`] imitate Ceph's commands. They return boxed futures, because an `async fn` is compiled
+//! in the crate that awaits it, and that of the commands is optimised for size.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
@@ -18,6 +21,8 @@ mod nvmeof;
 mod options;
 mod plot;
 mod rados;
+pub mod rados_bench;
+pub mod rbd_bench;
 mod report;
 mod rig;
 mod runner;

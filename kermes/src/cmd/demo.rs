@@ -3,9 +3,9 @@
 mod disk;
 
 use super::connect::{ConnectArgs, Pool, block_on};
-use super::rados::bench::{BenchArgs, Pattern, Summary, measure};
 use super::{dev, osd};
 use anyhow::{Context, ensure};
+use bench::rados_bench::{BenchArgs, Pattern, Summary, measure};
 use clap::Args;
 use std::path::{Path, PathBuf};
 use std::process::Command;

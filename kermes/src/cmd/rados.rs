@@ -1,12 +1,12 @@
 //! `kermes rados`: objects, from the command line.
 
-pub mod bench;
 mod keys;
 mod usage;
 mod watch;
 
 use super::connect::{ConnectArgs, Format, FormatArgs, Pool, block_on, unexpected};
 use anyhow::{Context, Result, anyhow, bail};
+use bench::rados_bench;
 use bytes::{Bytes, BytesMut};
 use clap::{Args, Subcommand};
 use client::{Completion, Failure, Request};
@@ -89,11 +89,11 @@ pub enum RadosCommand {
     /// Show space usage per pool and in total
     Df,
     /// Measure reads or writes of whole objects
-    Bench(bench::BenchArgs),
+    Bench(rados_bench::BenchArgs),
     /// Remove the objects that `bench --no-cleanup` left
     Cleanup {
         /// Name of the benchmark run
-        #[arg(long, default_value = bench::RUN_NAME)]
+        #[arg(long, default_value = rados_bench::RUN_NAME)]
         run_name: String,
     },
 }
@@ -168,8 +168,8 @@ async fn run_in_pool(pool: &Pool, name: &str, command: RadosCommand, format: For
             .with_context(|| format!("listwatchers {name}/{object}")),
         RadosCommand::Xattr(command) => keys::xattr(pool, command, format).await,
         RadosCommand::Omap(command) => keys::omap(pool, command, format).await,
-        RadosCommand::Bench(args) => bench::run(pool, args, format).await,
-        RadosCommand::Cleanup { run_name } => bench::cleanup(pool, &run_name).await,
+        RadosCommand::Bench(args) => rados_bench::run(pool, args, format).await,
+        RadosCommand::Cleanup { run_name } => rados_bench::cleanup(pool, &run_name).await,
         RadosCommand::Lspools | RadosCommand::Df => unreachable!("handled by the caller"),
     }
 }

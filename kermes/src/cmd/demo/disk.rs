@@ -4,8 +4,8 @@
 //! figures, a reader can tell whether the disk or Kermes is the limit.
 
 use super::BLOCK;
-use crate::cmd::rados::bench::{Pattern, Summary};
 use anyhow::{Context, anyhow};
+use bench::rados_bench::{Pattern, Summary};
 use hdrhistogram::Histogram;
 use runtime::device::Device;
 use std::fs::File;

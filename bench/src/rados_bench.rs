@@ -1,9 +1,10 @@
 //! `kermes rados bench`: whole objects, a fixed queue depth, latencies in a histogram.
 
-use super::super::connect::{Format, Pool, human_bytes, parse_bytes};
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use cli::connect::{Format, Pool, human_bytes, parse_bytes};
+use futures_util::future::LocalBoxFuture;
 use hdrhistogram::Histogram;
 use messenger::messages::Op;
 use std::cell::{Cell, RefCell};
@@ -127,7 +128,11 @@ pub async fn run(pool: &Pool, args: BenchArgs, format: Format) -> Result<()> {
 }
 
 /// Runs the load and, after writes that are not to be kept, removes the objects.
-pub async fn measure(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
+pub fn measure<'a>(pool: &'a Pool, args: &'a BenchArgs) -> LocalBoxFuture<'a, Result<Summary>> {
+    Box::pin(run_workers(pool, args))
+}
+
+async fn run_workers(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
     if args.threads == 0 || args.block_size == 0 || args.block_size > 128 << 20 {
         bail!("--threads must be at least 1, and --block-size from 1 byte to 128M");
     }
