@@ -20,9 +20,6 @@ use clap::{CommandFactory, Parser, Subcommand};
 use cli::{out, progress};
 use std::process::ExitCode;
 
-#[global_allocator]
-static ALLOCATOR: runtime::allocator::Allocator = runtime::allocator::Allocator;
-
 /// The release, and the commit that it was built from.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("KERMES_COMMIT"), ")");
 

@@ -181,9 +181,9 @@ impl Pool {
 
 /// Runs a client command to its end on a runtime of its own.
 pub fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let local = tokio::task::LocalSet::new();
-    runtime.block_on(local.run_until(work))
+    let mut result = None;
+    runtime::tokio_driver::block_on(Box::pin(async { result = Some(work.await) }))?;
+    result.expect("the work has ended")
 }
 
 /// Parses `4096`, `4K`, `4MiB`, `1G`: powers of 1024.

@@ -71,7 +71,7 @@ async fn advance<C: Cluster>(
     let copy = async |Change { offset, len, kind }| {
         let data =
             if kind == Kind::Discarded { Bytes::new() } else { source.read(offset, len).await? };
-        let is_zero = data.iter().all(|byte| *byte == 0);
+        let is_zero = types::is_zero(&data);
         progress(offset + len, state.size);
         if is_zero && before.is_none() || compares && data == target.read(offset, len).await? {
             return Ok(());

@@ -36,6 +36,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests that the device may have at once.
 const DEVICE_THREADS: usize = 8;
 
+/// Runs `work` and its local tasks on a new runtime. It is not generic, so that tokio's loop is compiled once, for speed.
+pub fn block_on(work: std::pin::Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    tokio::task::LocalSet::new().block_on(&runtime, work);
+    Ok(())
+}
+
 /// The store that performs [`Effect::Persist`].
 pub trait Persist: Send {
     /// Applies all changes or none. They are durable when this returns.

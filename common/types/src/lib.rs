@@ -25,6 +25,7 @@ pub mod text;
 pub mod time;
 pub mod units;
 mod xorshift;
+mod zeros;
 pub mod zone;
 
 pub use addr::{AddrKind, EntityAddr, EntityAddrVec};
@@ -37,3 +38,4 @@ pub use id::{
 pub use object::{HObject, ObjectLocator, SnapContext, SnapId};
 pub use time::{Instant, UTime};
 pub use xorshift::Xorshift;
+pub use zeros::is_zero;

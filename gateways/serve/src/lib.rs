@@ -19,15 +19,18 @@ pub use self::vhost::QUEUES_MAX as VHOST_QUEUES_MAX;
 use anyhow::{Context, Result, ensure};
 use client::LocalCluster;
 use rbd::io::Disk;
+use std::convert::Infallible;
 use std::fs::{Metadata, Permissions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use threads::Threads;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinHandle;
 
 /// Time after the loss of the image in which clients hear of their errors.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
@@ -73,8 +76,27 @@ pub enum Protocol {
 }
 
 /// Serves until SIGINT or SIGTERM, or until the image is lost, and closes the image. It runs in a `LocalSet`, beside
-/// [`LocalCluster::drive`]. `name` is what clients and messages call the image.
-pub async fn serve(
+/// [`spawn_driver`]. `name` is what clients and messages call the image.
+///
+/// The future is boxed, so that it is compiled in this crate, which is optimised for speed.
+pub fn serve<'a>(
+    name: &'a str,
+    disk: &'a Disk<LocalCluster>,
+    protocol: Protocol,
+    options: Options,
+) -> Pin<Box<dyn Future<Output = Result<()>> + 'a>> {
+    Box::pin(serve_and_close(name, disk, protocol, options))
+}
+
+/// Starts the task that drives a thread's client.
+pub fn spawn_driver(
+    cluster: &LocalCluster,
+    busy_poll: Duration,
+) -> JoinHandle<std::io::Result<Infallible>> {
+    tokio::task::spawn_local(cluster.clone().drive(busy_poll))
+}
+
+async fn serve_and_close(
     name: &str,
     disk: &Disk<LocalCluster>,
     protocol: Protocol,

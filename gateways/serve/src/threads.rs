@@ -136,7 +136,7 @@ impl Source {
     async fn open(&self) -> Result<Disk<LocalCluster>> {
         let cluster = (self.options.new_client)()?;
         self.address.inspect(|address| cluster.use_address(*address));
-        let mut driver = spawn_local(cluster.clone().drive(self.options.busy_poll));
+        let mut driver = crate::spawn_driver(&cluster, self.options.busy_poll);
         let open = async {
             cluster.request(Request::Connect).await?;
             let pool = Pool::new(cluster.clone(), self.pool.0, &self.pool.1);

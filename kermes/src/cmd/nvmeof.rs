@@ -56,6 +56,7 @@ pub fn run(args: &NvmeofArgs) -> anyhow::Result<i32> {
     let micros = |count: u32| Duration::from_micros(count.into());
     let log = if args.connect.verbose { daemon::Verbosity::Debug } else { args.log };
     nvmeof_daemon::run(nvmeof_daemon::Options {
+        driver: cores::run_gateway,
         name,
         version: crate::VERSION.to_owned(),
         client_options: args.connect.local_options()?,

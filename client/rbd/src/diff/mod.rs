@@ -243,7 +243,7 @@ impl<C: Cluster> Diff<'_, C> {
                 return Ok((change, None));
             }
             let data = disk.read(change.offset, change.len).await?;
-            Ok((change, data.iter().any(|byte| *byte != 0).then_some(data)))
+            Ok((change, (!types::is_zero(&data)).then_some(data)))
         };
         let reads = pieces.try_flatten().map_err(IoError::from).map_ok(read);
         let mut reads = pin!(reads.try_buffered(READS));

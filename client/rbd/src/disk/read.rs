@@ -184,7 +184,7 @@ pub(super) async fn read_for_copy_up<C: Cluster>(
     let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
     for (run, part) in runs.iter().zip(try_join_all(runs.iter().map(read)).await?) {
         let blocks = (run.at..).step_by(SPARSE_BYTES).zip(part.chunks(SPARSE_BYTES));
-        for (at, block) in blocks.filter(|(_, block)| block.iter().any(|byte| *byte != 0)) {
+        for (at, block) in blocks.filter(|(_, block)| !types::is_zero(block)) {
             let last = extents.last_key_value().filter(|(start, len)| *start + *len == at);
             *extents.entry(last.map_or(at, |(start, _)| *start)).or_insert(0u64) +=
                 block.len() as u64;

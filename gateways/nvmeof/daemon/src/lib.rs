@@ -6,7 +6,6 @@
 //! control.rs    sends beacons to the monitors, and passes their orders to the parts below
 //! cores.rs      configures the cores and collects their reports
 //! listeners.rs  accepts connections, and hands them to the cores in turn
-//! rdma.rs       runs on each core, and performs the work of NVMe/RDMA
 //! watches.rs    watches the served images, so that they cannot be removed and hosts learn of a new size
 //! probe.rs      finds out whether any OSD responds
 //! tasks.rs      checks, prepares, grows and releases images for the monitors
@@ -18,7 +17,6 @@ mod cores;
 mod full_try;
 mod listeners;
 mod probe;
-mod rdma;
 mod tasks;
 mod watches;
 
@@ -40,6 +38,9 @@ use types::node::LogLevel;
 /// How long the threads may take to close their images when the process ends.
 const STOP_LIMIT: Duration = Duration::from_secs(3);
 
+/// The event loop of a core. The program supplies it, because this crate is not optimised.
+pub type Driver = fn(Gateway, Option<Ring>, Resources<Hop>, &Handout) -> std::io::Result<i32>;
+
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The gateway's name in listeners.
@@ -57,6 +58,7 @@ pub struct Options {
     /// The port at which each address of a listener also serves discovery.
     pub discovery_port: Option<u16>,
     pub log_level: LogLevel,
+    pub driver: Driver,
 }
 
 /// Serves until a signal arrives or one of the threads ends, and returns the exit code.
@@ -152,9 +154,6 @@ fn run_core(
         cpu_latency: None,
         log: logger(format!("nvmeof.{}/{}", options.name, core.0), options.log_level),
     };
-    let result = match ring {
-        Some(ring) => ring.run_with(node, rdma::Rdma::new(core, handout)?, resources),
-        None => runtime::tokio_driver::run_core(node, resources),
-    };
+    let result = (options.driver)(node, ring, resources, handout);
     result.with_context(|| format!("core {} cannot continue", core.0))
 }

@@ -152,10 +152,9 @@ pub fn run_cores(
             node.describe_host(metadata);
             node.use_defaults(&defaults);
             let result = match (ring, reactor) {
-                (Some(ring), _) => ring.run(node, resources),
                 #[cfg(feature = "glommio")]
-                (None, Reactor::Glommio) => runtime::glommio_driver::run(node, resources),
-                (None, _) => runtime::tokio_driver::run_core(node, resources),
+                (None, Reactor::Glommio) => cores::run_osd_on_glommio(node, resources),
+                (ring, _) => cores::run_osd(node, ring, resources),
             };
             if let Err(e) = &result {
                 runtime::reportln!("{name} cannot continue: {e}");

@@ -4,7 +4,7 @@ mod format;
 
 use super::Session;
 use super::names::{Name, usage};
-use super::transfer::{CHUNK, Window, is_zero};
+use super::transfer::{CHUNK, Window};
 use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use rbd::{Error, ImageRef, OpenError, resize, snapshot};
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::ops::Range;
+use types::is_zero;
 
 /// Write an image's changes since a snapshot, or all its data, to a file for import-diff
 #[derive(Debug, Args)]

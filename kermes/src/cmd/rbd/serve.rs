@@ -98,7 +98,7 @@ pub async fn serve(connect: &ConnectArgs, place: Place, args: ServeArgs) -> Resu
     };
     let cluster = new_client()?;
     let busy_poll = Duration::from_micros(args.busy_poll_us.into());
-    let driver = tokio::task::spawn_local(cluster.clone().drive(busy_poll));
+    let driver = rbd_serve::spawn_driver(&cluster, busy_poll);
     let served = async {
         let disk = open(&cluster, place, &args).await?;
         let protocol = match (args.at.nbd, args.at.vhost_user_blk, args.queues) {

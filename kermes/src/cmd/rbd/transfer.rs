@@ -15,16 +15,13 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use tokio::task::{JoinHandle, spawn_local};
+use types::is_zero;
 
 /// Bytes per request, and requests under way.
 pub const CHUNK: u64 = 4 << 20;
 const WINDOW: usize = 8;
 /// Bytes of an image whose size is still unknown. It doubles when it is full.
 const FIRST_SIZE: u64 = 64 << 20;
-
-pub fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
-}
 
 /// The bytes of a disk in order, with several reads under way.
 struct Source {
