@@ -46,6 +46,7 @@ fn parse(text: &str) -> Parsed {
 
 #[test]
 fn a_sweep_writes_one_report_with_every_run() {
+    runtime::skip_without_io_uring!();
     let server = Running::start("crc", 1);
     let path = std::env::temp_dir().join(format!("kermes-sweep-{}.html", std::process::id()));
     let client = |more: &str| {
@@ -70,6 +71,7 @@ fn a_sweep_writes_one_report_with_every_run() {
 
 #[test]
 fn messages_are_answered_in_each_mode_and_counted_on_both_sides() {
+    runtime::skip_without_io_uring!();
     for mode in ["crc", "secure", "bare", "summed"] {
         let server = Running::start(mode, 1);
         for more in ["--depth 1", "--depth 8 --connections 3 --bs 64k", "--bs 0 --rate 500"] {
@@ -95,6 +97,7 @@ fn messages_are_answered_in_each_mode_and_counted_on_both_sides() {
 
 #[test]
 fn data_come_back_as_they_were_sent() {
+    runtime::skip_without_io_uring!();
     for mode in ["crc", "secure"] {
         let server = Running::start(mode, 1);
         for more in ["--bs 1k --depth 4", "--bs 100k --depth 3 --connections 2"] {
@@ -108,6 +111,7 @@ fn data_come_back_as_they_were_sent() {
 
 #[test]
 fn without_a_device_everything_goes_over_tcp() {
+    runtime::skip_without_io_uring!();
     let server = Running::start("crc", 1);
     let more = "--transport rdma --rdma-device none-such --bs 20k";
     for way in ["cm", "tcp"] {
@@ -118,6 +122,7 @@ fn without_a_device_everything_goes_over_tcp() {
 
 #[test]
 fn every_reactor_answers() {
+    runtime::skip_without_io_uring!();
     for reactor in Reactor::value_variants() {
         let name = reactor.to_possible_value().unwrap();
         let server = Running::start(&format!("crc --reactor {}", name.get_name()), 1);
@@ -128,6 +133,7 @@ fn every_reactor_answers() {
 
 #[test]
 fn cores_share_connections_and_one_way_is_counted_by_the_server() {
+    runtime::skip_without_io_uring!();
     let server = Running::start("crc", 2);
     let (_, outcome) = server.run("--cores 2 --connections 4 --depth 4").unwrap();
     assert!(
@@ -141,6 +147,7 @@ fn cores_share_connections_and_one_way_is_counted_by_the_server() {
 
 #[test]
 fn what_cannot_be_is_said() {
+    runtime::skip_without_io_uring!();
     let said = |result: anyhow::Result<(ClientArgs, Outcome)>| format!("{:#}", result.unwrap_err());
     let server = Running::start("secure", 1);
     let why = said(server.run("--mode crc"));

@@ -354,6 +354,7 @@ mod tests {
 
     #[test]
     fn each_workload_does_what_it_says() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("workloads");
         let written = file.run("--mkfs --shards 2 --workload randwrite --depth 4").unwrap();
         assert!(written.measured.writes > 0 && written.measured.reads == 0, "{written:?}");
@@ -380,6 +381,7 @@ mod tests {
 
     #[test]
     fn a_store_is_filled_and_preconditioned_before_the_measurement() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("aged");
         let load = "--workload randread --depth 4 --verify";
         let new = file.run(&format!("--mkfs --fill 80 {load}")).unwrap();
@@ -394,6 +396,7 @@ mod tests {
 
     #[test]
     fn intervals_add_up_to_the_run_and_are_drawn() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("intervals");
         let outcome =
             file.run("--mkfs --workload randwrite --size 16M --seconds 3 --interval 1").unwrap();
@@ -426,6 +429,7 @@ mod tests {
 
     #[test]
     fn what_is_not_read_as_written_is_said() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("verify");
         file.run("--mkfs --workload seqwrite --size 4M").unwrap();
         let o = engine::object_name(0);
@@ -438,6 +442,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_refused_in_one_sentence() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("mistakes");
         let refused = |more: &str, why: &str| {
             let text = format!("{:#}", file.run(more).unwrap_err());
@@ -456,6 +461,7 @@ mod tests {
 
     #[test]
     fn somebodys_placement_groups_are_left_alone() {
+        runtime::skip_without_io_uring!();
         let file = Scratch::new("foreign");
         file.run("--mkfs --workload seqwrite --size 4M").unwrap();
         let pg = types::PgId { pool: types::PoolId(3), seed: 1 };

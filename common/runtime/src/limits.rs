@@ -225,6 +225,7 @@ mod tests {
 
     #[test]
     fn a_core_without_descriptors_waits() {
+        crate::skip_without_io_uring!();
         with_few("limits::tests::a_core_without_descriptors_waits", crate::uring::run);
     }
 
@@ -236,6 +237,7 @@ mod tests {
     #[cfg(feature = "glommio")]
     #[test]
     fn so_it_does_on_glommio() {
+        crate::skip_without_io_uring!();
         with_few("limits::tests::so_it_does_on_glommio", crate::glommio_driver::run);
     }
 }

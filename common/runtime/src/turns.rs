@@ -135,6 +135,7 @@ mod tests {
 
     #[test]
     fn every_driver_reports_cpu_time() {
+        crate::skip_without_io_uring!();
         assert_eq!(uring::run(Worker::default(), resources()).unwrap(), 1);
         #[cfg(feature = "glommio")]
         assert_eq!(crate::glommio_driver::run(Worker::default(), resources()).unwrap(), 1);

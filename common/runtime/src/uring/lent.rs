@@ -144,6 +144,7 @@ mod tests {
 
     #[test]
     fn the_ring_begins_on_a_large_page_too() {
+        crate::skip_without_io_uring!();
         // One allocation may be aligned by chance.
         for _ in 0..4 {
             let lent = Lent::in_page(&IoUring::new(8).unwrap(), 64 << 10).unwrap();
@@ -153,6 +154,7 @@ mod tests {
 
     #[test]
     fn a_buffer_is_offered_again_once_nobody_holds_a_part_of_it() {
+        crate::skip_without_io_uring!();
         let mut lent = Lent::new(&IoUring::new(8).unwrap()).unwrap();
         lent.fill_up();
         let at = |lent: &Lent| lent.offered[0].as_ref().map(|buf| buf.as_ptr());

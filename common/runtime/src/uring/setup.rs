@@ -116,6 +116,20 @@ impl Refused {
     }
 }
 
+/// Ends a test early where this machine has no usable io_uring, and says so past the capture of the test's output.
+#[macro_export]
+macro_rules! skip_without_io_uring {
+    () => {
+        if let Err(why) = $crate::uring::Ring::open() {
+            assert!(!matches!(why, $crate::uring::Refused::Other(_)), "{why}");
+            let line =
+                format!("SKIPPED {}: {why}\n", std::thread::current().name().unwrap_or("a test"));
+            let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+            return;
+        }
+    };
+}
+
 impl Ring {
     /// Opens a ring of the usual size, or a small one if too little memory may be locked.
     pub fn open() -> Result<Self, Refused> {

@@ -84,12 +84,14 @@ impl Node for Counter {
 
 #[test]
 fn a_core_does_disk_network_timers_and_hops() {
+    crate::skip_without_io_uring!();
     drive("uring", run, run);
 }
 
 /// A device that has no polled queues refuses the first read, which must then complete by interrupt.
 #[test]
 fn so_does_a_core_that_polls() {
+    crate::skip_without_io_uring!();
     fn run_polling<N: Node>(node: N, resources: Resources<N::Hop>) -> io::Result<i32> {
         let time = Duration::from_micros(200);
         Ring::open()?
@@ -102,6 +104,7 @@ fn so_does_a_core_that_polls() {
 #[cfg(feature = "glommio")]
 #[test]
 fn so_does_a_core_on_glommio() {
+    crate::skip_without_io_uring!();
     use crate::glommio_driver::run;
     drive("glommio", run, run);
 }
@@ -186,6 +189,7 @@ impl Node for Deaf {
 
 #[test]
 fn a_close_is_reported_before_the_bytes_that_precede_it() {
+    crate::skip_without_io_uring!();
     for run in [run as Run<Deaf>, crate::tokio_driver::run_core] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         TcpStream::connect(listener.local_addr().unwrap()).unwrap().write_all(b"unread").unwrap();
@@ -233,12 +237,14 @@ impl Node for Discarder {
 
 #[test]
 fn a_discarded_range_of_a_file_is_a_hole() {
+    crate::skip_without_io_uring!();
     discard_one_block("discard", run);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn so_it_is_on_glommio() {
+    crate::skip_without_io_uring!();
     discard_one_block("glommio-discard", crate::glommio_driver::run);
 }
 
@@ -256,6 +262,7 @@ fn discard_one_block(name: &str, run: Run<Discarder>) {
 
 #[test]
 fn a_write_or_flush_that_the_kernel_hands_back_is_submitted_again() {
+    crate::skip_without_io_uring!();
     let path = std::env::temp_dir().join(format!("kermes-again-{}", std::process::id()));
     std::fs::write(&path, vec![0; BLOCK_SIZE]).unwrap();
     let (resources, hang_ups) = (with_device(Device::open(&path).unwrap()), HangUps::new(false));
@@ -394,6 +401,7 @@ impl Node for Joiner {
 
 #[test]
 fn what_a_node_joins_is_written_from_registered_memory() {
+    crate::skip_without_io_uring!();
     let path = std::env::temp_dir().join(format!("kermes-joined-{}", std::process::id()));
     std::fs::write(&path, vec![0; 8 * BLOCK_SIZE]).unwrap();
     let device = Device::open(&path).unwrap();
@@ -441,12 +449,14 @@ impl Node for Talker {
 
 #[test]
 fn what_a_turn_sends_leaves_together() {
+    crate::skip_without_io_uring!();
     send_thrice(run);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn so_it_does_on_glommio() {
+    crate::skip_without_io_uring!();
     send_thrice(crate::glommio_driver::run);
 }
 
@@ -476,6 +486,7 @@ fn send_thrice(run: Run<Talker>) {
 /// A close does not cut off a send in flight.
 #[test]
 fn a_connection_that_sends_is_not_drained() {
+    crate::skip_without_io_uring!();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let _peers = [(); 2].map(|()| TcpStream::connect(listener.local_addr().unwrap()).unwrap());
     let resources = Resources {
@@ -527,12 +538,14 @@ impl Node for Echo {
 /// order, whether they come in buffers that are copied out, given away, or missing.
 #[test]
 fn connections_without_a_buffer_share_the_drivers() {
+    crate::skip_without_io_uring!();
     echo_on(run);
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn so_do_they_on_glommio() {
+    crate::skip_without_io_uring!();
     echo_on(crate::glommio_driver::run);
 }
 
@@ -605,6 +618,7 @@ impl Node for Doorman {
 
 #[test]
 fn connections_to_a_shared_socket_come_to_all_cores() {
+    crate::skip_without_io_uring!();
     share_a_socket(12, run);
 }
 
@@ -612,6 +626,7 @@ fn connections_to_a_shared_socket_come_to_all_cores() {
 #[cfg(feature = "glommio")]
 #[test]
 fn so_they_do_on_glommio() {
+    crate::skip_without_io_uring!();
     share_a_socket(10_000, crate::glommio_driver::run);
 }
 

@@ -56,6 +56,7 @@ mod tests {
 
     #[test]
     fn a_sleep_ends_with_all_completions_that_are_ready() {
+        crate::skip_without_io_uring!();
         let mut uring = Ring::open().unwrap().uring;
         uring.submitter().register_enable_rings().unwrap();
         // The sleeper can overtake the thread that wakes it, so one complete batch is enough.
