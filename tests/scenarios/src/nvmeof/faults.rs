@@ -121,11 +121,15 @@ pub fn lost_cluster(cluster: &Cluster) -> anyhow::Result<()> {
     const PATHS_LOG: u8 = 0x0c;
     const OPTIMIZED: u8 = 1;
     const INACCESSIBLE: u8 = 3;
-    let path = connect(1)?;
-    let expect = |wanted_state: u8, wanted_status: Status| {
+    let mut path = connect(1)?;
+    let mut expect = |wanted_state: u8, wanted_status: Status| {
         path.await_event(PATH_EVENTS)?.wait()?;
         let state = path.log(PATHS_LOG)?[32];
         ensure!(state == wanted_state, "the path's state is {state} instead of {wanted_state}");
+        // A core that learns of the loss closes the queues that have a command in flight, and their host reconnects.
+        if state == INACCESSIBLE && path.start(IO, REPLICATED.read(0, 4096)).status().is_err() {
+            path = connect(1)?;
+        }
         let read = || path.start(IO, REPLICATED.read(0, 4096)).status();
         let (begin, mut status) = (std::time::Instant::now(), read()?);
         // The core of the I/O queue may learn of the change after that of the admin queue. Hosts retry this status.
