@@ -191,14 +191,23 @@ impl Executed {
         children.iter().map(|records| Self::of(batches_of(records).collect())).collect()
     }
 
-    /// The requests of two PGs that are merged, interleaved by age.
+    /// The requests of two PGs that are merged, interleaved by age. Each client keeps one horizon, because a split has
+    /// given it to both.
     pub fn merged(mut both: [Self; 2]) -> Self {
-        let mut batches = VecDeque::new();
+        let (mut batches, mut horizons) = (VecDeque::new(), Vec::new());
         while both.iter().any(|one| !one.batches.is_empty()) {
-            let newest = both.iter_mut().filter_map(|one| one.batches.pop_back());
-            newest.for_each(|batch| batches.push_front(batch));
+            for batch in both.iter_mut().filter_map(|one| one.batches.pop_back()) {
+                if batch.requests() == batch.len() {
+                    batches.push_front(batch);
+                    continue;
+                }
+                let mut records = batch.records();
+                horizons.splice(..0, records.extract_if(.., |record| record.is_horizon()));
+                batches_of(&records).rev().for_each(|batch| batches.push_front(batch));
+            }
         }
-        Self::of(batches)
+        let horizons = condense(horizons, std::iter::empty());
+        Self::of(batches_of(&horizons).chain(batches).collect())
     }
 }
 

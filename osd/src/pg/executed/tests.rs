@@ -150,3 +150,20 @@ fn a_record_has_the_whole_reply_or_an_error() {
     let message = copy.executed.to_message(true);
     assert!((1..message.len()).all(|len| Executed::from_message(&message[..len]).is_err()));
 }
+
+#[test]
+fn splits_and_merges_do_not_multiply_the_horizons() {
+    let record = |client, tid| Record::of(&entry(reqid(client, tid), tid, 0, b""));
+    let horizon = |client, tid| record(client, tid).horizon_with(&record(client, tid));
+    let of = |records: &[Record]| Executed::of(batches_of(records).collect());
+    let mut pg = of(&[horizon(1, 5), horizon(2, 5), record(1, 6), record(1, 7)]);
+    for _ in 0..8 {
+        let odd = pg.split(1, |hash| (hash % 2 == 1).then_some(0)).remove(0);
+        pg = Executed::merged([pg, odd]);
+    }
+    let pg = Executed::merged([pg, of(&[horizon(2, 9)])]);
+    assert_eq!(pg.batches.iter().map(Batch::len).sum::<usize>(), 4);
+    assert!(has(&pg, 1, 6) && has(&pg, 1, 7));
+    assert_eq!(find(&pg, 1, 5), Earlier::Forgotten(horizon(1, 5)));
+    assert_eq!(find(&pg, 2, 9), Earlier::Forgotten(horizon(2, 9).horizon_with(&horizon(2, 5))));
+}
