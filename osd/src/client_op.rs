@@ -245,6 +245,11 @@ impl ClientOp {
         }
     }
 
+    /// Whether an OSD reads the source of a copy with it. That OSD repeats it until it has a reply.
+    pub fn is_fetch(&self) -> bool {
+        self.request.caller.name.kind == types::EntityKind::Osd as u8 && !self.is_write()
+    }
+
     /// An internal request that holds an object while its wrong copies are replaced.
     pub fn to_repair(pg: PgId, object: HObject, now: Instant) -> Self {
         Self { damage: Damage::Wrong, ..Self::own(pg, object, now) }

@@ -36,7 +36,7 @@ use messenger::messages::peer::{Body, PeerMessage};
 pub use objects::{OBJECTS_AT_HAND, objects_in};
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::StoreConfig;
-pub use slot::PgSlot;
+pub use slot::{Blocked, PgSlot};
 use std::collections::{BTreeMap, BTreeSet};
 pub use store::{LocalStore, ReadResult, Refusal, add_meta_ops};
 use task::{Answer, Io};

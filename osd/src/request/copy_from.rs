@@ -5,11 +5,11 @@
 //! it, because a client relies on the order of its own requests.
 
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, Context, Next, Out, PgContext, Queue};
+use crate::context::{Action, Blocked, Context, Next, Out, PgContext, Queue};
 use crate::ops::WRITE_DATA_BYTES_MAX;
 use crate::ops::copy::{Copied, CopyFetch, CopySource};
+use crate::pg::Pg;
 use messenger::messages::OsdOpReply;
-use std::collections::VecDeque;
 use std::time::Duration;
 use types::bound::Bound;
 use types::{Instant, PgId};
@@ -33,8 +33,10 @@ struct Copying {
     progress_at: Instant,
     /// A fetch has had a reply.
     has_data: bool,
+    /// A fetch has timed out since the last reply.
+    is_silent: bool,
     /// The same client's operations on the object that came later.
-    behind: VecDeque<Box<ClientOp>>,
+    behind: Blocked,
 }
 
 /// The copy-from operations of one shard.
@@ -65,20 +67,22 @@ impl Copies {
             sent_at: cx.now.mono,
             progress_at: cx.now.mono,
             has_data: false,
-            behind,
+            is_silent: false,
+            behind: Blocked::of(behind),
         });
         self.send_copies(cx);
     }
 
     /// Keeps `op` if it follows a copy of the same client onto the same object.
-    pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    pub fn pass(&mut self, pg: &mut Pg, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
         let same = |c: &&mut Copying| {
             (c.op.pg, c.op.hash) == (op.pg, op.hash)
                 && c.op.request.caller.name == op.request.caller.name
         };
         match self.copies.iter_mut().find(same) {
             Some(copying) => {
-                copying.behind.push_back(op);
+                super::note_waiting(pg, &op);
+                copying.behind.push(op);
                 None
             }
             None => Some(op),
@@ -115,7 +119,7 @@ impl Copies {
         };
         let copying = &mut self.copies[index];
         (copying.request, copying.progress_at) = (None, cx.now.mono);
-        copying.has_data = true;
+        (copying.has_data, copying.is_silent) = (true, false);
         let copied = match reply {
             Ok(reply) => {
                 let output = reply.outcomes.into_iter().next_back().map(|o| o.output.into_bytes());
@@ -128,9 +132,10 @@ impl Copies {
             Err(errno) => Some(Copied::Failed(errno)),
         };
         let Some(copied) = copied else { return self.send_copies(cx) };
-        let Copying { mut op, op_index, behind, .. } = self.copies.remove(index);
+        let Copying { mut op, op_index, mut behind, .. } = self.copies.remove(index);
         op.copied.insert(op_index, copied);
-        std::iter::once(op).chain(behind).for_each(|op| cx.pass_on(op, Next::Admit));
+        cx.drop_all(behind.take_shed());
+        std::iter::once(op).chain(behind.take()).for_each(|op| cx.pass_on(op, Next::Admit));
         cx.defer(Action::Resume(Queue::Copies));
     }
 
@@ -151,7 +156,8 @@ impl Copies {
         let silent: Vec<Copying> = self.copies.extract_if(.., is_silent).collect();
         self.copies.extend(silent);
         for (index, copying) in self.copies.iter_mut().enumerate() {
-            copying.request.take_if(|_| now >= copying.sent_at + RESEND);
+            copying.is_silent |=
+                copying.request.take_if(|_| now >= copying.sent_at + RESEND).is_some();
             // The timeout of a copy runs only while it is active.
             if COPIES_MAX.is_reached_by(index) {
                 copying.progress_at = now;
@@ -160,18 +166,31 @@ impl Copies {
         self.send_copies(cx);
     }
 
+    /// The requests that may be shed. Those behind a copy that advances may not, because the reset would restart it each time.
+    pub fn behind_silent(&mut self) -> impl Iterator<Item = &mut Blocked> {
+        self.copies.iter_mut().filter(|c| c.is_silent).map(|c| &mut c.behind)
+    }
+
     /// Forgets the copies of a PG, and returns the origins of their requests.
     pub fn forget(&mut self, pg: PgId) -> Vec<Origin> {
         self.copies.extract_if(.., |copying| copying.op.pg == pg).flat_map(origins_of).collect()
     }
 
     /// The operations, and the requests that wait behind them.
-    pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
-        self.copies.iter().flat_map(|copying| std::iter::once(&copying.op).chain(&copying.behind))
+    pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
+        self.copies
+            .iter()
+            .flat_map(|copying| std::iter::once(&*copying.op).chain(copying.behind.iter()))
     }
 }
 
-fn origins_of(copying: Copying) -> Vec<Origin> {
+/// Whether `op` is a fetch that its sender has replaced with another by now.
+pub fn is_repeated(op: &ClientOp, now: Instant) -> bool {
+    op.is_fetch() && now >= op.track.stamps.received() + RESEND
+}
+
+fn origins_of(mut copying: Copying) -> Vec<Origin> {
+    let shed = copying.behind.take_shed();
     let behind = copying.behind.iter().map(|op| op.origin);
-    std::iter::once(copying.op.origin).chain(behind).collect()
+    std::iter::once(copying.op.origin).chain(behind).chain(shed).collect()
 }

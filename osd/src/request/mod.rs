@@ -83,7 +83,7 @@ impl Requests {
         if !cx.view.map.pg_holds(op.pg, op.hash) {
             return cx.out.push(Out::Dropped { origin: op.origin });
         }
-        if let Some(op) = self.copies.pass(op)
+        if let Some(op) = self.copies.pass(cx.pg, op)
             && let Some(op) = cx.pg.queues().admit(op.hash, op.is_write(), op)
         {
             self.start(cx, backend, op);
@@ -321,11 +321,13 @@ impl Requests {
     }
 
     /// Sheds the blocked requests that would keep their clients from other PGs.
-    fn shed_blocked(cx: &mut Context<'_>) {
+    fn shed_blocked(&mut self, cx: &mut Context<'_>) {
         let mut allowance = BLOCKED_BYTES_MAX.get() / usize::from(cx.store.shards);
         let due =
             cx.pgs.values_mut().filter(|pg| cx.now.mono >= pg.interval_began() + PEERING_PATIENCE);
-        for blocked in due.map(|pg| pg.blocked_mut()) {
+        for blocked in due.map(|pg| pg.blocked_mut()).chain(self.copies.behind_silent()) {
+            let repeated = blocked.drop_abandoned(|op| copy_from::is_repeated(op, cx.now.mono));
+            cx.out.extend(repeated.into_iter().map(|origin| Out::Dropped { origin }));
             for origin in blocked.shed(&mut allowance) {
                 BLOCKED_BYTES_MAX.note_reached();
                 cx.out.push(Out::Dropped { origin });
@@ -393,17 +395,17 @@ impl Requests {
     /// Sheds blocked requests, and runs the writes that waited for free space and have it now.
     pub fn end_of_turn(&mut self, cx: &mut Context<'_>) {
         if std::mem::take(&mut self.has_blocked) {
-            Self::shed_blocked(cx);
+            self.shed_blocked(cx);
         }
         self.admission.run_waiting(cx, &self.writes);
     }
 
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
-        Self::shed_blocked(cx);
         for (op, _) in self.waiting() {
             cx.with_pg(op.pg, |cx| note_waiting(cx.pg, op));
         }
         self.copies.on_tick(cx);
+        self.shed_blocked(cx);
         self.admission.on_tick(cx.now.mono);
     }
 
@@ -427,7 +429,7 @@ impl Requests {
     pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
         (self.store_busy.iter().map(|op| (&**op, "waiting for the store's queue")))
             .chain(self.admission.ops().map(|op| (&**op, "waiting for free space")))
-            .chain(self.copies.ops().map(|op| (&**op, "waiting for the source of a copy")))
+            .chain(self.copies.ops().map(|op| (op, "waiting for the source of a copy")))
     }
 }
 

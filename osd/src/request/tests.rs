@@ -1,6 +1,7 @@
 //! The request path, on a shard with a real store whose device completes when the test allows it.
 
 use crate::context::Next;
+use crate::observe::Stage;
 use crate::ops::{self, errno};
 use crate::shard::tests::{NOW, PG, PRIMARY, SENDER, World};
 use bytes::Bytes;
@@ -396,4 +397,42 @@ fn copies_from_silent_sources_let_others_go_first() {
     w.fetches.clear();
     tick_after(&mut w, 5);
     assert_eq!(w.fetches[0].1.name, "healthy");
+}
+
+#[test]
+fn fetches_for_an_inactive_pg_do_not_pile_up_or_reset_a_peer() {
+    for conn in [crate::client_op::INTERNAL, types::node::ConnId(1)] {
+        let mut w = World::with_acting(&[0, 1]);
+        for (tid, second, promise) in [(1, 0, 0), (2, 5, 0), (3, 0, 64 << 20)] {
+            let mut fetch = w.request(0, tid, "x", vec![Op::stat()]);
+            fetch.request.caller.name = types::EntityName::osd(PRIMARY);
+            fetch.track.stamps.mark_again(Stage::Received, NOW.mono + Duration::from_secs(second));
+            (fetch.origin.conn, fetch.origin.promise) = (conn, promise);
+            w.submit(fetch);
+        }
+        tick_after(&mut w, 1);
+        tick_after(&mut w, 6);
+        activate(&mut w);
+        assert_eq!((w.results(), w.dropped.len(), w.resets), (vec![(2, errno::ENOENT)], 2, 0));
+    }
+}
+
+#[test]
+fn requests_behind_a_copy_return_their_budget_only_if_its_source_is_silent() {
+    let mut w = World::new();
+    w.sender = Some(SENDER);
+    w.copy(1, "silent", "x");
+    for (tid, promise) in [(2, 64 << 20), (3, 0)] {
+        let mut op = w.request(7, tid, "x", vec![append("a")]);
+        op.origin.promise = promise;
+        w.submit(op);
+    }
+    tick_after(&mut w, 4);
+    assert!(w.dropped.is_empty());
+    tick_after(&mut w, 5);
+    assert_eq!((&w.dropped[..], w.resets), (&[2][..], 0));
+    let request = w.fetches.back().unwrap().0;
+    w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(errno::ENOENT)));
+    assert!(w.resets > 0);
+    assert!(w.shard.shared.pgs[&PG].log().is_empty(), "the third must not overtake the second");
 }

@@ -1,4 +1,4 @@
-//! The requests that wait for their PG to become active, or for an unfound object.
+//! The requests that wait for their PG to become active, for an unfound object, or behind a copy.
 //!
 //! That may take hours, and each request holds a part of its connection's budgets, which the client's other PGs need.
 //! So requests beyond an allowance are *shed*: they are dropped at once, and their connection is reset when the wait
@@ -19,6 +19,10 @@ pub struct Blocked {
 }
 
 impl Blocked {
+    pub fn of(ops: VecDeque<Box<ClientOp>>) -> Self {
+        Self { ops, ..Self::default() }
+    }
+
     pub fn push(&mut self, op: Box<ClientOp>) {
         self.ops.push_back(op);
     }
@@ -42,13 +46,23 @@ impl Blocked {
             let Origin { core, conn, sender, charge, promise, .. } = op.origin;
             let bytes = if conn == INTERNAL { 0 } else { REQUEST_BYTES_MIN.max(charge + promise) };
             let Some(left) = allowance.checked_sub(bytes) else {
-                self.shed.insert((core, conn), Origin { sender, ..Origin::new(core, conn, 0) });
+                // The connection of a fetch also carries the writes of other PGs.
+                if !op.is_fetch() {
+                    self.shed.insert((core, conn), Origin { sender, ..Origin::new(core, conn, 0) });
+                }
                 dropped.push(op.origin);
                 return false;
             };
             *allowance = left;
             true
         });
+        dropped
+    }
+
+    /// Drops the requests that no sender waits for, and returns their origins.
+    pub fn drop_abandoned(&mut self, is_abandoned: impl Fn(&ClientOp) -> bool) -> Vec<Origin> {
+        let dropped = self.iter().filter(|op| is_abandoned(op)).map(|op| op.origin).collect();
+        self.ops.retain(|op| !is_abandoned(op));
         dropped
     }
 

@@ -16,7 +16,7 @@ use crate::pg::queue::ObjectQueues;
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
-use blocked::Blocked;
+pub use blocked::Blocked;
 use bytes::Bytes;
 use maps::pool::split_bits;
 use maps::snaps::SnapSet;
