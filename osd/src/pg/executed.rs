@@ -30,6 +30,9 @@ const LAST_TIDS: u64 = 1024;
 /// The clients of which a PG knows that it has forgotten requests.
 const HORIZONS_MAX: usize = 2048;
 
+/// The store needs this many times their size to write batches: for its journal, its pages, and the ends of segments.
+const REWRITE_FACTOR: u64 = 3;
+
 const BATCH_RECORDS_MAX: usize = 128;
 /// A batch with fewer records is rewritten with the next ones.
 const BATCH_RECORDS_MIN: usize = 8;
@@ -171,6 +174,28 @@ impl Executed {
             self.batches.push_front(batch);
             meta.push(self.store(0));
         }
+    }
+
+    /// Drops all outputs if a store with `available_bytes` may be unable to write the records again, and returns whether
+    /// there were any. That transaction would block the deletes behind it. Records without outputs fit in the store's reserve.
+    pub fn shrink_for(&mut self, available_bytes: u64) -> bool {
+        let bytes: usize = self.batches.iter().map(|batch| batch.bytes().len()).sum();
+        if REWRITE_FACTOR * bytes as u64 <= available_bytes {
+            return false;
+        }
+        let mut has_dropped = false;
+        for batch in &mut self.batches {
+            let mut records = batch.records();
+            let has_output =
+                |r: &&mut Record| !r.outcomes.is_empty() && r.result != Mark::Undone as i32;
+            for record in records.iter_mut().filter(has_output) {
+                record.result = types::errno::EIO;
+                record.outcomes.clear();
+                has_dropped = true;
+            }
+            *batch = Batch::new(&records);
+        }
+        has_dropped
     }
 
     /// Splits off the requests of `count` new PGs. `child_of` returns the index of the one that has a placement hash.

@@ -8,7 +8,7 @@ use crate::map::View;
 use crate::pg::scrub_record::Record;
 use crate::pg::{Child, MapView, Pg, meta_object};
 use crate::request::Watchers;
-use maps::pool::{parent_seed, split_bits};
+use maps::pool::{child_seeds, parent_seed, split_bits};
 use seastore::TxnOp;
 use types::PgId;
 use types::shard::shard_of;
@@ -58,6 +58,10 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
     let Some(pool) = cx.view.map.pools.get(&id.pool) else { return Vec::new() };
     let Some(slot) = cx.pgs.get_mut(&id) else { return Vec::new() };
     let pg_num = pool.pg_num;
+    let before = slot.mapping().pg_num;
+    if before < pg_num && child_seeds(id.seed, before, pg_num).next().is_some() {
+        shrink_executed(slot, cx.store.device_usage().available, cx.out);
+    }
     let (children, meta) = slot.split(cx.view.map.epoch, pg_num);
     if children.is_empty() {
         return Vec::new();
@@ -92,7 +96,7 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
 }
 
 /// Merges `sources` into the PG `id`.
-pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: Vec<PgSlot>) {
+pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, mut sources: Vec<PgSlot>) {
     let (epoch, pool) = (cx.view.map.epoch, &cx.view.map.pools[&id.pool]);
     let empty = || PgSlot::new(sources[0].empty_target(id), Record::new(cx.now.wall), cx.now.wall);
     let slot = cx.pgs.entry(id).or_insert_with(empty);
@@ -107,6 +111,9 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: V
     if epoch < slot.since() {
         return cx.store.submit_all(ops);
     }
+    for half in sources.iter_mut().chain([&mut *slot]) {
+        shrink_executed(half, cx.store.device_usage().available / 2, cx.out);
+    }
     let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
     add_meta_ops(slot.meta(), meta, &mut ops);
     // The clone indexes of the sources go with their meta objects.
@@ -116,6 +123,16 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, sources: V
     cx.store.submit_all(ops);
     cx.store.submit_all([slot.set_record(record)]);
     cx.out.push(Out::StateChanged);
+}
+
+/// Makes the executed requests of a PG fit in the transaction of its split or merge.
+fn shrink_executed(pg: &mut Pg, available_bytes: u64, out: &mut Vec<Out>) {
+    if pg.local.executed.shrink_for(available_bytes) {
+        let id = pg.id();
+        out.push(Out::Alarm(format!(
+            "pg {id} forgets the outputs of old writes, because its store is full"
+        )));
+    }
 }
 
 /// Whether another PG here has the objects of `id`: it was merged in a later map than the one at hand.

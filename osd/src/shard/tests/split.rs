@@ -1,7 +1,9 @@
 //! PGs that are split and merged, on one shard.
 
 use super::*;
+use crate::context::{OnDurable, add_meta_ops};
 use crate::pg::PgState;
+use crate::pg::executed::{Earlier, Executed};
 use maps::PgPool;
 
 impl World {
@@ -275,4 +277,50 @@ fn a_merge_keeps_the_index_keys_that_a_split_has_made_stale() {
     Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(1, 1);
     w.do_chores(NOW);
     assert_eq!(clones(&w), 0);
+}
+
+/// A pool whose first PG remembers 5 MB of requests with outputs. Returns the ID of one.
+fn with_large_outputs(pg_num: u32) -> (World, ReqId) {
+    let mut w = World::new();
+    w.grow(pg_num);
+    let reqid = ReqId { name: EntityName::client(9), tid: 1, inc: 0 };
+    let entry = Entry::new(&EntryFields {
+        kind: EntryKind::Modify,
+        version: EVersion { epoch: 1, version: 1 },
+        prior: EVersion::default(),
+        user_version: 1,
+        result: 0,
+        reqid,
+        object: &HObject::min(),
+        outcomes: vec![(0, vec![1; 240].into())],
+    });
+    let (mut meta, mut ops) = (Vec::new(), Vec::new());
+    Executed::default().add(std::iter::repeat_n(&entry, 20_000), &mut meta);
+    add_meta_ops(&meta_object(PG).into(), meta, &mut ops);
+    w.shard.submit_raw(ops.into());
+    w.settle();
+    let mut w = w.restarted();
+    w.map_all();
+    (w, reqid)
+}
+
+#[test]
+fn a_full_store_splits_and_merges_pgs_without_the_outputs_of_old_requests() {
+    for (pg_num, is_full) in [(1, false), (1, true), (2, true)] {
+        let (mut w, reqid) = with_large_outputs(pg_num);
+        for n in (0..DEVICE >> 18).filter(|_| is_full) {
+            let write = Change::Write { offset: n << 18, data: vec![5; 1 << 18].into() };
+            let op = crate::ops::txn_op(write, HObject::head(PG.pool, "", "", "x").into());
+            w.shard.shared.store.submit(vec![op].into(), OnDurable::Optional);
+            w.settle();
+        }
+        match pg_num {
+            1 => w.grow(2),
+            _ => w.shrink(1),
+        }
+        assert!(w.shard.is_quiet(), "the change from {pg_num} PGs is not stored");
+        let earlier = w.shard.shared.pgs[&PG].local.executed.find(&reqid, 0);
+        let Earlier::Executed(record) = earlier else { panic!("it would run again") };
+        assert_eq!(record.result, if is_full { errno::EIO } else { 0 });
+    }
 }
