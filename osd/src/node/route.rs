@@ -2,7 +2,7 @@
 
 use super::clients::{Came, Closed, Parked};
 use super::shares::{
-    REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, request_of, resume,
+    REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, replaced_by, request_of, resume,
 };
 use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
@@ -411,14 +411,9 @@ impl OsdNode {
             op.origin.ticket = Some(self.scheduler.force(now.mono, tenant, request));
             return Some(op);
         }
-        let attempt = |op: &ClientOp| (op.request.reqid, op.hash, op.input_bytes());
-        // The place of an attempt that will be dropped may be ahead of earlier requests that were resent too.
-        let stays = |other: &ClientOp| !self.shards[slot].rejects(view, other);
-        let is_same = |work: &&mut Work| {
-            work.op().is_some_and(|other| attempt(other) == attempt(&op) && stays(other))
-        };
         if is_resent
-            && let Some(Work::Op(_, earlier)) = self.scheduler.waiting_of(tenant).find(is_same)
+            && let Some(earlier) = replaced_by(&op, self.scheduler.waiting_of(tenant))
+            && !self.shards[slot].rejects(view, earlier)
         {
             // The client accepts only the reply to its newest attempt.
             if op.retry_attempt >= earlier.retry_attempt {

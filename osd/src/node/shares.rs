@@ -33,6 +33,28 @@ impl Work {
     }
 }
 
+/// Returns the waiting attempt of the same request whose place `op` may take.
+///
+/// An earlier request for the object may have been dropped and resent, and then waits further back. `op` must not pass it.
+pub(super) fn replaced_by<'a>(
+    op: &ClientOp,
+    waiting: impl Iterator<Item = &'a mut Work>,
+) -> Option<&'a mut Box<ClientOp>> {
+    let own = op.request.reqid;
+    let mut place = None;
+    for work in waiting {
+        let Work::Op(_, other) = work else { continue };
+        let id = other.request.reqid;
+        let is_of_client =
+            id.name == own.name || other.request.caller.name == op.request.caller.name;
+        if other.hash == op.hash && is_of_client && id.tid <= own.tid {
+            let is_same = id == own && other.input_bytes() == op.input_bytes();
+            place = is_same.then_some(other);
+        }
+    }
+    place
+}
+
 /// Prepares a request that has waited for its shard.
 pub(super) fn resume(
     now: Instant,
@@ -103,5 +125,29 @@ pub(super) fn is_unordered(op: &Op) -> bool {
     match op.code {
         OpCode::WATCH => !op_writes(op) || op.args[16] == watch_op::RECONNECT,
         code => code == OpCode::NOTIFY_ACK,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::{PgId, PoolId};
+
+    fn attempt(tid: u64) -> ClientOp {
+        let pg = PgId { pool: PoolId(1), seed: 0 };
+        let mut op = ClientOp::to_repair(pg, crate::pg::meta_object(pg), Instant::ZERO);
+        op.request.reqid.tid = tid;
+        op
+    }
+
+    #[test]
+    fn a_resent_request_takes_no_place_ahead_of_an_earlier_one() {
+        let has_place = |tids: &[u64]| {
+            let mut waiting =
+                Vec::from_iter(tids.iter().map(|tid| Work::Op(0, attempt(*tid).into())));
+            replaced_by(&attempt(2), waiting.iter_mut()).is_some()
+        };
+        assert!(has_place(&[1, 2, 3]) && has_place(&[2, 1, 2]));
+        assert!(!has_place(&[1, 3]) && !has_place(&[2, 1]));
     }
 }
