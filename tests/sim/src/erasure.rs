@@ -79,6 +79,7 @@ impl Inspector {
             if std::mem::replace(&mut epoch, now) == now && now.is_some() {
                 break;
             }
+            report.borrow_mut().end_frequent_scrubs();
             cluster.world.run_for(STRAY_PATIENCE);
         }
         if !report.borrow().clean {

@@ -203,3 +203,13 @@ impl Node for Operator {
         self.client.next_deadline().min(self.next_poll)
     }
 }
+
+impl Report {
+    /// Ends the scrubs that some plans start every second. Where cores lag, one of them is running at all times.
+    pub fn end_frequent_scrubs(&mut self) {
+        if self.orders.is_empty() && self.last.contains("scrubbing") {
+            let names = ["osd_scrub_min_interval", "osd_deep_scrub_interval"];
+            self.orders.extend(names.map(|name| serde_json::json!({ "prefix": "config set", "who": "osd", "name": name, "value": "86400" })));
+        }
+    }
+}

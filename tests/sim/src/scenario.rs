@@ -171,6 +171,9 @@ pub(crate) fn heal(
         cluster.world.run_for(Duration::from_millis(500));
         cluster.replace(report, 1);
         cluster.restart_some(1);
+        if cluster.world.now() > healed + HEAL_PATIENCE / 3 {
+            report.borrow_mut().end_frequent_scrubs();
+        }
         // A full OSD gets space for its replicas when clients remove objects.
         // An object that no replica can read stops counting as damage when clients remove it.
         let is_damaged = plan.habits.read_errors && report.borrow().whole;
@@ -202,6 +205,7 @@ pub(crate) fn heal(
     cluster.world.run_for(QUIET);
     // A scrub may have begun meanwhile.
     while !clean(report) && cluster.world.now() < patience {
+        report.borrow_mut().end_frequent_scrubs();
         cluster.world.run_for(QUIET);
     }
     let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
