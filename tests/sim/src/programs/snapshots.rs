@@ -2,7 +2,7 @@
 //!
 //! A client edits one object between snapshots, and removes many snapshots at once. At any stage of trimming, each
 //! remaining snapshot has its data and is listed with its size. The overlaps between two of them include no byte that
-//! differs, and every byte that no write has touched.
+//! differs, and every byte that no write has touched. A trim that is interrupted may lose an overlap, which is then empty.
 
 use super::Checked;
 use super::client::Client;
@@ -37,6 +37,7 @@ type Content = Option<Vec<Cell>>;
 struct Model {
     head: Content,
     snapshots: BTreeMap<u64, Content>,
+    removed: Vec<u64>,
     seq: u64,
     edits: u64,
 }
@@ -78,6 +79,7 @@ pub async fn run(host: &Host) -> Checked {
         check(client, &model).await?;
         if host.once_in(2) {
             let removed = model.snapshots.extract_if(.., |_, _| !host.once_in(5));
+            let removed = removed.inspect(|(id, _)| model.removed.push(*id));
             try_join_all(removed.map(|(id, _)| remove(client, id))).await?;
         }
         client.rest(REST).await;
@@ -183,11 +185,15 @@ impl Listing {
             ensure!(listed == size, "snapshot {snap} of {size:?} bytes has {listed:?} in {self:?}");
             let Some((index, cells)) = index.zip(content.as_deref()) else { continue };
             let Some((first, old_cells)) = older.replace((index, cells)) else { continue };
+            let may_be_lost = self.clones[first..=index].windows(2).any(|pair| {
+                let is_between = |id: &u64| pair[0].id < *id && *id <= pair[1].id;
+                pair[0].overlap.is_empty() && model.removed.iter().any(is_between)
+            });
             for (at, old) in old_cells.iter().enumerate() {
                 let is_shared = self.clones[first..index].iter().all(|clone| clone.shares(at));
                 let is_equal = cells.get(at).is_some_and(|new| new.byte == old.byte);
                 let is_untouched = cells.get(at) == Some(old);
-                let is_right = if is_shared { is_equal } else { !is_untouched };
+                let is_right = if is_shared { is_equal } else { !is_untouched || may_be_lost };
                 ensure!(
                     is_right,
                     "the overlap before snapshot {snap} is wrong at byte {} in {self:?}",
