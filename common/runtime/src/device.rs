@@ -88,7 +88,7 @@ impl Durability {
     }
 }
 
-/// An open device. Holds an exclusive lock for as long as it lives.
+/// An open device. No other can be opened on the same disk or file while it lives.
 #[derive(Debug)]
 pub struct Device {
     file: File,
@@ -125,7 +125,9 @@ impl Device {
             Some(libc::EBUSY) => OpenError::InUse { path: at(), by: holders::of_path(path) },
             _ => OpenError::Open { path: at(), error },
         })?;
-        match file.try_lock() {
+        // Only a file needs a lock. udev handles no event of a disk while that has an exclusive `flock`.
+        let locked = if is_block { Ok(()) } else { file.try_lock() };
+        match locked {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(OpenError::InUse { path: at(), by: Vec::new() });
@@ -250,6 +252,18 @@ impl Device {
     pub fn is_worth_discarding(&self) -> bool {
         let rotates = self.traits.as_ref().is_some_and(|t| t.rotates);
         self.is_block && self.can_discard() && !rotates
+    }
+
+    /// Makes a range read as zeros, which a discard does not promise. Blocks until it is done.
+    pub fn zero(&self, offset: u64, len: u64) -> Result<(), IoError> {
+        let succeeds = |mode: i32| {
+            let mode = mode | libc::FALLOC_FL_KEEP_SIZE;
+            // SAFETY: fallocate takes a descriptor that `self.file` keeps open, and integers.
+            unsafe { libc::fallocate(self.fd(), mode, offset as i64, len as i64) == 0 }
+        };
+        // The first needs a command of the device. For the second the kernel writes zeros if there is none.
+        let is_done = succeeds(libc::FALLOC_FL_PUNCH_HOLE) || succeeds(libc::FALLOC_FL_ZERO_RANGE);
+        if is_done { Ok(()) } else { Err(os_error(&io::Error::last_os_error())) }
     }
 
     /// Tells the device that a range holds nothing: punches a hole in a file, discards on a block
