@@ -68,3 +68,8 @@ pub use monitor::{Config, Monitor, StartError};
 /// orchestrators compare it with their own. The encodings follow the feature bits and the maps, which are Pacific's.
 pub const VERSION: &str =
     concat!("ceph version 20.2.4 (kermes ", env!("CARGO_PKG_VERSION"), ") tentacle (stable)");
+
+/// The config-key with the CRUSH weight that an OSD had before its removal began (docs/formats.md).
+pub fn saved_weight_key(osd: u32) -> String {
+    format!("kermes/crush-weight/osd.{osd}")
+}

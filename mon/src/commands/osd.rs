@@ -146,6 +146,7 @@ fn mark_in(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.view();
     let targets = targets(cx, args, |o| map.is_out(o))?;
     each(cx, targets, |cx, osd| {
+        restore_crush_weight(cx, osd);
         if cx.services.osd.view().is_in(osd) {
             return format!("osd.{osd} is already in. ");
         }
@@ -159,6 +160,20 @@ fn mark_in(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         map.last_in_change = now;
         format!("marked in osd.{osd}. ")
     })
+}
+
+/// Gives an OSD the CRUSH weight back that `kermes osd remove` has taken to drain it.
+fn restore_crush_weight(cx: &mut Cx<'_>, osd: OsdId) {
+    let (key, item) = (crate::saved_weight_key(osd.0), osd.0 as i32);
+    let saved = cx.services.config.key(&key);
+    let Some(weight) = saved.and_then(|text| str::from_utf8(text).ok()?.parse().ok()) else {
+        return;
+    };
+    let mut crush = cx.services.osd.crush_view().clone();
+    if crush.item_weight(item) == Some(0) && crush.set_item_weight(item, weight).is_ok() {
+        *cx.services.osd.edit_crush() = crush;
+        cx.services.config.set_key(&key, None);
+    }
 }
 
 fn mark_out(cx: &mut Cx<'_>, args: &Args) -> Outcome {

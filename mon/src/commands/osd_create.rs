@@ -233,6 +233,10 @@ fn forget(cx: &mut Cx<'_>, osd: OsdId) {
     map.state[i] = 0;
     map.weight[i] = 0;
     cx.services.osd.set_metadata(osd.0, None);
+    let saved_weight = crate::saved_weight_key(osd.0);
+    if cx.services.config.key(&saved_weight).is_some() {
+        cx.services.config.set_key(&saved_weight, None);
+    }
 }
 
 fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {

@@ -147,3 +147,22 @@ fn the_report_has_the_sections_of_the_real_one_in_order() {
     assert_eq!(report["auth"]["num_secrets"], 4);
     assert!(report["osd_sum"]["kb"].is_number() && report["pool_sum"]["stat_sum"].is_object());
 }
+
+#[test]
+fn marking_an_osd_in_restores_the_weight_that_its_removal_took() {
+    let mut w = World::new(2);
+    let peer = w.add_client();
+    // An operator has given osd.1 another weight since.
+    for (osd, now, expected) in [(0, 0.0, 1234), (1, 2.0, 2 << 16)] {
+        for command in [
+            serde_json::json!({"prefix": "osd crush add", "id": osd, "weight": now, "args": ["root=default"]}),
+            serde_json::json!({"prefix": "config-key set", "key": mon::saved_weight_key(osd), "val": "1234"}),
+            serde_json::json!({"prefix": "osd in", "ids": [osd.to_string()]}),
+        ] {
+            assert_eq!(w.command(peer, &command.to_string()).0, 0);
+        }
+        assert_eq!(w.monitor().services().osd.map().crush.item_weight(osd as i32), Some(expected));
+    }
+    assert_eq!(w.command(peer, r#"{"prefix":"osd purge","id":1,"force":true}"#).0, 0);
+    assert!(!w.command(peer, r#"{"prefix":"config-key ls"}"#).1.contains("crush-weight"));
+}
