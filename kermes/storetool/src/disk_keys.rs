@@ -29,7 +29,14 @@ pub fn config_key(uuid: impl std::fmt::Display) -> String {
     format!("dm-crypt/osd/{uuid}/luks")
 }
 
-/// The cephx entity that may read that config-key.
+/// How the config-keys begin that hold the passphrases of replaced disks that are not erased. `N/UUID` follows.
+pub const KEPT: &str = "dm-crypt/kept/osd.";
+
+pub fn kept_key(osd: u32, uuid: Fsid) -> String {
+    format!("{KEPT}{osd}/{uuid}")
+}
+
+/// The cephx entity that may read [`config_key`].
 pub fn lockbox(uuid: impl std::fmt::Display) -> String {
     format!("client.osd-lockbox.{uuid}")
 }
@@ -57,7 +64,7 @@ impl Source<'_> {
         Self::Monitors(Box::new(ConnectArgs { conf, environment: true, ..admin }))
     }
 
-    fn passphrase(&self, uuid: Fsid) -> anyhow::Result<Vec<u8>> {
+    fn passphrase(&self, Label { osd, uuid, .. }: Label) -> anyhow::Result<Vec<u8>> {
         match self {
             Self::File(file) => {
                 let key = read(file)?.into_iter().find(|key| key.uuid == uuid.to_string());
@@ -68,9 +75,16 @@ impl Source<'_> {
                 // A lockbox key may not read the OSDMap.
                 let cluster =
                     Cluster::start_without_map(client_config(connect)?, None, connect.log())?;
-                let command =
-                    serde_json::json!({"prefix": "config-key get", "key": config_key(uuid)});
-                let (result, status, output) = ask_monitor(&cluster, command.to_string()).await?;
+                let get = |key: String| {
+                    let command = serde_json::json!({"prefix": "config-key get", "key": key});
+                    ask_monitor(&cluster, command.to_string())
+                };
+                let (result, status, output) = get(config_key(uuid)).await?;
+                if result != 0
+                    && let (0, _, kept) = get(kept_key(osd.0, uuid)).await?
+                {
+                    return Ok(kept.to_vec());
+                }
                 ensure!(result == 0, "the monitors give no key (errno {}) {status}", -result);
                 Ok(output.to_vec())
             }),
@@ -87,7 +101,7 @@ pub fn unlock(disk: &Path, source: &Source<'_>) -> anyhow::Result<PathBuf> {
     let label = is_disk.then(|| Label::read(disk).ok().flatten()).flatten();
     let Some(label) = label.filter(|label| label.is_encrypted) else { return Ok(disk.to_owned()) };
     if !luks::is_open(disk, &label) {
-        let passphrase = source.passphrase(label.uuid);
+        let passphrase = source.passphrase(label);
         passphrase.and_then(|passphrase| luks::open(disk, &label, &passphrase)).with_context(
             || format!("cannot open {}, the encrypted disk of osd.{}", disk.display(), label.osd),
         )?;

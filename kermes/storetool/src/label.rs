@@ -2,7 +2,9 @@
 
 use anyhow::Context;
 use seastore::Superblock;
+use std::fs::File;
 use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use types::node::BLOCK_SIZE;
 use types::{Fsid, OsdId};
@@ -11,6 +13,9 @@ use types::{Fsid, OsdId};
 pub const HEADER_BYTES: u64 = 16 << 20;
 /// The magic and the version of a LUKS2 header.
 const LUKS2: &[u8] = b"LUKS\xba\xbe\x00\x02";
+/// The same of the second header, and where `luks::format` puts that.
+const LUKS2_SECOND: &[u8] = b"SKUL\xba\xbe\x00\x02";
+const SECOND_OFFSET: u64 = 16 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Label {
@@ -27,8 +32,19 @@ impl Label {
         if !first.starts_with(LUKS2) {
             return Superblock::decode(first).ok().as_ref().map(Self::of_store);
         }
+        Self::of_header(first)
+    }
+
+    /// Reads the second LUKS2 header, from which cryptsetup repairs the first.
+    pub(crate) fn of_second_header(disk: &File) -> Option<Self> {
+        let mut header = [0; BLOCK_SIZE];
+        disk.read_exact_at(&mut header, SECOND_OFFSET).ok()?;
+        Self::of_header(&header).filter(|_| header.starts_with(LUKS2_SECOND))
+    }
+
+    fn of_header(header: &[u8]) -> Option<Self> {
         let text = |offset: usize, size: usize| {
-            let field = first.get(offset..offset + size)?;
+            let field = header.get(offset..offset + size)?;
             std::str::from_utf8(field.split(|byte| *byte == 0).next()?).ok()
         };
         Some(Self {
@@ -46,10 +62,13 @@ impl Label {
     /// Reads the label without claiming the disk, so its OSD may be running.
     pub fn read(path: &Path) -> anyhow::Result<Option<Self>> {
         let mut first = Vec::new();
-        let file = std::fs::File::open(path);
-        file.and_then(|file| file.take(BLOCK_SIZE as u64).read_to_end(&mut first))
-            .with_context(|| format!("cannot read {}", path.display()))?;
+        let failed = || format!("cannot read {}", path.display());
+        let file = File::open(path).with_context(failed)?;
+        let read = (&file).take(BLOCK_SIZE as u64).read_to_end(&mut first);
         first.resize(BLOCK_SIZE, 0);
-        Ok(Self::decode(&first))
+        match Self::decode(&first).or_else(|| Self::of_second_header(&file)) {
+            None => read.map(|_| None).with_context(failed),
+            label => Ok(label),
+        }
     }
 }

@@ -28,14 +28,14 @@ mod upgrade;
 mod writer;
 
 pub use device::{check_not_reused, open_store, repair_superblock};
-pub use erase::erase;
+pub use erase::{erase, has_old_data, overwrite};
 pub use found::found;
 pub use grow::unused_space;
 pub use host::{Host, parse_cpu_list};
 pub use label::Label;
 pub use mkfs::{Blank, MkfsArgs, check_unused, mkfs};
 pub use reshard::{Moved, reshard};
-pub use scan::{device_of, disks_of, must_not_be_read};
+pub use scan::{device_of, disks_of, labelled_disks, must_not_be_read};
 pub use upgrade::upgrade_store;
 
 use anyhow::{Result, bail};

@@ -99,6 +99,10 @@ fn refuse_if_used(device: &Device, path: &Path) -> anyhow::Result<()> {
     contents(device, path)?.map_or(Ok(()), |found| bail!("{found}; --force overwrites it"))
 }
 
+pub(crate) fn check_blank(device: &Device, path: &Path) -> anyhow::Result<()> {
+    contents(device, path)?.map_or(Ok(()), |found| Err(anyhow::Error::msg(found)))
+}
+
 /// Names what is on the device, or says why that cannot be told. `None` if it is blank.
 fn contents(device: &Device, path: &Path) -> anyhow::Result<Option<String>> {
     let path = path.display();
@@ -142,7 +146,7 @@ impl Blank {
     /// A sentence that names the disk, and what is on it or why it does not fit.
     pub fn examine(path: &Path, is_to_be_encrypted: bool) -> anyhow::Result<Self> {
         let device = open_device(path)?;
-        contents(&device, path)?.map_or(Ok(()), |found| Err(anyhow::Error::msg(found)))?;
+        check_blank(&device, path)?;
         ensure!(
             !is_to_be_encrypted || device.zones().is_none(),
             "{} is a zoned device, which cannot hold a LUKS header",

@@ -36,10 +36,21 @@ pub fn device_of(id: u32, cluster: Option<Fsid>, uuid: Option<Fsid>) -> anyhow::
 
 /// The disks that have the label of the OSD with this UUID. Of an encrypted one it returns the disk, not its mapping.
 pub fn disks_of(uuid: Fsid) -> anyhow::Result<Vec<(PathBuf, Label)>> {
-    let mut found = search(Path::new(SYS), Path::new("/dev"), |label| label.uuid == uuid)?.found;
-    let is_encrypted = found.iter().any(|(_, label, _)| label.is_encrypted);
-    found.retain(|(by, label, _)| *by == FoundBy::First && label.is_encrypted == is_encrypted);
-    Ok(found.into_iter().map(|(_, label, path)| (path, label)).collect())
+    Ok(disks(search(Path::new(SYS), Path::new("/dev"), |label| label.uuid == uuid)?))
+}
+
+/// The same for all OSDs of any cluster.
+pub fn labelled_disks() -> anyhow::Result<Vec<(PathBuf, Label)>> {
+    Ok(disks(search(Path::new(SYS), Path::new("/dev"), |_| true)?))
+}
+
+fn disks(Search { mut found, .. }: Search) -> Vec<(PathBuf, Label)> {
+    found.retain(|(by, ..)| *by != FoundBy::LastOnly);
+    found.sort_by(|(.., a), (.., b)| a.cmp(b));
+    let rank = |(by, label, _): &(FoundBy, Label, PathBuf)| (!label.is_encrypted, *by);
+    let best = |uuid| found.iter().filter(|(_, label, _)| label.uuid == uuid).map(rank).min();
+    let disks = found.iter().filter(|one| Some(rank(one)) == best(one.1.uuid));
+    disks.map(|(_, label, path)| (path.clone(), *label)).collect()
 }
 
 #[derive(Default)]
@@ -58,6 +69,9 @@ fn search(sys: &Path, dev: &Path, is_wanted: impl Fn(&Label) -> bool) -> anyhow:
         // Our encrypted disks have a label of their own.
         let is_foreign = |holder: PathBuf| !attribute(&holder, "dm/name").starts_with(luks::PREFIX);
         if entries(&about.join("holders")).any(is_foreign) || must_not_be_read(&about) {
+            continue;
+        }
+        if luks::is_aligning(&attribute(&about, "dm/name")) {
             continue;
         }
         let path = dev.join(name(&about).replace('!', "/"));
@@ -157,10 +171,11 @@ pub fn must_not_be_read(about: &Path) -> bool {
             .any(|lower| must_not_be_read(&lower))
 }
 
-/// Which copy of its superblock identified a device.
+/// Which copy of its superblock or LUKS header identified a device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FoundBy {
     First,
+    SecondHeader,
     LastOnly,
 }
 
@@ -188,7 +203,9 @@ fn label(about: &Path, path: &Path) -> io::Result<Option<(Label, FoundBy)>> {
     }
     let by = if Superblock::decode(&first).is_ok() { FoundBy::First } else { FoundBy::LastOnly };
     // A device that has shrunk is found too, so that the OSD can name the fault.
-    Ok(probe(u64::MAX, &first, (offsets[1], &last)).ok().map(|sb| (Label::of_store(&sb), by)))
+    let store =
+        probe(u64::MAX, &first, (offsets[1], &last)).ok().map(|sb| (Label::of_store(&sb), by));
+    Ok(store.or_else(|| Some((Label::of_second_header(&device)?, FoundBy::SecondHeader))))
 }
 
 #[cfg(test)]
@@ -259,6 +276,23 @@ mod tests {
         assert!(host.find(0).unwrap_err().contains("sdc each hold the store of osd.0"));
         let uuid = Label::read(&host.0.0.join("sdc")).unwrap().map(|label| label.uuid);
         assert!(scan(&host.0.0.join("sys"), &host.0.0, 0, None, uuid).unwrap().ends_with("sdc"));
+    }
+
+    #[test]
+    fn an_encrypted_disk_is_found_by_its_second_header() {
+        let host = Host(Scratch::new("scan-second-header"));
+        let (path, uuid) = (host.0.0.join("sda"), Fsid([7; 16]));
+        File::create(&path).unwrap().set_len(STORE_BYTES).unwrap();
+        host.add("sda", STORE_BYTES);
+        host.0.overwrite("sda", 16384, b"SKUL\xba\xbe\x00\x02");
+        for (at, text) in
+            [(24, "osd.3".into()), (168, uuid.to_string()), (208, format!("kermes:{uuid}"))]
+        {
+            host.0.overwrite("sda", 16384 + at, text.as_bytes());
+        }
+        let label = Label::read(&path).unwrap().unwrap();
+        let found = disks(search(&host.0.0.join("sys"), &host.0.0, |l| l.uuid == uuid).unwrap());
+        assert_eq!(found, [(path, label)]);
     }
 
     #[test]
