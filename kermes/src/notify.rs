@@ -8,37 +8,46 @@ use std::time::{Duration, Instant};
 
 /// How long an OSD waits for monitors before it counts as started. Hosts that start together must not wait
 /// for each other.
-const PATIENCE: Duration = Duration::from_secs(20);
+pub const PATIENCE: Duration = Duration::from_secs(20);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Says that a daemon is ready as soon as `is_ready` holds for its answer to `command`, or when it has had
 /// time enough. Does nothing where systemd does not ask. Call it on a tokio runtime.
 pub fn when_ready(asker: &Asker, command: &'static str, is_ready: fn(&str) -> bool) {
-    let Some(socket) = std::env::var("NOTIFY_SOCKET").ok().filter(|name| !name.is_empty()) else {
+    if socket().is_none() {
         return;
-    };
+    }
     let asker = asker.clone();
     tokio::spawn(async move {
-        let begin = Instant::now();
-        let state = loop {
-            if is_ready(&asker.ask(What::Command(command.into())).await) {
-                break "READY=1\nSTATUS=Serves";
+        let (begin, mut is_late) = (Instant::now(), false);
+        while !is_ready(&asker.ask(What::Command(command.into())).await) {
+            if !is_late && begin.elapsed() > PATIENCE {
+                ready("Started, and waits for the monitors");
+                is_late = true;
             }
-            if begin.elapsed() > PATIENCE {
-                break "READY=1\nSTATUS=Started, and waits for the monitors";
-            }
-            tokio::time::sleep(INTERVAL).await;
-        };
-        if let Err(e) = send(&socket, state) {
-            runtime::reportln!("cannot notify systemd at {socket} that this daemon is ready: {e}");
+            tokio::time::sleep(if is_late { 10 * INTERVAL } else { INTERVAL }).await;
         }
+        ready("Serves");
     });
+}
+
+/// Lets the boot go on, and shows `status`.
+pub fn ready(status: &str) {
+    if let Some(socket) = socket()
+        && let Err(e) = send(&socket, &format!("READY=1\nSTATUS={status}"))
+    {
+        runtime::reportln!("cannot notify systemd at {socket} that this daemon is ready: {e}");
+    }
+}
+
+fn socket() -> Option<String> {
+    std::env::var("NOTIFY_SOCKET").ok().filter(|name| !name.is_empty())
 }
 
 /// Asks systemd to wait longer for a start that is making progress, and shows `status` meanwhile.
 pub fn extend_start(status: &str) {
     const EXTENSION: Duration = Duration::from_secs(900);
-    if let Ok(socket) = std::env::var("NOTIFY_SOCKET") {
+    if let Some(socket) = socket() {
         let state = format!("EXTEND_TIMEOUT_USEC={}\nSTATUS={status}", EXTENSION.as_micros());
         // Without the extension the daemon is restarted, and continues where it was.
         let _ = send(&socket, &state);

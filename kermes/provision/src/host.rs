@@ -17,6 +17,11 @@ pub fn name() -> String {
     client::files::hostname().split('.').next().unwrap_or_default().to_owned()
 }
 
+pub fn addresses() -> anyhow::Result<Vec<std::net::IpAddr>> {
+    let cards = if_addrs::get_if_addrs().context("cannot list this host's addresses")?;
+    Ok(cards.iter().map(if_addrs::Interface::ip).collect())
+}
+
 /// Durably replaces a file, so that a crash leaves the old or the new one. It belongs to its directory's owner.
 pub fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
     let written = || -> std::io::Result<()> {
@@ -28,8 +33,8 @@ pub fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(&partial)?;
         file.write_all(text.as_bytes())?;
         file.set_permissions(PermissionsExt::from_mode(mode))?;
-        if directory.starts_with(STATE) {
-            let owner = directory.metadata()?;
+        let owner = directory.metadata()?;
+        if directory.starts_with(STATE) && owner.uid() != file.metadata()?.uid() {
             std::os::unix::fs::fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
         }
         file.sync_all()?;
@@ -69,10 +74,43 @@ pub fn lock(job: &str) -> anyhow::Result<File> {
     }
 }
 
+/// What this host has under an OSD's ID.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Directory {
+    Absent,
+    /// It has no UUID: it was made by hand, or is incomplete.
+    Unnamed,
+    Own,
+    /// That of an earlier OSD with this ID.
+    Stale,
+}
+
 /// The directory of the OSD with this ID. It holds keys and the OSD's UUID, and no data.
 pub struct OsdDirectory(pub u32);
 
 impl OsdDirectory {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let entries = std::fs::read_dir(STATE).into_iter().flatten().flatten();
+        entries.filter_map(|entry| {
+            entry.file_name().to_str()?.strip_prefix("osd.")?.parse().ok().map(Self)
+        })
+    }
+
+    /// Whose it is, compared with the OSD that has this UUID.
+    pub(crate) fn compare(&self, uuid: Fsid) -> Directory {
+        match self.uuid() {
+            Some(own) if own == uuid => Directory::Own,
+            Some(_) => Directory::Stale,
+            None if self.path().exists() => Directory::Unnamed,
+            None => Directory::Absent,
+        }
+    }
+
+    pub(crate) fn has_keys(&self, is_encrypted: bool) -> bool {
+        let has = |path: PathBuf| path.metadata().is_ok_and(|file| file.len() > 0);
+        has(self.path().join("keyring")) && (!is_encrypted || has(self.lockbox_keyring()))
+    }
+
     pub fn path(&self) -> PathBuf {
         Path::new(STATE).join(format!("osd.{}", self.0))
     }
@@ -87,10 +125,10 @@ impl OsdDirectory {
     }
 
     pub(crate) fn set_uuid(&self, uuid: Fsid) -> anyhow::Result<()> {
+        make_directory(&self.path())?;
         write(&self.path().join("fsid"), &format!("{uuid}\n"), 0o600)
     }
 
-    /// Writes the UUID last, so a directory that has it is complete.
     pub(crate) fn fill(
         &self,
         uuid: Fsid,
@@ -107,7 +145,14 @@ impl OsdDirectory {
         self.set_uuid(uuid)
     }
 
+    /// A file that says that this host has destroyed the directory's OSD.
+    pub(crate) fn destroyed_mark(&self) -> PathBuf {
+        self.path().join("destroyed")
+    }
+
+    /// Also removes the reservation of its OSD.
     pub(crate) fn remove(&self) -> anyhow::Result<()> {
+        self.uuid().map_or(Ok(()), Reservation::remove)?;
         unless_absent(std::fs::remove_dir_all(self.path()), &self.path())
     }
 }

@@ -1,4 +1,4 @@
-//! The commands that manage the daemons of a host with the package: `kermes osd add`, `replace` and `remove`, and
+//! The commands that manage the daemons of a host with the package: `kermes osd add`, `replace`, `remove` and `list`, and
 //! `kermes cluster upgrade`.
 //!
 //! Each is one loop: observe the disks, systemd and the monitors; let a pure function (`decide.rs`) choose one step;
@@ -10,9 +10,14 @@
 mod add;
 pub mod host;
 mod keys;
+mod list;
 pub mod monitors;
+mod owner;
 mod pg;
 mod retire;
+#[cfg(test)]
+mod sequences;
+mod settings;
 pub mod steps;
 pub mod systemd;
 mod unused;
@@ -26,7 +31,9 @@ pub enum OsdCommand {
     Add(add::AddArgs),
     Replace(retire::ReplaceArgs),
     Remove(retire::RemoveArgs),
+    List(list::ListArgs),
     ExportKeys(keys::ExportArgs),
+    ImportKeys(keys::ImportArgs),
     Unlock(keys::UnlockArgs),
 }
 
@@ -37,7 +44,14 @@ impl OsdCommand {
             Self::Replace(args) => block_on(retire::replace(args)),
             Self::Remove(args) => block_on(retire::remove(args)),
             Self::ExportKeys(args) => block_on(keys::export(args)),
+            Self::ImportKeys(args) => block_on(keys::import(args)),
+            Self::List(args) => block_on(list::run(args)),
             Self::Unlock(args) => keys::unlock(args),
         }
     }
+}
+
+fn parse_osd(text: &str) -> Result<u32, &'static str> {
+    let id = text.strip_prefix("osd.").unwrap_or(text).parse().ok();
+    id.filter(|id| i32::try_from(*id).is_ok()).ok_or("must be an OSD such as 2 or osd.2")
 }

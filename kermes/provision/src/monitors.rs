@@ -3,16 +3,17 @@
 use crate::host;
 use crate::pg::Pg;
 use crate::steps::QUIET;
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
-use cli::connect::{Cluster, ConnectArgs, client_config, unexpected};
+use cli::connect::{Cluster, ConnectArgs, ask_monitor, client_config, unexpected};
 use client::{Completion, Request};
 use maps::OsdMap;
 use messenger::auth::crypto::CryptoKey;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use types::EntityAddrVec;
+use types::{EntityAddrVec, Fsid};
 
 pub const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
 const ENOENT: i32 = 2;
@@ -35,9 +36,59 @@ fn admin(patience: Duration) -> ConnectArgs {
     ConnectArgs::admin(Path::new(host::CONF), patience)
 }
 
+/// Fails unless the monitors are Kermes's, and those of the cluster that the configuration names.
+pub async fn check_cluster(cluster: &Cluster, connect: &ConnectArgs) -> anyhow::Result<()> {
+    let (result, status, version) =
+        ask_monitor(cluster, json!({"prefix": "version"}).to_string()).await?;
+    ensure!(
+        result == 0,
+        "cannot tell whether the monitors are Kermes's: {status} (errno {})",
+        -result
+    );
+    let version = String::from_utf8_lossy(&version);
+    ensure!(
+        version.contains("(kermes "),
+        "ceph.conf names a cluster of Ceph, not of Kermes: its monitors run {}",
+        version.trim()
+    );
+    let found = cluster.look(|map| map.map(|map| map.fsid)).await?;
+    let named = connect.local_options()?.get("fsid").and_then(|text| Fsid::parse(text));
+    if let Some((named, found)) = named.zip(found) {
+        ensure!(
+            named == found,
+            "ceph.conf has the fsid {named}, but its monitors are those of cluster {found}"
+        );
+    }
+    Ok(())
+}
+
 impl Monitors {
+    /// Connects for a command that changes something. It fails if this host has an OSD of another cluster, whose unit and
+    /// directory would be taken for those of this cluster's OSD with the same ID.
     pub async fn connect(patience: Duration) -> anyhow::Result<Self> {
-        Ok(Self(noting_delay(admin(patience).connect()).await?))
+        let monitors = Self::connect_to_read(patience).await?;
+        let map = monitors.map().await?;
+        let unknown = host::OsdDirectory::all().filter_map(|directory| directory.uuid());
+        for uuid in unknown.filter(|uuid| !map.uuid.contains(uuid)) {
+            for (disk, storetool::Label { osd, cluster, .. }) in storetool::disks_of(uuid)? {
+                ensure!(
+                    cluster == map.fsid,
+                    "this host has osd.{osd} of cluster {cluster} on {}, but ceph.conf names cluster {}; restore \
+                     /etc/ceph, or run `systemctl disable --now kermes-osd@{osd}; rm -r {}/osd.{osd}`",
+                    disk.display(),
+                    map.fsid,
+                    host::STATE
+                );
+            }
+        }
+        Ok(monitors)
+    }
+
+    pub(crate) async fn connect_to_read(patience: Duration) -> anyhow::Result<Self> {
+        let connect = admin(patience);
+        let cluster = noting_delay(connect.connect()).await?;
+        noting_delay(check_cluster(&cluster, &connect)).await?;
+        Ok(Self(cluster))
     }
 
     /// Returns the command's output, or its error number and message.
@@ -110,12 +161,36 @@ impl Monitors {
         Ok(pgs)
     }
 
-    /// The other host on which an OSD booted last, if that was not this one.
-    pub(crate) async fn other_host_of(&self, osd: u32) -> anyhow::Result<Option<String>> {
+    /// What an OSD reported under this key at its last boot.
+    pub(crate) async fn metadata(&self, osd: u32, key: &str) -> anyhow::Result<Option<String>> {
         let command = json!({"prefix": "osd metadata", "id": osd, "format": "json"});
         let Some(metadata) = self.find(command).await? else { return Ok(None) };
-        let metadata: Value = serde_json::from_slice(&metadata)?;
-        Ok(metadata["hostname"].as_str().map(str::to_owned).filter(|name| *name != host::name()))
+        Ok(serde_json::from_slice::<Value>(&metadata)?[key].as_str().map(str::to_owned))
+    }
+
+    pub(crate) async fn config_key(&self, key: &str) -> anyhow::Result<Option<Bytes>> {
+        self.find(json!({"prefix": "config-key get", "key": key})).await
+    }
+
+    pub(crate) async fn config_keys(
+        &self,
+        prefix: &str,
+    ) -> anyhow::Result<BTreeMap<String, String>> {
+        Ok(serde_json::from_value(
+            self.json(json!({"prefix": "config-key dump", "key": prefix})).await?,
+        )?)
+    }
+
+    pub(crate) async fn set_config_key(&self, key: &str, value: String) -> anyhow::Result<()> {
+        self.run_with(json!({"prefix": "config-key set", "key": key}), value).await.map(drop)
+    }
+
+    pub(crate) async fn remove_config_key(&self, key: &str) -> anyhow::Result<()> {
+        self.run(json!({"prefix": "config-key rm", "key": key})).await.map(drop)
+    }
+
+    pub(crate) async fn required_key(&self, entity: &str) -> anyhow::Result<CryptoKey> {
+        self.key(entity).await?.with_context(|| format!("the monitors have no key of {entity}"))
     }
 
     pub(crate) async fn key(&self, entity: &str) -> anyhow::Result<Option<CryptoKey>> {
@@ -125,9 +200,8 @@ impl Monitors {
             .transpose()?)
     }
 
-    pub(crate) async fn passphrase(&self, uuid: types::Fsid) -> anyhow::Result<Option<Bytes>> {
-        let key = storetool::disk_keys::config_key(uuid);
-        self.find(json!({"prefix": "config-key get", "key": key})).await
+    pub(crate) async fn passphrase(&self, uuid: Fsid) -> anyhow::Result<Option<Bytes>> {
+        self.config_key(&storetool::disk_keys::config_key(uuid)).await
     }
 
     pub async fn members(&self) -> anyhow::Result<Vec<Monitor>> {

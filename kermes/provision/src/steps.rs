@@ -1,6 +1,7 @@
 //! The progress of a command: a line on standard error before each step, and the pauses between observations.
 
-use anyhow::ensure;
+use crate::systemd::Daemon;
+use anyhow::{anyhow, ensure};
 use std::time::{Duration, Instant};
 
 /// How long a daemon may take to start.
@@ -37,6 +38,12 @@ impl Steps {
         (self.last, self.wait) = (text, None);
         self.count += 1;
         Ok(())
+    }
+
+    /// Pauses while a daemon starts, and fails if that has taken longer than `limit`.
+    pub async fn wait_for(&mut self, daemon: &Daemon, limit: Duration) -> anyhow::Result<()> {
+        let waited = self.wait(format!("{daemon} is starting"), Some(limit)).await;
+        waited.map_err(|_| anyhow!(daemon.is_not_back()))
     }
 
     /// Pauses before the next observation, the longer the longer the wait has lasted.

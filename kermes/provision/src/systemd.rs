@@ -45,6 +45,11 @@ pub struct Unit {
 }
 
 impl Unit {
+    /// Whether it neither runs nor starts at boot.
+    pub(crate) fn is_off(&self) -> bool {
+        !self.is_enabled && self.process == Process::Stopped
+    }
+
     /// Whether it runs, and starts at boot.
     pub fn is_on(&self) -> bool {
         self.is_enabled && self.process != Process::Stopped
@@ -79,10 +84,25 @@ impl Daemon {
     }
 
     pub(crate) fn disable(&self) -> anyhow::Result<()> {
-        systemctl(&["disable", "--quiet", "--now"], &[self.unit_name()]).map(drop)
+        let unit = [self.unit_name()];
+        systemctl(&["disable", "--quiet", "--now"], &unit)?;
+        // A failed unit would stay listed. For any other this fails, harmlessly.
+        let _ = systemctl(&["reset-failed"], &unit);
+        Ok(())
     }
 
-    /// The reason for waiting while it starts, with the place to look if it never does.
+    /// Ends its restarts until the next boot. Does not wait, so the unit itself may call it.
+    pub(crate) fn stop(&self) -> anyhow::Result<()> {
+        systemctl(&["stop", "--no-block"], &[self.unit_name()]).map(drop)
+    }
+
+    /// Whether systemd has restarted it after a failure.
+    pub(crate) fn has_failed_before(&self) -> bool {
+        systemctl(&["show", "--value", "-pNRestarts"], &[self.unit_name()])
+            .is_ok_and(|count| count.trim() != "0")
+    }
+
+    /// The error if it does not start, with the place to look.
     pub fn is_not_back(&self) -> String {
         format!("{self} has not come up; see `journalctl -u {}`", self.unit_name())
     }

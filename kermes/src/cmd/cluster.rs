@@ -107,8 +107,8 @@ fn addresses_in(conf: &str) -> anyhow::Result<Vec<SocketAddr>> {
 }
 
 fn own_address(addresses: &[SocketAddr]) -> anyhow::Result<Option<SocketAddr>> {
-    let cards = if_addrs::get_if_addrs().context("cannot list this host's addresses")?;
-    Ok(addresses.iter().copied().find(|address| cards.iter().any(|card| card.ip() == address.ip())))
+    let own = host::addresses()?;
+    Ok(addresses.iter().copied().find(|address| own.contains(&address.ip())))
 }
 
 /// Creates ceph.conf, the keyring of client.admin and the first store.
@@ -194,22 +194,27 @@ async fn join(steps: &mut Steps) -> anyhow::Result<Option<String>> {
     let name = existing.unwrap_or_else(host::name);
     let (data, monitor) = (directory(&name), Daemon::Mon(name.clone()));
     if !store_path(&data).exists() {
+        Monitors::connect(CONNECT_PATIENCE).await?;
         steps.begin(format!("fetching a store for {monitor}"))?;
         let (name, conf) = (name.clone(), Some(CONF.into()));
-        fetch_store(&JoinArgs {
-            data: data.clone(),
-            name,
-            listen: Some(listen),
-            force: false,
-            conf,
-        })
+        fetch_store(
+            &JoinArgs { data: data.clone(), name, listen: Some(listen), force: false, conf },
+            false,
+        )
         .await?;
     }
+    let unknown = || {
+        let (unit, data) = (monitor.unit_name(), data.display());
+        format!(
+            "the cluster has no {monitor}, but {data} holds a store; unless that is another cluster's, run \
+             `systemctl disable --now {unit}; rm -r {data}` and join again"
+        )
+    };
     if !monitor.unit()?.is_on() {
         // The cluster may have no quorum without this monitor, so only an answer counts against the store.
         if let Ok(monitors) = Monitors::connect(PROBE_PATIENCE).await {
             let is_known = monitors.members().await?.iter().any(|member| member.name == name);
-            ensure!(is_known, "the cluster has no {monitor}, but {} holds a store", data.display());
+            ensure!(is_known, unknown());
         }
         steps.begin(format!("starting {}", monitor.unit_name()))?;
         monitor.enable()?;
@@ -218,9 +223,9 @@ async fn join(steps: &mut Steps) -> anyhow::Result<Option<String>> {
         Monitors::connect(CONNECT_PATIENCE).await.with_context(|| monitor.is_not_back())?;
     loop {
         let own = monitors.members().await?.into_iter().find(|member| member.name == name);
-        if own.with_context(|| format!("the cluster has no {monitor}"))?.serves().await? {
+        if own.with_context(unknown)?.serves().await? {
             return Ok(Some(name));
         }
-        steps.wait(monitor.is_not_back(), Some(START_PATIENCE)).await?;
+        steps.wait_for(&monitor, START_PATIENCE).await?;
     }
 }

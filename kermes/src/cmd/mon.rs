@@ -35,6 +35,8 @@ use types::{EntityAddrVec, EntityKind, Fsid};
 const DISK_EVERY: Duration = Duration::from_secs(1);
 /// How long the monitors that run may take to answer one that joins.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
+/// The exit code of a monitor that is not in its MonMap, after which its unit does not restart it.
+const EXIT_REMOVED: i32 = 78;
 
 /// Keep the cluster's maps, keys and configuration.
 ///
@@ -224,7 +226,7 @@ async fn order(cluster: &Cluster, command: serde_json::Value) -> anyhow::Result<
 }
 
 async fn join(args: &JoinArgs) -> anyhow::Result<()> {
-    fetch_store(args).await?;
+    fetch_store(args, true).await?;
     println!(
         "mon.{name} has a store: start it with `kermes mon --name {name} --data {}`",
         args.data.display(),
@@ -233,8 +235,8 @@ async fn join(args: &JoinArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Adds a monitor to the MonMap, and writes its store.
-pub async fn fetch_store(args: &JoinArgs) -> anyhow::Result<()> {
+/// Adds a monitor to the MonMap, and writes its store. With `environment`, CEPH_ARGS and CEPH_KEYRING count.
+pub async fn fetch_store(args: &JoinArgs, environment: bool) -> anyhow::Result<()> {
     let path = store_path(&args.data);
     ensure!(
         args.force || !path.exists(),
@@ -244,10 +246,11 @@ pub async fn fetch_store(args: &JoinArgs) -> anyhow::Result<()> {
     let _lock = store::lock(&args.data)?;
     let connect = ConnectArgs {
         conf: args.conf.clone(),
-        environment: true,
+        environment,
         ..ConnectArgs::admin(Path::new(""), CONNECT_PATIENCE)
     };
     let cluster = connect.connect().await?;
+    provision::monitors::check_cluster(&cluster, &connect).await?;
     let known = order(&cluster, json!({"prefix": "mon dump", "format": "json"})).await?;
     let known: serde_json::Value = serde_json::from_slice(&known)?;
     let is_known = known["mons"].as_array().into_iter().flatten().any(|m| m["name"] == args.name);
@@ -324,13 +327,13 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let options = conf.as_ref().map(|c| c.options(&entity)).unwrap_or_default();
     let service = mon::mon_service::MonService::load(&store, &args.name, daemon::wall_now())?
         .with_context(|| format!("{} holds no MonMap", path.display()))?;
-    let addrs = service
-        .map
-        .mons
-        .get(&args.name)
-        .map(|m| &m.addrs)
-        .with_context(|| format!("{} does not name mon.{}", path.display(), args.name))?
-        .clone();
+    let Some(addrs) = service.map.mons.get(&args.name).map(|mon| mon.addrs.clone()) else {
+        let (path, name) = (path.display(), &args.name);
+        runtime::reportln!(
+            "kermes: {path} does not name mon.{name}; if that was removed, disable its unit and delete its directory"
+        );
+        return Ok(EXIT_REMOVED);
+    };
     let mon_host = || {
         files::monitors(conf.as_ref().context("no ceph.conf found; give one with --conf")?, &entity)
             .map_err(Into::into)

@@ -1,31 +1,36 @@
 //! `kermes osd add`.
 
-mod decide;
+pub mod decide;
 mod plan;
 
 pub use plan::Plan;
 
 use crate::host::{self, OsdDirectory, Reservation};
 use crate::monitors::{CONNECT_PATIENCE, Monitors};
+use crate::owner::{self, is_new};
 use crate::steps::{START_PATIENCE, Steps};
 use crate::systemd::{self, Daemon};
+use crate::{keys, settings};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
 use cli::connect::FormatArgs;
-use cli::daemon::{new_uuid, wall_now};
+use cli::daemon::new_uuid;
 use decide::{Disk, Facts, Osd, Step};
-use maps::{OsdMap, osd_state};
-use messenger::auth::crypto::{Cipher, CryptoKey};
+use maps::OsdMap;
 use serde_json::json;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 use storetool::{Blank, Label, MkfsArgs, disk_keys, luks};
 use types::{Fsid, OsdId};
 
+/// The time between two lines about a disk that is being overwritten.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Create and start an OSD on each of these disks.
 ///
-/// A disk must be blank. If one has anything on it, the command names it and changes nothing. To erase a used
-/// disk, run `blkdiscard --force --zeroout DEVICE`; `wipefs` is not enough.
+/// A disk must be blank. If one has anything on it, the command names it and changes nothing. To make a used
+/// disk blank, run `wipefs --all DEVICE && sgdisk --zap-all DEVICE`; `wipefs` alone does not see an OSD.
 ///
 /// A disk that holds an OSD of this cluster is started as it is, so this also takes in a disk from another host.
 ///
@@ -38,7 +43,8 @@ pub struct AddArgs {
     /// Take every blank disk of this host, except removable ones and those on USB or a storage network.
     #[arg(long)]
     all: bool,
-    /// Encrypt the disks with LUKS2. The monitors keep the keys: see `kermes osd export-keys`.
+    /// Encrypt the disks with LUKS2. The monitors keep the keys: see `kermes osd export-keys`. A disk that has
+    /// been used is first overwritten with zeros, which takes hours on a hard disk.
     #[arg(long)]
     encrypt: bool,
     /// Change nothing, and show each disk with the class, cores and memory of its OSD.
@@ -50,6 +56,9 @@ pub struct AddArgs {
 
 pub async fn run(args: &AddArgs) -> anyhow::Result<()> {
     systemd::check_installed()?;
+    if args.encrypt {
+        luks::check_available()?;
+    }
     let _lock = host::lock("add")?;
     let monitors = Monitors::connect(CONNECT_PATIENCE).await?;
     let job = |path| Job { monitors: &monitors, path, encrypt: args.encrypt, replaces: None };
@@ -73,6 +82,10 @@ pub async fn run(args: &AddArgs) -> anyhow::Result<()> {
     refusals.iter().for_each(|why| runtime::reportln!("{verb}: {why}"));
     ensure!(args.all || refusals.is_empty(), "no disk was changed");
     ensure!(!plans.is_empty(), "this host has no blank disk");
+    let is_arriving = |plan: &Plan| plan.osd.is_none_or(|id| !OsdDirectory(id).path().exists());
+    if plans.iter().any(is_arriving) {
+        owner::check_name(&monitors).await?;
+    }
     if !args.dry_run {
         for plan in &mut plans {
             let path = plan.device.clone();
@@ -131,9 +144,6 @@ impl Job<'_> {
         );
         let seen = self.observe(new_uuid()?).await?;
         self.next(&seen)?;
-        if self.encrypt {
-            luks::check_available()?;
-        }
         let (facts, mut plan) = (&seen.facts, Plan::new(self.path, seen.blank)?);
         plan.encrypted = match facts.disk {
             Disk::Blank => self.encrypt,
@@ -171,7 +181,8 @@ impl Job<'_> {
     async fn uuid_if_blank(&self) -> anyhow::Result<Fsid> {
         let map = self.monitors.map().await?;
         for Reservation { uuid, replaces } in Reservation::all() {
-            let is_unused = find(&map, uuid).is_none_or(|osd| is_new(&map, osd));
+            let is_unused = find(&map, uuid).is_none_or(|osd| is_new(&map, osd))
+                && OsdDirectory::all().all(|directory| directory.uuid() != Some(uuid));
             if replaces == self.replaces && is_unused && storetool::disks_of(uuid)?.is_empty() {
                 return Ok(uuid);
             }
@@ -204,14 +215,23 @@ impl Job<'_> {
                 id: osd.0,
                 is_new: is_new(&map, osd),
                 is_up: map.is_up(osd),
-                other_host: self.monitors.other_host_of(osd.0).await?,
+                other_host: owner::other_host(self.monitors, &map, osd).await?,
                 has_passphrase: passphrase.is_some(),
-                has_directory: OsdDirectory(osd.0).uuid() == Some(uuid),
+                directory: OsdDirectory(osd.0).compare(uuid),
+                has_keys: OsdDirectory(osd.0)
+                    .has_keys(label.is_some_and(|label| label.is_encrypted)),
+                has_local_options: !settings::files(osd.0).is_empty(),
+                has_central_options: disk == Disk::Blank
+                    && self.replaces.is_none()
+                    && !settings::central(self.monitors, osd.0).await?.is_empty(),
+                is_declared_protected: settings::is_declared_protected(osd.0)?,
                 unit: Daemon::Osd(osd.0).unit()?,
             }),
         };
         let is_reserved = Reservation::of(uuid).is_some();
-        let facts = Facts { disk, wants_encryption: self.encrypt, is_reserved, osd };
+        let is_to_encrypt = self.encrypt && disk == Disk::Blank && osd.is_some();
+        let has_old_data = is_to_encrypt && storetool::has_old_data(self.path)?;
+        let facts = Facts { disk, wants_encryption: self.encrypt, has_old_data, is_reserved, osd };
         Ok(Seen { facts, cluster: map.fsid, uuid, blank })
     }
 
@@ -234,9 +254,24 @@ impl Job<'_> {
                 }
                 self.monitors.run(command).await.map(drop)
             }
+            Step::ClearHost => {
+                begin(&format!("removing what an earlier osd.{id} has left on this host"))?;
+                Daemon::Osd(id).disable()?;
+                settings::set_files_aside(id)?;
+                OsdDirectory(id).remove()
+            }
+            Step::ClearCentralOptions => {
+                begin(&format!("removing the options of an earlier osd.{id}"))?;
+                settings::remove_central(self.monitors, id).await
+            }
+            Step::Overwrite => {
+                begin("overwriting its old data")?;
+                overwrite(path)
+            }
             Step::StorePassphrase => {
                 begin("storing a new disk key in the monitors")?;
-                self.store_passphrase(id, uuid).await
+                let passphrase = messenger::auth::keyring::base64_encode(&runtime::clock::seed()?);
+                keys::store(self.monitors, id, uuid, &passphrase, None).await
             }
             Step::Encrypt => {
                 begin("writing the LUKS header")?;
@@ -262,7 +297,12 @@ impl Job<'_> {
                 })
             }
             Step::Start => {
-                begin(&format!("starting {}", Daemon::Osd(id).unit_name()))?;
+                begin(&format!("starting {}", Daemon::Osd(id).unit_name()))
+                    .map_err(|_| anyhow!(Daemon::Osd(id).is_not_back()))?;
+                // Its options may name the device.
+                if settings::files(id).is_empty() {
+                    keys::only_disk(id, uuid)?;
+                }
                 let lockbox = match seen.facts.disk {
                     Disk::Store { is_encrypted: true } => {
                         Some(self.keyring(&disk_keys::lockbox(uuid)).await?)
@@ -273,9 +313,7 @@ impl Job<'_> {
                 OsdDirectory(id).fill(uuid, &keyring, lockbox.as_deref())?;
                 Daemon::Osd(id).enable()
             }
-            Step::WaitUntilUp => {
-                steps.wait(Daemon::Osd(id).is_not_back(), Some(START_PATIENCE)).await
-            }
+            Step::WaitUntilUp => steps.wait_for(&Daemon::Osd(id), START_PATIENCE).await,
             Step::DropReservation => {
                 begin(&format!("osd.{id} is up"))?;
                 Reservation::remove(uuid)
@@ -284,38 +322,26 @@ impl Job<'_> {
         }
     }
 
-    async fn key(&self, entity: &str) -> anyhow::Result<CryptoKey> {
-        self.monitors
-            .key(entity)
-            .await?
-            .with_context(|| format!("the monitors have no key of {entity}"))
-    }
-
     async fn keyring(&self, entity: &str) -> anyhow::Result<String> {
-        Ok(format!("[{entity}]\n\tkey = {}\n", self.key(entity).await?.to_base64()))
+        Ok(format!(
+            "[{entity}]\n\tkey = {}\n",
+            self.monitors.required_key(entity).await?.to_base64()
+        ))
     }
+}
 
-    /// `osd new` stores the passphrase together with a lockbox key, which may read nothing else.
-    async fn store_passphrase(&self, id: u32, uuid: Fsid) -> anyhow::Result<()> {
-        let (own, secret) = (self.key(&format!("osd.{id}")).await?, runtime::clock::seed()?);
-        let lockbox = match own.cipher() {
-            Cipher::Aes => CryptoKey::new(wall_now(), secret[..16].try_into()?),
-            Cipher::Aes256k => CryptoKey::aes256k(wall_now(), secret),
-        };
-        let secrets = json!({
-            "cephx_secret": own.to_base64(),
-            "cephx_lockbox_secret": lockbox.to_base64(),
-            "dmcrypt_key": messenger::auth::keyring::base64_encode(&runtime::clock::seed()?),
-        });
-        let command = json!({"prefix": "osd new", "uuid": uuid.to_string(), "id": id});
-        self.monitors.run_with(command, secrets.to_string()).await.map(drop)
-    }
+fn overwrite(path: &Path) -> anyhow::Result<()> {
+    let mut reported = Instant::now();
+    let progress = |percent| {
+        if reported.elapsed() > PROGRESS_INTERVAL {
+            runtime::reportln!("waiting: {percent}% of {} are overwritten", path.display());
+            reported = Instant::now();
+        }
+    };
+    storetool::overwrite(path, progress)
+        .with_context(|| format!("cannot overwrite {}", path.display()))
 }
 
 fn find(map: &OsdMap, uuid: Fsid) -> Option<OsdId> {
     map.osds().find(|osd| map.uuid[osd.0 as usize] == uuid)
-}
-
-fn is_new(map: &OsdMap, osd: OsdId) -> bool {
-    map.state[osd.0 as usize] & osd_state::NEW != 0
 }

@@ -47,6 +47,11 @@ impl Plan {
         })
     }
 
+    /// The size of a blank disk.
+    pub fn size_bytes(&self) -> Option<u64> {
+        self.resources.as_ref().map(|resources| resources.size_bytes)
+    }
+
     pub fn print(&self, format: Format) {
         print(std::slice::from_ref(self), format);
     }

@@ -2,9 +2,13 @@
 //!
 //! The OSD keeps its ID, as `destroyed`, until this host is done with it. So no other OSD can have taken that ID
 //! when an interrupted command is run again.
+//!
+//! A removal also takes the OSD's CRUSH weight, so that the drain puts the data where the purge leaves them. The monitors
+//! keep that weight, and `ceph osd in` gives it back.
 
+use crate::host::Directory;
 use crate::pg::{Pg, check_all};
-use crate::systemd::{Process, Unit};
+use crate::systemd::Unit;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Goal {
@@ -19,14 +23,27 @@ pub enum Goal {
 pub enum Entry {
     Absent,
     Destroyed,
-    Live { is_up: bool, is_in: bool, other_host: Option<String>, is_uuid_recorded: bool },
+    Live { is_up: bool, other_host: Option<String> },
 }
 
 #[derive(Debug, Clone)]
 pub struct Facts {
     pub goal: Goal,
     pub entry: Entry,
-    pub has_directory: bool,
+    pub is_in: bool,
+    /// This run has seen the OSD out, or has marked it out.
+    pub was_out: bool,
+    /// The operator vouches that the OSD's host will not return.
+    pub is_host_lost: bool,
+    /// Its CRUSH weight, of which 65536 is 1.
+    pub weight: u32,
+    /// Its CRUSH weight before a removal began.
+    pub saved_weight: Option<u32>,
+    pub directory: Directory,
+    /// This host has destroyed the directory's OSD. Otherwise that may be an earlier one, which was purged by force.
+    pub is_destroyed_here: bool,
+    /// This host has files with options under its ID.
+    pub has_local_options: bool,
     pub unit: Unit,
     /// The answer of `osd safe-to-destroy`: all PGs are clean without it.
     pub drained: Result<(), String>,
@@ -38,11 +55,13 @@ pub struct Facts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     MarkOut,
+    TakeWeight,
+    RestoreWeight,
     /// Write the OSD's UUID to its directory, because the map forgets it when the OSD is destroyed.
     RecordUuid,
     Disable,
     Destroy,
-    /// Remove the directory, after erasing the disk if `erases`.
+    /// Remove the directory and the options, after erasing the disk if `erases`.
     CleanUp {
         erases: bool,
     },
@@ -51,38 +70,90 @@ pub enum Step {
     Done,
 }
 
-/// The error completes a sentence that begins with the OSD's name.
-pub fn next(facts: &Facts) -> Result<Step, String> {
-    let is_enabled = facts.unit.is_enabled || facts.unit.process != Process::Stopped;
-    let is_removal = facts.goal == Goal::Remove;
-    Ok(match &facts.entry {
-        Entry::Absent if !is_removal => return Err("does not exist".into()),
-        Entry::Live { other_host: Some(host), .. } => {
-            return Err(format!("is on host {host}; run this command there"));
-        }
-        Entry::Live { .. } if !facts.has_directory => return Err("is not on this host".into()),
-        Entry::Live { is_up, is_in: true, .. } if *is_up || is_removal => Step::MarkOut,
-        Entry::Live { is_up, is_uuid_recorded, .. } => match check_dispensable(facts, *is_up) {
-            Err(why) => Step::Wait(why),
-            Ok(()) if !is_uuid_recorded => Step::RecordUuid,
-            Ok(()) if is_enabled => Step::Disable,
-            Ok(()) if *is_up => Step::Wait("the OSD is still up".into()),
-            Ok(()) => Step::Destroy,
-        },
-        _ if is_enabled => Step::Disable,
-        // Another command has purged the OSD, perhaps with `--force`, so the disk may hold the last copy of some data.
-        Entry::Absent if facts.has_directory => Step::CleanUp { erases: false },
-        Entry::Absent => Step::Done,
-        Entry::Destroyed if facts.has_directory => {
-            match (facts.goal, check_dispensable(facts, false)) {
-                (Goal::Replace, _) => Step::CleanUp { erases: facts.drained.is_ok() },
-                (_, Ok(())) => Step::CleanUp { erases: true },
-                (_, Err(why)) => Step::Wait(why),
+/// Each completes a sentence that begins with the OSD's name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Refusal {
+    Absent,
+    UpElsewhere { host: String },
+    DownElsewhere { host: String },
+    CalledOff { is_stopped: bool },
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Absent => write!(f, "does not exist; `kermes osd add` creates a new OSD"),
+            Self::UpElsewhere { host } => {
+                write!(f, "is on {host}, where it is up and stays in service")
+            }
+            Self::DownElsewhere { host } => {
+                write!(
+                    f,
+                    "is on {host}; run this command there, or add --host-is-lost if that host no longer exists"
+                )
+            }
+            Self::CalledOff { is_stopped: false } => write!(f, "has been marked in, so it stays"),
+            Self::CalledOff { is_stopped: true } => {
+                write!(
+                    f,
+                    "has been marked in, so it stays; `kermes osd add DEVICE` starts it again"
+                )
             }
         }
-        Entry::Destroyed if is_removal => Step::Purge,
-        Entry::Destroyed => Step::Done,
+    }
+}
+
+pub fn next(facts: &Facts) -> Result<Step, Refusal> {
+    let is_removal = facts.goal == Goal::Remove;
+    let is_called_off = facts.is_in && facts.was_out;
+    Ok(match &facts.entry {
+        Entry::Absent if !is_removal => return Err(Refusal::Absent),
+        // Another command has purged the OSD, perhaps with `--force`, so the disk may hold the last copy of some data.
+        Entry::Absent => clear_host(facts, false).unwrap_or(Step::Done),
+        Entry::Live { is_up: true, other_host: Some(host) } => {
+            let step = clear_host(facts, false).filter(|_| is_removal);
+            return step.ok_or(Refusal::UpElsewhere { host: host.clone() });
+        }
+        Entry::Live { other_host: Some(host), .. } if !facts.is_host_lost => {
+            let step = clear_host(facts, false)
+                .filter(|_| is_removal && facts.directory == Directory::Stale);
+            return step.ok_or(Refusal::DownElsewhere { host: host.clone() });
+        }
+        _ if !is_removal && facts.saved_weight.is_some() => Step::RestoreWeight,
+        Entry::Live { .. } if is_called_off && facts.saved_weight.is_some() => Step::RestoreWeight,
+        Entry::Live { .. } if is_called_off => {
+            return Err(Refusal::CalledOff { is_stopped: facts.unit.is_off() });
+        }
+        Entry::Live { is_up: true, .. } if facts.is_in => Step::MarkOut,
+        _ if is_removal && facts.is_in => Step::MarkOut,
+        _ if is_removal && facts.weight > 0 => Step::TakeWeight,
+        Entry::Live { is_up, .. } => match check_dispensable(facts, *is_up) {
+            Err(why) => Step::Wait(why),
+            Ok(()) if !facts.unit.is_off() => Step::Disable,
+            Ok(()) if *is_up => Step::Wait("the OSD is still up".into()),
+            Ok(()) if facts.directory != Directory::Own => Step::RecordUuid,
+            Ok(()) => Step::Destroy,
+        },
+        Entry::Destroyed if facts.goal == Goal::Replace => {
+            clear_host(facts, facts.drained.is_ok()).unwrap_or(Step::Done)
+        }
+        Entry::Destroyed => match (clear_host(facts, true), check_dispensable(facts, false)) {
+            (Some(Step::Disable), _) => Step::Disable,
+            (None, _) if !is_removal => Step::Done,
+            // The purge deletes the keys of disks that were kept.
+            (_, Err(why)) => Step::Wait(why),
+            (step, Ok(())) => step.unwrap_or(Step::Purge),
+        },
     })
+}
+
+/// The next step that removes what this host has under the OSD's ID.
+fn clear_host(facts: &Facts, erases: bool) -> Option<Step> {
+    if !facts.unit.is_off() {
+        return Some(Step::Disable);
+    }
+    (facts.directory != Directory::Absent || facts.has_local_options)
+        .then_some(Step::CleanUp { erases: erases && facts.is_destroyed_here })
 }
 
 /// An OSD can go once it is drained. One that is down can also be replaced while other OSDs have all of its data,
@@ -90,7 +161,9 @@ pub fn next(facts: &Facts) -> Result<Step, String> {
 fn check_dispensable(facts: &Facts, is_up: bool) -> Result<(), String> {
     match &facts.drained {
         Ok(()) => Ok(()),
-        Err(why) if facts.goal == Goal::Remove => Err(why.clone()),
+        Err(why) if facts.goal == Goal::Remove => {
+            Err(format!("{why}; if no other OSD can take its PGs, add one"))
+        }
         Err(why) if is_up => Err(format!("{why}; if no other OSD can take them, stop this one")),
         Err(_) => check_all(&facts.pgs, has_all_objects).and(facts.spared.clone()),
     }
@@ -116,11 +189,26 @@ mod tests {
         let (pgid, state) = ("1.0".into(), state.into());
         let pg = Pg { pgid, state, acting: vec![0, 1], acting_primary: 0, is_erasure_coded: false };
         let (drained, unit) = (Err("it has PGs".into()), Unit::default());
-        Facts { goal, entry, has_directory: true, unit, drained, spared: Ok(()), pgs: vec![pg] }
+        Facts {
+            goal,
+            entry,
+            is_in: false,
+            was_out: true,
+            is_host_lost: false,
+            weight: 0,
+            saved_weight: None,
+            directory: Directory::Own,
+            has_local_options: false,
+            is_destroyed_here: true,
+            unit,
+            drained,
+            spared: Ok(()),
+            pgs: vec![pg],
+        }
     }
 
     fn live(is_up: bool) -> Entry {
-        Entry::Live { is_up, is_in: false, other_host: None, is_uuid_recorded: true }
+        Entry::Live { is_up, other_host: None }
     }
 
     fn waits(facts: &Facts) -> bool {

@@ -59,12 +59,13 @@ pub struct Facts {
     /// The daemons of this host.
     pub processes: BTreeMap<Daemon, Process>,
     pub osds: BTreeMap<u32, Boot>,
+    pub destroyed: Vec<u32>,
     /// The OSDs that are up, and the monitors that serve in the quorum.
     pub serving: Vec<Daemon>,
     /// All monitors, and whether each reports this release.
     pub monitors: BTreeMap<String, bool>,
     pub pgs: Vec<Pg>,
-    /// Why `osd ok-to-stop` refuses the OSDs of this host's turn. Its consent also vouches that `pgs` is current.
+    /// Why `osd ok-to-stop` refuses the outdated OSDs of this host's turn. Its consent also vouches that `pgs` is current.
     pub objection: Option<String>,
 }
 
@@ -108,7 +109,9 @@ pub fn next(facts: &Facts) -> Step {
         let member = |daemon: Daemon| Member { before: boot(facts, &daemon), daemon };
         return match flags.next() {
             Some(_) if yields => Step::Publish(queued),
-            Some((host, _)) => Step::Wait(format!("host {host} claims a turn too")),
+            Some((host, _)) => {
+                Step::Wait(format!("host {host} claims a turn too{}", if_lost(host)))
+            }
             None => Step::Publish(Record::Restarting {
                 members: batch.into_iter().map(member).collect(),
             }),
@@ -119,16 +122,21 @@ pub fn next(facts: &Facts) -> Step {
     }
     match flags.next() {
         Some((host, Record::Failed { why, .. })) => {
-            return Step::GiveWay(format!("the upgrade has stopped on host {host}: {why}"));
+            return Step::GiveWay(format!(
+                "the upgrade has stopped on host {host}: {why}; run it there again{}",
+                if_lost(host)
+            ));
         }
-        Some((host, _)) => return Step::Wait(format!("it is the turn of host {host}")),
+        Some((host, _)) => {
+            return Step::Wait(format!("it is the turn of host {host}{}", if_lost(host)));
+        }
         None => {}
     }
     if !for_monitor {
         // Two builds may have one version, so the queue counts as well.
         let waiting = others().find(|(_, record)| **record == Record::Queued { for_monitor: true });
         if let Some((host, _)) = waiting {
-            return Step::Wait(format!("the monitor of host {host} goes first"));
+            return Step::Wait(format!("the monitor of host {host} goes first{}", if_lost(host)));
         }
         if let Some((name, _)) = facts.monitors.iter().find(|(_, is_current)| !**is_current) {
             return Step::Wait(format!("mon.{name} runs another release; upgrade its host too"));
@@ -137,7 +145,26 @@ pub fn next(facts: &Facts) -> Step {
     check_settled(facts, for_monitor).map_or_else(Step::Wait, |()| Step::Publish(Record::Claiming))
 }
 
-fn in_turn(facts: &Facts, members: &[Member]) -> Step {
+fn if_lost(host: &str) -> String {
+    format!(" (if it is lost or renamed, use `--release {host}`)")
+}
+
+fn is_in_cluster(facts: &Facts, daemon: &Daemon) -> bool {
+    match daemon {
+        Daemon::Mon(name) => facts.monitors.contains_key(name),
+        Daemon::Osd(id) => facts.osds.contains_key(id) && !facts.destroyed.contains(id),
+    }
+}
+
+/// Whether a daemon has been removed since its turn began, or has come up on another host.
+fn has_left(facts: &Facts, Member { daemon, before }: &Member) -> bool {
+    let has_booted = facts.serving.contains(daemon) && boot(facts, daemon).up_from > before.up_from;
+    !is_in_cluster(facts, daemon) || has_booted && !facts.processes.contains_key(daemon)
+}
+
+fn in_turn(facts: &Facts, turn: &[Member]) -> Step {
+    let members: Vec<Member> =
+        turn.iter().filter(|member| !has_left(facts, member)).cloned().collect();
     let process =
         |member: &Member| facts.processes.get(&member.daemon).copied().unwrap_or_default();
     let with = |wanted: Process| -> Vec<Daemon> {
@@ -163,14 +190,14 @@ fn in_turn(facts: &Facts, members: &[Member]) -> Step {
     if let Some(member) = members.iter().find(|m| process(m) != Process::Outdated && !is_back(m)) {
         return Step::WaitForReturn(member.daemon.clone());
     }
-    let for_monitor = members.iter().any(|member| matches!(member.daemon, Daemon::Mon(_)));
+    let for_monitor = turn.iter().any(|member| matches!(member.daemon, Daemon::Mon(_)));
     if let Err(why) =
         check_settled(facts, for_monitor).and(facts.objection.clone().map_or(Ok(()), Err))
     {
         return Step::Wait(why);
     }
     if outdated.is_empty() {
-        let lowered = to_restore(members, &facts.osds);
+        let lowered = to_restore(turn, &facts.osds);
         return if lowered.is_empty() { Step::Withdraw } else { Step::RestoreAffinities(lowered) };
     }
     let osds: Vec<u32> = outdated.iter().filter_map(id_of).collect();
@@ -213,7 +240,7 @@ fn boot(facts: &Facts, daemon: &Daemon) -> Boot {
 fn batch(facts: &Facts) -> Vec<Daemon> {
     let outdated = facts.processes.iter().filter(|(_, process)| **process == Process::Outdated);
     let mut osds: Vec<u32> = Vec::new();
-    for (daemon, _) in outdated {
+    for (daemon, _) in outdated.filter(|(daemon, _)| is_in_cluster(facts, daemon)) {
         let Some(id) = id_of(daemon) else { return vec![daemon.clone()] };
         let shares = |pg: &Pg| pg.has(id) && osds.iter().any(|other| pg.has(*other));
         if !facts.monitors_only && !facts.pgs.iter().any(shares) {
@@ -227,7 +254,9 @@ fn batch(facts: &Facts) -> Vec<Daemon> {
 fn check_settled(facts: &Facts, for_monitor: bool) -> Result<(), String> {
     let is_missing = |name: &&String| !facts.serving.contains(&Daemon::Mon((*name).clone()));
     if let Some(name) = facts.monitors.keys().find(is_missing) {
-        return Err(format!("mon.{name} is not in the quorum"));
+        return Err(format!(
+            "mon.{name} is not in the quorum; start it, or remove it if it is lost"
+        ));
     }
     check_all(&facts.pgs, |pg| for_monitor || pg.is("active") && pg.is("clean") && !pg.is("stale"))
 }

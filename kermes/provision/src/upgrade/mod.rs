@@ -30,8 +30,8 @@ const GATEWAY: &str = "kermes-nvmeof.service";
 /// monitors, then the OSDs, never in two failure domains at once. Primaries move before their OSD stops, and the
 /// next turn waits until all PGs are clean.
 ///
-/// If a daemon does not return, the command fails here and on all hosts that are waiting. Fix the daemon and run it
-/// again, as after any other interruption.
+/// If a daemon does not return, the command fails here and on all hosts that are waiting. Fix or remove the daemon and
+/// run it again, as after any other interruption.
 #[derive(Debug, Args)]
 pub struct UpgradeArgs {
     /// Restart only monitors. For tools that cannot run the command on all hosts at once.
@@ -128,7 +128,7 @@ async fn take_turns(args: &UpgradeArgs, records: &Records<'_>) -> anyhow::Result
                 let stranger = daemons.iter().find(|daemon| !facts.processes.contains_key(daemon));
                 if let Some(daemon) = stranger {
                     bail!(
-                        "{daemon} is not on this host; do two hosts have the name {}?",
+                        "{daemon} is not on this host; unless two hosts have the name {0}, end its turn with `--release {0}`",
                         facts.host
                     );
                 }
@@ -146,9 +146,7 @@ async fn take_turns(args: &UpgradeArgs, records: &Records<'_>) -> anyhow::Result
                 has_restarted = false;
             }
             Step::Wait(why) => steps.wait(why, None).await?,
-            Step::WaitForReturn(daemon) => {
-                steps.wait(daemon.is_not_back(), Some(args.timeout)).await?
-            }
+            Step::WaitForReturn(daemon) => steps.wait_for(&daemon, args.timeout).await?,
             Step::GiveWay(why) => steps.wait(why, Some(FAILURE_PATIENCE)).await?,
             Step::Fail(daemon) => bail!("{}", daemon.is_not_back()),
             Step::Done => return Ok(()),
@@ -190,9 +188,12 @@ async fn observe(records: &Records<'_>) -> anyhow::Result<Facts> {
         }
         facts.monitors.insert(monitor.name, monitor.version == mon::VERSION);
     }
-    let osds: Vec<u32> = turn.iter().filter_map(id_of).collect();
-    if !osds.is_empty() {
-        facts.objection = monitors.check("osd ok-to-stop", &osds).await?.err();
+    facts.destroyed.extend(map.osds().filter(|osd| map.is_destroyed(*osd)).map(|osd| osd.0));
+    if turn.iter().any(|daemon| id_of(daemon).is_some()) {
+        let outdated =
+            turn.iter().filter(|daemon| facts.processes.get(daemon) == Some(&Process::Outdated));
+        facts.objection =
+            objection(monitors, &outdated.filter_map(id_of).collect::<Vec<_>>()).await?;
     }
     // Only a host that may be next needs the PGs, whose list is long.
     let is_busy = |(other, record): (&String, &Record)| {
@@ -202,6 +203,19 @@ async fn observe(records: &Records<'_>) -> anyhow::Result<Facts> {
         facts.pgs = monitors.pgs(&map).await?;
     }
     Ok(Facts { host, records, ..facts })
+}
+
+/// Why these OSDs cannot stop now.
+async fn objection(monitors: &Monitors, osds: &[u32]) -> anyhow::Result<Option<String>> {
+    if osds.is_empty() {
+        // For an OSD that does not exist, the monitors only check that all PGs are active by current reports.
+        let checked = monitors.check("osd ok-to-stop", &[maps::OSD_COUNT_MAX]).await?;
+        return Ok(checked.err().map(|_| "not all PGs have been reported active".into()));
+    }
+    let units: Vec<String> = osds.iter().map(|id| Daemon::Osd(*id).unit_name()).collect();
+    let remedy =
+        format!("if a pool can never spare them, run `systemctl restart {}`", units.join(" "));
+    Ok(monitors.check("osd ok-to-stop", osds).await?.err().map(|why| format!("{why}; {remedy}")))
 }
 
 /// The records of all hosts, of which this writes that of `host`.
@@ -216,19 +230,16 @@ impl Records<'_> {
     }
 
     async fn all(&self) -> anyhow::Result<BTreeMap<String, Record>> {
-        let dump =
-            self.monitors.json(json!({"prefix": "config-key dump", "key": KEY_PREFIX})).await?;
         let parse = |(key, text): (String, String)| {
             let record =
                 serde_json::from_str(&text).with_context(|| format!("config-key {key}"))?;
             Ok((key.strip_prefix(KEY_PREFIX).unwrap_or(&key).to_owned(), record))
         };
-        serde_json::from_value::<BTreeMap<String, String>>(dump)?.into_iter().map(parse).collect()
+        self.monitors.config_keys(KEY_PREFIX).await?.into_iter().map(parse).collect()
     }
 
     async fn publish(&self, record: &Record) -> anyhow::Result<()> {
-        let command = json!({"prefix": "config-key set", "key": self.key()});
-        self.monitors.run_with(command, serde_json::to_string(record)?).await.map(drop)
+        self.monitors.set_config_key(&self.key(), serde_json::to_string(record)?).await
     }
 
     async fn set_affinities(
@@ -256,6 +267,6 @@ impl Records<'_> {
                 return self.publish(&Record::Failed { members, why }).await;
             }
         }
-        self.monitors.run(json!({"prefix": "config-key rm", "key": self.key()})).await.map(drop)
+        self.monitors.remove_config_key(&self.key()).await
     }
 }

@@ -51,7 +51,8 @@ impl World {
     /// PGs always look clean and all versions look equal, so only the records keep the hosts apart.
     fn observe(&self, host: &str, has_restarted: bool) -> Facts {
         let pg = |acting: &[i64; 3]| {
-            let leads = |osd: &&i64| self.osds[&(**osd as u32)].affinity > 0;
+            let leads =
+                |osd: &&i64| self.osds.get(&(**osd as u32)).is_some_and(|osd| osd.affinity > 0);
             let acting_primary = *acting.iter().find(leads).unwrap();
             let (pgid, state) = (String::new(), "active+clean".into());
             Pg { pgid, state, acting: acting.to_vec(), acting_primary, is_erasure_coded: false }
@@ -65,6 +66,11 @@ impl World {
             osds: self.osds.clone(),
             serving: self.processes.keys().filter(|daemon| self.serves(daemon)).cloned().collect(),
             pgs: PGS.iter().map(pg).collect(),
+            monitors: HOSTS
+                .into_iter()
+                .filter(|name| self.processes.contains_key(&Daemon::Mon(name.to_string())))
+                .map(|name| (name.into(), true))
+                .collect(),
             ..Facts::default()
         }
     }
@@ -73,9 +79,9 @@ impl World {
         if let Some(id) = id_of(&daemon) {
             assert_eq!(self.osds[&id].affinity, 0, "{daemon} is still a primary");
             assert!(
-                HOSTS
-                    .iter()
-                    .all(|name| self.processes[&Daemon::Mon(name.to_string())] == Process::Current)
+                self.processes.iter().all(
+                    |(daemon, process)| id_of(daemon).is_some() || *process == Process::Current
+                )
             );
         }
         self.processes.insert(daemon, Process::Changing);
@@ -176,13 +182,20 @@ fn hosts_take_turns_and_leave_nothing_behind() {
 }
 
 #[test]
-fn all_hosts_stop_at_a_daemon_that_does_not_return() {
+fn all_hosts_stop_at_a_daemon_that_does_not_return_until_it_is_removed() {
     for seed in 0..100 {
         let broken = if seed % 2 == 0 { Daemon::Osd(2) } else { Daemon::Mon("b".into()) };
-        let mut world = World::new(Some(broken));
+        let mut world = World::new(Some(broken.clone()));
         assert!(!world.run(seed)[1], "seed {seed}");
         assert!(
             matches!(world.records["b"], Record::Failed { .. }) && world.has_first_affinities()
         );
+        world.processes.remove(&broken);
+        world.osds.retain(|id, _| Daemon::Osd(*id) != broken);
+        // The others give way until host b has taken up its turn.
+        let Step::Publish(record) = next(&world.observe("b", false)) else { panic!("seed {seed}") };
+        world.records.insert("b".into(), record);
+        assert_eq!(world.run(seed), [true; 3], "seed {seed}");
+        assert!(world.records.is_empty() && world.has_first_affinities(), "seed {seed}");
     }
 }
