@@ -29,8 +29,10 @@ getent passwd kermes >/dev/null || useradd --system --gid kermes --home-dir /var
 
 %post
 [ -d /var/lib/kermes ] || install -d -m 0750 -o kermes -g kermes /var/lib/kermes
+systemctl enable --quiet --no-reload kermes.target 2>/dev/null || true
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload
+    /usr/lib/systemd/systemd-sysctl --prefix=kernel.io_uring_disabled || true
     udevadm control --reload 2>/dev/null && udevadm trigger --name-match=cpu_dma_latency || true
 fi
 if [ "$1" -gt 1 ]; then
@@ -46,6 +48,10 @@ fi
 
 %postun
 if [ "$1" = 0 ]; then
+    for wants in /etc/systemd/system/multi-user.target.wants /etc/systemd/system/kermes.target.wants; do
+        rm -f "$wants"/kermes-osd@*.service "$wants"/kermes-mon@*.service "$wants/kermes.target"
+        rm -f "$wants/kermes-volumes.service" "$wants/kermes-nvmeof.service"
+    done
     [ ! -d /run/systemd/system ] || systemctl daemon-reload
     echo "kermes: data stay: monitors' stores and keys in /var/lib/kermes, objects on the OSDs' disks."
 fi

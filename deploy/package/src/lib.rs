@@ -36,7 +36,9 @@ pub struct PackageArgs {
 /// Files by their paths from `deploy/`, where they belong, and their modes.
 const FILES: &[(&str, &str, u32)] = &[
     ("systemd/kermes.target", "usr/lib/systemd/system/kermes.target", 0o644),
+    ("systemd/kermes-mon.target", "usr/lib/systemd/system/kermes-mon.target", 0o644),
     ("systemd/kermes-mon@.service", "usr/lib/systemd/system/kermes-mon@.service", 0o644),
+    ("systemd/kermes-osd.target", "usr/lib/systemd/system/kermes-osd.target", 0o644),
     ("systemd/kermes-osd@.service", "usr/lib/systemd/system/kermes-osd@.service", 0o644),
     ("systemd/kermes-nvmeof.service", "usr/lib/systemd/system/kermes-nvmeof.service", 0o644),
     ("systemd/kermes-volumes.service", "usr/lib/systemd/system/kermes-volumes.service", 0o644),

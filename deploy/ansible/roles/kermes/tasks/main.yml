@@ -1,24 +1,51 @@
+- name: Check the hosts before any is changed
+  ansible.builtin.import_tasks: check.yml
+
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ kermes_package }}"
     dest: /var/cache/{{ kermes_package | basename }}
     mode: "0644"
+  register: kermes_copy
 
 - name: Install the Debian package
   ansible.builtin.apt:
     deb: /var/cache/{{ kermes_package | basename }}
   when: kermes_package.endswith('.deb')
+  register: kermes_deb
 
 - name: Install the RPM
   ansible.builtin.dnf:
     name: /var/cache/{{ kermes_package | basename }}
     disable_gpg_check: true
   when: kermes_package.endswith('.rpm')
+  register: kermes_rpm
 
-- name: Look for an existing cluster
-  ansible.builtin.stat:
-    path: /etc/ceph/ceph.conf
-  register: kermes_conf
+- name: Install another build of the installed version, which both modules skip
+  ansible.builtin.command: >-
+    {{ 'dpkg --force-confold --install' if kermes_package.endswith('.deb') else 'rpm --upgrade --replacepkgs --replacefiles' }}
+    /var/cache/{{ kermes_package | basename | quote }}
+  when: kermes_copy is changed and kermes_deb is not changed and kermes_rpm is not changed
+  changed_when: true
+
+- name: Install the tools
+  ansible.builtin.package:
+    name: "{{ kermes_tools }}"
+  register: kermes_installed
+  ignore_errors: true
+
+- name: Install the tools from new package lists
+  ansible.builtin.package:
+    name: "{{ kermes_tools }}"
+    update_cache: true
+  when: kermes_installed is failed
+
+# This fails if the monitors are Ceph's, before their key is copied.
+- name: Start the monitors of an existing cluster
+  ansible.builtin.include_tasks: command.yml
+  loop:
+    - [cluster, join]
+  when: kermes_conf.stat.exists
 
 - name: Choose the host from which the others get /etc/ceph
   ansible.builtin.set_fact:
