@@ -58,6 +58,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("files-releases", |_| scripts::run(&["tests/scripts/files/long/releases.py".into()])),
     ("files-vm", |_| scripts::run(&["tests/scripts/files/long/kernel.py".into()])),
     ("hardware-vm", |_| scripts::run(&["tests/vm/hardware.py".into()])),
+    ("host-life", |_| scripts::run_alone("tests/scripts/provision/life.py", &[])),
     ("hostile", |_| hostile::run()),
     ("images", |_| images::run()),
     ("images-cli", |_| images::beside_librbd()),

@@ -4,14 +4,14 @@
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 case ${1:-} in
-    '') exec "$KERMES_VM" -t 1500 -- "$here/encryption.sh" boot "$KERMES" ;;
+    '') exec "$KERMES_VM" -t 2400 -- "$here/encryption.sh" boot "$KERMES" ;;
     boot)
         # The package's files, and none of the host's services.
         rm -rf /etc/systemd/system/*.wants /etc/ceph /var/lib/kermes /.dockerenv
         : >/etc/fstab
         mkdir /etc/ceph
         strip -o /usr/bin/kermes "$2"
-        cp "$here"/../../../deploy/systemd/kermes{.target,-mon@.service,-osd@.service} /usr/lib/systemd/system/
+        cp "$here"/../../../deploy/systemd/kermes{*.target,-mon@.service,-osd@.service} /usr/lib/systemd/system/
         sh "$here/../../../deploy/debian/postinst" configure
         modprobe dm-crypt
         echo guest >/etc/hostname
@@ -91,7 +91,11 @@ for device in "$volume" "$second"; do echo "after, $device: $(requests "$device"
 
 echo '== an OSD is encrypted on its own disk'
 systemctl stop kermes-osd@0
+# The disk has no discard, and data far from its ends.
+echo 0 >"/sys/class/block/${first##*/}/queue/discard_max_bytes"
+dd if=object of="$first" bs=4k seek=200001 conv=fsync status=none
 kermes osd replace 0 "$first" --encrypt
+if on_disk "$first"; then false; fi
 until kermes status | grep -q ' 4 active+clean$'; do sleep 2; done
 reads
 
@@ -105,6 +109,14 @@ jq -r '.[] | .dmcrypt_key, .cephx_lockbox_secret' keys.json >secrets
 { journalctl --no-pager; admin '{"prefix": "log last", "num": 1000, "channel": "audit"}'; } >logs
 if grep -qFf secrets logs; then false; fi
 [[ $(find keys.json /var/lib/kermes -type f -perm /077) == '' ]]
+
+echo '== lost keys are imported, and a disk opens without its first header'
+admin "{\"prefix\": \"config-key rm\", \"key\": \"dm-crypt/osd/$(uuid_of 1)/luks\"}" \
+    "{\"prefix\": \"auth rm\", \"entity\": \"client.osd-lockbox.$(uuid_of 1)\"}"
+kermes osd import-keys keys.json | grep 'of 1 disks'
+shut 1
+dd if=/dev/zero of="$second" bs=4k count=1 oflag=direct status=none
+systemctl start kermes-osd@1
 
 echo '== the unit opens the disk, as at boot; so do the offline tools, and a host without its directory'
 shut 1
@@ -130,9 +142,36 @@ shut 1
 systemctl start kermes-mon@guest kermes-osd@0 kermes-osd@1
 reads
 
+echo '== a reinstalled host encrypts a replacement too, and the disk that is kept still opens'
+until kermes status | grep -q ' 4 active+clean$'; do sleep 2; done
+kept=$(uuid_of 1)
+systemctl stop kermes-osd@1
+rm -r /var/lib/kermes/osd.1
+modprobe loop
+truncate -s 512M /tmp/disk
+third=$(losetup --find --show /tmp/disk)
+kermes osd replace 1 "$third"
+cryptsetup isLuks "$third"
+[[ ! -e /dev/mapper/kermes-$kept ]]
+kermes store fsck --device "$second"
+cryptsetup close "kermes-$kept"
+
+echo '== a disk grows by a part of a sector'
+shut 1
+truncate -s +$((64 * 1024 * 1024 + 512)) /tmp/disk
+losetup --set-capacity "$third"
+kermes store grow --device "$third" | grep 'has grown'
+systemctl start kermes-osd@1
+shut 1
+systemctl start kermes-osd@1
+kermes osd list | tee said
+grep -q "^$second .* retired" said
+[[ $(grep -c ' yes ' said) == 3 ]]
+
 echo '== removal makes the disk blank'
 admin '{"prefix": "config set", "who": "mon", "name": "mon_allow_pool_size_one", "value": "true"}' "$(setting size 1)"
 kermes osd remove 1
-kermes osd add --dry-run "$second"
+[[ $(admin '{"prefix": "config-key ls"}') != *kept* && $(dmsetup ls | wc -l) == 1 ]]
+kermes osd add --dry-run "$third"
 reads
 echo 'no name or data is readable on an encrypted disk'

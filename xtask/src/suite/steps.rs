@@ -303,6 +303,17 @@ pub const STEPS: &[Step] = &[
             CEPH,
             Programs("systemd-nspawn dpkg-shlibdeps rpmbuild ansible-playbook strace"),
         ]),
+    Step::cluster(
+        "host-life",
+        "hosts are rebooted, reinstalled, renamed and retired, also beside Ceph",
+    )
+    .long()
+    .load(Load::Hosts)
+    .needs(&[
+        Root,
+        CEPH,
+        Programs("systemd-nspawn nsenter ip losetup strip jq sgdisk ceph-mon ansible-playbook"),
+    ]),
     Step::vm("provision-vm", "encrypted disks under systemd, in a virtual machine")
         .after(&["build", "build-release"])
         .needs(&[VirtualMachine, Programs("qemu-system-x86_64 cryptsetup udevadm jq")]),
