@@ -67,7 +67,7 @@ impl LogChannel {
         if let Some(entries) = entries_of(&mut message) {
             let bytes = entries.iter().map(Bytes::len).sum();
             let is_too_long = MESSAGE_BYTES.is_exceeded_by(bytes);
-            if self.takes_parts && PART_BYTES.is_exceeded_by(bytes) {
+            if self.takes_parts && (PART_BYTES.is_exceeded_by(bytes) || is_too_long) {
                 ahead = std::mem::take(entries).into();
             } else if is_too_long {
                 return Err(TooLong { bytes });
