@@ -54,6 +54,7 @@ pub fn review(edits: &SharedEdits, cluster: &mut Cluster, when: &str, failures: 
     edits.borrow_mut().is_review_wanted = true;
     if !cluster.run_until(HEAL_PATIENCE, |_| !edits.borrow().is_review_wanted) {
         failures.push(format!("the editor's reads have no answer {when}"));
+        failures.extend(cluster.unclean());
     }
     failures.append(&mut edits.borrow_mut().anomalies);
 }
