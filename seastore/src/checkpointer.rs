@@ -1,21 +1,24 @@
 //! Checkpoints: writes the dirty pages to new places, so that a mount can skip the journal up to that point.
 //!
-//! A checkpoint freezes the state between two journal records. It writes the frozen pages a few at a time while
+//! A checkpoint first reserves the place of everything that it will write (`placement`), and waits if it cannot.
+//!
+//! It then freezes the state between two journal records. It writes the frozen pages a few at a time while
 //! transactions continue, which copy the pages that they change. The changed chunks of the page table and the root
 //! follow, twice each, then a flush, and then the two copies of the anchor. Nothing that the previous checkpoint refers
 //! to is overwritten before both copies are durable.
 
-use crate::core::{COPIES_APART, Core, RootPlaces, Unplaced};
+mod placement;
+
+use crate::core::{Core, RootPlaces, Shortage, Unwritten};
 use crate::device::{Completion, Io};
-use crate::event::StoreError;
 use crate::format::BLOCK;
 use crate::format::anchor::{Anchor, JournalPosition, RootPlace};
 use crate::root::{ChunkPlace, Root};
-use crate::segments::Use;
 use crate::tree::page::Page;
 use crate::tree::pages::PageId;
 use crate::tree::table::Place;
 use bytes::Bytes;
+use placement::{Item, Placement, Position};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
@@ -26,6 +29,8 @@ use types::node::BLOCK_SIZE;
 const WRITE_BLOCKS: u32 = 64;
 /// The most writes in flight.
 const WRITES_MAX: u32 = 2;
+/// The same for a checkpoint that fills gaps, whose writes are short.
+const GAP_WRITES_MAX: u32 = 16;
 
 /// Runs one checkpoint at a time.
 #[derive(Default)]
@@ -101,32 +106,37 @@ struct Checkpoint {
     journal: JournalPosition,
     /// The frozen pages that have not been submitted.
     pages: VecDeque<(PageId, Rc<Page>)>,
+    /// Where those go, and after them the chunks and the root, twice. A chain has an entry for each segment.
+    positions: VecDeque<Position>,
     /// The pages of each write in flight, by its device offset. A page may be evicted and read again only once it is
     /// where the page table says, so the table changes when the write has ended.
     pages_in_flight: BTreeMap<u64, Vec<(PageId, Place)>>,
     /// The first of `pages` and the segments that it has got so far, if it is being written to a chain.
     chain: Option<(Bytes, Vec<u32>)>,
     changed_chunks: Vec<u32>,
-    /// In the order of their places: the first copies, then the second ones.
+    /// The first copies, then the second ones.
     table_writes: VecDeque<TableWrite>,
     places: RootPlaces,
     /// The extents that only the previous checkpoint refers to: place and blocks.
     superseded: Vec<(u32, u32)>,
     in_flight: u32,
+    writes_max: u32,
     /// The journal blocks and the replay steps that a mount saves once the checkpoint is durable.
     journal_blocks: u64,
     replay_steps: u64,
 }
 
 impl Checkpoint {
-    /// Freezes the state between two records. Returns `None` if the shard fails meanwhile.
+    /// Freezes the state between two records. Returns `None` if it has to wait for space, or the shard fails meanwhile.
     fn start(core: &mut Core) -> Option<Self> {
+        if core.checkpoint.shortage == Some(shortage_of(core)) {
+            return None;
+        }
         core.commit();
         if !core.is_ready() {
             return None;
         }
-        core.checkpoint.is_requested = false;
-        if core.needs_cleaning() {
+        if core.checkpoint.shortage.take().is_none() && core.needs_cleaning() {
             // A segment that this checkpoint leaves nearly empty is freed for the cost of its few other pages.
             let segment = core.segments.blocks();
             let most = (core.dirty_bytes_limit() as u64 / BLOCK / 4) as u32;
@@ -134,15 +144,26 @@ impl Checkpoint {
             let sparse = core.segments.sparse_meta_without(left, most.clamp(segment / 4, segment));
             core.evacuate_meta_segments(&sparse);
         }
+        let (mut root, changed_chunks) = (root_of(core), core.meta.pager.chunks_to_write());
+        let items = items_of(core, &mut root, &changed_chunks);
+        let Some(placement) = Placement::find(core, &items) else {
+            core.checkpoint.shortage = Some(shortage_of(core));
+            return None;
+        };
+        let writes_max = if placement.fills_gaps { GAP_WRITES_MAX } else { WRITES_MAX };
+        let positions = placement.reserve(core, &items).into();
+        core.checkpoint.is_requested = false;
+        let is_reading = core.evacuation.blocks() > 0;
+        core.evacuation.retain(|_| is_reading);
         let head = core.journal.head;
         let mut frozen = core.meta.pager.freeze();
         // Chains come first, because each ends the segment that is open.
         frozen.pages.sort_by_key(|(_, page)| page.encoded_len() as u64 <= core.segment_bytes());
         let blocks = frozen.pages.iter().map(|(_, page)| page.encoded_len() as u64 / BLOCK).sum();
-        core.checkpoint.unplaced = Some(Unplaced { blocks, total_blocks: blocks });
+        core.checkpoint.unwritten = Some(Unwritten { blocks, total_blocks: blocks });
         Some(Self {
             stage: Stage::Pages,
-            root: root_of(core),
+            root,
             encoded_root: None,
             journal: JournalPosition {
                 sequence: head.sequence,
@@ -152,13 +173,15 @@ impl Checkpoint {
                 next: head.next,
             },
             pages: frozen.pages.into(),
+            positions,
             pages_in_flight: BTreeMap::new(),
             chain: None,
-            changed_chunks: Vec::new(),
+            changed_chunks,
             table_writes: VecDeque::new(),
             places: core.checkpoint.places.clone(),
             superseded: frozen.freed_places.iter().map(|p| (p.addr, p.blocks as u32)).collect(),
             in_flight: 0,
+            writes_max,
             journal_blocks: core.journal.blocks,
             replay_steps: core.meta.steps,
         })
@@ -166,16 +189,15 @@ impl Checkpoint {
 
     /// Submits requests until it has to wait for one.
     fn advance(&mut self, core: &mut Core) {
-        while self.in_flight < WRITES_MAX && core.is_ready() {
+        while self.in_flight < self.writes_max && core.is_ready() {
             match self.stage {
                 Stage::Pages if self.pages.is_empty() && self.in_flight > 0 => return,
                 Stage::Pages if self.pages.is_empty() => {
-                    self.changed_chunks = core.meta.pager.table().take_dirty();
+                    let changed = core.meta.pager.table().take_dirty();
+                    assert_eq!(changed, self.changed_chunks, "only these chunks have places");
                     self.stage = Stage::Table;
-                    core.checkpoint.unplaced = None;
-                    if self.plan_table_writes(core).is_none() {
-                        return;
-                    }
+                    core.checkpoint.unwritten = None;
+                    self.plan_table_writes(core);
                 }
                 Stage::Pages if self.pages[0].1.encoded_len() as u64 <= core.segment_bytes() => {
                     self.write_pages(core)
@@ -225,12 +247,14 @@ impl Checkpoint {
 
     /// Submits as many of the next pages as fit in one write.
     fn write_pages(&mut self, core: &mut Core) {
-        let first = self.pages[0].1.encoded_len() as u32 / BLOCK as u32;
-        let Some((start, count)) = allocate(core, first, WRITE_BLOCKS.max(first)) else { return };
+        let start = self.positions[0].place;
         let (mut parts, mut placed, mut used) = (Vec::new(), Vec::new(), 0);
         while let Some((id, page)) = self.pages.front() {
             let blocks = page.encoded_len() as u32 / BLOCK as u32;
-            if used + blocks > count {
+            let place = self.positions[0].place;
+            let follows =
+                place == start + used && core.segments.of(place) == core.segments.of(start);
+            if used > 0 && (!follows || used + blocks > WRITE_BLOCKS) {
                 break;
             }
             let bytes = page.encode(*id);
@@ -238,16 +262,10 @@ impl Checkpoint {
             parts.push(bytes);
             used += blocks;
             self.pages.pop_front();
+            self.positions.pop_front();
         }
-        if let (Some((_, at)), Some(unplaced)) =
-            (&mut core.checkpoint.head, &mut core.checkpoint.unplaced)
-        {
-            // The blocks that no page has taken are allocated again by the next write.
-            *at -= count - used;
-            unplaced.blocks -= used as u64;
-        }
+        core.checkpoint.unwritten.iter_mut().for_each(|left| left.blocks -= u64::from(used));
         self.pages_in_flight.insert(core.device_offset(start), placed);
-        core.segments.meta_birth(start, used);
         self.write(core, start, &parts);
     }
 
@@ -256,18 +274,13 @@ impl Checkpoint {
         let (id, page) = self.pages[0].clone();
         let (bytes, mut starts) =
             self.chain.take().unwrap_or_else(|| (page.encode(id), Vec::new()));
-        let (segment_blocks, segment_bytes) =
-            (core.segments.blocks(), core.segment_bytes() as usize);
-        let Some((start, _)) = allocate(core, segment_blocks, segment_blocks) else { return };
+        let (start, segment_bytes) = (self.next_position().place, core.segment_bytes() as usize);
         let from = starts.len() * segment_bytes;
         let to = bytes.len().min(from + segment_bytes);
         let blocks = ((to - from) / BLOCK_SIZE) as u32;
         starts.push(start);
-        core.segments.meta_birth(start, segment_blocks);
         self.write(core, start, &[bytes.slice(from..to)]);
-        core.checkpoint.head = None;
-        core.segments.seal(core.segments.of(start), Use::MetaClosed, blocks);
-        core.checkpoint.unplaced.iter_mut().for_each(|left| left.blocks -= u64::from(blocks));
+        core.checkpoint.unwritten.iter_mut().for_each(|left| left.blocks -= u64::from(blocks));
         if to < bytes.len() {
             self.chain = Some((bytes, starts));
             return;
@@ -282,9 +295,13 @@ impl Checkpoint {
         }
     }
 
-    /// Allocates space for both copies of the chunks and the root before any is written, because a root names both
-    /// copies of each chunk. Returns `None` if the shard has failed for lack of segments.
-    fn plan_table_writes(&mut self, core: &mut Core) -> Option<()> {
+    fn next_position(&mut self) -> Position {
+        self.positions.pop_front().expect("all that is written has been placed")
+    }
+
+    /// Records the places of both copies of the chunks and the root before any is written, because a root names both
+    /// copies of each chunk.
+    fn plan_table_writes(&mut self, core: &Core) {
         let chunks = self.changed_chunks.len();
         let end = self.changed_chunks.last().map_or(0, |index| *index as usize + 1);
         let places = &mut self.places.chunks;
@@ -303,50 +320,36 @@ impl Checkpoint {
         let blocks = self.root.blocks(places.len());
         let mut root = RootPlace { addr: [0; 2], blocks, crc: 0 };
         for copy in 0..2 {
-            let gap = COPIES_APART.saturating_sub(chunks as u32 + blocks);
-            if copy == 1 && gap > 0 {
-                let (place, _) = allocate(core, gap, gap)?;
+            for index in 0..=chunks {
+                let Position { place, padding } = self.next_position();
                 // A zone must be written without holes.
-                if core.device.is_zoned() {
-                    self.add_table_write(TableWrite { place, gap, chunks: 0..0, root: 0 });
+                let gap = if core.device.is_zoned() { padding } else { 0 };
+                let mut write =
+                    TableWrite { place: place - gap, gap, chunks: index..index, root: 0 };
+                if let Some(chunk) = self.changed_chunks.get(index) {
+                    self.places.chunks[*chunk as usize].addr[copy] = place;
+                    write.chunks.end += 1;
+                } else {
+                    root.addr[copy] = place;
+                    write.root = blocks;
                 }
+                self.add_table_write(core, write);
             }
-            let mut from = 0;
-            while from < chunks {
-                let (place, count) = allocate(core, 1, WRITE_BLOCKS.min((chunks - from) as u32))?;
-                core.segments.meta_birth(place, count);
-                let run = from..from + count as usize;
-                for (place, index) in (place..).zip(&self.changed_chunks[run.clone()]) {
-                    self.places.chunks[*index as usize].addr[copy] = place;
-                }
-                from = run.end;
-                self.add_table_write(TableWrite { place, gap: 0, chunks: run, root: 0 });
-            }
-            let (place, _) = allocate(core, blocks, blocks)?;
-            core.segments.meta_birth(place, blocks);
-            self.add_table_write(TableWrite {
-                place,
-                gap: 0,
-                chunks: chunks..chunks,
-                root: blocks,
-            });
-            root.addr[copy] = place;
         }
         self.places.root = Some(root);
-        Some(())
     }
 
     /// Appends a write, or merges it into the previous one if it continues that within the same copy.
-    fn add_table_write(&mut self, write: TableWrite) {
+    fn add_table_write(&mut self, core: &Core, write: TableWrite) {
         match self.table_writes.back_mut() {
             Some(last)
                 if last.root == 0
+                    && write.gap == 0
+                    && core.segments.of(last.place) == core.segments.of(write.place)
                     && last.place + last.blocks() == write.place
                     && last.blocks() + write.blocks() <= WRITE_BLOCKS =>
             {
-                let from =
-                    if last.chunks.is_empty() { write.chunks.start } else { last.chunks.start };
-                last.chunks = from..write.chunks.end;
+                last.chunks.end = write.chunks.end;
                 last.root = write.root;
             }
             _ => self.table_writes.push_back(write),
@@ -396,8 +399,12 @@ impl Checkpoint {
         core.meta.pager.thawed();
         core.segments.changed();
         core.reap_segments();
+        core.count_gaps();
+        core.evacuation.retain(|segment| core.segments.get(*segment).live() > 0);
         core.wake_space_waiter();
-        if core.needs_cleaning() {
+        if core.is_short() {
+            core.compact_metadata();
+        } else if core.needs_cleaning() && self.journal_blocks > 0 {
             let sparsest = core.segments.sparse_meta(0);
             core.evacuate_meta_segments(&sparsest);
         }
@@ -429,21 +436,38 @@ fn root_of(core: &Core) -> Root {
     }
 }
 
-/// Allocates from `least` to `wanted` contiguous blocks in a metadata segment, and returns their place and number.
-/// Returns `None` if the shard has failed for lack of segments.
-fn allocate(core: &mut Core, least: u32, wanted: u32) -> Option<(u32, u32)> {
-    let blocks = core.segments.blocks();
-    if let Some((segment, at)) = core.checkpoint.head.take_if(|(_, at)| blocks - *at < least) {
-        core.segments.seal(segment, Use::MetaClosed, at);
+fn shortage_of(core: &Core) -> Shortage {
+    Shortage {
+        free: core.segments.free_count(),
+        reserve: core.cleaner_reserve(),
+        is_rebuilding: core.fetcher.is_rebuilding(),
+        stalled_at: core.claims.cleaner.is_stalled.then(|| core.journal.newest()),
     }
-    let next = || core.segments.allocate(Use::Meta).map(|segment| (segment, 0));
-    let Some((segment, at)) = core.checkpoint.head.or_else(next).filter(|_| least <= blocks) else {
-        core.fail(StoreError::ReserveExhausted);
-        return None;
-    };
-    let count = wanted.min(blocks - at);
-    core.checkpoint.head = Some((segment, at + count));
-    Some((core.segments.start(segment) + at, count))
+}
+
+/// All that a checkpoint which froze now would write, in that order. `root` gets chains of the lengths that it will have.
+fn items_of(core: &Core, root: &mut Root, chunks: &[u32]) -> Vec<Item> {
+    let (pager, segment) = (&core.meta.pager, core.segments.blocks());
+    let pages = pager.dirty_pages().map(|(_, page)| (page.encoded_len() / BLOCK_SIZE) as u32);
+    let (chains, pages): (Vec<u32>, Vec<u32>) = pages.partition(|blocks| *blocks > segment);
+    root.chains = core.checkpoint.chains.clone();
+    pager.places_to_leave().for_each(|place| drop(root.chains.remove(place.addr)));
+    let mut items = Vec::new();
+    for (index, blocks) in (0..).zip(chains) {
+        let parts = (0..blocks).step_by(segment as usize).map(|from| segment.min(blocks - from));
+        // No chain begins at this place, because it is not the start of a segment.
+        root.chains.insert(vec![2 * index + 1; parts.len()]);
+        items.extend(parts.map(|blocks| Item { is_chained: true, ..Item::of(blocks) }));
+    }
+    items.extend(pages.into_iter().map(Item::of));
+    let first_copies = items.len()..=items.len() + chunks.len();
+    items.extend(chunks.iter().map(|_| Item::of(1)));
+    let end = chunks.last().map_or(0, |index| *index as usize + 1);
+    items.push(Item::of(root.blocks(end.max(core.checkpoint.places.chunks.len()))));
+    for index in first_copies {
+        items.push(Item { copy_of: Some(index), ..items[index] });
+    }
+    items
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use crate::device::Completion;
 use crate::format::BLOCK;
 use crate::meta::change::{Change, Moved};
 use crate::meta::touch::{Needs, Toucher};
+use crate::segments::Choice;
 use crate::tree::pages::PageId;
 use bytes::Bytes;
 use cold::{ColdRecord, ColdWriter};
@@ -77,12 +78,15 @@ pub(crate) struct Cleaner {
 
     cold: ColdWriter,
     pages: PageWait,
+    /// The moves of the durable records wait for the rest of their victim; see [`Cleaner::due_records`].
+    defers_moves: bool,
 }
 
 impl Cleaner {
     /// Does all that can be done without waiting. Call it only between transactions.
     pub fn step(&mut self, core: &mut Core) {
         core.rewrite_fetched_pages();
+        core.claims.cleaner.is_stalled = false;
         if self.victims.is_empty() || !core.is_below_free_target() {
             core.claims.cleaner.allowance = core.journal.appended + core.segments.blocks() as u64;
         }
@@ -148,9 +152,10 @@ impl Cleaner {
     }
 
     /// Whether nothing will happen unless something new is begun.
-    fn is_stalled(&self) -> bool {
-        !self.cold.has_records()
-            && self.victims.iter().all(|victim| victim.blocks_in_hand().is_none())
+    fn is_quiet(&self) -> bool {
+        let is_busy =
+            if self.defers_moves { self.cold.is_writing() } else { self.cold.has_records() };
+        !is_busy && self.victims.iter().all(|victim| victim.blocks_in_hand().is_none())
     }
 
     /// Writes blocks that do not fill a record, if there is nothing else to do.
@@ -158,7 +163,7 @@ impl Cleaner {
         // Where victims gain little, the blocks of both streams live long, and a header costs more than mixing them.
         let may_mix =
             self.victims.iter().all(|victim| victim.dead_blocks() < core.segments.blocks() / 4);
-        self.is_stalled() && self.cold.write_rest(core, may_mix)
+        self.is_quiet() && self.cold.write_rest(core, may_mix)
     }
 
     /// Advances each victim by one step, and ends those that are done. Returns whether anything has changed.
@@ -178,8 +183,17 @@ impl Cleaner {
             self.victims.swap(index, last);
             index += 1;
         }
-        core.claims.cleaner.is_cleaning = !self.victims.is_empty();
+        self.update_claim(core);
         has_progressed
+    }
+
+    fn live_blocks(&self, core: &Core) -> u64 {
+        self.victims.iter().map(|v| u64::from(core.segments.get(v.segment()).live())).sum()
+    }
+
+    fn update_claim(&self, core: &mut Core) {
+        core.claims.cleaner.victims = self.victims.len() as u64;
+        core.claims.cleaner.pages = core.pages_of_moves(self.live_blocks(core));
     }
 
     /// `victim` is not in `self.victims` meanwhile.
@@ -204,7 +218,7 @@ impl Cleaner {
         victim.read_next(core, |core, blocks| {
             let in_hand: u32 = self.victims.iter().filter_map(Victim::blocks_in_hand).sum();
             let is_saturated =
-                in_hand + self.cold.blocks() + blocks > IN_TRANSIT_MAX && !self.is_stalled();
+                in_hand + self.cold.blocks() + blocks > IN_TRANSIT_MAX && !self.is_quiet();
             !is_saturated && !core.is_ahead_of_checkpoint()
         })
     }
@@ -222,76 +236,114 @@ impl Cleaner {
         {
             return false;
         }
-        if core.segments.free_count() <= core.checkpoint_segments() && !core.journal.is_idle() {
-            // Earlier victims are free once the journal is durable. Until then another one would take the segments
-            // that a checkpoint needs.
+        let is_in_reserve = core.segments.free_count() <= core.checkpoint_segments();
+        if is_in_reserve && !core.journal.is_idle() {
+            // Earlier victims are free once the journal is durable.
             return false;
         }
-        let Some(segment) = core.segments.victim(core.journal.start, core.journal.newest()) else {
+        // A pinned victim takes a segment and returns none until its reader has ended, so one is enough.
+        let is_pinned = |segment| core.segments.get(segment).pins() > 0;
+        let has_pinned = core.segments.dying(core.journal.start).any(is_pinned);
+        let choice =
+            Choice { is_greedy: is_in_reserve, skips_pinned: has_pinned && core.is_short() };
+        let segment = core.segments.victim(core.journal.start, core.journal.newest(), choice);
+        let Some(segment) = segment.filter(|segment| self.has_output_for(core, *segment)) else {
             if self.victims.is_empty() {
-                self.request_checkpoint(core);
+                let is_waiting = request_checkpoint(core) || has_pinned || !core.journal.is_idle();
+                core.claims.cleaner.is_stalled = !is_waiting;
             }
             return false;
         };
-        if !self.victims.is_empty() && !self.has_output_for(core, segment) {
+        let pages = core.pages_of_moves(core.segments.get(segment).live().into());
+        let has_page_space = pages <= core.page_space(core.cleaner_reserve());
+        // If no checkpoint can make that space, only cleaning can. The next checkpoint then waits for it.
+        if !has_page_space && (!self.victims.is_empty() || request_checkpoint(core) || has_pinned) {
             return false;
         }
         self.victims.push(Victim::begin(core, segment));
-        core.claims.cleaner.is_cleaning = true;
+        self.update_claim(core);
         true
     }
 
-    /// Whether the victims, and the segments that are free once the journal is durable, gain all that is needed.
+    /// Whether the victims, and the segments that are free once the journal is durable, gain all that is needed. When
+    /// transactions wait, a pinned segment does not count, because its reader may take any time.
     fn will_reach_target(&self, core: &Core) -> bool {
-        let blocks = core.segments.blocks() as u64;
-        let segments =
-            self.victims.iter().map(Victim::segment).chain(core.segments.dying(core.journal.start));
+        let (blocks, is_short) = (core.segments.blocks() as u64, core.is_short());
+        let counts = |segment: &u32| !is_short || core.segments.get(*segment).pins() == 0;
+        let dying = core.segments.dying(core.journal.start).filter(counts);
+        let segments = self.victims.iter().map(Victim::segment).chain(dying);
         let gain: u64 = segments.map(|s| blocks - core.segments.get(s).live() as u64).sum();
         gain > 0 && core.free_or_discarding() * blocks + gain >= core.free_target() * blocks
     }
 
-    /// Whether the live blocks of the victims and of `segment` can be written, even if operations take all that they
-    /// may, and the journal needs a new segment for the moves.
+    /// Whether the live blocks of the victims and of `segment` can be written and their moves journaled, even if
+    /// operations take all that they may. Only the first victim may use the reserves.
     fn has_output_for(&self, core: &Core, segment: u32) -> bool {
         let mut live = [0, 0];
         for segment in self.victims.iter().map(Victim::segment).chain([segment]) {
             let s = core.segments.get(segment);
             live[s.is_cold() as usize] += s.live();
         }
-        let wanted = self.cold.segments_for(live, &core.segments);
-        let reserve = RESERVE_CLEANER + RESERVE_FREEING;
-        wanted < reserve && core.checkpoint_segments() + wanted < core.segments.free_count()
+        let (wanted, free) =
+            (self.cold.segments_for(live, &core.segments), core.segments.free_count());
+        if self.victims.is_empty() {
+            return wanted <= free
+                && core.can_journal(journal_blocks(core.segments.blocks()), wanted);
+        }
+        wanted <= RESERVE_CLEANER && core.checkpoint_segments() + wanted < free
     }
 
-    /// Called when no segment is worth cleaning. A checkpoint makes the journal's segments eligible, and empties sparse
-    /// metadata segments. If nothing has been written since the last one, no other work would start it.
-    fn request_checkpoint(&self, core: &mut Core) {
-        if core.meta.pager.is_frozen() || self.pages.waiting.is_some() {
-            return;
+    /// The number of durable records whose moves are journaled next, in one step.
+    ///
+    /// A mount does not append to a cold segment, so a crash amid a victim would leave two segments in use for one.
+    /// A victim that has taken the reserve therefore moves all its blocks in one group of records, or none.
+    fn due_records(&mut self, core: &mut Core) -> usize {
+        let count = self.cold.durable().len();
+        self.defers_moves = false;
+        let [victim] = &mut self.victims[..] else { return count.min(1) };
+        if count == 0 || core.segments.free_count() >= core.cleaner_reserve() {
+            return count.min(1);
         }
-        let has_changes =
-            |core: &Core| core.journal.blocks > 0 || core.meta.pager.dirty_bytes() > 0;
-        if !has_changes(core) && !core.evacuation.has_pages() {
-            let sparse =
-                core.segments.sparse_meta((core.dirty_bytes_limit() as u64 / BLOCK) as u32);
-            core.evacuate_meta_segments(&sparse);
+        if !victim.is_read(core) || self.cold.blocks() > 0 {
+            self.defers_moves = true;
+            self.pages.end(Step::Moves);
+            return 0;
         }
-        core.checkpoint.is_requested |= has_changes(core);
+        let copied: usize = self.cold.durable().iter().map(|record| record.moves.len()).sum();
+        if copied >= core.segments.get(victim.segment()).live() as usize {
+            return count;
+        }
+        // Damage keeps the victim in use, so its output is given back.
+        while let Some(record) = self.cold.pop_durable() {
+            victim.on_moved(record.moves.len() as u32, false);
+            core.segments.unpin(core.segments.of(record.to));
+        }
+        self.cold.close(&mut core.segments);
+        self.pages.end(Step::Moves);
+        0
     }
 
     /// Journals the moves of the cold records that are durable. Returns whether there were any that had their pages.
     fn apply_moves(&mut self, core: &mut Core) -> bool {
         let mut has_applied = false;
-        while let Some(record) = self.cold.first_durable().filter(|_| !self.pages.is_reading(core))
+        while let count @ 1.. = self.due_records(core)
+            && !self.pages.is_reading(core)
         {
-            let needs = needs_of(core, &record.moves);
+            let moves = self.cold.durable().range(..count).flat_map(|record| &record.moves);
+            if !core.can_journal(journal_blocks(moves.clone().count() as u32), 0) {
+                self.pages.end(Step::Moves);
+                request_checkpoint(core);
+                break;
+            }
+            let needs = needs_of(core, moves);
             let has_pages = needs.is_empty();
             if !has_pages && core.fetcher.error_of(&needs).is_none() {
                 self.pages.fetch(core, Step::Moves, needs.pages);
                 break;
             }
             self.pages.end(Step::Moves);
-            if let Some(record) = self.cold.pop_durable() {
+            for _ in 0..count {
+                let record = self.cold.pop_durable().expect("it was counted");
                 self.apply_record(core, &record, has_pages);
             }
             has_applied = true;
@@ -312,7 +364,7 @@ impl Cleaner {
                 core.change(Change::Move { to, moves: moves.to_vec() });
             } else {
                 for (to, moved) in (to..).zip(moves) {
-                    if needs_of(core, &[*moved]).is_empty() {
+                    if needs_of(core, [moved]).is_empty() {
                         core.change(Change::Move { to, moves: vec![*moved] });
                     }
                 }
@@ -334,6 +386,29 @@ impl Cleaner {
     }
 }
 
+/// Asks for a checkpoint, which makes the journal's segments eligible, turns dirty pages into gaps, and empties sparse
+/// metadata segments. Returns false if none will follow.
+fn request_checkpoint(core: &mut Core) -> bool {
+    if core.meta.pager.is_frozen() {
+        return true;
+    }
+    if core.checkpoint.shortage.is_some() || core.has_excess_garbage() {
+        return false;
+    }
+    let has_changes = |core: &Core| core.journal.blocks > 0 || core.meta.pager.dirty_bytes() > 0;
+    if !has_changes(core) && core.evacuation.blocks() == 0 {
+        core.compact_metadata();
+    }
+    let is_reading = core.evacuation.blocks() > 0;
+    core.checkpoint.is_requested |= has_changes(core) && !is_reading;
+    core.checkpoint.is_requested || is_reading
+}
+
+/// The most journal blocks of this many moves. A move has at most 32 bytes, and records are at least half full.
+fn journal_blocks(moves: u32) -> u32 {
+    moves.div_ceil(BLOCK as u32 / 64) + 1
+}
+
 /// Lets operations write about as much as a step of the cleaner has gained: more while over half a segment is writable,
 /// and less below that. They thus advance in small steps, instead of using up what is left and then waiting for whole
 /// segments.
@@ -350,9 +425,9 @@ fn earn(core: &mut Core, gain: u32) {
 }
 
 /// The pages that these moves change and that are not in memory.
-fn needs_of(core: &Core, moves: &[Moved]) -> Needs {
+fn needs_of<'a>(core: &Core, moves: impl IntoIterator<Item = &'a Moved>) -> Needs {
     Toucher::pages(&core.meta, |toucher| {
-        moves.iter().for_each(|moved| toucher.laddrs(moved.laddr, 1))
+        moves.into_iter().for_each(|moved| toucher.laddrs(moved.laddr, 1))
     })
 }
 
@@ -362,7 +437,7 @@ mod tests {
     use crate::device::{Io, RelocationIo};
     use crate::event::{StoreError, StoreEvent};
     use crate::segments::Use;
-    use crate::testing::{Rig, write};
+    use crate::testing::{Rig, set_pages, write};
     use crate::txn::TxnOp;
 
     /// A shard whose first segment has only the four blocks of object 1 left, and that wants all its space free.
@@ -404,7 +479,7 @@ mod tests {
         rig.commit(vec![]);
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(0).usage(), Use::Free);
-        assert!(!rig.core.claims.cleaner.is_cleaning);
+        assert!(!rig.core.claims.cleaner.is_cleaning());
     }
 
     #[test]
@@ -471,5 +546,83 @@ mod tests {
         step(&mut cleaner, &mut rig);
         assert_ne!(rig.locate(1, 1), before[0]);
         assert_eq!(rig.locate(1, 2), before[1]);
+    }
+
+    #[test]
+    fn the_first_victim_waits_for_its_output() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        let taken = rig.leave_free(0);
+        step(&mut cleaner, &mut rig);
+        assert!(cleaner.victims.is_empty() && rig.core.claims.cleaner.is_stalled);
+        rig.core.segments.deposit(&taken[..1]);
+        rig.core.journal.head.block = 254;
+        assert!(!cleaner.has_output_for(&rig.core, 0), "its moves need a segment too");
+        rig.core.segments.deposit(&taken[1..2]);
+        assert!(cleaner.has_output_for(&rig.core, 0));
+        cleaner.victims.push(Victim::begin(&mut rig.core, 0));
+        assert!(!cleaner.has_output_for(&rig.core, 1), "only the first may use the reserves");
+    }
+
+    #[test]
+    fn a_victim_waits_for_a_checkpoint_if_its_pages_may_not_fit() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        rig.commit(vec![set_pages(0..240, 1)]);
+        rig.leave_free(rig.core.cleaner_reserve());
+        step(&mut cleaner, &mut rig);
+        assert!(cleaner.victims.is_empty() && rig.core.checkpoint.is_requested);
+        // That checkpoint does not fit either, so only the victim can help.
+        crate::checkpointer::Checkpointer::default().step(&mut rig.core);
+        step(&mut cleaner, &mut rig);
+        assert!(rig.core.checkpoint.shortage.is_some() && cleaner.victims.len() == 1);
+    }
+
+    #[test]
+    fn a_victim_that_takes_the_last_segment_moves_all_its_blocks_or_none() {
+        for is_damaged in [false, true] {
+            let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+            // Two of the four blocks fit in the stream's present segment.
+            let block = |laddr| crate::cold_stream::LiveBlock {
+                moved: Moved { laddr, from: 0 },
+                crc: 0,
+                data: vec![0; BLOCK as usize].into(),
+            };
+            let blocks: Vec<_> = (0..252).map(block).collect();
+            cleaner.first_stream().append(&mut rig.core, &blocks, |_| Io::Zone, true);
+            rig.run_device();
+            if is_damaged {
+                let offset = rig.core.device_offset(rig.locate(1, 3).1);
+                *rig.disk.block_mut(offset) = blocks[0].data.clone();
+            }
+            rig.leave_free(1);
+            // With a journal that is half full, that is less than the reserve.
+            rig.core.journal.head.block = 200;
+            while rig.core.counters.segments_cleaned == 0 {
+                step(&mut cleaner, &mut rig);
+                assert!(rig.core.segments.get(0).live().is_multiple_of(4));
+            }
+            assert_eq!(rig.core.segments.get(0).live(), if is_damaged { 4 } else { 0 });
+            rig.core.commit();
+            rig.run_device();
+            rig.core.reap_segments();
+            assert_eq!(rig.core.segments.free_count(), 1);
+        }
+    }
+
+    #[test]
+    fn a_late_reader_costs_one_free_segment_and_other_victims_go_on() {
+        let (mut rig, mut cleaner) = (Rig::new(), Cleaner::default());
+        for n in 0..8 {
+            rig.commit(vec![write(1, 100 * n, 100, 1), write(2, 0, 154, 2)]);
+            rig.checkpoint();
+        }
+        (0..6).for_each(|segment| rig.core.segments.pin(segment));
+        rig.core.claims.want_free_bytes(32 << 20);
+        for _ in 0..50 {
+            step(&mut cleaner, &mut rig);
+            rig.core.commit();
+            rig.core.reap_segments();
+        }
+        let is_empty = |segment: &u32| rig.core.segments.get(*segment).live() == 0;
+        assert!((0..6).filter(is_empty).count() == 1 && is_empty(&6));
     }
 }

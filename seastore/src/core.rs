@@ -8,9 +8,10 @@ mod checkpoint;
 mod claims;
 mod evacuation;
 mod fetch;
+mod reserve;
 mod space;
 
-pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Unplaced};
+pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Shortage, Unwritten};
 pub(crate) use claims::Claims;
 pub(crate) use fetch::{Arrival, FetchError, Staged, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};

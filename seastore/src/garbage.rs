@@ -3,7 +3,7 @@
 //! A transaction only puts them on a list, so that its cost does not depend on their size. Each loop iteration then
 //! journals one bounded step of their removal.
 
-use crate::core::{Core, Waiter};
+use crate::core::{Core, RESERVE_CLEANER, Waiter};
 use crate::meta::change::Change;
 use crate::meta::key;
 use crate::meta::touch::Toucher;
@@ -12,6 +12,8 @@ use crate::tree::pages::PageSet;
 
 /// The keys or blocks that one step removes.
 const COLLECT_STEPS: u32 = 512;
+/// The most pages that the step of one entry makes dirty: the leaves of nine groups, their neighbours and their parents.
+const ENTRY_PAGES: u64 = 32;
 /// The leaves of an omap that are fetched together.
 const LEAVES_AHEAD: usize = 32;
 
@@ -29,10 +31,23 @@ pub(crate) fn step(core: &mut Core) {
             Garbage::Laddrs { blocks, .. } => left.saturating_sub((*blocks).max(1)),
             Garbage::Omap { .. } => 0,
         };
-        if !collect_front(core) {
+        if !may_collect(core) || !collect_front(core) {
             return;
         }
     }
+}
+
+/// Whether another entry leaves what the cleaner needs for a victim, or nothing else can free space.
+fn may_collect(core: &Core) -> bool {
+    let pages = ENTRY_PAGES + core.pages_of_moves(core.segments.blocks().into());
+    let has_space = core.segments.free_count() >= RESERVE_CLEANER
+        && core.page_space(RESERVE_CLEANER) >= pages
+        && core.checkpoint.shortage.is_none()
+        && !core.is_checkpoint_overdue();
+    let is_last_resort = core.claims.cleaner.is_stalled
+        && core.journal.is_idle()
+        && core.checkpoint.shortage.is_none_or(|shortage| shortage.stalled_at.is_some());
+    (has_space || is_last_resort || core.has_excess_garbage()) && core.can_journal_beside_cleaner(1)
 }
 
 /// Removes the first entry or a part of it. Returns false if it waits for pages.
@@ -63,4 +78,24 @@ fn fetch_ahead(core: &mut Core) -> bool {
         }
     });
     missed.map(|missed| core.fetch_set(PageSet { missed, pages }, Waiter::Garbage)).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Rig, name, write};
+    use crate::txn::TxnOp;
+
+    #[test]
+    fn garbage_waits_for_space_unless_nothing_else_can_free_any() {
+        let mut rig = Rig::new();
+        rig.commit((0..8).map(|chunk| write(1, chunk * 1024, 1, 1)).collect());
+        rig.commit(vec![TxnOp::Remove { o: name(1) }]);
+        rig.leave_free(RESERVE_CLEANER);
+        step(&mut rig.core);
+        assert_eq!(rig.core.meta.data_blocks, 8);
+        rig.core.claims.cleaner.is_stalled = true;
+        step(&mut rig.core);
+        assert_eq!(rig.core.meta.data_blocks, 7);
+    }
 }

@@ -35,6 +35,9 @@ const RECORD_BYTES_MAX: u64 = 2 << 20;
 /// Larger changes get records of their own.
 const CHANGE_BYTES_MAX: usize = 64 << 10;
 
+/// The most blocks that a record sets aside for changes that have not come yet.
+const HEADER_GUESS_MAX: u32 = 64;
+
 /// Where the journal goes on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Head {
@@ -189,6 +192,24 @@ impl Journal {
     /// block of the next one take, which are seldom more than part of a large change takes.
     pub fn left_unused_max(&self) -> u32 {
         (self.part_blocks_max + 2).min(64)
+    }
+
+    /// The blocks that are left in the head's segment, after the open record.
+    pub fn blocks_left(&self, segments: &Segments) -> u32 {
+        let open = self.open.as_ref().map_or(0, |open| open.header_blocks + open.data_blocks);
+        segments.blocks() - self.head.block - open
+    }
+
+    /// Whether changes of this many blocks are sure to need no further segment.
+    pub fn has_space(&self, blocks: u32, segments: &Segments) -> bool {
+        // The size of the next header follows from that of the open record.
+        let open = self.open.as_ref().map_or(0, |open| 2 * open.header_blocks);
+        blocks + self.header_guess.max(open) < self.blocks_left(segments)
+    }
+
+    /// Whether a record may go to the next segment although `left` blocks remain in the head's.
+    pub fn may_skip(&self, left: u32) -> bool {
+        left <= HEADER_GUESS_MAX.max(self.part_blocks_max + 1)
     }
 
     /// The data of a block that is not durable yet.
@@ -398,7 +419,7 @@ impl Journal {
         self.writes.extend(writes.into_iter().map(|write| (sequence, write)));
         if !open.raw {
             // A fifth more than this time.
-            self.header_guess = (used + used / 4).clamp(1, 64);
+            self.header_guess = (used + used / 4).clamp(1, HEADER_GUESS_MAX);
         }
         let total = open.header_blocks + open.data_blocks;
         self.head.block += total;

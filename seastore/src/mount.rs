@@ -249,6 +249,7 @@ impl Mount {
         }
         // Segments that have been emptied since the checkpoint are as free as those that were free then.
         core.reap_segments();
+        core.count_gaps();
         zoned::resume_journal(core)?;
         // What was read may still be in the device's volatile cache. Later records build on it, so
         // it has to be durable before any of them is.

@@ -98,7 +98,7 @@ impl Relocator {
         let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
         self.sweeper.start_batch(core, stream, || reads.in_flight());
         if core.segments.has_fills() {
-            core.journal.request_confirmation(&mut core.segments);
+            core.request_confirmation();
         }
     }
 
@@ -110,8 +110,7 @@ impl Relocator {
         }
     }
 
-    /// Also called when a checkpoint has ended, which makes more segments eligible for cleaning.
-    pub fn step_cleaner(&mut self, core: &mut Core) {
+    fn step_cleaner(&mut self, core: &mut Core) {
         if self.stream.is_some() || !self.sweeper.has_batch() {
             self.cleaner.step(core);
         }

@@ -127,7 +127,8 @@ pub(crate) fn space_line(core: &Core) -> String {
     format!(
         "segments: {} free, {} journal and data, {} pages, of {}; {} blocks of data of {}; \
          journal {} of {} bytes; {} dirty bytes of {}; {} wanted free, {} for a checkpoint; \
-         queue {}; in flight {}; wanted room {}; checkpoint {}; cleaning {}",
+         queue {}; in flight {}; wanted room {}; checkpoint {}; cleaning {}; {} blocks in gaps; \
+         checkpoint waits for space {}",
         core.segments.free_count(),
         count(Use::Closed),
         count(Use::Meta) + count(Use::MetaClosed),
@@ -144,6 +145,8 @@ pub(crate) fn space_line(core: &Core) -> String {
         core.journal.in_flight.len(),
         core.claims.free_bytes_wanted.get(),
         core.meta.pager.is_frozen(),
-        core.claims.cleaner.is_cleaning,
+        core.claims.cleaner.is_cleaning(),
+        core.checkpoint.gap_blocks,
+        core.checkpoint.shortage.is_some(),
     )
 }

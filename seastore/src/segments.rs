@@ -84,7 +84,6 @@ impl Segment {
     pub fn is_owned(&self) -> bool {
         self.owned
     }
-    #[cfg(test)]
     pub fn pins(&self) -> u32 {
         self.readers
     }
@@ -127,6 +126,14 @@ const VISITS_MAX: u8 = 8;
 /// A choice of victim compares this many segments, and the best [`SHORTLIST`] of earlier choices.
 const VICTIM_WINDOW: usize = 4096;
 const SHORTLIST: usize = 64;
+
+/// How [`Segments::victim`] departs from its policy when free segments are short.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Choice {
+    /// It takes the emptiest segment.
+    pub is_greedy: bool,
+    pub skips_pinned: bool,
+}
 
 pub(crate) struct Segments {
     all: Vec<Segment>,
@@ -240,6 +247,10 @@ impl Segments {
         &mut self.all[segment as usize]
     }
 
+    /// The free segments, in the order in which they are allocated.
+    pub fn next_free(&self) -> impl Iterator<Item = u32> {
+        self.free.iter().chain(&self.stale).copied()
+    }
     /// The segment that was freed first, rather one that the device knows to be free.
     pub fn allocate(&mut self, usage: Use) -> Option<u32> {
         let segment = self.free.pop_front().or_else(|| self.stale.pop_front())?;
@@ -460,8 +471,9 @@ impl Segments {
     }
     /// Counts pages of the checkpoint that is being mounted.
     ///
-    /// A root describes the segments as they were when its checkpoint began. One of data may have been emptied since,
-    /// and then filled with that checkpoint's own pages. Its data counts as live until the replay has moved it.
+    /// A root describes the segments as they were when its checkpoint began. Releases up to 0.4.0 may have emptied one
+    /// of data since, and filled it with that checkpoint's own pages.
+    /// Its data counts as live until the replay has moved it.
     pub fn mount_pages(&mut self, place: u32, blocks: u32) {
         let segment = self.of(place);
         if self.all[segment as usize].usage == Use::Closed {
@@ -565,9 +577,9 @@ impl Segments {
     /// Only those that a durable checkpoint has passed, since others could not be reused.
     ///
     /// In a large shard, successive calls take turns over the segments and remember the best.
-    pub fn victim(&mut self, journal_start: u64, sequence: u64) -> Option<u32> {
+    pub fn victim(&mut self, journal_start: u64, sequence: u64, choice: Choice) -> Option<u32> {
         let shortlist = std::mem::take(&mut self.shortlist);
-        let scored = |i: &u32| Some((self.score(*i, journal_start, sequence)?, *i));
+        let scored = |i: &u32| Some((self.score(*i, journal_start, sequence, choice)?, *i));
         let (mut found, mut seen, count) = (Vec::new(), 0, self.usable.len());
         found.extend(shortlist.iter().filter_map(scored));
         while seen < count && (seen == 0 || found.is_empty()) {
@@ -590,7 +602,13 @@ impl Segments {
     }
 
     /// How good a victim the segment is; `None` if it cannot be one.
-    fn score(&self, segment: u32, journal_start: u64, sequence: u64) -> Option<f64> {
+    fn score(
+        &self,
+        segment: u32,
+        journal_start: u64,
+        sequence: u64,
+        choice: Choice,
+    ) -> Option<f64> {
         let s = self.get(segment);
         let passed = s.cold || s.last_sequence < journal_start;
         let dead = s.live == 0;
@@ -601,6 +619,12 @@ impl Segments {
         let u = s.live as f64 / self.blocks() as f64;
         if u > 0.97 || s.fills > 0 {
             return None;
+        }
+        if choice.skips_pinned && s.readers > 0 {
+            return None;
+        }
+        if choice.is_greedy {
+            return Some(1.0 - u);
         }
         // Holes that the sweep keeps filling are young, however old their segment is.
         let age = sequence.saturating_sub(s.last_sequence.max(s.returned_at)) as f64 + 1.0;
@@ -636,7 +660,7 @@ impl Segments {
     }
 
     /// Full segments of pages: (live blocks, segment), the sparsest first.
-    fn used_meta(&self) -> Vec<(u32, u32)> {
+    pub fn used_meta(&self) -> Vec<(u32, u32)> {
         let used = self.meta.iter().map(|i| (*i, self.get(*i)));
         let used = used.filter(|(_, s)| s.usage == Use::MetaClosed && s.live > 0);
         let mut used: Vec<_> = used.map(|(i, s)| (s.live, i)).collect();
@@ -677,14 +701,19 @@ mod tests {
         for (segment, dead) in sparse.into_iter().zip([120, 110, 100]) {
             segments.meta_kill(segments.start(segment), dead);
         }
-        let choices: Vec<_> = (0..10).map(|_| segments.victim(0, 9).unwrap()).collect();
+        let choices: Vec<_> =
+            (0..10).map(|_| segments.victim(0, 9, Choice::default()).unwrap()).collect();
         assert_eq!(choices, [vec![0], vec![5_000; 8], vec![40_000]].concat());
         for segment in sparse {
-            assert_eq!(segments.victim(0, 9), Some(segment));
+            assert_eq!(segments.victim(0, 9, Choice::default()), Some(segment));
             segments.begin_cleaning(segment);
         }
         (0..39_999).for_each(|segment| segments.begin_cleaning(segment));
-        assert_eq!(segments.victim(0, 9), Some(39_999), "a window without a victim is passed");
+        assert_eq!(
+            segments.victim(0, 9, Choice::default()),
+            Some(39_999),
+            "a window without a victim is passed"
+        );
     }
 
     #[test]
@@ -699,5 +728,14 @@ mod tests {
         segments.unpin(7);
         segments.reap(0, |places| assert_eq!(places.start, 7 * 256));
         assert!(segments.free_count() == 2 && segments.empty.is_empty());
+    }
+
+    #[test]
+    fn a_mount_finds_pages_in_a_segment_that_an_old_root_lists_as_data() {
+        let mut segments = Segments::new(1, 1, 1 << 20, 1 << 20);
+        segments.mount_root(&[(0, SegmentState { live: 9, ..SegmentState::default() })]);
+        segments.mount_pages(0, 5);
+        segments.reclassify_reused();
+        assert_eq!((segments.get(0).usage(), segments.get(0).live()), (Use::MetaClosed, 5));
     }
 }

@@ -294,13 +294,13 @@ impl Store {
     /// Writes everything submitted since the last call as one journal record, and gives all background work one step.
     /// Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
-        if self.core().is_ready() && !self.core().config.salvage {
-            self.step_parts();
-        }
+        while self.core().is_ready() && !self.core().config.salvage && self.step_parts() {}
         self.phase.core_mut().device.take_effects(fx);
     }
 
-    fn step_parts(&mut self) {
+    /// Returns whether the parts need another step, because what they wait for has changed. There may be no request in
+    /// flight whose completion would bring another loop iteration.
+    fn step_parts(&mut self) -> bool {
         let core = self.phase.core_mut();
         if !self.queue.is_within_transaction() {
             self.exchange.finish_handovers(core);
@@ -308,8 +308,9 @@ impl Store {
         }
         // The other parts end the journal's group of records or evict pages, which they may do only between transactions.
         if self.queue.is_within_transaction() {
-            return;
+            return false;
         }
+        let (free, shortage) = (core.segments.free_count(), core.checkpoint.shortage);
         self.relocator.step_before_commit(core, &self.reads);
         garbage::step(core);
         if may_close_record(core) {
@@ -318,11 +319,8 @@ impl Store {
         // Moves may have filled records too. Those count as in flight, so the open record waits for them.
         core.submit_records();
         self.relocator.step_after_commit(core, &self.reads);
-        if self.checkpointer.step(core) {
-            // There may be no request in flight whose completion would bring another loop iteration.
-            self.relocator.step_cleaner(core);
-            core.submit_records();
-            self.checkpointer.step(core);
+        if self.checkpointer.step(core) || core.checkpoint.shortage != shortage {
+            return true;
         }
         self.exchange.begin_handovers(core);
         discard::step(core);
@@ -332,9 +330,13 @@ impl Store {
         core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
         if core.claims.queue.is_held && !core.device.has_requests() && !core.waits_for_space() {
-            self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
+            if core.segments.free_count() == free {
+                self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
+            }
+            return true;
         }
         self.evict_values();
+        false
     }
 
     fn evict_values(&mut self) {

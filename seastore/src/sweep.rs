@@ -191,7 +191,7 @@ impl Sweeper {
             self.batch = (!moves.is_empty()).then(|| Batch::new(moves, planned_reads(), core));
         }
         if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core)) {
-            core.journal.request_confirmation(&mut core.segments);
+            core.request_confirmation();
         }
     }
 
@@ -228,7 +228,7 @@ impl Sweeper {
     /// Returns why a batch may start now, its size, and the backlog that is tolerated under load.
     fn reason(&mut self, core: &Core) -> Option<(Reason, usize, u64)> {
         if !self.agenda.requested.is_empty()
-            && !core.claims.cleaner.is_cleaning
+            && !core.claims.cleaner.is_cleaning()
             && !core.needs_cleaning()
         {
             return Some((Reason::Reads, LOAD_BATCH, 0));

@@ -28,11 +28,21 @@ pub fn write(n: u32, block: u64, blocks: usize, byte: u8) -> TxnOp {
     TxnOp::Write { o: name(n), offset: block * BLOCK_SIZE as u64, data }
 }
 
+/// Sets these keys of the omap of object 9 to values that take a page each.
+pub fn set_pages(keys: impl Iterator<Item = u16>, byte: u8) -> TxnOp {
+    let pair = |key: u16| (key.to_be_bytes().to_vec().into(), vec![byte; 3000].into());
+    TxnOp::OmapSet { o: name(9), pairs: keys.map(pair).collect() }
+}
+
 /// The blocks that have been written, by their device offsets.
 #[derive(Clone)]
 pub struct Disk(BTreeMap<u64, Bytes>);
 
 impl Disk {
+    pub fn block_mut(&mut self, offset: u64) -> &mut Bytes {
+        self.0.get_mut(&offset).unwrap()
+    }
+
     fn perform(&mut self, effect: StoreEffect) -> IoCompletion {
         match effect {
             StoreEffect::Read { io, offset, len } => {
@@ -136,8 +146,14 @@ impl Rig {
         let mut checkpointer = crate::checkpointer::Checkpointer::default();
         self.core.checkpoint.is_requested = true;
         while !checkpointer.step(&mut self.core) {
+            assert_eq!(self.core.checkpoint.shortage, None);
             self.run_device().iter().for_each(|done| checkpointer.on_io(&mut self.core, done));
         }
+    }
+
+    /// Takes all but `count` free segments out of use. [`crate::segments::Segments::deposit`] returns them.
+    pub fn leave_free(&mut self, count: u64) -> Vec<u32> {
+        self.core.segments.withdraw(self.core.segments.free_count() - count)
     }
 
     /// The logical address and the place of a block of object `n`.

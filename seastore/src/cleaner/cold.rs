@@ -7,7 +7,6 @@
 use crate::cold_stream::{ColdStream, LiveBlock};
 use crate::core::Core;
 use crate::device::{Io, RelocationIo};
-use crate::event::StoreError;
 use crate::meta::change::Moved;
 use crate::segments::Segments;
 use std::collections::VecDeque;
@@ -70,7 +69,16 @@ impl ColdWriter {
 
     /// Whether a record is in flight, or waits for its moves to be journaled.
     pub fn has_records(&self) -> bool {
-        !self.durable.is_empty() || self.streams.iter().any(|stream| !stream.writing.is_empty())
+        !self.durable.is_empty() || self.is_writing()
+    }
+
+    pub fn is_writing(&self) -> bool {
+        self.streams.iter().any(|stream| !stream.writing.is_empty())
+    }
+
+    /// Ends the segments of both streams. No record may be in flight.
+    pub fn close(&mut self, segments: &mut Segments) {
+        self.streams.iter_mut().for_each(|stream| stream.out.close(segments));
     }
 
     /// The free segments that the two streams need for this many live blocks each.
@@ -78,8 +86,9 @@ impl ColdWriter {
         let blocks = segments.blocks();
         let segments = |(live, stream): (u32, &Stream)| {
             let left = stream.out.blocks_left(segments);
-            // Headers take a part of each segment.
-            live.saturating_sub(left).div_ceil(blocks - blocks.div_ceil(32)) as u64
+            // Headers take a part of each segment, and less than any victim gains.
+            let headers = if live > 0 { (live.div_ceil(blocks) * blocks).div_ceil(48) } else { 0 };
+            (live + headers).saturating_sub(left).div_ceil(blocks) as u64
         };
         live.into_iter().zip(&self.streams).map(segments).sum()
     }
@@ -99,7 +108,7 @@ impl ColdWriter {
     }
 
     /// Submits a record of a stream: a full one, or with `may_be_short` whatever the pool has. Returns false if there
-    /// is none, or if another is in flight in the same segment.
+    /// is none, if another is in flight in the same segment, or if it has to wait for a free one.
     pub fn write_record(&mut self, core: &mut Core, index: usize, may_be_short: bool) -> bool {
         let Stream { out, pool, reads_kept, writing } = &mut self.streams[index];
         let segments = &core.segments;
@@ -115,7 +124,6 @@ impl ColdWriter {
         pool[..count].sort_by_key(|block| (segments.of(block.moved.from), block.moved.laddr));
         let io = |to| Io::Relocation(RelocationIo::ColdWrite { stream: index, to });
         let Some(record) = out.append(core, pool, io, true) else {
-            core.fail(StoreError::ReserveExhausted);
             return false;
         };
         let moves = pool.drain(..record.blocks).map(|block| block.moved).collect();
@@ -134,8 +142,8 @@ impl ColdWriter {
         }
     }
 
-    pub fn first_durable(&self) -> Option<&ColdRecord> {
-        self.durable.front()
+    pub fn durable(&self) -> &VecDeque<ColdRecord> {
+        &self.durable
     }
 
     pub fn pop_durable(&mut self) -> Option<ColdRecord> {

@@ -105,9 +105,12 @@ impl Victim {
 
     /// Whether all of it has been read, and all its moves are in the journal.
     pub fn is_done(&self, core: &Core) -> bool {
-        matches!(self.state, State::Idle)
-            && self.next >= core.segments.blocks()
-            && self.in_transit == 0
+        self.is_read(core) && self.in_transit == 0
+    }
+
+    /// Whether all its live blocks have been passed on.
+    pub fn is_read(&self, core: &Core) -> bool {
+        matches!(self.state, State::Idle) && self.next >= core.segments.blocks()
     }
 
     /// Records that the moves of `blocks` blocks are in the journal, or without `all` that some were dropped.

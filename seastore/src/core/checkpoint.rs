@@ -16,9 +16,19 @@ pub(crate) struct RootPlaces {
     pub root: Option<RootPlace>,
 }
 
-/// The pages for which a running checkpoint has yet to allocate space.
+/// The circumstances in which a checkpoint has not found its space. It tries again when they have changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Shortage {
+    pub free: u64,
+    pub reserve: u64,
+    pub is_rebuilding: bool,
+    /// The journal's newest record, if the cleaner was stalled and so even its reserve did not suffice.
+    pub stalled_at: Option<u64>,
+}
+
+/// The pages that a running checkpoint has yet to submit.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Unplaced {
+pub(crate) struct Unwritten {
     pub blocks: u64,
     /// The blocks of all its pages.
     pub total_blocks: u64,
@@ -35,8 +45,12 @@ pub(crate) struct CheckpointState {
     pub is_requested: bool,
     /// The segment and the block at which checkpoints append.
     pub head: Option<(u32, u32)>,
-    /// `Some` from the start of a checkpoint until it has allocated space for its page table and root too.
-    pub unplaced: Option<Unplaced>,
+    /// The dead blocks of the full metadata segments that are in use.
+    pub gap_blocks: u64,
+    /// `Some` while a checkpoint that is due waits for space.
+    pub shortage: Option<Shortage>,
+    /// `Some` from the start of a checkpoint until its pages are written.
+    pub unwritten: Option<Unwritten>,
     /// The device offsets of the anchor copies that the mount found damaged.
     pub bad_anchors: Vec<u64>,
     /// The copies of the root and the page table that the mount could not use, until a checkpoint has replaced them.

@@ -50,9 +50,19 @@ pub(crate) struct QueueClaim {
 /// Written by the cleaner.
 #[derive(Debug, Default)]
 pub(crate) struct CleanerClaim {
-    pub is_cleaning: bool,
+    pub victims: u64,
+    /// The blocks of pages that the moves of its victims may yet make dirty.
+    pub pages: u64,
+    /// It has to free segments and cannot, and nothing in flight will change that.
+    pub is_stalled: bool,
     /// While it cleans, new operations are accepted until the journal has appended this many blocks.
     pub allowance: u64,
+}
+
+impl CleanerClaim {
+    pub fn is_cleaning(&self) -> bool {
+        self.victims > 0
+    }
 }
 
 /// Written by the discarder.

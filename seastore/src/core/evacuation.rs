@@ -3,17 +3,23 @@
 use super::fetch::Fetcher;
 use crate::tree::pager::Pager;
 use crate::tree::pages::{PageId, Pages};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most reads in flight. A segment has up to 16,384 pages.
 const READS_MAX: usize = 64;
 
-/// The pages that have to be read before they can be made dirty.
+/// The segments that are being emptied, and their pages that have to be read before they can be made dirty.
 #[derive(Default)]
 pub(crate) struct Evacuation {
-    unread: BTreeSet<PageId>,
-    /// Those in flight, and those that could not be read.
+    segments: BTreeSet<u32>,
+    /// The blocks of each page that has not been requested, and their sum.
+    unread: BTreeMap<PageId, u64>,
+    unread_blocks: u64,
+    /// The pages in flight, and those that could not be read.
     requested: Vec<PageId>,
+    blocks_in_flight: u64,
+    /// The journal's newest record and the dead blocks of all metadata segments, at the last compaction.
+    compacted_at: Option<(u64, u64)>,
 }
 
 impl Evacuation {
@@ -21,27 +27,69 @@ impl Evacuation {
         !self.unread.is_empty() || !self.requested.is_empty()
     }
 
-    /// Makes those of `pages` dirty that are in memory, and keeps the others for [`Self::step`].
-    pub(super) fn add(&mut self, pager: &mut Pager, mut pages: Vec<PageId>) {
-        pages.retain(|id| !try_rewrite(pager, *id));
-        self.unread.append(&mut pages.into_iter().collect());
+    /// The blocks of the pages that are yet to become dirty.
+    pub fn blocks(&self) -> u64 {
+        self.unread_blocks + self.blocks_in_flight
+    }
+
+    pub fn contains(&self, segment: u32) -> bool {
+        self.segments.contains(&segment)
+    }
+
+    /// The number of segments that the next checkpoint is sure to empty.
+    pub fn emptied(&self) -> u64 {
+        if self.has_pages() { 0 } else { self.segments.len() as u64 }
+    }
+
+    /// Forgets the segments for which `is_pending` is false.
+    pub fn retain(&mut self, is_pending: impl FnMut(&u32) -> bool) {
+        self.segments.retain(is_pending);
+    }
+
+    /// Whether another compaction may begin. A checkpoint leaves gaps itself, so an idle store stops when the last
+    /// compaction has gained nothing.
+    pub(super) fn may_gain(&mut self, sequence: u64, dead_blocks: u64) -> bool {
+        if self.compacted_at.is_some_and(|(then, dead)| then == sequence && dead <= dead_blocks) {
+            return false;
+        }
+        self.compacted_at = Some((sequence, dead_blocks));
+        true
+    }
+
+    /// Makes those of the segments' `pages` dirty that are in memory, and keeps the others for [`Self::step`].
+    pub(super) fn add(&mut self, pager: &mut Pager, segments: BTreeSet<&u32>, pages: Vec<PageId>) {
+        self.segments.extend(segments);
+        for id in pages {
+            if !try_rewrite(pager, id) {
+                let blocks = blocks_of(pager, id);
+                self.unread_blocks += blocks;
+                self.unread_blocks -= self.unread.insert(id, blocks).unwrap_or(0);
+            }
+        }
     }
 
     /// Makes the pages dirty that have arrived, and returns those to read next.
     pub(super) fn step(&mut self, pager: &mut Pager, fetcher: &Fetcher) -> Vec<PageId> {
         self.requested.retain(|id| !try_rewrite(pager, *id));
-        let reads = self.requested.iter().filter(|id| fetcher.is_reading_page(**id)).count();
-        let mut next = Vec::new();
+        let in_flight = self.requested.iter().filter(|id| fetcher.is_reading_page(**id));
+        self.blocks_in_flight = in_flight.clone().map(|id| blocks_of(pager, *id)).sum();
+        let (reads, mut next) = (in_flight.count(), Vec::new());
         while reads + next.len() < READS_MAX
-            && let Some(id) = self.unread.pop_first()
+            && let Some((id, blocks)) = self.unread.pop_first()
         {
+            self.unread_blocks -= blocks;
             if !try_rewrite(pager, id) {
                 self.requested.extend((!self.requested.contains(&id)).then_some(id));
+                self.blocks_in_flight += blocks;
                 next.push(id);
             }
         }
         next
     }
+}
+
+fn blocks_of(pager: &Pager, id: PageId) -> u64 {
+    pager.place_of(id).map_or(0, |place| place.blocks.into())
 }
 
 /// Returns false if the page has to be read first.

@@ -149,6 +149,10 @@ impl Fetcher {
         self.failed = None;
     }
 
+    pub fn is_rebuilding(&self) -> bool {
+        !self.rebuilds.is_empty()
+    }
+
     pub fn in_flight(&self) -> usize {
         self.waiters.len()
     }
@@ -384,8 +388,10 @@ impl Core {
         }
     }
 
-    /// Makes the pages in these segments dirty. Those that are not in memory are left to [`Core::rewrite_fetched_pages`].
+    /// Makes the pages in these segments dirty, as far as there is space. Those that are not in memory are
+    /// left to [`Core::rewrite_fetched_pages`].
     pub fn evacuate_meta_segments(&mut self, segments: &[u32]) {
+        let segments = self.affordable(segments);
         if segments.is_empty() {
             return;
         }
@@ -399,7 +405,7 @@ impl Core {
         let pager = &mut self.meta.pager;
         let pages =
             segments.iter().flat_map(|segment| pager.pages_at(all.places(**segment))).collect();
-        self.evacuation.add(pager, pages);
+        self.evacuation.add(pager, segments, pages);
         self.rewrite_fetched_pages();
     }
 

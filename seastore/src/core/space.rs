@@ -30,6 +30,7 @@ const QUEUE_LEN_MAX: Bound = Bound { name: "seastore.queued_transactions", value
 impl Core {
     pub fn is_checkpoint_due(&self) -> bool {
         self.checkpoint.is_requested
+            || self.checkpoint.shortage.is_some()
             || self.journal.blocks * BLOCK >= self.journal_bytes_limit()
             || REPLAY_STEPS.is_reached_by(self.meta.replay_steps() as usize)
             || self.meta.pager.dirty_bytes() >= self.dirty_bytes_limit()
@@ -54,14 +55,17 @@ impl Core {
 
     /// Whether transactions must wait because checkpoints or the write queue have fallen far behind.
     pub fn is_overloaded(&self) -> bool {
+        self.is_checkpoint_overdue() || QUEUE_LEN_MAX.is_exceeded_by(self.claims.queue.len)
+    }
+
+    pub fn is_checkpoint_overdue(&self) -> bool {
         self.exceeds_percent_of_checkpoint(200)
-            || QUEUE_LEN_MAX.is_exceeded_by(self.claims.queue.len)
     }
 
     /// Whether clients and the cleaner have got ahead of the running checkpoint. Their limit rises with its progress,
     /// so that they wait for single writes of it, and not for all that is left at [`Core::is_overloaded`].
     pub fn is_ahead_of_checkpoint(&self) -> bool {
-        self.checkpoint.unplaced.is_some_and(|left| {
+        self.checkpoint.unwritten.is_some_and(|left| {
             left.blocks > 0 && {
                 let percent_written = 100 - 100 * left.blocks / left.total_blocks;
                 self.exceeds_percent_of_checkpoint(125 + percent_written * 5 / 8)
@@ -114,27 +118,27 @@ impl Core {
         self.meta.pager.chained_blocks(blocks).map(|page| page.div_ceil(blocks)).sum()
     }
 
-    /// The blocks that the running checkpoint and the next one may still write, once `more` bytes are dirty.
-    fn checkpoint_blocks_max(&self, more: u64) -> u64 {
-        let dirty = self.dirty_bytes_max(more, 0);
-        let table = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
-        let one_copy = table as u64 + self.root_blocks(table) as u64;
-        let table_and_root = 2 * one_copy + COPIES_APART as u64;
-        let running = self.checkpoint.unplaced.map_or(0, |left| left.blocks + table_and_root);
-        dirty / BLOCK + table_and_root + running
+    /// The most blocks of both copies of the page table and the root.
+    pub(super) fn table_blocks(&self) -> u64 {
+        let chunks = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
+        2 * (chunks as u64 + self.root_blocks(chunks) as u64) + COPIES_APART as u64
     }
 
-    /// The free segments that are reserved for checkpoints.
+    /// The free segments that are reserved for the next checkpoint. A running one has taken its own.
     pub fn checkpoint_segments(&self) -> u64 {
         self.checkpoint_segments_after(0)
     }
 
+    /// The same, once `more` bytes of pages are dirty. It includes one segment for the pages of a victim.
     fn checkpoint_segments_after(&self, more: u64) -> u64 {
         let blocks = self.segments.blocks() as u64;
-        let left = self.checkpoint.head.map_or(0, |(_, at)| blocks - at as u64);
-        self.checkpoint_blocks_max(more).saturating_sub(left).div_ceil(blocks)
+        let promised = self.promised_pages().saturating_sub(blocks);
+        let pages = self.dirty_blocks() + more / BLOCK + promised;
+        let pages = pages.max(self.dirty_bytes_max(more, 0) / BLOCK);
+        (pages + self.table_blocks()).saturating_sub(self.meta_head_blocks()).div_ceil(blocks)
             + 1
             + self.chained_segments()
+            + self.segments_for_gaps()
     }
 }
 
@@ -232,19 +236,19 @@ impl Core {
         let lost = self.journal.left_unused_max() as u64;
         let blocks = self.segments.blocks() as u64;
         let checkpoint = self.checkpoint_segments_after(more);
-        if self.segments.free_count() + RESERVE_CLEANER < checkpoint + reserve {
-            // More than the cleaner's reserve is in use. The journal may have begun a segment for the cleaner's moves,
-            // and the rest of that segment is not for transactions.
+        let is_in_reserve = self.segments.free_count() < checkpoint + RESERVE_CLEANER;
+        if is_in_reserve || self.checkpoint.shortage.is_some() {
+            // The journal may have begun a segment for the cleaner's moves, and the rest of that is not for transactions.
             return 0;
         }
         let free = self.segments.free_count().saturating_sub(checkpoint + reserve);
-        let head = (blocks - self.journal.head.block as u64).saturating_sub(lost);
+        let head = u64::from(self.journal.blocks_left(&self.segments)).saturating_sub(lost);
         (head + free * (blocks - lost)) * BLOCK
     }
 
     /// The blocks that the cleaner frees ahead of need, so that operations do not all wait for it at once.
     ///
-    /// When a checkpoint begins, the reserve grows by the dirty pages, because it then covers that checkpoint and the
+    /// When a checkpoint begins, it takes the space of all dirty pages at once, and the reserve then has to cover the
     /// next one. Segments are also taken and freed whole, which a cushion evens out in a shard that can spare it.
     pub fn cleaner_lead(&self) -> u64 {
         let cushion = (self.segments.sound_count() / SEGMENTS_PER_CUSHION).min(CUSHION_MAX);
@@ -270,7 +274,14 @@ impl Core {
     /// Whether the cleaner has to free segments, for its target or for a waiting caller.
     pub fn needs_cleaning(&self) -> bool {
         let wanted = self.claims.free_bytes_wanted.get();
-        self.is_below_free_target() || (wanted > 0 && !self.has_segments_for(wanted))
+        self.is_below_free_target()
+            || self.checkpoint.shortage.is_some()
+            || (wanted > 0 && self.is_short())
+    }
+
+    /// Whether transactions have to wait for free segments.
+    pub fn is_short(&self) -> bool {
+        !self.has_segments_for(self.claims.free_bytes_wanted.get().max(1))
     }
 
     /// Whether a new operation of `bytes` bytes may start now.
@@ -288,7 +299,7 @@ impl Core {
     /// Whether operations have written all that the cleaner's progress allows.
     fn has_used_allowance(&self) -> bool {
         let cleaner = &self.claims.cleaner;
-        cleaner.is_cleaning
+        cleaner.is_cleaning()
             && self.is_below_free_target()
             && self.journal.appended >= cleaner.allowance
     }

@@ -113,11 +113,11 @@ fn a_segment_is_not_cleaned_and_filled_at_the_same_time() {
     assert!(!rig.core.segments.may_fill(place));
     let (mut rig, segment) = with_hole();
     rig.commit(vec![write(3, 0, 70, 3)]);
-    assert_eq!(rig.core.segments.victim(0, 9), None);
+    assert_eq!(rig.core.segments.victim(0, 9, Default::default()), None);
     rig.relocator.step_before_commit(&mut rig.core, &Default::default());
     rig.core.commit();
     rig.run_device();
-    assert_eq!(rig.core.segments.victim(0, 9), Some(segment));
+    assert_eq!(rig.core.segments.victim(0, 9, Default::default()), Some(segment));
 }
 
 #[test]

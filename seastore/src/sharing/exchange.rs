@@ -140,6 +140,7 @@ impl Exchange {
         }
         if let Stage::Releasing { segments, sequence } = &mut self.stage
             && *sequence <= durable
+            && can_write(core)
         {
             let stage = Stage::Confirming {
                 segments: std::mem::take(segments),
@@ -152,7 +153,7 @@ impl Exchange {
     /// Records the hand-overs that the broker has asked for. Call it only between transactions, after the steps of the
     /// cleaner and the checkpointer.
     pub fn begin_handovers(&mut self, core: &mut Core) {
-        if !core.is_ready() {
+        if !core.is_ready() || !can_write(core) {
             return;
         }
         for (segments, sequence) in
@@ -160,6 +161,9 @@ impl Exchange {
         {
             *sequence =
                 Some(write_now(core, Change::Acquire { starts: starts_of(core, segments) }));
+            if !can_write(core) {
+                return;
+            }
         }
         match self.stage {
             Stage::Mounted => {
@@ -255,6 +259,11 @@ pub(crate) fn owned_segments(core: &Core) -> Vec<u32> {
 
 fn starts_of(core: &Core, segments: &[u32]) -> Vec<u32> {
     segments.iter().map(|segment| core.segments.start(*segment)).collect()
+}
+
+/// Whether the journal has space for a hand-over.
+fn can_write(core: &Core) -> bool {
+    core.can_journal_beside_cleaner(1 + (4 * BATCH_MAX).div_ceil(BLOCK as u32))
 }
 
 /// Writes a record that changes nothing, and returns its sequence.

@@ -80,6 +80,8 @@ pub(crate) struct Pager {
     cache: S3Fifo,
     budget: usize,
     dirty_bytes: usize,
+    /// No dirty page has more bytes.
+    longest_dirty: u32,
     /// Of those: bytes that the pages of the last freeze did not have.
     fresh_bytes: usize,
     /// Pages that became dirty since the last freeze; some may have been freed since.
@@ -135,6 +137,7 @@ impl Pager {
             cache: S3Fifo::default(),
             budget,
             dirty_bytes: 0,
+            longest_dirty: 0,
             fresh_bytes: 0,
             dirty: Vec::new(),
             changed: 0,
@@ -205,6 +208,7 @@ impl Pager {
             let slot = &mut self.slots[id.0 as usize];
             self.fresh_bytes -= slot.fresh();
             slot.bytes = (slot.bytes as isize + growth) as u32;
+            self.longest_dirty = self.longest_dirty.max(slot.bytes);
             self.fresh_bytes += slot.fresh();
             self.dirty_bytes = (self.dirty_bytes as isize + growth) as usize;
             self.cache.set_weight(id, slot.bytes as usize);
@@ -216,6 +220,10 @@ impl Pager {
     }
     pub fn dirty_bytes(&self) -> usize {
         (self.dirty_bytes as isize + self.growth()) as usize
+    }
+    /// An upper bound on the blocks of one dirty page.
+    pub fn longest_dirty_blocks(&self) -> u64 {
+        (u64::from(self.longest_dirty) + self.growth().max(0) as u64) / BLOCK
     }
     /// Bytes by which dirty pages may take more than those that the table holds; not less than that.
     pub fn fresh_bytes(&self) -> usize {
@@ -384,6 +392,7 @@ impl Pager {
             slot.before = if placed > 0 { placed + size_of::<Page>() as u32 } else { 0 };
             self.changed += (placed > 0) as u64;
             self.dirty_bytes += slot.bytes as usize;
+            self.longest_dirty = self.longest_dirty.max(slot.bytes);
             self.fresh_bytes += slot.fresh();
             self.dirty.push(id);
         }
@@ -421,6 +430,7 @@ impl Pager {
             }
         }
         self.dirty_bytes = 0;
+        self.longest_dirty = 0;
         self.fresh_bytes = 0;
         self.changed_frozen = self.changed;
         self.unplaced = pages.len();
@@ -487,6 +497,23 @@ impl Pager {
     /// The pages that begin at these places. One may come twice.
     pub fn pages_at(&self, places: Range<u32>) -> impl Iterator<Item = PageId> {
         self.table.pages_at(places).filter(|id| !self.is_unused(*id))
+    }
+
+    /// The places in the table that begin at these, including those of pages that have been freed since the last freeze.
+    pub fn places_at(&self, places: Range<u32>) -> impl Iterator<Item = Place> {
+        self.table.pages_at(places).filter_map(|id| self.table.get(id))
+    }
+
+    /// The pages that [`Pager::freeze`] would return, in the same order.
+    pub fn dirty_pages(&self) -> impl Iterator<Item = (PageId, &Page)> {
+        let dirty = self.dirty.iter().filter(|id| self.is_dirty(**id));
+        dirty.filter_map(|id| Some((*id, self.slots[id.0 as usize].page.as_deref()?)))
+    }
+
+    /// The chunks of the page table that a checkpoint which froze now would write.
+    pub fn chunks_to_write(&self) -> Vec<u32> {
+        let freed = self.freed.iter().copied().filter(|id| self.table.get(*id).is_some());
+        self.table.dirty_with(self.dirty_pages().map(|(id, _)| id).chain(freed))
     }
 
     /// Places that a checkpoint which froze now would give up.

@@ -52,7 +52,7 @@ impl std::error::Error for BadChunk {}
 /// The pages that begin in one stretch of [`LONG_PAGE_BLOCKS`] places.
 #[derive(Default)]
 struct Stretch {
-    /// All that have been placed there since it was last empty.
+    /// All that are there, and some that have left.
     pages: Vec<PageId>,
     /// How many of them are still there.
     count: u32,
@@ -116,6 +116,13 @@ impl PageTable {
             let stretch = self.stretches.entry(stretch_of(place.addr)).or_default();
             stretch.pages.push(PageId(i as u32));
             stretch.count += 1;
+            // A stretch whose gaps are filled again and again never becomes empty.
+            if stretch.pages.len() > 2 * LONG_PAGE_BLOCKS as usize {
+                let is_here = |at: Place| stretch_of(at.addr) == stretch_of(place.addr);
+                stretch.pages.retain(|id| self.places[id.0 as usize].is_some_and(is_here));
+                stretch.pages.sort_unstable();
+                stretch.pages.dedup();
+            }
         }
         old
     }
@@ -144,6 +151,12 @@ impl PageTable {
     pub fn iter(&self) -> impl Iterator<Item = (PageId, Place)> + '_ {
         let pages = self.places.iter().enumerate();
         pages.filter_map(|(i, place)| place.map(|place| (PageId(i as u32), place)))
+    }
+    /// What [`Self::take_dirty`] will return once these pages have been set.
+    pub fn dirty_with(&self, pages: impl Iterator<Item = PageId>) -> Vec<u32> {
+        let mut chunks = self.dirty.clone();
+        chunks.extend(pages.map(|id| id.0 / CHUNK_ENTRIES as u32));
+        chunks.into_iter().collect()
     }
     /// Chunks that changed since the last call, in order.
     pub fn take_dirty(&mut self) -> Vec<u32> {
@@ -263,6 +276,9 @@ mod tests {
         assert_eq!(at(&table, 256..768), [2, 4].into());
         [1, 2, 4].into_iter().for_each(|id| _ = table.set(PageId(id), None));
         assert_eq!((at(&table, 0..1024), table.stretches.len()), ([3].into(), 1));
+        (0..2000).for_each(|n| _ = table.set(PageId(1), Some(place(901 + n % 2))));
+        assert_eq!(at(&table, 0..1024), [1, 3].into());
+        assert!(table.stretches[&3].pages.len() <= 512);
     }
 
     #[test]

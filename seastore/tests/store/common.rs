@@ -69,6 +69,13 @@ pub struct Disk {
     zones: Option<Zones>,
 }
 
+/// A copy of a block. Blocks of one repeated byte share their memory, so that a disk can hold gigabytes of them.
+fn stored(block: &[u8]) -> Rc<[u8]> {
+    thread_local!(static FILLED: Vec<Rc<[u8]>> = (0..=255).map(|b| [b; BLOCK].into()).collect());
+    let filled = FILLED.with(|all| all[block[0] as usize].clone());
+    if *filled == *block { filled } else { block.into() }
+}
+
 /// Zones that can be begun and not full at once, as small devices have it.
 pub const ACTIVE_MAX: u32 = 14;
 const SECTOR: u64 = 512;
@@ -293,7 +300,7 @@ impl Disk {
         for (i, bytes) in buf.chunks(BLOCK).enumerate() {
             let block = offset / BLOCK as u64 + i as u64;
             self.cached.remove(&block);
-            self.blocks.insert(block, bytes.into());
+            self.blocks.insert(block, stored(bytes));
         }
     }
     /// Writes the sectors for which `keep` says so.

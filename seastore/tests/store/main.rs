@@ -25,6 +25,7 @@ mod limits;
 mod memory;
 mod model;
 mod mount;
+mod pressure;
 mod reserves;
 mod rot;
 mod scattered;

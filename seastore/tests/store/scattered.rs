@@ -47,7 +47,6 @@ fn scattered_keys() -> Vec<Bytes> {
 fn assert_keys(mut world: World, count: usize) {
     world.run();
     let mut world = world.remounted();
-    // The checkpoint was so large that it wrote to segments which the cleaner had emptied meanwhile.
     world.assert_consistent("after the change");
     assert_eq!(world.metadata(&name(0)).omap.len(), count);
 }
