@@ -164,6 +164,10 @@ pub(super) struct Chain {
     pieces_bytes: usize,
     /// The device offset of the damaged record at which a salvaging mount has ended the chain.
     damage: Option<u64>,
+    /// The device offset of an unreadable block that may begin the next record. Only a salvaging mount passes it.
+    unreadable: Option<u64>,
+    /// The places that the search reads one by one, because one of them is unreadable.
+    suspect: Range<u32>,
     report: MountReport,
 }
 
@@ -181,6 +185,8 @@ impl Chain {
             pieces: VecDeque::new(),
             pieces_bytes: 0,
             damage: None,
+            unreadable: None,
+            suspect: 0..0,
             report: MountReport::default(),
         }
     }
@@ -296,7 +302,20 @@ impl Chain {
         if block >= readable {
             return Ok(Some(Found::Nothing));
         }
-        let Some(first) = self.read(core, (segment, block), 1)? else { return Ok(None) };
+        let may_be_here = segment == self.head.segment
+            || core.device.is_zoned()
+            || core.journal.may_skip(core.segments.blocks().saturating_sub(self.head.block));
+        let first = match self.read(core, (segment, block), 1) {
+            Ok(None) => return Ok(None),
+            Ok(Some(first)) => first,
+            Err(_) if !may_be_here => return Ok(Some(Found::Nothing)),
+            Err(StoreError::ReadFailed { device_offset, .. }) if core.config.salvage => {
+                self.unreadable = Some(device_offset);
+                return Ok(Some(Found::Nothing));
+            }
+            // Nothing tells whether this is free space or the last acknowledged record.
+            Err(error) => return Err(error),
+        };
         let location = core.journal.location(core.segments.start(segment) + block);
         let Some(header) = RecordHeader::decode(&first, &location) else {
             return Ok(Some(Found::Nothing));
@@ -325,6 +344,7 @@ impl Chain {
     /// Makes a record the last of the chain, and accepts the earlier ones that it confirms.
     fn append(&mut self, core: &mut Core, record: Record) -> Next {
         self.head = record.next_head();
+        self.unreadable = None;
         if record.header.data_blocks >= FAR_BLOCKS {
             self.reader.set_ahead(AHEAD_MIN);
         }
@@ -466,14 +486,30 @@ impl Chain {
         mut saw_later: bool,
     ) -> Result<Next, StoreError> {
         let (head, readable) = (self.head, core.readable_blocks(segment));
-        for at in (block..readable).step_by(PART_BLOCKS as usize) {
-            let Some(bytes) = self.read(core, (segment, at), PART_BLOCKS.min(readable - at))?
-            else {
-                return Ok(Next::AfterRead(Step::Search { why, segment, block: at, saw_later }));
+        let mut at = block;
+        while at < readable {
+            let start = core.segments.start(segment) + at;
+            let blocks =
+                if self.suspect.contains(&start) { 1 } else { PART_BLOCKS.min(readable - at) };
+            let bytes = match self.read(core, (segment, at), blocks) {
+                Ok(None) => {
+                    return Ok(Next::AfterRead(Step::Search {
+                        why,
+                        segment,
+                        block: at,
+                        saw_later,
+                    }));
+                }
+                Ok(Some(bytes)) => bytes,
+                Err(_) if blocks > 1 => {
+                    self.suspect = start..start + blocks;
+                    continue;
+                }
+                // The block is behind the journal's end, unless a readable record proves otherwise.
+                Err(_) => Bytes::new(),
             };
-            for (place, bytes) in
-                (core.segments.start(segment) + at..).zip(bytes.chunks_exact(BLOCK_SIZE))
-            {
+            at += blocks;
+            for (place, bytes) in (start..).zip(bytes.chunks_exact(BLOCK_SIZE)) {
                 let header = RecordHeader::decode(bytes, &core.journal.location(place));
                 let Some(h) = header.filter(|h| h.flags & COLD == 0) else { continue };
                 saw_later |= h.sequence >= head.sequence;
@@ -485,6 +521,7 @@ impl Chain {
         if segment == head.segment && head.next != segment {
             return Ok(Next::Now(Step::Search { why, segment: head.next, block: 0, saw_later }));
         }
+        self.damage = self.unreadable;
         self.report.tail_cut = saw_later || !self.group.is_empty() || !self.raw.is_empty();
         Ok(Next::Now(Step::Ended))
     }

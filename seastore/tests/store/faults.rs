@@ -365,7 +365,8 @@ fn requests_of_a_mount_fail(mut world: World) {
                 Err(StoreError::WriteFailed { .. }) if zoned && !is_read => {}
                 Err(StoreError::NoAnchor { .. }) if zoned && for_good => {}
                 Ok(_) if is_read && !for_good => {}
-                // One copy of an anchor, root or chunk, a page that was asked for ahead of need, data in the journal.
+                // One copy of an anchor, root or chunk, a page that was asked for ahead of need, data in the journal,
+                // free space behind it.
                 Ok(_) if is_read => unneeded += 1,
                 other => panic!("{what}: {other:?}"),
             }
@@ -378,7 +379,7 @@ fn requests_of_a_mount_fail(mut world: World) {
     }
     println!("{named} named, {unneeded} of no use, of {count}");
     assert!(
-        named >= if zoned { 1 } else { 2 } && unneeded < count * 2 / 3,
+        named >= if zoned { 1 } else { 2 } && unneeded <= count * 3 / 4,
         "{named} named, {unneeded} of no use, of {count}"
     );
 }

@@ -221,3 +221,34 @@ fn a_mount_has_not_too_many_pages_to_read() {
     }
     assert!((15_000..25_000).contains(&changed), "{changed} pages");
 }
+
+/// Only the block at the journal's very end may have been an acknowledged record, which an OSD must not drop.
+#[test]
+fn an_unreadable_block_in_free_space() {
+    let mut world = World::new(32 << 20, 1 << 20);
+    write(&mut world, 0, 0, BLOCK);
+    let expected = world.contents();
+    let headers = world.disk.blocks.iter().filter(|(_, b)| b[..4] == *b"KSr2");
+    let headers: Vec<u64> = headers.map(|(block, _)| *block).collect();
+    let (end, next_segment) = (headers[1] + 2, headers[0] + 256);
+    let mount = |disk: &crate::common::Disk, bad: u64, salvage| {
+        let mut after = World::opened(disk.clone(), StoreConfig { salvage, ..world.config });
+        after.fault = Some(Box::new(move |_, effect| {
+            matches!(effect, StoreEffect::Read { offset, len, .. }
+                if (*offset..*offset + *len as u64).contains(&(bad * BLOCK as u64)))
+        }));
+        after.mount().map(|_| after)
+    };
+    for bad in [end, end + 1, end + 150, next_segment, next_segment + 255] {
+        let mut salvaged = mount(&world.disk, bad, true).unwrap();
+        let is_damage = |event: &StoreEvent| matches!(event, StoreEvent::JournalDamaged { .. });
+        assert_eq!(salvaged.events.iter().any(is_damage), bad == end);
+        assert!(salvaged.contents() == expected);
+        let mounted = mount(&world.disk, bad, false).map(|mut after| after.contents() == expected);
+        assert_eq!(mounted.ok(), (bad != end).then_some(true), "block {bad}");
+    }
+    // The record that proves damage is found beside an unreadable block.
+    let mut damaged = world.disk.clone();
+    damaged.blocks.remove(&headers[0]);
+    assert!(matches!(mount(&damaged, end, false), Err(StoreError::JournalCorrupt { .. })));
+}
