@@ -260,6 +260,7 @@ impl Sweeper {
         let mut plan = Plan {
             size,
             is_under_load: reason == Reason::Load,
+            is_for_reads: reason == Reason::Reads,
             // The records' headers take the rest.
             space: if may_gather { (space - space.div_ceil(32)) as usize } else { 0 },
             expects_space: may_gather && is_busy && core.needs_cleaning(),

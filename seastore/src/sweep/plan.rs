@@ -15,6 +15,9 @@ use std::collections::BTreeSet;
 const EXTRA_RUNS: usize = 4;
 /// A shorter run in a journal segment is a leftover of small writes.
 const STRAY_BLOCKS: usize = 16;
+/// Gathering moves at most this many shared blocks for each run that it saves. A write after a snapshot makes two runs,
+/// and would otherwise have its whole piece copied, again after each snapshot.
+const SHARED_BLOCKS_PER_RUN: usize = 4;
 
 /// The moves of the next batch.
 #[derive(Default)]
@@ -24,6 +27,8 @@ pub(super) struct Plan {
     pub size: usize,
     /// The sweep runs only to free the journal's segments, so it does nothing else that is not repaid.
     pub is_under_load: bool,
+    /// The objects are read repeatedly, which repays any gathering.
+    pub is_for_reads: bool,
     /// The number of blocks of gathered pieces.
     pub gathered: usize,
     /// The number of blocks for which cold segments have space.
@@ -94,7 +99,8 @@ impl Plan {
     fn is_worth_gathering(&self, piece: &[Block], segments: &Segments) -> bool {
         let runs = runs(piece, segments).count();
         if !self.is_under_load {
-            return runs > 1;
+            let shared = piece.iter().filter(|block| block.is_shared).count();
+            return runs > 1 && (self.is_for_reads || shared <= SHARED_BLOCKS_PER_RUN * (runs - 1));
         }
         let is_dense = piece.windows(2).all(|pair| pair[0].laddr + 1 == pair[1].laddr);
         runs > EXTENTS_MAX && is_dense && piece.len() == GROUP as usize

@@ -28,6 +28,8 @@ pub(super) struct Block {
     pub laddr: u64,
     pub place: u32,
     pub crc: u32,
+    /// A clone has it too.
+    pub is_shared: bool,
     /// Its home, if it is elsewhere and may return.
     pub home: Option<u32>,
 }
@@ -56,11 +58,11 @@ impl Chunk {
                 for (index, block) in group.iter() {
                     let laddr = number * GROUP + u64::from(index);
                     if laddrs.contains(&laddr) {
-                        let (place, crc) = (block.place, block.crc);
+                        let (place, crc, is_shared) = (block.place, block.crc, block.refs > 1);
                         let home =
                             homes.home(index).filter(|h| *h != place && segments.may_revive(*h));
                         let number = run.block + (laddr - run.laddr) as u32;
-                        blocks.push(Block { number, laddr, place, crc, home });
+                        blocks.push(Block { number, laddr, place, crc, is_shared, home });
                     }
                 }
             }

@@ -288,6 +288,22 @@ fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
     image.bench.assert_consistent();
 }
 
+#[test]
+fn a_few_writes_after_a_snapshot_do_not_make_a_resting_store_copy_the_image() {
+    let mut image = Image::new(Case { mib: 64, percent: 80, ..SHORT });
+    for o in image.objects.clone() {
+        let to = HObject { snap: types::SnapId(1), ..HObject::clone(&o) }.into();
+        image.bench.submit(TxnOp::Clone { o, to }).unwrap();
+    }
+    image.rest();
+    let before = image.bench.store.counters();
+    image.overwrite(0.02, Load::Uniform);
+    image.rest();
+    let after = image.bench.store.counters();
+    let written = after.device_bytes - before.device_bytes;
+    assert!(written <= 3 * (after.user_bytes - before.user_bytes), "{before:?}, {after:?}");
+}
+
 /// Labels and the ends of holes are reclaimed only by the cleaner, so the cost settles after many overwrites.
 #[test]
 #[ignore = "prints a table of docs/design/0003-seastore.md#costs; the step store-long runs it"]
