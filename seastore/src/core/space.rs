@@ -173,7 +173,9 @@ impl Core {
     }
 
     fn data_capacity(&self, more_meta: u64) -> i64 {
-        let (meta, dirty) = (self.meta_footprint(more_meta), self.dirty_bytes_max(0, 2));
+        // Further dirty pages, such as a victim's, last only until a checkpoint, and must get no write refused.
+        let dirty = self.dirty_bytes_max(0, 2).min(2 * self.dirty_bytes_limit() as u64);
+        let meta = self.meta_footprint(more_meta);
         self.data_capacity_beside(self.segments.sound_count(), meta, dirty)
     }
 
