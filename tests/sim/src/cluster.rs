@@ -438,6 +438,17 @@ impl Cluster {
         }
     }
 
+    /// Cancels the refusals of transactions that running OSDs have drawn.
+    pub(crate) fn cancel_refusals(&mut self) {
+        for osd in &self.osds {
+            if let Some(cores) = self.world.node_mut::<Cores>(osd.host) {
+                cores.nodes_mut().iter_mut().for_each(|node| node.refuse_transaction(0));
+            } else if let Some(node) = self.world.node_mut::<osd::OsdNode>(osd.host) {
+                node.refuse_transaction(0);
+            }
+        }
+    }
+
     /// What OSDs say of their PGs that are not clean.
     pub(crate) fn unclean(&self) -> Vec<String> {
         let mut lines = Vec::new();

@@ -69,6 +69,10 @@ impl Cores {
         &self.nodes
     }
 
+    pub fn nodes_mut(&mut self) -> &mut [OsdNode] {
+        &mut self.nodes
+    }
+
     /// `nodes` and `ports` by core.
     pub fn new(
         nodes: Vec<OsdNode>,

@@ -90,6 +90,8 @@ impl Inspector {
     /// Crashes any m OSDs, which every acknowledged write survives.
     pub fn lose_osds(mut self, cluster: &mut Cluster, report: &SharedReport) {
         report.borrow_mut().orders.push_back(pool_set("min_size", self.coding.k.into()));
+        // A refusal would be the fault of one more OSD.
+        cluster.cancel_refusals();
         let mut hosts: Vec<_> = cluster.osds.iter().map(|osd| osd.host).collect();
         for _ in 0..self.coding.m {
             let index = self.chance.within(0..hosts.len() as u64) as usize;
