@@ -2,7 +2,6 @@
 #![allow(dead_code)]
 
 use maps::{Incremental, OsdMap};
-use std::path::PathBuf;
 use std::process::Command;
 use types::enc::Reader;
 
