@@ -67,6 +67,8 @@ struct Run {
     /// A request that ends only when nothing else can happen, or after this many turns.
     late: Option<(StoreEffect, u64)>,
     least_free: u32,
+    /// The number of crashes that are yet to interrupt a checkpoint which fills gaps.
+    gap_crashes: u32,
 }
 
 impl Run {
@@ -92,6 +94,7 @@ impl Run {
             is_waiting: false,
             late: None,
             least_free: u32::MAX,
+            gap_crashes: 0,
         }
     }
 
@@ -106,6 +109,11 @@ impl Run {
         let due = late.take_if(|(_, turns)| *turns == 0 || is_quiet && self.is_waiting);
         world.waiting.extend(due.map(|(request, _)| request));
         let is_active = !is_quiet || !world.waiting.is_empty() || late.is_some();
+        // Without the sweep, only such a checkpoint has more than two volatile writes in flight.
+        let is_volatile = |e: &&StoreEffect| matches!(e, StoreEffect::Write { durable: false, .. });
+        let fills_gaps = world.waiting.iter().filter(is_volatile).count() > 2;
+        let is_gap_crash = self.gap_crashes > 0 && fills_gaps && rng.chance(4);
+        self.gap_crashes -= u32::from(is_gap_crash);
         for _ in 0..world.waiting.len() {
             if late.is_none() && rng.chance(case.late_one_in) {
                 *late = Some((world.waiting.remove(0), 1 + rng.below(1000)));
@@ -125,7 +133,7 @@ impl Run {
             }
         }
         self.least_free = self.least_free.min(world.store.space_report().segments_free);
-        if is_active && rng.chance(case.crash_one_in) {
+        if is_gap_crash || is_active && rng.chance(case.crash_one_in) {
             self.crash();
         }
         is_active
@@ -324,6 +332,23 @@ fn a_victim_may_cost_more_pages_than_it_frees_blocks() {
 fn any_request_may_be_late() {
     let sweep = RewriteInPlace::Always;
     fill_churn_and_empty(Case { segments: 48, stride: 2, sweep, late_one_in: 50, ..THIN });
+}
+
+#[test]
+fn a_crash_may_tear_the_writes_into_gaps() {
+    for seed in seed_range(2) {
+        let xattr_bytes = [0, 9000][seed as usize % 2];
+        let mut run = Run::new(Case { seed, xattr_bytes, ..THIN });
+        run.fill();
+        run.gap_crashes = 20;
+        for _ in 0..100 {
+            if run.gap_crashes > 0 {
+                run.churn(100);
+            }
+        }
+        assert_eq!(run.gap_crashes, 0, "too few checkpoints have filled gaps");
+        run.verify();
+    }
 }
 
 /// Release 0.4.0 could leave a store with dirty pages, sparse metadata segments and no free one.
