@@ -12,12 +12,6 @@ use std::process::{Command, Stdio};
 
 /// How the names of our devices in /dev/mapper begin.
 pub(crate) const PREFIX: &str = "kermes-";
-/// How the name of a device ends that shows a disk without its last, partial 4 KiB sector.
-const ALIGNED: &str = "-aligned";
-
-pub(crate) fn is_aligning(name: &str) -> bool {
-    name.starts_with(PREFIX) && name.ends_with(ALIGNED)
-}
 
 fn name(label: &Label) -> String {
     format!("{PREFIX}{}", label.uuid)
@@ -32,16 +26,10 @@ pub fn mapping(label: &Label) -> PathBuf {
 pub fn is_open(disk: &Path, label: &Label) -> bool {
     let Ok(metadata) = disk.metadata() else { return false };
     let (major, minor) = runtime::device_class::split_device_number(metadata.rdev());
-    let disk = PathBuf::from(format!("/sys/dev/block/{major}:{minor}"));
-    let lower = holder(&disk, &(name(label) + ALIGNED)).unwrap_or(disk);
-    holder(&lower, &name(label)).is_some()
-}
-
-/// The mapping of this name on a device. Both are directories in sysfs.
-fn holder(device: &Path, name: &str) -> Option<PathBuf> {
-    let mut holders = device.join("holders").read_dir().ok()?.flatten().map(|entry| entry.path());
-    holders.find(|holder| {
-        std::fs::read_to_string(holder.join("dm/name")).is_ok_and(|text| text.trim() == name)
+    let holders = std::fs::read_dir(format!("/sys/dev/block/{major}:{minor}/holders"));
+    holders.into_iter().flatten().flatten().any(|holder| {
+        std::fs::read_to_string(holder.path().join("dm/name"))
+            .is_ok_and(|text| text.trim() == name(label))
     })
 }
 
@@ -91,24 +79,7 @@ pub fn open(disk: &Path, label: &Label, passphrase: &[u8]) -> anyhow::Result<()>
     if first.is_empty() || Label::decode(&first).is_none() {
         check_not_reused(&device).context("its first LUKS header is damaged")?;
     }
-    let aligned_bytes = device.size();
     drop(device);
-    let opened = map(disk, label, passphrase);
-    if opened.is_ok() || std::fs::File::open(disk)?.seek(SeekFrom::End(0))? == aligned_bytes {
-        return opened;
-    }
-    // cryptsetup refuses a disk that has grown by a part of a sector, and has no option to use less of it.
-    check_passphrase(disk, passphrase)?;
-    let (major, minor) = runtime::device_class::split_device_number(disk.metadata()?.rdev());
-    let table = format!("0 {} linear {major}:{minor} 0", aligned_bytes / 512);
-    let aligned = name(label) + ALIGNED;
-    run(Command::new("dmsetup").args(["create", &aligned, "--table", &table]), b"")?;
-    map(&mapping(label).with_file_name(&aligned), label, passphrase)?;
-    // The kernel removes it when the volume is closed.
-    run(Command::new("dmsetup").args(["remove", "--deferred", &aligned]), b"")
-}
-
-fn map(disk: &Path, label: &Label, passphrase: &[u8]) -> anyhow::Result<()> {
     let mut command = Command::new("cryptsetup");
     command.args(["open", "--key-file=-", "--allow-discards"]);
     // Without its work queues, dm-crypt hands no request to another thread. A hard disk keeps them, as they sort its writes.
@@ -120,20 +91,14 @@ fn map(disk: &Path, label: &Label, passphrase: &[u8]) -> anyhow::Result<()> {
 
 /// Removes an OSD's mapping if there is one. Fails while that is in use.
 pub fn close(uuid: types::Fsid) -> anyhow::Result<()> {
-    let (volume, aligned) = (format!("{PREFIX}{uuid}"), format!("{PREFIX}{uuid}{ALIGNED}"));
-    let exists = |name: &str| Path::new("/dev/mapper").join(name).exists();
-    if exists(&volume) {
-        run(Command::new("cryptsetup").args(["close", &volume]), b"")?;
+    let volume = format!("{PREFIX}{uuid}");
+    if !Path::new("/dev/mapper").join(&volume).exists() {
+        return Ok(());
     }
-    if exists(&aligned) {
-        // An interrupted `open` has left it, or the kernel is just removing it. If it stays, the disk is reported as in use.
-        let _ = run(Command::new("dmsetup").args(["remove", "--retry", &aligned]), b"");
-    }
-    Ok(())
+    run(Command::new("cryptsetup").args(["close", &volume]), b"")
 }
 
 fn run(command: &mut Command, input: &[u8]) -> anyhow::Result<()> {
-    let program = command.get_program().to_string_lossy().into_owned();
     let verb = command.get_args().next().unwrap_or_default().to_string_lossy().into_owned();
     // The input is in the pipe before cryptsetup starts, so it never reads a part of a passphrase.
     let (reader, mut writer) = std::io::pipe()?;
@@ -141,9 +106,8 @@ fn run(command: &mut Command, input: &[u8]) -> anyhow::Result<()> {
     writer.write_all(input)?;
     drop(writer);
     let output = command.stdin(reader).stdout(Stdio::null()).stderr(Stdio::piped()).output();
-    let output = output
-        .with_context(|| format!("cannot run {program} (on Debian, install cryptsetup-bin)"))?;
+    let output = output.context("cannot run cryptsetup (Debian's package is cryptsetup-bin)")?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program} {verb}: {}", said.trim().replace('\n', " "));
+    ensure!(output.status.success(), "cryptsetup {verb}: {}", said.trim().replace('\n', " "));
     Ok(())
 }

@@ -71,9 +71,6 @@ fn search(sys: &Path, dev: &Path, is_wanted: impl Fn(&Label) -> bool) -> anyhow:
         if entries(&about.join("holders")).any(is_foreign) || must_not_be_read(&about) {
             continue;
         }
-        if luks::is_aligning(&attribute(&about, "dm/name")) {
-            continue;
-        }
         let path = dev.join(name(&about).replace('!', "/"));
         search.silent.push(path.clone());
         // Each device has a thread, so that one that hangs does not hold up the others.

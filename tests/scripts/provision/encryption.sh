@@ -156,9 +156,9 @@ cryptsetup isLuks "$third"
 kermes store fsck --device "$second"
 cryptsetup close "kermes-$kept"
 
-echo '== a disk grows by a part of a sector'
+echo '== a disk grows'
 shut 1
-truncate -s +$((64 * 1024 * 1024 + 512)) /tmp/disk
+truncate -s +64M /tmp/disk
 losetup --set-capacity "$third"
 kermes store grow --device "$third" | grep 'has grown'
 systemctl start kermes-osd@1
