@@ -9,7 +9,7 @@
     uname -n | cut -d. -f1
     option fsid
     option 'mon[ _-]host'
-    option 'crush[ _-]location([ _-]hook)?'
+    option 'crush[ _-]location[a-z _-]*'
     ls /var/lib/kermes 2>/dev/null | grep -cE '^(mon|osd)\.' || true
   register: kermes_lines
   changed_when: false
