@@ -106,6 +106,11 @@ impl OsdDirectory {
         }
     }
 
+    /// Whether a disk with this label can be that of its OSD.
+    pub(crate) fn fits(&self, label: &storetool::Label) -> bool {
+        label.osd.0 == self.0 && self.uuid().is_none_or(|uuid| uuid == label.uuid)
+    }
+
     pub(crate) fn has_keys(&self, is_encrypted: bool) -> bool {
         let has = |path: PathBuf| path.metadata().is_ok_and(|file| file.len() > 0);
         has(self.path().join("keyring")) && (!is_encrypted || has(self.lockbox_keyring()))

@@ -74,10 +74,7 @@ pub async fn run(args: &ListArgs) -> anyhow::Result<()> {
     }
     for directory in OsdDirectory::all() {
         let (osd, uuid) = (OsdId(directory.0), directory.uuid());
-        if !disks
-            .iter()
-            .any(|(_, label)| label.osd == osd && uuid.is_none_or(|uuid| uuid == label.uuid))
-        {
+        if !disks.iter().any(|(_, label)| directory.fits(label)) {
             let mut row = Row { encrypted: directory.lockbox_keyring().exists(), ..Row::default() };
             row.describe_osd(cluster.as_ref(), osd, uuid, None).await?;
             rows.push(row);

@@ -68,11 +68,17 @@ impl Monitors {
     pub async fn connect(patience: Duration) -> anyhow::Result<Self> {
         let monitors = Self::connect_to_read(patience).await?;
         let map = monitors.map().await?;
-        let unknown = host::OsdDirectory::all().filter_map(|directory| directory.uuid());
-        for uuid in unknown.filter(|uuid| !map.uuid.contains(uuid)) {
-            for (disk, storetool::Label { osd, cluster, .. }) in storetool::disks_of(uuid)? {
+        let unknown: Vec<_> = host::OsdDirectory::all()
+            .filter(|directory| directory.uuid().is_none_or(|uuid| !map.uuid.contains(&uuid)))
+            .collect();
+        let disks = if unknown.is_empty() { Vec::new() } else { storetool::labelled_disks()? };
+        for directory in unknown {
+            let own = disks.iter().filter(|(_, label)| directory.fits(label));
+            // Several disks can fit a directory without a UUID. Then one of this cluster counts.
+            let best = own.max_by_key(|(_, label)| label.cluster == map.fsid);
+            if let Some((disk, storetool::Label { osd, cluster, .. })) = best {
                 ensure!(
-                    cluster == map.fsid,
+                    *cluster == map.fsid,
                     "this host has osd.{osd} of cluster {cluster} on {}, but ceph.conf names cluster {}; restore \
                      /etc/ceph, or run `systemctl disable --now kermes-osd@{osd}; rm -r {}/osd.{osd}`",
                     disk.display(),

@@ -263,6 +263,8 @@ def other_clusters(site):
     b("kermes cluster bootstrap 192.0.2.2")
     copy_conf(b, a)
     a.refuses("kermes osd remove 0", "this host has osd.0 of cluster")
+    # A directory that was made by hand has no UUID.
+    a.refuses("rm /var/lib/kermes/osd.0/fsid; kermes osd remove 0", "this host has osd.0 of cluster")
     assert states(a) == [(0, "foreign")]
 
     c(f"""printf '[global]\\nfsid = {fsid}\\nmon host = v2:192.0.2.3:3300\\n' >{CONF}
