@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use types::node::LogLevel;
-use types::{EntityAddr, Fsid, options};
+use types::{Fsid, options};
 
 /// Ports that OSDs take unless ceph.conf says others, as Ceph's do.
 pub const OSD_PORTS: RangeInclusive<u16> = 6800..=7568;
@@ -124,11 +124,6 @@ pub fn bind(addr: SocketAddr) -> std::io::Result<TcpListener> {
     // The standard library asks for a backlog of 128: bursts of clients need more.
     runtime::socket::set_backlog(&listener, BACKLOG)?;
     Ok(listener)
-}
-
-/// A msgr2 address whose nonce tells this run of the daemon from earlier ones.
-pub fn address(sock: SocketAddr) -> EntityAddr {
-    EntityAddr::msgr2(sock, std::process::id())
 }
 
 /// A random version 4 uuid.

@@ -195,6 +195,21 @@ def booting(site):
     assert "198.51.100.1" in a("ceph osd dump")
 
 
+def same_pid(site):
+    """Two processes of an OSD with one PID have different addresses."""
+    a = single(site)
+    a("systemctl stop kermes-osd@0")
+    addresses = set()
+    for _ in range(2):
+        with a.start("exec unshare --pid --fork kermes osd --id 0 --keyring /var/lib/kermes/osd.0/keyring") as osd:
+            wait_for_line(osd, "is up at")
+            addresses.add(a("ceph osd dump -f json | jq .osds[0].public_addr"))
+            a("kill -KILL $(pgrep -P $(pidof unshare))")
+        # The kernel releases the disk a moment later.
+        a.until("kermes store info --device /dev/sda")
+    assert len(addresses) == 2, addresses
+
+
 def upgrades(site):
     a = single(site)
     a.plug("sdb", site.disk("second"))
@@ -279,7 +294,7 @@ def other_clusters(site):
     assert "1 mons" in c("ceph mon stat") and not c("ceph osd ls; ls /var/lib/kermes")
 
 
-for part in (leftovers, neighbours, booting, upgrades, keys, other_clusters, recipes):
+for part in (leftovers, neighbours, booting, same_pid, upgrades, keys, other_clusters, recipes):
     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
         print(part.__name__, flush=True)
         with Site() as new_site:

@@ -6,6 +6,7 @@ use messenger::auth::Mode;
 use osd::{Addresses, OsdConfig};
 use std::net::{SocketAddr, TcpListener};
 use std::ops::RangeInclusive;
+use std::sync::OnceLock;
 use types::node::{CoreId, LogLevel};
 use types::{AddrKind, EntityAddr, EntityAddrVec, options};
 
@@ -42,7 +43,9 @@ impl Listeners {
     }
 
     pub fn addresses(&self, cores: u16) -> std::io::Result<Addresses> {
-        let at = |l: &TcpListener| l.local_addr().map(daemon::address).map(EntityAddrVec::one);
+        let nonce = nonce()?;
+        let address = |sock| EntityAddrVec::one(EntityAddr::msgr2(sock, nonce));
+        let at = |l: &TcpListener| l.local_addr().map(address);
         let shared = at(&self.shared)?;
         let of_cores = match cores {
             1 => vec![shared.clone()],
@@ -57,6 +60,16 @@ impl Listeners {
         let own = self.of_cores.get(core.0 as usize).map(TcpListener::try_clone).transpose()?;
         Ok(std::iter::once(shared).chain(own).collect())
     }
+}
+
+/// The positive number that tells this process's addresses from those of earlier ones.
+///
+/// It is random, because a PID repeats in a container or after a boot. An OSD that found its own address in the map would
+/// serve without booting, so its PGs would begin no new interval.
+fn nonce() -> std::io::Result<u32> {
+    static NONCE: OnceLock<u32> = OnceLock::new();
+    let [a, b, c, d, ..] = runtime::clock::seed()?;
+    Ok(*NONCE.get_or_init(|| (u32::from_le_bytes([a, b, c, d]) >> 1).max(1)))
 }
 
 /// Adds the OSD's address for the legacy protocol, msgr v1, unless its options exclude it. The protocol shares the
