@@ -31,7 +31,9 @@ pub(crate) struct InjectedMisses {
     random: Cell<Xorshift>,
     accesses: Cell<u64>,
     /// The keys that have been fetched, and the last access for which each is kept.
-    kept: BTreeMap<u64, u64>,
+    kept: BTreeMap<u64, Cell<u64>>,
+    /// Accesses are being repeated after a fetch. They keep what they use, as they keep real pages.
+    pub is_in_retry: bool,
     /// The key of each fetch in flight, by its token.
     fetches: BTreeMap<u64, u64>,
 }
@@ -46,6 +48,7 @@ impl InjectedMisses {
             random,
             accesses: Cell::new(0),
             kept: BTreeMap::new(),
+            is_in_retry: false,
             fetches: BTreeMap::new(),
         }
     }
@@ -69,8 +72,11 @@ impl InjectedMisses {
     #[cold]
     fn draw_miss(&self, key: u64) -> Result<(), Miss> {
         self.accesses.set(self.accesses.get() + 1);
-        let is_kept = self.kept.get(&key).is_some_and(|until| self.accesses.get() <= *until);
-        if is_kept || !self.draw().is_multiple_of(self.one_in.into()) {
+        let kept = self.kept.get(&key).filter(|until| self.accesses.get() <= until.get());
+        if let Some(until) = kept.filter(|_| self.is_in_retry) {
+            until.set(self.accesses.get() + KEPT_ACCESSES);
+        }
+        if kept.is_some() || !self.draw().is_multiple_of(self.one_in.into()) {
             return Ok(());
         }
         Err(Miss(MissKind::Injected(key)))
@@ -93,8 +99,8 @@ impl InjectedMisses {
         let Some(key) = self.fetches.remove(&token) else { return };
         if result.is_ok() {
             let now = self.accesses.get();
-            self.kept.retain(|_, until| *until > now);
-            self.kept.insert(key, now + KEPT_ACCESSES);
+            self.kept.retain(|_, until| until.get() > now);
+            self.kept.insert(key, Cell::new(now + KEPT_ACCESSES));
         }
         let device_offset = core.device_offset(0);
         let unreadable = |error| ReadError::Metadata {

@@ -284,10 +284,12 @@ impl Store {
     /// [`Store::end_retry`] end, even if they need more pages than the cache holds. A fetch that begins between them
     /// holds pages until its own retry.
     pub fn begin_retry(&mut self, token: u64) {
+        self.injected_misses.is_in_retry = true;
         self.retries.begin(&mut self.phase.core_mut().meta.pager, token);
     }
 
     pub fn end_retry(&mut self) {
+        self.injected_misses.is_in_retry = false;
         self.retries.end(&mut self.phase.core_mut().meta.pager);
     }
 
