@@ -559,7 +559,7 @@ impl Monitor {
                 if !self.cx.services.mon.leads() {
                     self.begin_term();
                 }
-                self.cx.services.osd.forget_beacons();
+                self.cx.services.osd.on_elected(now.mono);
                 self.forwarder.retry(&mut self.proposer);
             }
             Some(Role::Follower(leader, _)) => {

@@ -91,6 +91,8 @@ pub enum BootRefused {
 pub struct Liveness {
     pub config: LivenessConfig,
     beacons: BTreeMap<u32, Instant>,
+    /// The last tick that this monitor had as the leader.
+    ticked_at: Instant,
     down_since: BTreeMap<u32, Instant>,
     /// Boots of OSDs whose former incarnation goes down first.
     boots: BTreeMap<u32, Boot>,
@@ -334,9 +336,14 @@ impl OsdService {
         goes
     }
 
-    /// This monitor has taken no reports for a while: every OSD has its full time again.
-    pub fn forget_beacons(&mut self) {
-        self.liveness.beacons.clear();
+    /// This monitor leads now. If it has taken no beacons for a while, every OSD has its full time again.
+    ///
+    /// Each trim of the log has a brief election, and those must not keep a dead OSD up.
+    pub fn on_elected(&mut self, now: Instant) {
+        const BRIEF: Duration = Duration::from_secs(2);
+        if now.since(self.liveness.ticked_at) > BRIEF {
+            self.liveness.beacons.clear();
+        }
     }
 
     pub fn on_beacon(&mut self, now: Now, id: OsdId) {
@@ -449,6 +456,7 @@ impl OsdService {
     pub fn on_tick(&mut self, now: Now) -> Vec<String> {
         let mut lines = Vec::new();
         let map = self.map.clone();
+        self.liveness.ticked_at = now.mono;
         self.liveness.reports.expire(now.mono);
         for id in map.osds() {
             if map.is_up(id) {
