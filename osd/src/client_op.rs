@@ -154,13 +154,15 @@ pub enum Damage {
     Repaired(Option<u64>),
     /// A scrub has found copies of it that are wrong, perhaps this one.
     Wrong,
+    /// A write cannot read what it needs, and only has its failure logged.
+    Fatal,
 }
 
 impl Damage {
     pub fn repaired(self) -> Self {
         match self {
             Self::Found(seen) => Self::Repaired(seen),
-            Self::Wrong => Self::Wrong,
+            Self::Wrong | Self::Fatal => self,
             _ => Self::Repaired(None),
         }
     }

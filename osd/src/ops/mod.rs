@@ -473,6 +473,21 @@ pub struct Execution {
     pub clones: Vec<CloneChange>,
 }
 
+impl Execution {
+    /// That of a write which has failed before any of its operations has run.
+    pub fn failed(result: i32) -> Self {
+        Self {
+            result,
+            ops: Vec::new(),
+            disposition: Disposition::LogOnly,
+            user_version: 0,
+            usage: usage::UsageChange::default(),
+            events: Vec::new(),
+            clones: Vec::new(),
+        }
+    }
+}
+
 /// Executes the ops of `request` against `object`.
 ///
 /// Never fails itself: errors of ops are results. `Err` asks for something and a second run.

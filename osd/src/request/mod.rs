@@ -135,6 +135,9 @@ impl Requests {
                 }
                 return;
             }
+            if op.damage == Damage::Fatal {
+                return self.write(cx, backend, op, Execution::failed(errno::EIO));
+            }
             if op.trims.is_some() {
                 return cx.pass_on(op, Next::Trim);
             }

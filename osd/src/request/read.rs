@@ -89,10 +89,10 @@ impl Job {
             cx.pg.queues().put_first(hash, op, seen.is_none());
             return cx.run_waiting(hash);
         }
-        cx.reply_with(op, Status::io_error(), Vec::new());
-        // An executed read holds nothing, and another request may hold the object now.
-        if matches!(goal, Goal::Again { .. }) {
-            cx.release(hash);
+        match goal {
+            Goal::Again { .. } => cx.fail_unreadable(op),
+            // An executed read holds nothing, and another request may hold the object now.
+            _ => cx.reply_with(op, Status::io_error(), Vec::new()),
         }
     }
 }

@@ -8,7 +8,7 @@
 
 use super::Repairs;
 use crate::client_op::{ClientOp, Damage, Origin};
-use crate::context::{Context, Next, PgContext, RecoveryAction, Status};
+use crate::context::{Context, Next, PgContext, RecoveryAction};
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -99,9 +99,7 @@ impl Pulls {
         if op.damage == Damage::Wrong {
             return cx.pass_on(op, Next::RepairFailed);
         }
-        let hash = op.hash;
-        cx.reply_with(op, Status::io_error(), Vec::new());
-        cx.release(hash);
+        cx.fail_unreadable(op);
     }
 
     /// The object has arrived, and the request runs again. Blocks that its sender could not read are requested from the next.

@@ -1,9 +1,9 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
-use crate::client_op::{ClientOp, tail_reply};
+use crate::client_op::{ClientOp, Damage, INTERNAL, tail_reply};
 use crate::context::{
-    Action, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
-    add_meta_ops,
+    Action, Next, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
+    Status, add_meta_ops,
 };
 use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
@@ -60,6 +60,19 @@ impl PgContext<'_> {
     pub fn release(&mut self, hash: u32) {
         self.pg.queues().release(hash);
         self.run_waiting(hash);
+    }
+
+    /// Ends a request that holds its object, and cannot read it, with EIO.
+    ///
+    /// A client's write gets a log entry. Otherwise it could be resent after a lost reply, and run behind later writes.
+    pub fn fail_unreadable(&mut self, mut op: Box<ClientOp>) {
+        if op.is_write() && op.origin.conn != INTERNAL && op.damage != Damage::Fatal {
+            op.damage = Damage::Fatal;
+            return self.pass_on(op, Next::RunHeld);
+        }
+        let hash = op.hash;
+        self.reply_with(op, Status::io_error(), Vec::new());
+        self.release(hash);
     }
 
     /// Has the requests in an object's queue run, as far as they may.

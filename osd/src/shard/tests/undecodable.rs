@@ -123,9 +123,14 @@ fn a_request_that_needs_it_fails_and_changes_nothing() {
         let mut pair = Pair::new();
         pair.osds.iter_mut().for_each(|w| drop(w.damage(&x(snap), name)));
         let head = pair.osds[0].shard.shared.pgs[&PG].log().head();
+        let is_write = crate::ops::kinds::op_writes(&op);
         assert_eq!(pair.run("x", op), errno::EIO, "{}", name.escape_ascii());
         pair.wait(30);
-        assert_eq!((pair.errors(), pair.osds[0].shard.shared.pgs[&PG].log().head()), (2, head));
+        assert_eq!(pair.errors(), 2);
+        // A write is logged as failed, so that it cannot run when it is resent.
+        let entries = pair.osds[0].shard.shared.pgs[&PG].log().after(head.version);
+        let expected = is_write.then_some(crate::pg::log::EntryKind::Failed);
+        assert_eq!(Vec::from_iter(entries.map(|entry| entry.kind)), expected.as_slice());
     }
 }
 
