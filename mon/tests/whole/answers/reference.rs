@@ -272,9 +272,17 @@ fn every_option_has_a_description_and_every_number_a_unit() {
 fn every_option_of_ceph_that_the_code_names_is_on_the_page() {
     // These are also names of fields in JSON output.
     let fields = ["osd_data", "osd_objectstore", "osd_uuid"];
-    for name in
-        ["cli", "client", "client/objecter", "kermes", "librbd", "mon", "osd", "rbd", "runtime"]
-    {
+    for name in [
+        "client",
+        "client/cli",
+        "client/librbd",
+        "client/objecter",
+        "client/rbd",
+        "common/runtime",
+        "kermes",
+        "mon",
+        "osd",
+    ] {
         for (path, source) in sources(&in_crate("..").join(name).join("src")) {
             let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
             let named = code.split('"').filter(|text| text.contains('_') && !fields.contains(text));
