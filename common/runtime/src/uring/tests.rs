@@ -399,6 +399,14 @@ impl Node for Joiner {
     }
 }
 
+/// Whether this process has CAP_IPC_LOCK.
+fn may_exceed_locked_limit() -> bool {
+    const CAP_IPC_LOCK: u64 = 1 << 14;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let bits = status.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
+    u64::from_str_radix(bits.trim(), 16).unwrap() & CAP_IPC_LOCK != 0
+}
+
 #[test]
 fn what_a_node_joins_is_written_from_registered_memory() {
     crate::skip_without_io_uring!();
@@ -407,6 +415,15 @@ fn what_a_node_joins_is_written_from_registered_memory() {
     let device = Device::open(&path).unwrap();
     let (resources, hang_ups) = (with_device(device.try_clone().unwrap()), HangUps::new(false));
     let core = Core::new(Ring::open().unwrap(), resources, hang_ups.unwrap()).unwrap();
+    let is_short = core.records.is_none() || core.pool.is_none();
+    if is_short
+        && let Some(limit) = crate::limits::locked_bytes_max()
+        && !may_exceed_locked_limit()
+    {
+        let _ =
+            writeln!(io::stderr(), "SKIPPED registered memory: only {limit} bytes may be locked");
+        return std::fs::remove_file(&path).unwrap();
+    }
     let memory = core.records.as_ref().expect("16 MiB can be registered");
     assert_eq!(core.registered(&memory.join(&[&[1; 5000]])), Some(WRITES));
     let mut read = ReadBuf::new(BLOCK_SIZE, core.pool.as_ref(), &core.slabs);
