@@ -44,16 +44,25 @@ fn service_tickets_are_renewed_at_half_life_on_the_open_session() {
 
 #[test]
 fn the_auth_ticket_is_renewed_on_the_open_session() {
+    const MINUTE: Duration = Duration::from_secs(60);
     let mut w = World::new(1);
+    // A minute for each hour of the defaults, because the world runs every second.
+    let admin = w.add_client();
+    for (name, value) in [("auth_service_ticket_ttl", "60"), ("auth_mon_ticket_ttl", "4320")] {
+        let set =
+            format!(r#"{{"prefix":"config set","who":"mon","name":"{name}","value":"{value}"}}"#);
+        assert_eq!(w.command(admin, &set).0, 0);
+    }
+    w.after(3 * MINUTE);
     let peer = w.add_follower();
     let id = w.peers[peer].mon.global_id();
     w.heard.clear();
     // Three times its life, with ten renewals of the others in each.
-    for hour in 0..9 * 24 {
-        w.after(HOUR);
+    for minute in 0..9 * 24 {
+        w.after(MINUTE);
         let (same, ticket) = osd_ticket(&w, peer);
         assert_eq!(same, id);
-        assert!(ticket.expires > w.now.wall, "hour {hour}");
+        assert!(ticket.expires > w.now.wall, "minute {minute}");
     }
     assert!(w.heard.iter().all(|(_, e)| matches!(e, MonEvent::Tickets)), "no session was lost");
     // It is still good for a new session under the same id.
