@@ -15,7 +15,6 @@ import sys
 import time
 
 import rados
-
 import rbd
 
 POOL, SIZE = "rbd", 8 << 20

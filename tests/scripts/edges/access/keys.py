@@ -13,9 +13,8 @@ import subprocess
 import uuid
 
 import rados
-from harness import until
-
 import rbd
+from harness import until
 
 
 def client(name="client.admin", **conf):

@@ -5,9 +5,8 @@ import subprocess
 import time
 
 import rados
-from harness import ceph, run, until
-
 import rbd
+from harness import ceph, run, until
 
 
 def refusal(*words):

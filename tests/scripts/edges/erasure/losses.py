@@ -4,9 +4,8 @@
 import os
 import random
 
-from harness import Cluster, until
-
 import rbd
+from harness import Cluster, until
 
 MIB = 1 << 20
 IMAGE_SIZE = 8 * MIB

@@ -10,11 +10,10 @@ import subprocess
 import sys
 import zlib
 
+import rbd
 from _clients import Refused, connect
 from _drivers import Kermes, Librbd
 from _state import RBD, image_ids, image_state, objects
-
-import rbd
 
 POOL, DATA_POOL = "rbd", "differential-data"
 IMAGES_MAX = 5

@@ -4,10 +4,9 @@ A driver works in one RADOS namespace. It keeps images open after I/O, so that i
 other driver comes to them. A method returns what is to be compared, or raises an error with an errno."""
 import struct
 
+import rbd
 from _clients import Nbd, kermes
 from _state import RBD, image_ids
-
-import rbd
 
 FEATURES = {1: "layering", 4: "exclusive-lock", 8: "object-map", 16: "fast-diff", 32: "deep-flatten"}
 

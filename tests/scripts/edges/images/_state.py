@@ -5,7 +5,6 @@ import struct
 import zlib
 
 import rados
-
 import rbd
 
 RBD = rbd.RBD()

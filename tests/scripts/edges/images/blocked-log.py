@@ -5,11 +5,10 @@ import os
 import subprocess
 from pathlib import Path
 
+import rbd
 from _clients import connect
 from _nvme import Disk, Target
 from harness import Cluster, until
-
-import rbd
 
 PIDS = Path(os.environ["CEPH_CONF"]).parent / "pids"
 reader, writer = os.pipe()

@@ -8,11 +8,10 @@ import threading
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
+import rbd
 from _clients import READ, WRITE, Nbd, Refused, connect, kermes
 from _state import RBD, check_object_map, image_ids
 from harness import until
-
-import rbd
 
 SIZE = 64 << 10
 DATA = os.urandom(SIZE)

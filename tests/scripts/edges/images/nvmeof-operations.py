@@ -1,11 +1,10 @@
 """What operators do to served images leads no host to other data, and leaves images that librbd reads correctly."""
 import contextlib
 
+import rbd
 from _clients import connect, kermes
 from _nvme import INVALID_NAMESPACE, MIB, OUT_OF_RANGE, Disk, Target
 from harness import until
-
-import rbd
 
 cluster = connect()
 pool, images, target = cluster.open_ioctx("rbd"), rbd.RBD(), Target(cluster)

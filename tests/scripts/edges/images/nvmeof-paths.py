@@ -7,11 +7,10 @@ import struct
 import subprocess
 import threading
 
+import rbd
 from _clients import connect
 from _nvme import NQN, Queue
 from harness import KERMES, run, until
-
-import rbd
 
 PORTS = [int(os.environ["PORT"]), int(os.environ["PORT"]) + 1]
 BLOCK, OBJECT, OBJECTS = 512, 1 << 16, 5

@@ -6,10 +6,9 @@ import socket
 import struct
 import subprocess
 
+import rbd
 from _clients import connect
 from harness import KERMES, PATIENCE, run, until
-
-import rbd
 
 NQN = "nqn.2026-01.com.example:disks"
 HOST = "nqn.2026-01.com.example:host"

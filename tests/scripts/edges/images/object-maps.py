@@ -1,9 +1,8 @@
 """The object maps that Kermes leaves are right for librbd, which trusts some that are flagged as invalid."""
 import os
 
-from _clients import Nbd, connect, kermes
-
 import rbd
+from _clients import Nbd, connect, kermes
 
 OBJECT, SIZE = 16 << 10, 80 << 10
 DATA = os.urandom(SIZE)

@@ -8,11 +8,10 @@ import sys
 import threading
 from pathlib import Path
 
+import rbd
 from _clients import Nbd, connect
 from _nvme import BLOCK, Disk, Target
 from harness import until
-
-import rbd
 
 sys.path.append(str(Path(__file__).parent.parent / "librbd"))
 from _library import Client, Image, osd_pid, restricted_key

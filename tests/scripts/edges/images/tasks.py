@@ -5,9 +5,8 @@ import json
 import os
 
 import rados
-from harness import ceph, until
-
 import rbd
+from harness import ceph, until
 
 DATA = os.urandom(4096)
 

@@ -6,10 +6,9 @@ import signal
 import subprocess
 import threading
 
+import rbd
 from _clients import WRITE, Nbd, Refused, connect
 from harness import until
-
-import rbd
 
 OBJECT, BLOCK, OBJECTS = 1 << 16, 4096, 16
 SIZE = OBJECTS * OBJECT

@@ -10,10 +10,9 @@ import socket
 import struct
 import subprocess
 
+import rbd
 from _clients import PATIENCE, Server, connect, kermes
 from harness import until
-
-import rbd
 
 (GET_FEATURES, SET_FEATURES, SET_MEM_TABLE, SET_VRING_NUM, SET_VRING_ADDR, SET_VRING_BASE, GET_VRING_BASE, SET_VRING_KICK,
  SET_VRING_CALL) = 1, 2, 5, 8, 9, 10, 11, 12, 13

@@ -10,7 +10,6 @@ import subprocess
 from ctypes import byref, c_size_t, c_ssize_t, c_uint64, c_void_p
 
 import rados
-
 import rbd
 
 PATIENCE = 120

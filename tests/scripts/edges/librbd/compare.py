@@ -7,9 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from ctypes import byref, c_uint64, c_void_p
 
 import _library
-from _library import Client, Image, completion, ok, result_of
-
 import rbd
+from _library import Client, Image, completion, ok, result_of
 
 OBJECT = 1 << 16
 SIZE = 8 * OBJECT - 512

@@ -9,6 +9,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import rbd
 from _library import (
     CONF,
     KERMES,
@@ -20,8 +21,6 @@ from _library import (
     restricted_key,
 )
 from harness import Cluster, until
-
-import rbd
 
 MIB = 1 << 20
 cluster = connect_ceph()

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from ctypes import byref, c_uint64, c_void_p
 
 import rados
+import rbd
 from _library import (
     CALLBACK,
     PATIENCE,
@@ -28,8 +29,6 @@ from _library import (
     stopped_osds,
 )
 from harness import until
-
-import rbd
 
 OBJECT = 1 << 16
 SIZE = 16 * OBJECT

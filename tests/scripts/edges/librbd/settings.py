@@ -8,6 +8,7 @@ import subprocess
 from ctypes import byref, c_size_t, c_void_p
 from pathlib import Path
 
+import rbd
 from _library import (
     KERMES,
     PATIENCE,
@@ -22,8 +23,6 @@ from _library import (
     result_of,
     stopped_osds,
 )
-
-import rbd
 
 SIZE = 1 << 20
 LEVELS = ("monitors", "client", "pool", "image")

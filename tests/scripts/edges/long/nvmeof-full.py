@@ -4,11 +4,10 @@ import struct
 import sys
 
 sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", area) for area in ("images", "full")]
+import rbd
 from _cluster import cluster
 from _nvme import BLOCK, CAPACITY_EXCEEDED, MIB, PORT, WRITE, Disk, Target
 from harness import run, until
-
-import rbd
 
 REGISTER, DEPTH, DATA = 0x0D, 16, os.urandom(16 << 10)
 

@@ -3,10 +3,9 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "images"))
+import rbd
 from _clients import connect
 from _nvme import MIB, Target
-
-import rbd
 
 cluster = connect()
 pool, target = cluster.open_ioctx("rbd"), Target(cluster)

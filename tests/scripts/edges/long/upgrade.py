@@ -16,9 +16,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import rados
-from harness import Cluster, run, until
-
 import rbd
+from harness import Cluster, run, until
 
 
 class Release(NamedTuple):

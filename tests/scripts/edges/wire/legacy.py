@@ -15,9 +15,8 @@ import struct
 from pathlib import Path
 
 import rados
-from harness import Cluster, until
-
 import rbd
+from harness import Cluster, until
 
 signal.alarm(240)
 PORT = int(os.environ["PORT"])
