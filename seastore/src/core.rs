@@ -8,7 +8,6 @@ mod checkpoint;
 mod claims;
 mod evacuation;
 mod fetch;
-mod reserve;
 mod space;
 
 pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Shortage, Unwritten};
