@@ -187,33 +187,25 @@ pub(super) mod tests {
     use crate::{MkfsArgs, mkfs};
     use std::fs::File;
     use std::os::unix::fs::FileExt;
-    use std::path::PathBuf;
 
     pub const STORE_BYTES: u64 = 512 << 20;
 
     /// A directory of sparse files that stand for devices.
-    pub struct Scratch(pub PathBuf);
+    pub struct Scratch(pub tempfile::TempDir);
     impl Scratch {
         pub fn new(name: &str) -> Self {
-            let path = std::env::temp_dir().join(format!("kermes-{name}-{}", std::process::id()));
-            std::fs::create_dir(&path).unwrap();
-            Self(path)
+            Self(tempfile::TempDir::with_prefix(name).unwrap())
         }
         pub fn store(&self, name: &str, id: u32) {
-            let device = self.0.join(name);
+            let device = self.0.path().join(name);
             File::create(&device).unwrap().set_len(STORE_BYTES).unwrap();
             let fsid = Fsid([1; 16]);
             mkfs(&MkfsArgs { device, id, fsid, osd_uuid: None, shards: Some(1), force: true })
                 .unwrap();
         }
         pub fn overwrite(&self, name: &str, offset: u64, bytes: &[u8]) {
-            let file = File::options().write(true).open(self.0.join(name)).unwrap();
+            let file = File::options().write(true).open(self.0.path().join(name)).unwrap();
             file.write_all_at(bytes, offset).unwrap();
-        }
-    }
-    impl Drop for Scratch {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 
@@ -240,7 +232,7 @@ pub(super) mod tests {
         for (writes, refusal) in cases {
             scratch.store("disk", 7);
             writes.iter().for_each(|(offset, bytes)| scratch.overwrite("disk", *offset, bytes));
-            let (device, sb) = open_store(&scratch.0.join("disk"), None).unwrap();
+            let (device, sb) = open_store(&scratch.0.path().join("disk"), None).unwrap();
             let copies = || sb.offsets().map(|offset| read_block(&device, offset).unwrap());
             let before = copies();
             let repaired = repair_superblock(&device, &sb, false, &mut log);

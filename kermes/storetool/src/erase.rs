@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn an_erased_disk_has_old_data_until_all_of_it_is_overwritten() {
         let scratch = Scratch::new("overwrite");
-        let path = scratch.0.join("disk");
+        let path = scratch.0.path().join("disk");
         scratch.store("disk", 7);
         assert!(overwrite(&path, |_| {}).is_err());
         // No sample is there.
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn only_the_disk_with_the_label_is_erased() {
         let scratch = Scratch::new("label-erase");
-        let path = scratch.0.join("disk");
+        let path = scratch.0.path().join("disk");
         scratch.store("disk", 7);
         let label = Label::read(&path).unwrap().unwrap();
         assert!(erase(&path, &Label { uuid: Fsid([9; 16]), ..label }).is_err());

@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn neither_the_paths_of_a_drive_nor_the_system_disk_take_a_share() {
         let scratch = Scratch::new("host-multipath");
-        let sys = &scratch.0.canonicalize().unwrap();
+        let sys = &scratch.0.path().canonicalize().unwrap();
         let drive = add_server(sys);
         assert_eq!(host(sys, "0-63").cores_for(&drive), 8);
         assert_eq!(host(sys, "0-63").memory_for(&drive), Some(16 << 30));
@@ -265,7 +265,7 @@ mod tests {
     #[test]
     fn a_mapped_device_has_the_node_and_the_shares_of_its_disk() {
         let scratch = Scratch::new("host-mapped");
-        let sys = &scratch.0.canonicalize().unwrap();
+        let sys = &scratch.0.path().canonicalize().unwrap();
         let drive = add_server(sys);
         write(sys.join("devices/system/node/node1/cpulist"), "32-63\n");
         (0..8).for_each(|n| write(sys.join(format!("devices/pci0/nvme{n}/numa_node")), "1"));
@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn osds_divide_the_limit_of_their_cgroup_and_a_loop_device_has_no_share() {
         let scratch = Scratch::new("host-share");
-        let sys = &scratch.0.canonicalize().unwrap();
+        let sys = &scratch.0.path().canonicalize().unwrap();
         let drive = add_server(sys);
         write(sys.join("fs/cgroup/osds/memory.max"), &(96_u64 << 30).to_string());
         assert_eq!(host(sys, "0").memory_for(&drive), Some(6 << 30));
@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn osds_share_the_cpus_of_their_node() {
         let scratch = Scratch::new("host-cores");
-        let sys = &scratch.0.canonicalize().unwrap();
+        let sys = &scratch.0.path().canonicalize().unwrap();
         let nvme = add_disk(sys, "pci0/a", "nvme0n1", "0");
         let (ssd, hdd) = (add_disk(sys, "pci0/b", "sda", "0"), add_disk(sys, "pci0/c", "sdb", "1"));
         let cores = |cpus: &str, device: &Path| host(sys, cpus).cores_for(device);
@@ -316,11 +316,11 @@ mod tests {
     #[test]
     fn the_lowest_limit_of_a_cgroup_and_its_ancestors_counts() {
         let scratch = Scratch::new("host-memory");
-        let host = Host { cgroups: "0::/a/b\n".into(), ..host(&scratch.0, "0") };
-        write(scratch.0.join("fs/cgroup/a/b/memory.max"), "max\n");
+        let host = Host { cgroups: "0::/a/b\n".into(), ..host(scratch.0.path(), "0") };
+        write(scratch.0.path().join("fs/cgroup/a/b/memory.max"), "max\n");
         assert_eq!(host.memory_limit(), None);
-        write(scratch.0.join("fs/cgroup/a/b/memory.high"), "3000\n");
-        write(scratch.0.join("fs/cgroup/a/memory.max"), "2000\n");
+        write(scratch.0.path().join("fs/cgroup/a/b/memory.high"), "3000\n");
+        write(scratch.0.path().join("fs/cgroup/a/memory.max"), "2000\n");
         assert_eq!(host.memory_limit(), Some(2000));
     }
 }

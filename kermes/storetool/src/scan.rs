@@ -215,7 +215,7 @@ mod tests {
     struct Host(Scratch);
     impl Host {
         fn add(&self, name: &str, bytes: u64) -> PathBuf {
-            let about = self.0.0.join("sys").join(name);
+            let about = self.0.0.path().join("sys").join(name);
             std::fs::create_dir_all(about.join("slaves")).unwrap();
             std::fs::write(about.join("size"), (bytes / SECTOR).to_string()).unwrap();
             about
@@ -225,7 +225,7 @@ mod tests {
             self.add(name, STORE_BYTES)
         }
         fn find(&self, osd: u32) -> Result<String, String> {
-            let found = scan(&self.0.0.join("sys"), &self.0.0, osd, None, None);
+            let found = scan(&self.0.0.path().join("sys"), self.0.0.path(), osd, None, None);
             found.map(|path| name(&path)).map_err(|e| e.to_string())
         }
     }
@@ -250,14 +250,14 @@ mod tests {
         let host = Host(Scratch::new("scan-partition"));
         host.with_store("sda1", 0);
         let mut last = vec![0; BLOCK_SIZE];
-        let partition = File::open(host.0.0.join("sda1")).unwrap();
+        let partition = File::open(host.0.0.path().join("sda1")).unwrap();
         partition.read_exact_at(&mut last, STORE_BYTES - BLOCK_SIZE as u64).unwrap();
         let disk_bytes = STORE_BYTES + (1 << 20);
-        let disk = File::create(host.0.0.join("sda")).unwrap();
+        let disk = File::create(host.0.0.path().join("sda")).unwrap();
         disk.write_all_at(&last, disk_bytes - BLOCK_SIZE as u64).unwrap();
         host.add("sda", disk_bytes);
         assert_eq!(host.find(0).as_deref(), Ok("sda1"));
-        let whole_disk = super::super::open_store(&host.0.0.join("sda"), None);
+        let whole_disk = super::super::open_store(&host.0.0.path().join("sda"), None);
         assert!(whole_disk.is_err());
     }
 
@@ -271,14 +271,18 @@ mod tests {
         assert_eq!(host.find(0).as_deref(), Ok("sdb"));
         host.with_store("sdc", 0);
         assert!(host.find(0).unwrap_err().contains("sdc each hold the store of osd.0"));
-        let uuid = Label::read(&host.0.0.join("sdc")).unwrap().map(|label| label.uuid);
-        assert!(scan(&host.0.0.join("sys"), &host.0.0, 0, None, uuid).unwrap().ends_with("sdc"));
+        let uuid = Label::read(&host.0.0.path().join("sdc")).unwrap().map(|label| label.uuid);
+        assert!(
+            scan(&host.0.0.path().join("sys"), host.0.0.path(), 0, None, uuid)
+                .unwrap()
+                .ends_with("sdc")
+        );
     }
 
     #[test]
     fn an_encrypted_disk_is_found_by_its_second_header() {
         let host = Host(Scratch::new("scan-second-header"));
-        let (path, uuid) = (host.0.0.join("sda"), Fsid([7; 16]));
+        let (path, uuid) = (host.0.0.path().join("sda"), Fsid([7; 16]));
         File::create(&path).unwrap().set_len(STORE_BYTES).unwrap();
         host.add("sda", STORE_BYTES);
         host.0.overwrite("sda", 16384, b"SKUL\xba\xbe\x00\x02");
@@ -288,7 +292,9 @@ mod tests {
             host.0.overwrite("sda", 16384 + at, text.as_bytes());
         }
         let label = Label::read(&path).unwrap().unwrap();
-        let found = disks(search(&host.0.0.join("sys"), &host.0.0, |l| l.uuid == uuid).unwrap());
+        let found = disks(
+            search(&host.0.0.path().join("sys"), host.0.0.path(), |l| l.uuid == uuid).unwrap(),
+        );
         assert_eq!(found, [(path, label)]);
     }
 
@@ -298,7 +304,7 @@ mod tests {
         host.with_store("sda", 0);
         host.add("loop0", STORE_BYTES);
         // Opening a FIFO blocks until it has a writer.
-        let made = std::process::Command::new("mkfifo").arg(host.0.0.join("loop0")).status();
+        let made = std::process::Command::new("mkfifo").arg(host.0.0.path().join("loop0")).status();
         assert!(made.unwrap().success());
         assert_eq!(host.find(0).as_deref(), Ok("sda"));
     }

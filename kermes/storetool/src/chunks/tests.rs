@@ -22,7 +22,7 @@ const WITH_LOG: PgId = PgId { pool: POOL, seed: 0 };
 const WITHOUT_LOG: PgId = PgId { pool: POOL, seed: 1 };
 
 fn empty_store(scratch: &Scratch, name: &str) -> DeviceArgs {
-    let device = scratch.0.join(name);
+    let device = scratch.0.path().join(name);
     std::fs::File::create(&device).unwrap().set_len(128 << 20).unwrap();
     let fsid = Fsid([1; 16]);
     let args = MkfsArgs { device, id: 0, fsid, osd_uuid: None, shards: Some(1), force: true };
@@ -93,14 +93,14 @@ fn a_pg_moves_with_its_chunks_whether_or_not_the_store_has_its_log() {
         assert_eq!(chunks_only(&mut shard, None).unwrap().unknown_pools, [POOL].into());
     }
     for id in [WITH_LOG, WITHOUT_LOG] {
-        let file = scratch.0.join(id.to_string());
+        let file = scratch.0.path().join(id.to_string());
         assert_eq!(export(&source, &pg(id), &file, false).unwrap(), 0);
         assert_eq!(import(&target, &file, false).unwrap(), 0);
     }
     assert_eq!(contents(&source).1.len(), 4);
     assert_eq!(contents(&target), contents(&source));
 
-    let file = scratch.0.join("refused");
+    let file = scratch.0.path().join("refused");
     let refusal = |what| export(&source, &what, &file, false).unwrap_err().to_string();
     assert!(refusal(pg(PgId { pool: POOL, seed: 2 })).contains("no placement group"));
     assert!(refusal(What { pg: None, object: Some(shown(&head())) }).contains("is erasure-coded"));
@@ -121,7 +121,7 @@ fn a_damaged_chunk_is_left_out_entirely() {
         Writer::mount_all(&Readers::new(device), sb).unwrap().commit(0, touch).unwrap();
     }
     device.write_all_at(b"x", block as u64 * 4096).unwrap();
-    let file = scratch.0.join("export");
+    let file = scratch.0.path().join("export");
     assert_eq!(export(&source, &pg(WITHOUT_LOG), &file, true).unwrap(), 1);
     assert_eq!(import(&target, &file, false).unwrap(), 1);
     assert_eq!(contents(&target), (vec![], [(chunk(1), bytes_of(1).into())].into()));

@@ -30,7 +30,7 @@ fn map() -> OsdMap {
 
 /// Creates a store with four PGs. Each object has data with a hole, attributes, a snapshot and a chunk.
 fn create(scratch: &Scratch, mib: u64, shards: u16, objects: u32, kib: usize) -> PathBuf {
-    let path = scratch.0.join("disk");
+    let path = scratch.0.path().join("disk");
     std::fs::File::create(&path).unwrap().set_len(mib << 20).unwrap();
     let (device, fsid) = (path.clone(), Fsid([1; 16]));
     mkfs(&MkfsArgs { device, id: 0, fsid, osd_uuid: None, shards: Some(shards), force: true })
@@ -169,8 +169,9 @@ fn large_values_survive_resharding_and_export_and_are_checked() {
 
     let args = DeviceArgs { device: path.clone(), disk_keys: None, format: Format::Json };
     let what = crate::What { pg: None, object: Some(crate::shown(&head(1))) };
-    let export = |name| crate::export::export(&args, &what, &scratch.0.join(name), true).unwrap();
-    let import = |name| crate::import::import(&args, &scratch.0.join(name), true).unwrap();
+    let export =
+        |name| crate::export::export(&args, &what, &scratch.0.path().join(name), true).unwrap();
+    let import = |name| crate::import::import(&args, &scratch.0.path().join(name), true).unwrap();
     assert_eq!((export("whole"), import("whole")), (0, 0));
     assert!(contents(&path, 2).objects == before.objects);
     assert_eq!(crate::fsck::fsck(&args, true).unwrap(), 0);
