@@ -6,7 +6,7 @@
 //!
 //! Its memory, in addition to the page cache, is 1 bit per page ID and per block of the region, 4 bytes per segment, and
 //! a window of a quarter of the cache's size (at least 64 KiB). Half of the window takes 24 bytes per 64 data blocks and
-//! 16 more per shared block, and the other half 32 bytes per omap. All objects are read once per window. With a cache of
+//! 16 more per shared block or version, and the other half 32 bytes per omap. All objects are read once per window. With a cache of
 //! 256 MiB a window holds 89 million blocks.
 
 pub(crate) mod walk;
@@ -14,7 +14,9 @@ pub(crate) mod walk;
 use crate::core::{Core, no_object};
 use crate::event::ReadError;
 use crate::format::BLOCK;
+use crate::meta::address::{Slot, base_of, version_of};
 use crate::meta::group::BlockRef;
+use crate::meta::group::homes::Places;
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
 use crate::meta::{GROUP, group_of};
@@ -102,10 +104,10 @@ struct Shares {
     left: u64,
 }
 
-/// A block with more than one reference.
+/// A block with more than one reference, or whose version is not 0.
 struct SharedBlock {
     laddr: u64,
-    /// The references after the first that have not been found yet.
+    /// The references that have not been found yet, without the one that [`Shares`] counts.
     left: u16,
     /// Its count reached the limit and is not known any more.
     stuck: bool,
@@ -339,12 +341,18 @@ impl Check {
     }
 
     fn check_group(&mut self, core: &Core, group: u64, value: &[u8]) {
-        let mut present = 0u64;
-        for (index, BlockRef { place, refs, .. }) in group_of(value).iter() {
-            let laddr = group * GROUP + index as u64;
-            present |= 1 << index;
-            if refs > 1 {
-                self.more.push(SharedBlock { laddr, left: refs - 1, stuck: refs == u16::MAX });
+        let (stored, mut present, first) = (group_of(value), 0u64, self.more.len());
+        let plain = stored.iter().map(|(index, block)| (Slot::plain(index), block));
+        for (slot, BlockRef { place, refs, .. }) in plain.chain(stored.versions().iter()) {
+            let laddr = slot.laddr_in(group);
+            present |= u64::from(slot.version == 0) << slot.index;
+            let left = refs - u16::from(slot.version == 0);
+            if left > 0 {
+                self.more.push(SharedBlock { laddr, left, stuck: refs == u16::MAX });
+            }
+            if core.segments.holes.contains(place) {
+                let finding = Finding::new(format!("block {laddr:#x} is in a hole"));
+                self.report(finding.at(core.device_offset(place)));
             }
             self.blocks += 1;
             let Some(count) = self.live.get_mut(core.segments.of(place) as usize) else {
@@ -358,6 +366,7 @@ impl Check {
                 self.report(finding.at(core.device_offset(place)));
             }
         }
+        self.more[first..].sort_unstable_by_key(|block| order_of(block.laddr));
         self.shares.push(Shares { group, present, left: present });
         self.check_homes(core, group, value);
     }
@@ -366,19 +375,18 @@ impl Check {
     fn check_homes(&mut self, core: &Core, number: u64, value: &[u8]) {
         let (group, first) = (group_of(value), number * GROUP);
         let homes = group.homes();
-        if !homes.is_sound(&|index| group.place(index), |place| core.segments.of(place)) {
+        if !homes.is_sound(&group, |place| core.segments.of(place)) {
             return self.report(Finding::new(format!(
                 "the homes of the blocks from {first:#x} on are invalid"
             )));
         }
         for index in 0..GROUP as u8 {
-            let mut places = [group.place(index), homes.home(index)].into_iter().flatten();
-            if let Some(place) = places.find(|place| core.segments.holes.contains(*place)) {
+            let home = homes.home(index).filter(|home| !group.is_at(index, *home));
+            if let Some(home) = home.filter(|home| core.segments.holes.contains(*home)) {
                 let text =
-                    format!("block {:#x} or its home is in a hole", first + u64::from(index));
-                self.report(Finding::new(text).at(core.device_offset(place)));
+                    format!("the home of block {:#x} is in a hole", first + u64::from(index));
+                self.report(Finding::new(text).at(core.device_offset(home)));
             }
-            let home = homes.home(index).filter(|home| group.place(index) != Some(*home));
             if let Some(home) = home
                 && home < core.segments.end()
                 && !self.places.set(home.into())
@@ -490,8 +498,8 @@ impl Check {
         let onode = OnodeRef::stored(value);
         let (mut lost, mut lost_page) = (0u64, None);
         for run in onode.runs() {
-            let (laddr, end) = (run.laddr, run.laddr + run.blocks as u64);
-            self.take_shares(laddr, run.blocks as u64, Some(&object));
+            let (laddr, end) = (base_of(run.laddr), base_of(run.laddr) + run.blocks as u64);
+            self.take_shares(run.laddr, run.blocks as u64, Some(&object));
             if first && end > core.meta.next_laddr {
                 let what = format!("block {laddr:#x} was never given out");
                 self.report(Finding::new(what).of(object.clone()));
@@ -641,6 +649,11 @@ impl Check {
     }
 }
 
+/// Sorts logical addresses as the LBA tree does.
+fn order_of(laddr: u64) -> (u64, u8) {
+    (base_of(laddr), version_of(laddr))
+}
+
 /// The device offset of a page.
 fn page_offset(core: &Core, id: PageId) -> Option<u64> {
     core.meta.pager.place_of(id).map(|p| core.device_offset(p.addr))
@@ -674,6 +687,15 @@ impl Check {
     /// Takes one reference from each of these blocks that exists in the window.
     fn take_shares(&mut self, laddr: u64, blocks: u64, object: Option<&ObjectName>) {
         let end = laddr + blocks;
+        if version_of(laddr) != 0 {
+            // Unlike version 0, these are never holes.
+            for laddr in laddr..end {
+                if self.is_in_window(base_of(laddr)) {
+                    self.take_shared(laddr, object);
+                }
+            }
+            return;
+        }
         let first = self.shares.partition_point(|s| s.group < laddr / GROUP);
         for i in first..self.shares.len() {
             let shares = &mut self.shares[i];
@@ -693,8 +715,14 @@ impl Check {
         }
     }
 
+    /// Whether the window has all that is stored about an address.
+    fn is_in_window(&self, base: u64) -> bool {
+        (self.lba_from..self.lba_to).contains(&(base / GROUP))
+            && !self.lost_laddrs.iter().any(|lost| (lost.first..=lost.last).contains(&base))
+    }
+
     fn take_shared(&mut self, laddr: u64, object: Option<&ObjectName>) {
-        let at = self.more.binary_search_by_key(&laddr, |m| m.laddr);
+        let at = self.more.binary_search_by_key(&order_of(laddr), |m| order_of(m.laddr));
         if let Ok(i) = at
             && (self.more[i].left > 0 || self.more[i].stuck)
         {

@@ -76,6 +76,7 @@ impl Core {
         segments.zoned = sb.zones.is_some();
         let mut meta = Meta::new(Pager::new(config.cache_budget()));
         meta.keeps_homes = sb.is_extended && sb.zones.is_none();
+        meta.has_versions = sb.has_versions;
         Self {
             config,
             meta,

@@ -15,7 +15,7 @@ pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
-use features::{EXTENDED, GROWN, RESHARDED, SHARED, ZONED};
+use features::{EXTENDED, GROWN, RESHARDED, SHARED, VERSIONED, ZONED};
 use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
@@ -95,6 +95,8 @@ pub struct Superblock {
     /// The store may hold homes, and values that are stored as data blocks, which earlier formats lack.
     /// [`Superblock::upgraded`] sets this. Without it a shard records no homes, and sets it for its first large value.
     pub is_extended: bool,
+    /// Logical addresses may have versions, which releases up to 0.4.0 lack. [`Superblock::upgraded`] sets this.
+    pub has_versions: bool,
 }
 
 /// What a new store is made of.
@@ -302,7 +304,7 @@ impl Superblock {
 
     fn features(&self) -> u32 {
         let bit = |is_set: bool, bit: u32| if is_set { bit } else { 0 };
-        let extended = bit(self.is_extended, EXTENDED);
+        let extended = bit(self.is_extended, EXTENDED) | bit(self.has_versions, VERSIONED);
         if self.zones.is_some() {
             return ZONED | extended;
         }
@@ -317,11 +319,16 @@ impl Superblock {
     /// if either copy has a version that it knows.
     pub fn upgraded(self) -> Self {
         if self.zones.is_some() || self.shares_segments() {
-            return Self { is_extended: true, ..self };
+            return Self { is_extended: true, has_versions: true, ..self };
         }
         let sizes = std::iter::successors(Some(self.shards), |n| (*n > 1).then_some(n / 2));
         let mut possible = sizes.filter(|group_shards| self.can_group(*group_shards));
-        Self { group_shards: possible.next().unwrap_or(1), is_extended: true, ..self }
+        Self {
+            group_shards: possible.next().unwrap_or(1),
+            is_extended: true,
+            has_versions: true,
+            ..self
+        }
     }
 
     /// Returns the number of regions.
@@ -474,6 +481,7 @@ impl Superblock {
                 active_max: u32_at(112),
             }),
             is_extended,
+            has_versions: features & VERSIONED != 0,
         };
         let segments_sane = match &sb.zones {
             None => {
@@ -588,6 +596,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         zones: params.zones,
         resharded: None,
         is_extended: false,
+        has_versions: false,
     };
     Ok(superblock.upgraded())
 }

@@ -6,8 +6,9 @@
 
 use crate::core::Core;
 use crate::event::ReadError;
+use crate::meta::block_map::Run;
 use crate::meta::onode::OnodeRef;
-use crate::meta::{GROUP, Meta, key};
+use crate::meta::{CHUNK, Meta, address, key};
 use crate::miss::{Miss, MissKind};
 use crate::tree::page::{Page, PageKind};
 use crate::tree::pages::{PageId, Pages};
@@ -68,10 +69,18 @@ impl LostPage {
                 let (first, end) = key::omap_range(onode.omap_id());
                 onode.omap_id() != 0 && self.overlaps(&first, &end)
             }
-            PageKind::Lba => onode.runs().any(|run| {
-                let end = (run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
-                self.overlaps(&key::lba_key(run.laddr / GROUP), &key::lba_key(end))
-            }),
+            PageKind::Lba => {
+                let holds = |laddr, blocks: u32| {
+                    let groups = address::groups(laddr, blocks.into());
+                    self.overlaps(&key::lba_key(groups.start), &key::lba_key(groups.end))
+                };
+                // A write could take a version that seems free, and that a clone gives up later.
+                let holds_window = |run: Run| {
+                    let blocks = run.end().next_multiple_of(CHUNK) - run.block / CHUNK * CHUNK;
+                    onode.shared() && run.window().is_some_and(|window| holds(window, blocks))
+                };
+                onode.runs().any(|run| holds(run.laddr, run.blocks) || holds_window(run))
+            }
         }
     }
 

@@ -3,6 +3,9 @@
 //! Nothing here can fail or miss: what a change needs was touched before it is applied (`touch`). The
 //! same functions serve transactions and replay, so that a replayed store is the store that was.
 
+pub(crate) mod address;
+mod allocator;
+pub(crate) mod block_map;
 pub(crate) mod change;
 pub(crate) mod group;
 pub(crate) mod key;
@@ -12,10 +15,13 @@ pub(crate) mod touch;
 mod xattrs;
 
 use crate::format::BLOCK;
+use crate::meta::address::{Slot, Span, base_of, version_of};
+use crate::meta::allocator::{Allocator, has_addresses};
+use crate::meta::block_map::Run;
 use crate::meta::change::{Change, Moved, WrittenRun};
-use crate::meta::group::{Group, GroupRef, set_in_place};
+use crate::meta::group::{BlockRef, Group, GroupRef, set_in_place};
 use crate::meta::large::{ValueExtent, ValueKey};
-use crate::meta::onode::{BLOCKS_MAX, Onode, OnodeRef, Run};
+use crate::meta::onode::{BLOCKS_MAX, Onode, OnodeRef};
 use crate::root::Garbage;
 use crate::segments::Segments;
 use crate::tree::page::PageKind;
@@ -69,6 +75,8 @@ pub(crate) struct Meta {
     pub steps: u64,
     /// Whether overwritten blocks keep their homes, which the store's format must allow.
     pub keeps_homes: bool,
+    /// Whether the store's format allows addresses to have versions.
+    pub has_versions: bool,
     current: Option<Current>,
     /// Memory of the object that was current last.
     spare: (Vec<u8>, Onode),
@@ -84,6 +92,8 @@ pub(crate) struct Meta {
 
 /// Other steps of a replay that take as long as reading a page and giving it memory.
 const PAGE_STEPS: u64 = 12;
+/// The spans of one group that take a step to share or to give up.
+const SPANS_PER_STEP: usize = 8;
 /// The highest count of shares. A block that has reached it is never given up: its count is not known.
 const REFS_STUCK: u16 = u16::MAX;
 
@@ -104,6 +114,7 @@ impl Meta {
             garbage: VecDeque::new(),
             steps: 0,
             keeps_homes: false,
+            has_versions: false,
             current: None,
             spare: Default::default(),
             scratch: Vec::new(),
@@ -266,19 +277,14 @@ impl Meta {
 
     /// What is known of one block.
     pub fn block(&self, laddr: u64) -> Result<Option<(u32, u32, u16)>, TreeError> {
-        let Some(group) = self.group_ref(laddr / GROUP)? else { return Ok(None) };
-        Ok(group.get((laddr % GROUP) as u8).map(|b| (b.place, b.crc, b.refs)))
+        let Some(group) = self.group_ref(base_of(laddr) / GROUP)? else { return Ok(None) };
+        Ok(group.get(Slot::of(laddr)).map(|b| (b.place, b.crc, b.refs)))
     }
 
-    /// The home of a block, if it has one and its group is in memory.
-    pub fn home_of(&self, laddr: u64) -> Option<u32> {
-        self.group_ref(laddr / GROUP).ok()??.homes().home((laddr % GROUP) as u8)
-    }
-
-    /// The place of a block, if the pages that moving it would change are in memory.
-    pub fn touch_block(&self, laddr: u64) -> Option<u32> {
-        self.touch_group(laddr / GROUP).ok()?;
-        self.block(laddr).ok()?.map(|(place, _, _)| place)
+    /// The version of the address `base` that is at `place`.
+    pub fn block_at(&self, base: u64, place: u32) -> Result<Option<BlockRef>, TreeError> {
+        let Some(group) = self.group_ref(base / GROUP)? else { return Ok(None) };
+        Ok(group.find(Slot::of(base).index, place).map(|(_, block)| block))
     }
 
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
@@ -289,15 +295,12 @@ impl Meta {
         blocks: u64,
         visit: &mut dyn FnMut(Option<(u32, u32)>),
     ) -> Result<(), TreeError> {
-        let (mut at, end) = (laddr, laddr + blocks);
-        while at < end {
-            let until = end.min((at / GROUP + 1) * GROUP);
-            let group = self.group_ref(at / GROUP)?;
-            for laddr in at..until {
-                let block = group.as_ref().and_then(|g| g.get((laddr % GROUP) as u8));
+        for span in address::spans(laddr, blocks) {
+            let group = self.group_ref(span.group)?;
+            for slot in span.slots() {
+                let block = group.as_ref().and_then(|group| group.get(slot));
                 visit(block.map(|b| (b.place, b.crc)));
             }
-            at = until;
         }
         Ok(())
     }
@@ -306,35 +309,35 @@ impl Meta {
     pub fn use_groups(&self, o: &HObject, blocks: Range<u32>) {
         let Ok(Some(onode)) = self.onode_ref(o) else { return };
         for run in onode.overlaps(blocks.start, blocks.end) {
-            let groups = run.laddr / GROUP..(run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
+            let groups = address::groups(run.laddr, run.blocks.into());
             groups.for_each(|group| _ = self.touch_group(group));
         }
     }
 
     /// Puts blocks, of which no other object has a share, at `place` and following.
     fn set_blocks(&mut self, laddr: u64, place: u32, crcs: &[u32], segments: &mut Segments) {
-        let (mut laddr, mut place, mut crcs) = (laddr, place, crcs);
-        while !crcs.is_empty() {
-            let first = (laddr % GROUP) as usize;
-            let count = crcs.len().min(GROUP as usize - first);
-            let (now, later) = crcs.split_at(count);
-            self.set_in_group(laddr, place, now, segments);
-            (laddr, place, crcs) = (laddr + count as u64, place + count as u32, later);
+        let mut done = 0;
+        for span in address::spans(laddr, crcs.len() as u64) {
+            let own = &crcs[done..done + span.indexes.len()];
+            self.set_in_group(&span, place + done as u32, own, segments);
+            done += own.len();
         }
     }
 
-    fn set_in_group(&mut self, laddr: u64, place: u32, crcs: &[u32], segments: &mut Segments) {
+    fn set_in_group(&mut self, span: &Span, place: u32, crcs: &[u32], segments: &mut Segments) {
         self.steps += 1;
-        let number = laddr / GROUP;
-        let first = (laddr % GROUP) as usize;
+        let number = span.group;
+        let first = usize::from(span.indexes.start);
         // Nearly all writes replace blocks that are there: eight bytes each, in place.
         let mut done = 0;
         let mut born = 0;
-        let leaving = u64::MAX >> (GROUP as usize - crcs.len()) << first;
+        let leaving = span.mask();
         let keeps_homes = self.keeps_homes && leaving != u64::MAX;
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         self.lba.update(&mut self.pager, spot, &key, |bytes| {
-            if group_of(bytes).changes_homes(leaving, keeps_homes) {
+            let stored = group_of(bytes);
+            let has_versions = span.version != 0 || !stored.versions().is_empty();
+            if has_versions || stored.changes_homes(leaving, keeps_homes) {
                 return;
             }
             // A single block makes no hole, so the most frequent write is spared the work.
@@ -342,7 +345,7 @@ impl Meta {
             for (i, crc) in crcs.iter().enumerate() {
                 let old = group_of(bytes).place((first + i) as u8);
                 let Some(old) = old else { return };
-                set_in_place(bytes, (first + i) as u8, place + i as u32, *crc);
+                set_in_place(bytes, Slot::plain((first + i) as u8), place + i as u32, *crc);
                 segments.kill(old);
                 segments.birth(place + i as u32);
                 if homes.is_some_and(|homes| homes.home((first + i) as u8) != Some(old)) {
@@ -356,18 +359,23 @@ impl Meta {
         }
         let mut group = self.group(number);
         let before = group.clone();
-        for index in (first + done..first + crcs.len()).filter(|_| keeps_homes) {
-            if let Some(old) = group.get(index as u8) {
-                group.keep_home(index as u8, old.place, |place| segments.of(place));
+        for slot in span.slots().skip(done).filter(|_| keeps_homes) {
+            if let Some(old) = group.get(slot) {
+                group.keep_home(slot.index, old.place, |place| segments.of(place));
             }
         }
-        for (i, crc) in crcs.iter().enumerate().skip(done) {
-            match group.get((first + i) as u8) {
+        for ((slot, place), &crc) in span.slots().zip(place..).zip(crcs).skip(done) {
+            let old = group.get(slot);
+            match old {
                 Some(old) => segments.kill(old.place),
                 None => born += 1,
             }
-            segments.birth(place + i as u32);
-            group.set((first + i) as u8, place + i as u32, *crc);
+            segments.birth(place);
+            group.put(slot, BlockRef { place, crc, refs: old.map_or(1, |old| old.refs) });
+        }
+        if leaving == u64::MAX {
+            // The new blocks are in line, although older versions may still occupy the homes.
+            group.forget_homes(leaving);
         }
         self.data_blocks += born;
         group.vacated_since(&before, leaving, |place| segments.vacate(place));
@@ -394,53 +402,53 @@ impl Meta {
         self.scratch = value;
     }
 
-    /// Gives up one share of each block that is there.
-    fn drop_blocks(&mut self, laddr: u64, blocks: u64, segments: &mut Segments) {
-        self.change_groups(laddr, blocks, |meta, group, indexes| {
+    /// Gives up one share of each block of `runs` that is there. With `keeps_homes` their places may become homes.
+    fn drop_blocks(&mut self, runs: &[Run], keeps_homes: bool, segments: &mut Segments) {
+        self.change_groups(runs, |meta, group, spans| {
             let (before, mut cleared) = (group.clone(), 0);
-            for index in indexes {
-                let Some(block) = group.get(index).filter(|b| b.refs != REFS_STUCK) else {
+            for slot in spans.iter().flat_map(Span::slots) {
+                let Some(block) = group.get(slot).filter(|b| b.refs != REFS_STUCK) else {
                     continue;
                 };
-                if block.refs > 1 {
-                    group.set_refs(index, block.refs - 1);
-                } else {
-                    group.clear(index);
+                if keeps_homes {
+                    group.keep_home(slot.index, block.place, |place| segments.of(place));
+                }
+                group.put(slot, BlockRef { refs: block.refs - 1, ..block });
+                if block.refs == 1 {
                     segments.kill(block.place);
                     meta.data_blocks -= 1;
-                    cleared |= 1 << index;
+                    cleared |= 1 << slot.index;
                 }
             }
             group.vacated_since(&before, cleared, |place| segments.vacate(place));
         });
     }
     /// One share more of each block that is there.
-    fn share_blocks(&mut self, laddr: u64, blocks: u64) {
-        self.change_groups(laddr, blocks, |_, group, indexes| {
-            for index in indexes {
-                if let Some(block) = group.get(index) {
-                    group.set_refs(index, block.refs.saturating_add(1));
+    fn share_blocks(&mut self, runs: &[Run]) {
+        self.change_groups(runs, |_, group, spans| {
+            for slot in spans.iter().flat_map(Span::slots) {
+                if let Some(block) = group.get(slot) {
+                    group.put(slot, BlockRef { refs: block.refs.saturating_add(1), ..block });
                 }
             }
         });
     }
+    /// Changes each group that has blocks of `runs` once.
     fn change_groups(
         &mut self,
-        laddr: u64,
-        blocks: u64,
-        mut change: impl FnMut(&mut Self, &mut Group, Range<u8>),
+        runs: &[Run],
+        mut change: impl FnMut(&mut Self, &mut Group, &[Span]),
     ) {
-        let (mut at, end) = (laddr, laddr + blocks);
-        while at < end {
-            let until = end.min((at / GROUP + 1) * GROUP);
-            self.steps += 1;
-            let mut group = self.group(at / GROUP);
+        let spans = runs.iter().flat_map(|run| address::spans(run.laddr, run.blocks.into()));
+        let mut spans: Vec<Span> = spans.collect();
+        spans.sort_unstable_by_key(|span| span.group);
+        for spans in spans.chunk_by(|a, b| a.group == b.group) {
+            self.steps += spans.len().div_ceil(SPANS_PER_STEP) as u64;
+            let mut group = self.group(spans[0].group);
             if !group.is_empty() {
-                let first = (at % GROUP) as u8;
-                change(self, &mut group, first..first + (until - at) as u8);
-                self.store_group(at / GROUP, &group);
+                change(self, &mut group, spans);
+                self.store_group(spans[0].group, &group);
             }
-            at = until;
         }
     }
 
@@ -449,67 +457,39 @@ impl Meta {
     /// Blocks of the current object lie at `run.place` now, under `run.laddr`. If that is where
     /// they were, the old ones die; else the object gives up its share of what it had.
     pub fn put_run(&mut self, run: &WrittenRun, crcs: &[u32], segments: &mut Segments) {
-        let (mut at, end) = (run.block, run.block + run.blocks);
-        while at < end {
-            let laddr = run.laddr + (at - run.block) as u64;
-            let (had, left) = match self.now().onode.laddr_of(at) {
-                Some((had, left)) => (Some(had), left.min(end - at)),
-                None => (None, gap_after(&self.now().onode, at).min(end - at)),
-            };
-            if had != Some(laddr) {
-                if let Some(had) = had {
-                    self.drop_blocks(had, left as u64, segments);
-                }
-                self.attach(at, left, laddr, had.is_none());
-            }
-            at += left;
-        }
         self.set_blocks(run.laddr, run.place, crcs, segments);
-    }
-
-    /// Gives the object logical addresses; a whole chunk where it has none in the chunk yet.
-    fn attach(&mut self, block: u32, blocks: u32, laddr: u64, fresh: bool) {
-        let chunk = block / CHUNK * CHUNK;
-        let whole = fresh
-            && laddr % CHUNK as u64 == (block - chunk) as u64
-            && !has_runs(&self.now().onode, chunk);
-        let (block, blocks, laddr) = if whole {
-            (chunk, CHUNK, laddr - (block - chunk) as u64)
-        } else {
-            (block, blocks, laddr)
-        };
-        self.next_laddr = self.next_laddr.max(laddr + blocks as u64);
-        self.changing().set_run(block, blocks, laddr);
-    }
-
-    /// Where up to `blocks` blocks from `block` on of the current object are to be written:
-    /// (logical address, how many).
-    pub fn laddr_for(&mut self, block: u32, blocks: u32) -> (u64, u32) {
-        let onode = &self.current.as_ref().expect("an object is open").onode;
-        let shared = onode.shared;
-        match onode.laddr_of(block) {
-            Some((laddr, left)) if !shared => (laddr, left.min(blocks)),
-            Some((laddr, left)) => {
-                let left = left.min(blocks);
-                let own = |laddr| {
-                    let found = self.block(laddr).expect(RESIDENT);
-                    found.is_some_and(|(_, _, refs)| refs == 1)
-                };
-                let mine = own(laddr);
-                let same = (1..left).take_while(|i| own(laddr + *i as u64) == mine).count();
-                let count = 1 + same as u32;
-                (if mine { laddr } else { self.next_laddr }, count)
-            }
-            None => {
-                let chunk = block / CHUNK * CHUNK;
-                let count = blocks.min(gap_after(onode, block));
-                if has_runs(onode, chunk) {
-                    return (self.next_laddr, count);
-                }
-                let base = self.next_laddr.next_multiple_of(CHUNK as u64);
-                (base + (block - chunk) as u64, count.min(chunk + CHUNK - block))
-            }
+        let (new, map) = (run.run(), self.now().onode.map.view());
+        let (had, left) = map.piece_at(new.block);
+        if had == Some(new.laddr) && left >= new.blocks {
+            return;
         }
+        let is_other = |had: &Run| Some(*had) != new.cut(had.block, had.end());
+        let given_up: Vec<Run> = map.overlaps(new.block, new.end()).filter(is_other).collect();
+        let is_small_version = version_of(new.laddr) != 0 && u64::from(new.blocks) < GROUP;
+        self.drop_blocks(&given_up, self.keeps_homes && is_small_version, segments);
+        self.attach(new);
+    }
+
+    /// Gives the object logical addresses; a whole window where it has none in the chunk yet.
+    fn attach(&mut self, mut run: Run) {
+        let mut end = base_of(run.laddr) + u64::from(run.blocks);
+        if version_of(run.laddr) != 0 {
+            end = end.next_multiple_of(CHUNK.into());
+        } else if let Some(laddr) = run.window()
+            && !has_addresses(self.now().onode.map.view(), run.block)
+        {
+            run = Run { block: run.block / CHUNK * CHUNK, blocks: CHUNK, laddr };
+            end = laddr + u64::from(CHUNK);
+        }
+        self.next_laddr = self.next_laddr.max(end);
+        self.changing().map.set(run);
+    }
+
+    /// The logical addresses for a write to the current object, for the first of `blocks` blocks from `block` on.
+    pub fn addresses_for(&self, block: u32, blocks: u32) -> Run {
+        let onode = &self.current.as_ref().expect("an object is open").onode;
+        Allocator { meta: self, map: onode.map.view(), is_shared: onode.shared }
+            .choose(block, blocks)
     }
 
     pub fn grow(&mut self, end: u64) {
@@ -523,11 +503,9 @@ impl Meta {
     fn punch(&mut self, block: u32, blocks: u32, segments: &mut Segments) {
         let end = block.saturating_add(blocks);
         let runs: Vec<Run> = self.now().onode.overlaps(block, end).collect();
-        for run in runs {
-            self.drop_blocks(run.laddr, run.blocks as u64, segments);
-        }
+        self.drop_blocks(&runs, false, segments);
         if self.now().onode.shared {
-            self.changing().remove_runs(block, end);
+            self.changing().map.remove(block..end);
         }
     }
 
@@ -548,14 +526,11 @@ impl Meta {
         }
         let current = self.current.take().expect("opened");
         self.drop_omap(current.onode.omap_id, current.onode.omap_count);
-        let blocks: u64 = current.onode.runs().iter().map(|r| r.blocks as u64).sum();
-        for run in current.onode.runs() {
-            if REMOVE_BLOCKS_MAX.is_exceeded_by(blocks as usize) {
-                let (first, blocks) = (run.laddr, run.blocks as u64);
-                self.garbage.push_back(Garbage::Laddrs { first, blocks });
-            } else {
-                self.drop_blocks(run.laddr, run.blocks as u64, segments);
-            }
+        let runs = current.onode.runs();
+        if REMOVE_BLOCKS_MAX.is_exceeded_by(runs.iter().map(|run| run.blocks as usize).sum()) {
+            self.garbage.extend(runs.into_iter().map(garbage_of));
+        } else {
+            self.drop_blocks(&runs, false, segments);
         }
         self.objects -= 1;
         if current.stored {
@@ -574,9 +549,7 @@ impl Meta {
         source.shared = true;
         let mut copy = source.clone();
         (copy.omap_id, copy.omap_count, copy.omap_header_bytes) = (0, 0, 0);
-        for run in copy.runs() {
-            self.share_blocks(run.laddr, run.blocks as u64);
-        }
+        self.share_blocks(&copy.runs());
         self.ensure(to);
         *self.changing() = copy;
     }
@@ -598,12 +571,10 @@ impl Meta {
         let runs: Vec<Run> = source.overlaps(from_block, from_block + blocks).collect();
         self.ensure(to);
         self.changing().shared = true;
-        for run in &runs {
-            self.share_blocks(run.laddr, run.blocks as u64);
-        }
+        self.share_blocks(&runs);
         self.punch(to_block, blocks, segments);
         for run in &runs {
-            self.changing().set_run(run.block - from_block + to_block, run.blocks, run.laddr);
+            self.changing().map.set(Run { block: run.block - from_block + to_block, ..*run });
         }
     }
 
@@ -616,17 +587,22 @@ impl Meta {
         for (to, moved) in (to..).zip(moves) {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
             let Some(group) = self.group_ref(number).expect(RESIDENT) else { continue };
-            let Some(block) = group.get(index) else { continue };
-            if block.place != moved.from {
-                outdated.extend(self.keeps_homes.then_some((number, index, to)));
+            let Some((slot, block)) = group.find(index, moved.from) else {
+                let may_keep = self.keeps_homes && group.has_block(index);
+                outdated.extend(may_keep.then_some((number, index, to)));
                 continue;
-            }
-            let is_last_occupant = group.changes_homes(1 << index, false);
-            self.update_block(moved.laddr, to, block.crc);
+            };
             segments.kill(moved.from);
             segments.birth(to);
-            if is_last_occupant {
-                self.store_group(number, &self.group(number));
+            let leaves_home = group.homes().home(index) == Some(moved.from);
+            // Older versions would keep the homes of gathered blocks, and draw those back.
+            let ends_extent = leaves_home
+                && (!group.versions().is_empty() || group.changes_homes(1 << index, false));
+            self.update_block(slot.laddr_in(number), to, block.crc);
+            if ends_extent {
+                let mut group = self.group(number);
+                group.forget_homes(1 << index);
+                self.store_group(number, &group);
             }
         }
         for (number, index, place) in outdated {
@@ -636,22 +612,23 @@ impl Meta {
         }
     }
 
-    /// Gives the first block of `run` the checksum `crc`, if it is that block of `o` and no other object shares it.
+    /// Gives the first block of `run` in `o` the checksum `crc`, if it is at that place and no other object shares it.
     pub fn replace_checksum(&mut self, o: &ObjectName, run: &WrittenRun, crc: u32) {
         let laddr = self.opened(o).and_then(|onode| onode.laddr_of(run.block));
-        if laddr.is_some_and(|(laddr, _)| laddr == run.laddr)
-            && let Some((place, _, 1)) = self.block(run.laddr).expect(RESIDENT)
+        if let Some(laddr) = laddr.filter(|laddr| base_of(*laddr) == run.laddr)
+            && let Some((place, _, 1)) = self.block(laddr).expect(RESIDENT)
+            && place == run.place
         {
-            self.update_block(run.laddr, place, crc);
+            self.update_block(laddr, place, crc);
         }
     }
 
     /// Changes the place and the checksum of a block that exists.
     fn update_block(&mut self, laddr: u64, place: u32, crc: u32) {
-        let (number, index) = (laddr / GROUP, (laddr % GROUP) as u8);
+        let number = base_of(laddr) / GROUP;
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         self.lba.update(&mut self.pager, spot, &key, |bytes| {
-            set_in_place(bytes, index, place, crc);
+            set_in_place(bytes, Slot::of(laddr), place, crc);
         });
     }
 
@@ -736,9 +713,8 @@ impl Meta {
         let onode = self.changing();
         let Some(old) = onode.large_values.set(key, extent) else { return };
         let runs: Vec<Run> = onode.overlaps(old.block, old.blocks().end).collect();
-        onode.remove_runs(old.block, old.aligned_end());
-        let garbage = |run: Run| Garbage::Laddrs { first: run.laddr, blocks: run.blocks.into() };
-        self.garbage.extend(runs.into_iter().map(garbage));
+        onode.map.remove(old.block..old.aligned_end());
+        self.garbage.extend(runs.into_iter().map(garbage_of));
     }
 
     /// Removes a part of what is left to the background.
@@ -754,7 +730,8 @@ impl Meta {
             }
             Garbage::Laddrs { first, blocks } => {
                 let now = blocks.min(steps as u64);
-                self.drop_blocks(first, now, segments);
+                let run = Run { block: 0, blocks: now as u32, laddr: first };
+                self.drop_blocks(&[run], false, segments);
                 self.garbage.pop_front();
                 if now < blocks {
                     let rest = Garbage::Laddrs { first: first + now, blocks: blocks - now };
@@ -877,13 +854,9 @@ pub(crate) fn is_group(value: &[u8]) -> bool {
     GroupRef::new(value).is_ok()
 }
 pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
-    GroupRef::new(value).expect("a page's values are checked when it is read")
+    GroupRef::parse(value).expect("a page's values are checked when it is read")
 }
 
-/// Blocks from `block` on that have no logical address.
-fn gap_after(onode: &Onode, block: u32) -> u32 {
-    onode.overlaps(block, u32::MAX).next().map_or(u32::MAX, |run| run.block - block)
-}
-fn has_runs(onode: &Onode, chunk: u32) -> bool {
-    onode.overlaps(chunk, chunk + CHUNK).next().is_some()
+fn garbage_of(run: Run) -> Garbage {
+    Garbage::Laddrs { first: run.laddr, blocks: run.blocks.into() }
 }

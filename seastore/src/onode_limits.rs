@@ -9,6 +9,8 @@ use crate::format::VALUE_BYTES_MAX;
 /// The largest onode that a transaction may make. The page table describes pages of up to 256 MiB, and the rest is for
 /// the runs that punched holes add, because a transaction that frees space is not refused.
 pub(crate) const ONODE_BYTES_MAX: u64 = 240 << 20;
+/// The most that the address of one block adds to an onode: a patch of its own.
+pub(crate) const ADDRESS_BYTES_MAX: u64 = 76;
 /// The most large values of one object. That many of the largest fit in their range of blocks, however it is fragmented.
 pub(crate) const LARGE_VALUES_MAX: u64 = 28_000;
 /// What a large value counts as, besides its name. It covers the value's runs, and keeps the number of values low.

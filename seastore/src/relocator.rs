@@ -59,9 +59,21 @@ impl Relocator {
         self.sweeper.blocks()
     }
 
-    /// Called before `blocks` of an object of `size` bytes are written.
-    pub fn on_write(&mut self, core: &mut Core, object: &HObject, blocks: Range<u32>, size: u64) {
-        self.sweeper.on_write(core, object, blocks, size);
+    /// Called when `blocks` of an object of `size` bytes have been written. Clones keep `kept` of the old ones.
+    pub fn on_write(
+        &mut self,
+        core: &mut Core,
+        object: &HObject,
+        blocks: Range<u32>,
+        size: u64,
+        kept: u32,
+    ) {
+        self.sweeper.on_write(core, object, blocks, size, kept);
+    }
+
+    /// Called when the removal of an object has freed this many blocks.
+    pub fn on_remove(&mut self, object: &HObject, freed: u32) {
+        self.sweeper.on_remove(object, freed);
     }
 
     /// Takes a hole for a label and up to `blocks` blocks, if writing them to the journal would soon start the cleaner.

@@ -32,7 +32,7 @@ use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy};
 use scattered::ScatteredReads;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use types::{HObject, Instant};
+use types::{HObject, Instant, SnapId};
 use walk::{Found, Walk, position_of};
 
 /// Writes of this many blocks leave an object contiguous enough.
@@ -134,8 +134,15 @@ impl Sweeper {
         if has_work { self.policy.period_end() } else { Instant::NEVER }
     }
 
-    /// Records a write of `blocks` to an object that had `size` bytes.
-    pub fn on_write(&mut self, core: &mut Core, object: &HObject, blocks: Range<u32>, size: u64) {
+    /// Records a write of `blocks` to an object that had `size` bytes. `kept` of them have to wait for a clone to leave their homes.
+    pub fn on_write(
+        &mut self,
+        core: &mut Core,
+        object: &HObject,
+        blocks: Range<u32>,
+        size: u64,
+        kept: u32,
+    ) {
         let old_end = size.div_ceil(BLOCK) as u32;
         let is_whole = blocks.start == 0 && blocks.end >= old_end;
         if is_whole
@@ -145,12 +152,21 @@ impl Sweeper {
             return;
         }
         let overwritten = blocks.start..blocks.end.min(old_end);
-        self.agenda.backlog.add(position_of(object), overwritten.len() as u32);
+        self.agenda
+            .backlog
+            .add(position_of(object), (overwritten.len() as u32).saturating_sub(kept));
         for block in overwritten {
             self.policy.skew.on_overwrite(number_of(object), block, core.meta.data_blocks);
         }
         core.claims.is_sweep_behind =
             self.backlog_limit.is_some_and(|limit| self.agenda.blocks() >= limit);
+    }
+
+    /// Records that a removal has freed blocks. Those of a clone may have been at the homes of its head's blocks.
+    pub fn on_remove(&mut self, object: &HObject, freed: u32) {
+        if object.snap < SnapId::HEAD && self.policy.option != RewriteInPlace::Never {
+            self.agenda.backlog.add(position_of(object), freed);
+        }
     }
 
     /// Records that a read of `blocks` blocks took `requests` requests. A range that is scattered twice is swept.

@@ -158,8 +158,7 @@ impl Rig {
 
     /// The logical address and the place of a block of object `n`.
     pub fn locate(&self, n: u32, block: u32) -> (u64, u32) {
-        let (laddr, _) =
-            self.core.meta.onode_ref(&name(n)).unwrap().unwrap().laddr_of(block).unwrap();
+        let laddr = self.core.meta.onode_ref(&name(n)).unwrap().unwrap().laddr_of(block).unwrap();
         (laddr, self.core.meta.block(laddr).unwrap().unwrap().0)
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::format::BLOCK;
 pub use crate::format::{LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX, VALUE_BYTES_MAX};
+use crate::onode_limits::ADDRESS_BYTES_MAX;
 use bytes::Bytes;
 use std::rc::Rc;
 use types::{HObject, PgId};
@@ -224,7 +225,7 @@ impl TxnOp {
                 let large = pairs.iter().filter(|(_, value)| value.len() > VALUE_BYTES_MAX);
                 large.map(|(key, value)| value_delta_bytes(key, value) as u64).sum()
             }
-            Self::CloneRange { len, .. } => (len / BLOCK + 2) * 24,
+            Self::CloneRange { len, .. } => (len / BLOCK + 2) * ADDRESS_BYTES_MAX,
             _ => self.delta_bytes_max(),
         }
     }

@@ -19,9 +19,17 @@ pub fn upgrade_store(
 ) -> anyhow::Result<Superblock> {
     let new = found.upgraded();
     if new.zones.is_some() && new != found && !may_rewrite_zones(device, &found)? {
-        let text = "the zoned store keeps format 8, and refuses xattrs and omap values above 512 KiB, because a \
-                    superblock is damaged or the device has no active zone to spare";
-        log(runtime::clock::Clock::new().now(), LogLevel::Warn, text);
+        let refusal = if found.is_extended {
+            ""
+        } else {
+            ", and refuses xattrs and omap values above 512 KiB"
+        };
+        let text = format!(
+            "the zoned store keeps format {}{refusal}, because a superblock is damaged or the device has no active \
+             zone to spare",
+            found.version()
+        );
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
         return Ok(found);
     }
     for offset in new.offsets().into_iter().rev() {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::meta::group::Group;
-use crate::testing::{Rig, name};
+use crate::testing::{Rig, name, write};
 use crate::txn::TxnOp;
 use bytes::Bytes;
 use types::node::BLOCK_SIZE;
@@ -37,6 +37,27 @@ fn with_group(core: &mut Core, laddr: u64, change: impl FnOnce(&mut Group)) {
     core.meta.lba.insert(&mut core.meta.pager, &Default::default(), &key, &bytes);
 }
 
+fn set(group: &mut Group, index: u8, place: u32) {
+    group.put(Slot::plain(index), BlockRef { place, crc: 1, refs: 1 });
+}
+
+fn set_refs(group: &mut Group, slot: Slot, refs: u16) {
+    group.put(slot, BlockRef { refs, ..group.get(slot).unwrap() });
+}
+
+#[test]
+fn the_references_of_versions_are_checked() {
+    for (refs, wanted) in [(0, "has more shares"), (2, "has 1 shares fewer")] {
+        let mut rig = Rig::new();
+        let clone = TxnOp::Clone { o: name(1), to: name(2) };
+        rig.commit(vec![write(1, 0, 10, 1), clone, write(1, 3, 1, 2)]);
+        assert_eq!(findings(&rig.core), [""; 0]);
+        with_group(&mut rig.core, 0, |g| set_refs(g, Slot { index: 3, version: 1 }, refs));
+        let wanted = format!("block 0x100000000000003 {wanted}");
+        assert!(findings(&rig.core).iter().any(|finding| finding.contains(&wanted)), "{wanted}");
+    }
+}
+
 #[test]
 fn each_account_is_checked() {
     assert_eq!(findings(&made()), [""; 0]);
@@ -46,19 +67,25 @@ fn each_account_is_checked() {
         let findings = findings(&core);
         assert!(findings.iter().any(|f| f.contains(wanted)), "{wanted}: {findings:#?}");
     };
-    says(&|s| with_group(s, 0, |g| g.set_refs(3, 1)), "o2:head: block 0x3 has more shares");
-    says(&|s| with_group(s, 0, |g| g.set_refs(3, 4)), "block 0x3 has 2 shares fewer");
-    says(&|s| with_group(s, 0, |g| g.set(20, 9000, 1)), "block 0x14 lies outside");
-    says(&|s| with_group(s, 64 * 1024, |g| g.set(20, 500, 1)), "belongs to no object");
+    says(
+        &|s| with_group(s, 0, |g| set_refs(g, Slot::plain(3), 1)),
+        "o2:head: block 0x3 has more shares",
+    );
+    says(&|s| with_group(s, 0, |g| set_refs(g, Slot::plain(3), 4)), "block 0x3 has 2 shares fewer");
+    says(&|s| with_group(s, 0, |g| set(g, 20, 9000)), "block 0x14 lies outside");
+    says(&|s| with_group(s, 64 * 1024, |g| set(g, 20, 500)), "belongs to no object");
     says(
         &|s| {
             let place = s.meta.block(0).unwrap().unwrap().0;
-            with_group(s, 0, |g| g.set(1, place, 1));
+            with_group(s, 0, |g| set(g, 1, place));
         },
         "block 0x1 lies where another block lies too",
     );
-    says(&|s| with_group(s, 0, |g| g.clear(0)), "10 blocks of data, not 11");
-    says(&|s| with_group(s, 0, |g| g.clear(0)), "segment 0: 10 blocks live, not 11");
+    says(&|s| with_group(s, 0, |g| set_refs(g, Slot::plain(0), 0)), "10 blocks of data, not 11");
+    says(
+        &|s| with_group(s, 0, |g| set_refs(g, Slot::plain(0), 0)),
+        "segment 0: 10 blocks live, not 11",
+    );
     says(&|s| s.meta.objects += 1, "3 objects, not 4");
     says(&|s| s.meta.next_laddr = 5, "block 0x0 was never given out");
     says(

@@ -9,6 +9,7 @@ use crate::device::{Io, RelocationIo};
 use crate::event::{Corrupt, StoreEvent};
 use crate::journal::label::Label;
 use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
+use crate::meta::address::base_of;
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
 use crate::tree::TreeError;
@@ -18,8 +19,9 @@ use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 
 /// A block that was written to the victim, and may still be live.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
+    /// Without its version.
     laddr: u64,
     place: u32,
 }
@@ -215,9 +217,9 @@ impl Victim {
         for change in ChangeReader::new(deltas, core.segments.end(), None).map_while(Result::ok) {
             match change {
                 Change::Write { runs, .. } => {
-                    let blocks = runs
-                        .iter()
-                        .flat_map(|run| (run.laddr..).zip(run.place..run.place + run.blocks));
+                    let blocks = runs.iter().flat_map(|run| {
+                        (base_of(run.laddr)..).zip(run.place..run.place + run.blocks)
+                    });
                     out.extend(
                         blocks
                             .filter(|(_, place)| own(*place))
@@ -239,11 +241,8 @@ impl Victim {
         let State::Lookup { start, buf, candidates } = &self.state else { return Ok(Vec::new()) };
         let (mut live, mut missing) = (Vec::new(), Vec::new());
         for candidate in candidates {
-            match core.meta.block(candidate.laddr) {
-                Ok(Some((place, crc, _))) if place == candidate.place => {
-                    live.push((*candidate, crc))
-                }
-                Ok(_) => {}
+            match core.meta.block_at(candidate.laddr, candidate.place) {
+                Ok(block) => live.extend(block.map(|block| (*candidate, block.crc))),
                 Err(TreeError::Missing(MissingPage(id))) => missing.push(id),
                 Err(TreeError::Corrupt { .. }) => self.has_failures = true,
             }
@@ -254,8 +253,8 @@ impl Victim {
         } else if !missing.is_empty() {
             return Err(missing);
         }
-        live.sort_unstable_by_key(|(candidate, _)| candidate.laddr);
-        live.dedup_by_key(|(candidate, _)| candidate.laddr);
+        live.sort_unstable_by_key(|(candidate, _)| *candidate);
+        live.dedup_by_key(|(candidate, _)| *candidate);
         let mut blocks = Vec::with_capacity(live.len());
         for (Candidate { laddr, place }, crc) in live {
             let from = (place - start) as usize * BLOCK_SIZE;

@@ -23,7 +23,9 @@ pub(super) const RESHARDED: u32 = 1 << 2;
 pub(super) const EXTENDED: u32 = 1 << 3;
 /// Segments have been added.
 pub(super) const GROWN: u32 = 1 << 4;
-const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN;
+/// Logical addresses may have versions.
+pub(super) const VERSIONED: u32 = 1 << 5;
+const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED;
 
 /// The versions that need no mask, with their features. A new feature gets a bit, and no row.
 const VERSIONS: [(u32, u32); 10] = [
@@ -91,11 +93,11 @@ mod tests {
             block[16..20].copy_from_slice(&crc.to_le_bytes());
             Superblock::decode(&block)
         };
-        assert_eq!(with(17, EXTENDED), Ok(superblock));
-        assert_eq!(with(17, EXTENDED | 32), Err(ProbeError::UnknownFeatures { bits: 32 }));
+        assert_eq!(with(17, superblock.features()), Ok(superblock));
+        assert_eq!(with(17, EXTENDED | 512), Err(ProbeError::UnknownFeatures { bits: 512 }));
         assert_eq!(with(18, EXTENDED), Err(ProbeError::WrongVersion { found: 18, known: 17 }));
         assert!(matches!(with(11, 512), Err(ProbeError::Corrupt { .. })));
-        for features in (0..=KNOWN).filter(|features| features & !EXTENDED != 0) {
+        for features in (0..=KNOWN).filter(|features| features & !superblock.features() != 0) {
             assert!(matches!(with(17, features), Err(ProbeError::Corrupt { .. })), "{features}");
         }
     }

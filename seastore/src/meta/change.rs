@@ -8,8 +8,10 @@ pub(crate) mod reader;
 mod tests;
 
 use crate::blob::put_blob;
+use crate::meta::address::LADDR_END;
+use crate::meta::block_map::Run;
 use crate::meta::large::{self, ValueExtent, ValueKey};
-use crate::meta::onode::{BLOCKS_MAX, LADDR_END, Run};
+use crate::meta::onode::BLOCKS_MAX;
 use crate::txn::{OBJECT_SIZE_MAX, ObjectName};
 use bytes::Bytes;
 use std::rc::Rc;
@@ -79,6 +81,7 @@ impl WrittenRun {
 /// region's first segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Moved {
+    /// Without its version.
     pub laddr: u64,
     pub from: u32,
 }
@@ -175,7 +178,7 @@ pub(crate) enum Change {
         blocks: u32,
         end: u64,
     },
-    /// The blocks, laddrs ascending, now lie at `to` and following. Each counts only if its laddr
+    /// The blocks, laddrs ascending, now lie at `to` and following. Each counts only if a version of its laddr
     /// still lies at `from`.
     Move {
         to: u32,

@@ -1,16 +1,21 @@
-//! Group: places, checksums, reference counts and homes of 64 blocks, the value of the LBA tree.
+//! Group: places, checksums, reference counts and homes of 64 blocks and their versions, the value of the LBA tree.
 //! docs/formats.md#group
 
 pub(crate) mod homes;
+mod versions;
 
-use homes::{EXTENT_BYTES, EXTENTS_MAX, Homes};
+use super::address::Slot;
+use homes::{EXTENT_BYTES, EXTENTS_MAX, Homes, Places};
 use types::enc::{DecodeError, Reader, Result};
+use versions::{ENTRY_BYTES, Versions, VersionsRef};
 
 /// Blocks per group: block `i` of group `g` has laddr `64 * g + i`.
 pub(crate) const GROUP_BLOCKS: u64 = 64;
 const BITMAP_BYTES: usize = 16;
 const BLOCK_BYTES: usize = 8;
 const REFS_BYTES: usize = 2;
+/// The homes of a group with versions are padded to this size.
+const HOMES_BYTES: usize = EXTENTS_MAX * EXTENT_BYTES;
 
 /// Where a block lies, its checksum and how many runs of objects hold it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +35,7 @@ pub(crate) struct GroupRef<'a> {
     blocks: &'a [u8],
     refs: &'a [u8],
     homes: &'a [u8],
+    versions: VersionsRef<'a>,
 }
 
 /// How many bits are set below `index`.
@@ -57,6 +63,18 @@ fn ones(mut bits: u64) -> impl Iterator<Item = u8> {
 
 impl<'a> GroupRef<'a> {
     pub fn new(bytes: &'a [u8]) -> Result<Self> {
+        let group = Self::parse(bytes)?;
+        for count in group.refs.chunks_exact(REFS_BYTES).map(|c| u16_at(c, 0)) {
+            if count < 2 {
+                return Err(DecodeError::Invalid { what: "reference count", value: count as u64 });
+            }
+        }
+        group.versions.check()?;
+        Ok(group)
+    }
+
+    /// Finds the parts, and does not check their contents.
+    pub fn parse(bytes: &'a [u8]) -> Result<Self> {
         let mut r = Reader::new(bytes);
         let (present, shared) = (r.u64()?, r.u64()?);
         if shared & !present != 0 {
@@ -66,13 +84,14 @@ impl<'a> GroupRef<'a> {
         let refs = r.take("reference counts", shared.count_ones() as usize * REFS_BYTES)?;
         let extents = (r.rest().len() / EXTENT_BYTES).min(EXTENTS_MAX);
         let homes = r.take("homes", extents * EXTENT_BYTES)?;
+        let versions = r.take("versions", r.remaining() / ENTRY_BYTES * ENTRY_BYTES)?;
         r.finish("group")?;
-        for count in refs.chunks_exact(REFS_BYTES).map(|c| u16_at(c, 0)) {
-            if count < 2 {
-                return Err(DecodeError::Invalid { what: "reference count", value: count as u64 });
-            }
-        }
-        Ok(Self { present, shared, blocks, refs, homes })
+        let versions = VersionsRef(versions.as_chunks().0);
+        Ok(Self { present, shared, blocks, refs, homes, versions })
+    }
+
+    pub fn versions(&self) -> VersionsRef<'a> {
+        self.versions
     }
 
     pub fn homes(&self) -> Homes {
@@ -80,19 +99,35 @@ impl<'a> GroupRef<'a> {
     }
 
     /// Whether the homes change when the consecutive blocks in `leaving` get other places. With `keeps` the places that
-    /// they leave may become homes.
+    /// they leave may become homes. The group must have only version 0.
     pub fn changes_homes(&self, leaving: u64, keeps: bool) -> bool {
         let (homes, places) = (self.homes(), |index| self.place(index));
         homes.loses_extent(leaving, &places) || keeps && homes.gains_extent(leaving, &places)
     }
 
+    /// The place of version 0 of a block.
     pub fn place(&self, index: u8) -> Option<u32> {
         has(self.present, index)
             .then(|| u32_at(self.blocks, rank(self.present, index) * BLOCK_BYTES))
     }
 
-    /// Block `index`, below 64; `None` if it has no place.
-    pub fn get(&self, index: u8) -> Option<BlockRef> {
+    /// The version of the block `index` that is at `place`.
+    pub fn find(&self, index: u8, place: u32) -> Option<(Slot, BlockRef)> {
+        if self.place(index) == Some(place) {
+            return Some((Slot::plain(index), self.get(Slot::plain(index))?));
+        }
+        self.versions.of(index..index + 1).find(|(_, block)| block.place == place)
+    }
+
+    /// Whether some version of the block `index` exists.
+    pub fn has_block(&self, index: u8) -> bool {
+        has(self.present, index) || self.versions.of(index..index + 1).next().is_some()
+    }
+
+    /// `None` if the block has no place.
+    #[inline]
+    pub fn get(&self, slot: Slot) -> Option<BlockRef> {
+        let Slot { index, version: 0 } = slot else { return self.versions.get(slot) };
         if !has(self.present, index) {
             return None;
         }
@@ -104,7 +139,7 @@ impl<'a> GroupRef<'a> {
         Some(BlockRef { place: u32_at(self.blocks, at), crc: u32_at(self.blocks, at + 4), refs })
     }
 
-    /// The blocks that have a place, ascending.
+    /// The blocks of version 0, ascending.
     pub fn iter(self) -> impl Iterator<Item = (u8, BlockRef)> + 'a {
         let mut refs = self.refs.chunks_exact(REFS_BYTES);
         ones(self.present).zip(self.blocks.chunks_exact(BLOCK_BYTES)).map(move |(index, block)| {
@@ -115,31 +150,33 @@ impl<'a> GroupRef<'a> {
             (index, BlockRef { place: u32_at(block, 0), crc: u32_at(block, 4), refs })
         })
     }
+}
 
-    /// How many blocks have a place.
-    #[cfg(test)]
-    pub fn count(&self) -> u32 {
-        self.present.count_ones()
-    }
-    #[cfg(test)]
-    pub fn is_empty(&self) -> bool {
-        self.present == 0
+impl Places for GroupRef<'_> {
+    fn is_at(&self, index: u8, place: u32) -> bool {
+        self.find(index, place).is_some()
     }
 }
 
 /// Stores place and checksum of a block that has both already, in a group as it is stored. Its
 /// reference count stays. `false`, and nothing is changed, if the block has no place.
-pub(crate) fn set_in_place(bytes: &mut [u8], index: u8, place: u32, crc: u32) -> bool {
-    let Some(bitmap) = bytes.first_chunk::<8>() else { return false };
-    let present = u64::from_le_bytes(*bitmap);
-    if !has(present, index) {
-        return false;
-    }
-    let at = BITMAP_BYTES + rank(present, index) * BLOCK_BYTES;
+pub(crate) fn set_in_place(bytes: &mut [u8], slot: Slot, place: u32, crc: u32) -> bool {
+    let Some(at) = offset_of_place(bytes, slot) else { return false };
     let Some(block) = bytes.get_mut(at..at + BLOCK_BYTES) else { return false };
     block[..4].copy_from_slice(&place.to_le_bytes());
     block[4..].copy_from_slice(&crc.to_le_bytes());
     true
+}
+
+/// Where a stored group has the place of a block, which its checksum follows.
+fn offset_of_place(bytes: &[u8], slot: Slot) -> Option<usize> {
+    if slot.version != 0 {
+        let versions = GroupRef::parse(bytes).ok()?.versions;
+        let later = versions.len() - versions.search(slot).ok()? - 1;
+        return Some(bytes.len() - later * ENTRY_BYTES - BLOCK_BYTES);
+    }
+    let present = u64::from_le_bytes(*bytes.first_chunk()?);
+    has(present, slot.index).then(|| BITMAP_BYTES + rank(present, slot.index) * BLOCK_BYTES)
 }
 
 /// A group being changed.
@@ -152,23 +189,38 @@ pub(crate) struct Group {
     /// Of those shared.
     refs: [u16; GROUP_BLOCKS as usize],
     homes: Homes,
+    versions: Versions,
 }
 
 impl Default for Group {
     fn default() -> Self {
-        Self { present: 0, shared: 0, blocks: [(0, 0); 64], refs: [0; 64], homes: Homes::default() }
+        Self {
+            present: 0,
+            shared: 0,
+            blocks: [(0, 0); 64],
+            refs: [0; 64],
+            homes: Homes::default(),
+            versions: Versions::default(),
+        }
     }
 }
 
 impl From<GroupRef<'_>> for Group {
     fn from(stored: GroupRef<'_>) -> Self {
         let (present, shared, homes) = (stored.present, stored.shared, stored.homes());
-        let mut group = Self { present, shared, homes, ..Self::default() };
+        let versions = stored.versions.into();
+        let mut group = Self { present, shared, homes, versions, ..Self::default() };
         for (index, block) in stored.iter() {
             group.blocks[index as usize] = (block.place, block.crc);
             group.refs[index as usize] = block.refs;
         }
         group
+    }
+}
+
+impl Places for Group {
+    fn is_at(&self, index: u8, place: u32) -> bool {
+        self.places(index).any(|other| other == place)
     }
 }
 
@@ -178,8 +230,9 @@ impl Group {
         Ok(GroupRef::new(bytes)?.into())
     }
 
-    /// Block `index`, below 64; `None` if it has no place.
-    pub fn get(&self, index: u8) -> Option<BlockRef> {
+    /// `None` if the block has no place.
+    pub fn get(&self, slot: Slot) -> Option<BlockRef> {
+        let Slot { index, version: 0 } = slot else { return self.versions.view().get(slot) };
         has(self.present, index).then(|| {
             let (place, crc) = self.blocks[index as usize];
             let refs = if has(self.shared, index) { self.refs[index as usize] } else { 1 };
@@ -187,48 +240,44 @@ impl Group {
         })
     }
 
-    /// The blocks that have a place, ascending.
-    #[cfg(test)]
-    pub fn iter(&self) -> impl Iterator<Item = (u8, BlockRef)> + '_ {
-        ones(self.present).map(|index| (index, self.get(index).expect("its bit is set")))
+    /// Stores a block, or removes it if it has no references.
+    pub fn put(&mut self, slot: Slot, block: BlockRef) {
+        let Slot { index, version: 0 } = slot else { return self.versions.put(slot, block) };
+        let with_bit = |bits: u64, is_set: bool| bits & !(1 << index) | u64::from(is_set) << index;
+        self.blocks[index as usize] = (block.place, block.crc);
+        self.refs[index as usize] = block.refs;
+        self.present = with_bit(self.present, block.refs > 0);
+        self.shared = with_bit(self.shared, block.refs > 1);
     }
 
-    /// Gives block `index` (below 64) a place. A new one counts one reference, another keeps its
-    /// count.
-    pub fn set(&mut self, index: u8, place: u32, crc: u32) {
-        self.blocks[index as usize] = (place, crc);
-        self.present |= 1 << index;
-    }
-
-    /// Takes away the place of block `index` (below 64) and its references.
-    pub fn clear(&mut self, index: u8) {
-        assert!((index as u64) < GROUP_BLOCKS, "block {index} of a group");
-        self.present &= !(1 << index);
-        self.shared &= !(1 << index);
-    }
-
-    /// Sets the reference count of block `index` (below 64), which has a place; 0 clears it.
-    pub fn set_refs(&mut self, index: u8, refs: u16) {
-        assert!(has(self.present, index), "block {index} of a group has no place");
-        match refs {
-            0 => self.clear(index),
-            1 => self.shared &= !(1 << index),
-            _ => {
-                self.shared |= 1 << index;
-                self.refs[index as usize] = refs;
-            }
-        }
+    pub fn has_versions(&self) -> bool {
+        !self.versions.view().is_empty()
     }
 
     /// See [`Homes::keep`].
     pub fn keep_home(&mut self, index: u8, place: u32, segment_of: impl Fn(u32) -> u32) {
-        let mut homes = self.occupied_homes();
-        homes.keep(index, place, &|index| self.place(index), segment_of);
-        self.homes = homes;
+        // A search of all versions for occupants is too slow for every write to scattered data.
+        let is_in_line = || {
+            index > 0 && self.is_at(index - 1, place.wrapping_sub(1))
+                || self.is_at(index + 1, place.wrapping_add(1))
+        };
+        if !self.has_versions() || is_in_line() {
+            let mut homes = self.occupied_homes();
+            homes.keep(index, place, self, segment_of);
+            self.homes = homes;
+        }
     }
 
-    fn place(&self, index: u8) -> Option<u32> {
-        has(self.present, index).then(|| self.blocks[index as usize].0)
+    /// See [`Homes::forget`].
+    pub fn forget_homes(&mut self, members: u64) {
+        self.homes.forget(members);
+    }
+
+    /// The places of all versions of a block.
+    fn places(&self, index: u8) -> impl Iterator<Item = u32> {
+        let plain = has(self.present, index).then(|| self.blocks[index as usize].0);
+        let versions = self.versions.view().of(index..index + 1);
+        plain.into_iter().chain(versions.map(|(_, block)| block.place))
     }
 
     /// Calls `vacate` with each place that a block had or had as its home in `before`, and now has as neither. Only the
@@ -236,35 +285,26 @@ impl Group {
     pub fn vacated_since(&self, before: &Self, changed: u64, mut vacate: impl FnMut(u32)) {
         let homes = self.occupied_homes();
         for index in ones(changed | before.homes.members() & !homes.members()) {
-            let (place, home) = (before.place(index), before.homes.home(index));
-            let kept = [self.place(index), homes.home(index)];
-            let had = [home, place.filter(|_| place != home)];
-            had.into_iter().filter(|had| !kept.contains(had)).flatten().for_each(&mut vacate);
+            let (home, new_home) = (before.homes.home(index), homes.home(index));
+            let had = home.into_iter().chain(before.places(index).filter(|at| Some(*at) != home));
+            let is_kept = |place: &u32| self.is_at(index, *place) || new_home == Some(*place);
+            had.filter(|place| !is_kept(place)).for_each(&mut vacate);
         }
     }
 
     /// The homes that are still valid. Only those are stored.
     fn occupied_homes(&self) -> Homes {
         let mut homes = self.homes;
-        homes.prune(&|index| self.place(index));
+        homes.prune(self);
         homes
     }
 
     /// A group without blocks needs no entry in the tree.
     pub fn is_empty(&self) -> bool {
-        self.present == 0
-    }
-
-    /// What [`Group::encode_into`] appends.
-    pub fn encoded_bytes(&self) -> usize {
-        BITMAP_BYTES
-            + self.present.count_ones() as usize * BLOCK_BYTES
-            + self.shared.count_ones() as usize * REFS_BYTES
-            + self.occupied_homes().encoded_bytes()
+        self.present == 0 && !self.has_versions()
     }
 
     pub fn encode_into(&self, out: &mut Vec<u8>) {
-        out.reserve(self.encoded_bytes());
         out.extend_from_slice(&self.present.to_le_bytes());
         out.extend_from_slice(&self.shared.to_le_bytes());
         for index in ones(self.present) {
@@ -275,7 +315,12 @@ impl Group {
         for index in ones(self.shared) {
             out.extend_from_slice(&self.refs[index as usize].to_le_bytes());
         }
+        let homes_end = out.len() + HOMES_BYTES;
         self.occupied_homes().encode_into(out);
+        if self.has_versions() {
+            out.resize(homes_end, 0);
+            out.extend_from_slice(self.versions.view().0.as_flattened());
+        }
     }
 }
 
@@ -288,23 +333,22 @@ mod tests {
 
     #[derive(Debug, Clone)]
     enum Step {
-        Set(u8, u32, u32),
-        SetInPlace(u8, u32, u32),
-        Clear(u8),
-        Refs(u8, u16),
+        Put(Slot, BlockRef),
+        SetInPlace(Slot, u32, u32),
         StoreAndLoad,
     }
 
     fn step() -> impl Strategy<Value = Step> {
         // Few blocks, both ends among them, so that steps meet.
         let index = || prop::sample::select(&[0u8, 1, 2, 31, 32, 62, 63][..]);
+        let slot = (index(), prop::sample::select(&[0u8, 0, 1, 127][..]))
+            .prop_map(|(index, version)| Slot { index, version });
+        let block = (any::<(u32, u32)>(), prop::sample::select(&[0u16, 1, 2, 3, u16::MAX][..]))
+            .prop_map(|((place, crc), refs)| BlockRef { place, crc, refs });
         prop_oneof![
-            3 => (index(), any::<u32>(), any::<u32>()).prop_map(|(i, p, c)| Step::Set(i, p, c)),
-            2 => (index(), any::<u32>(), any::<u32>())
+            8 => (slot.clone(), block).prop_map(|(slot, block)| Step::Put(slot, block)),
+            2 => (slot, any::<u32>(), any::<u32>())
                 .prop_map(|(i, p, c)| Step::SetInPlace(i, p, c)),
-            2 => index().prop_map(Step::Clear),
-            3 => (index(), prop::sample::select(&[0u16, 1, 2, 3, u16::MAX][..]))
-                .prop_map(|(i, n)| Step::Refs(i, n)),
             1 => Just(Step::StoreAndLoad),
         ]
     }
@@ -312,39 +356,26 @@ mod tests {
     fn encode(group: &Group) -> Vec<u8> {
         let mut out = Vec::new();
         group.encode_into(&mut out);
-        assert_eq!(out.len(), group.encoded_bytes());
         out
     }
 
-    type Model = BTreeMap<u8, BlockRef>;
+    type Model = BTreeMap<Slot, BlockRef>;
 
     fn apply(group: &mut Group, model: &mut Model, step: Step) {
         match step {
-            Step::Set(index, place, crc) => {
-                group.set(index, place, crc);
-                let refs = model.get(&index).map_or(1, |b| b.refs);
-                model.insert(index, BlockRef { place, crc, refs });
+            Step::Put(slot, block) => {
+                group.put(slot, block);
+                model.insert(slot, block);
+                model.retain(|_, block| block.refs > 0);
             }
-            Step::SetInPlace(index, place, crc) => {
+            Step::SetInPlace(slot, place, crc) => {
                 let mut bytes = encode(group);
-                let set = set_in_place(&mut bytes, index, place, crc);
-                assert_eq!(set, model.contains_key(&index));
-                if let Some(block) = model.get_mut(&index) {
+                let set = set_in_place(&mut bytes, slot, place, crc);
+                assert_eq!(set, model.contains_key(&slot));
+                if let Some(block) = model.get_mut(&slot) {
                     (block.place, block.crc) = (place, crc);
                 }
                 *group = Group::decode(&bytes).unwrap();
-            }
-            Step::Clear(index) => {
-                group.clear(index);
-                model.remove(&index);
-            }
-            Step::Refs(index, refs) => {
-                let Some(block) = model.get_mut(&index) else { return };
-                block.refs = refs;
-                group.set_refs(index, refs);
-                if refs == 0 {
-                    model.remove(&index);
-                }
             }
             Step::StoreAndLoad => *group = Group::decode(&encode(group)).unwrap(),
         }
@@ -360,15 +391,13 @@ mod tests {
                 apply(&mut group, &mut model, step);
                 let bytes = encode(&group);
                 let stored = GroupRef::new(&bytes).unwrap();
-                prop_assert_eq!(&stored.iter().collect::<Model>(), &model);
-                prop_assert_eq!(&group.iter().collect::<Model>(), &model);
-                for index in 0..=255 {
-                    prop_assert_eq!(stored.get(index), model.get(&index).copied());
-                    prop_assert_eq!(group.get(index), model.get(&index).copied());
+                let plain = stored.iter().map(|(index, block)| (Slot::plain(index), block));
+                prop_assert_eq!(&plain.chain(stored.versions().iter()).collect::<Model>(), &model);
+                for slot in (0..64).flat_map(|index| [0, 1, 127].map(|version| Slot { index, version })) {
+                    prop_assert_eq!(stored.get(slot), model.get(&slot).copied());
+                    prop_assert_eq!(group.get(slot), model.get(&slot).copied());
                 }
                 prop_assert_eq!(group.is_empty(), model.is_empty());
-                prop_assert_eq!(stored.is_empty(), model.is_empty());
-                prop_assert_eq!(stored.count() as usize, model.len());
             }
         }
 
@@ -392,7 +421,25 @@ mod tests {
                 prop_assert_eq!(&encoded[..], &bytes[..encoded.len()]);
                 prop_assert!(!right_length || encoded.len() == bytes.len());
             }
-            set_in_place(&mut bytes, index, 1, 2);
+            set_in_place(&mut bytes, Slot::plain(index), 1, 2);
+        }
+    }
+
+    fn block(refs: u16) -> BlockRef {
+        BlockRef { place: 1, crc: 2, refs }
+    }
+
+    #[test]
+    fn impossible_versions_are_refused() {
+        let mut group = Group::default();
+        (1..=2).for_each(|version| group.put(Slot { index: 3, version }, block(1)));
+        let good = encode(&group);
+        assert!(GroupRef::new(&good).is_ok());
+        // Version 0, no references, the index 64, the same slot twice, and version 128.
+        for (at, byte) in [(1, 0), (2, 0), (12, 64), (13, 1), (13, 128)] {
+            let mut bad = good.clone();
+            bad[BITMAP_BYTES + HOMES_BYTES + at] = byte;
+            assert!(GroupRef::new(&bad).is_err(), "{byte} at {at}");
         }
     }
 
@@ -400,17 +447,16 @@ mod tests {
     #[test]
     fn a_full_group_takes_528_bytes() {
         let mut group = Group::default();
-        (0..64).for_each(|i| group.set(i, i as u32, !0));
+        (0..64).for_each(|i| group.put(Slot::plain(i), block(1)));
         assert_eq!(encode(&group).len(), 528);
-        group.set_refs(63, 2);
+        group.put(Slot::plain(63), block(2));
         assert_eq!(encode(&group).len(), 530);
     }
 
     #[test]
     fn impossible_groups_are_refused() {
         let mut group = Group::default();
-        group.set(3, 1, 2);
-        group.set_refs(3, 2);
+        group.put(Slot::plain(3), block(2));
         let good = encode(&group);
         assert!(GroupRef::new(&good).is_ok());
         let mut count_of_one = good.clone();

@@ -1,4 +1,4 @@
-//! Onode: size, runs, xattrs and omap of one object, the value of the onode tree.
+//! Onode: size, block map, xattrs and omap of one object, the value of the onode tree.
 //! docs/formats.md#onode
 //!
 //! [`OnodeRef`] reads the stored bytes where they are; [`Onode`] is for changes that move parts.
@@ -6,7 +6,9 @@
 use crate::blob::BLOB_BYTES_MIN;
 use crate::event::ObjectInfo;
 use crate::format::BLOCK;
-use crate::meta::large::{self, Table, TableRef, ValueExtent, ValueKind};
+use crate::meta::address::LADDR_END;
+use crate::meta::block_map::{BlockMap, BlockMapRef, PATCH_BYTES, RUN_BYTES, Run};
+use crate::meta::large::{Table, TableRef, ValueExtent, ValueKind};
 use crate::meta::xattrs::{Xattrs, check_xattrs, iter_xattrs};
 use crate::txn::OBJECT_SIZE_MAX;
 use types::enc::{DecodeError, Reader, Result};
@@ -15,58 +17,12 @@ const VERSION: u8 = 1;
 const SHARED: u8 = 1;
 const OMAP: u8 = 2;
 const LARGE_VALUES: u8 = 4;
+const PATCHES: u8 = 8;
 const HEAD_BYTES: usize = 18;
 const OMAP_BYTES: usize = 20;
-const RUN_BYTES: usize = 16;
 
 /// An object's data ends before this block. Its large values lie from here on.
 pub(crate) const BLOCKS_MAX: u32 = (OBJECT_SIZE_MAX / BLOCK) as u32;
-/// No block of data has this laddr or a higher one.
-pub(crate) const LADDR_END: u64 = 1 << 56;
-
-/// Blocks of an object whose laddrs follow one another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Run {
-    /// First block, from the start of the object.
-    pub block: u32,
-    /// 1 or more.
-    pub blocks: u32,
-    pub laddr: u64,
-}
-
-impl Run {
-    /// The first block after it.
-    pub fn end(&self) -> u32 {
-        self.block + self.blocks
-    }
-    /// The part of it within `first..last`.
-    pub fn cut(&self, first: u32, last: u32) -> Option<Run> {
-        let (block, end) = (self.block.max(first), self.end().min(last));
-        (block < end).then(|| Run {
-            block,
-            blocks: end - block,
-            laddr: self.laddr + (block - self.block) as u64,
-        })
-    }
-    /// Whether `next` goes on where this run ends, in the object and in laddrs.
-    fn joins(&self, next: &Run) -> bool {
-        self.end() == next.block && self.laddr + self.blocks as u64 == next.laddr
-    }
-    /// Within the bounds of objects and of laddrs.
-    pub(crate) fn is_sane(&self) -> bool {
-        self.blocks > 0
-            && self.block.checked_add(self.blocks).is_some_and(|end| end <= large::END_BLOCK)
-            && self.laddr < LADDR_END
-            && self.laddr + self.blocks as u64 <= LADDR_END
-    }
-    fn from_chunk(c: &[u8]) -> Run {
-        Run {
-            block: u32::from_le_bytes(c[..4].try_into().expect("4 bytes")),
-            blocks: u32::from_le_bytes(c[4..8].try_into().expect("4 bytes")),
-            laddr: u64::from_le_bytes(c[8..16].try_into().expect("8 bytes")),
-        }
-    }
-}
 
 /// An onode as it is stored, checked to the last byte.
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +32,7 @@ pub(crate) struct OnodeRef<'a> {
     omap_id: u64,
     omap_count: u64,
     omap_header_bytes: u32,
-    runs: &'a [u8],
+    map: BlockMapRef<'a>,
     large_values: TableRef<'a>,
     xattr_count: u32,
     xattrs: &'a [u8],
@@ -91,7 +47,7 @@ impl<'a> OnodeRef<'a> {
             return Err(DecodeError::TooNew { what, compat: version, known: VERSION });
         }
         let flags = r.u8()?;
-        if flags & !(SHARED | OMAP | LARGE_VALUES) != 0 {
+        if flags & !(SHARED | OMAP | LARGE_VALUES | PATCHES) != 0 {
             return Err(DecodeError::Invalid { what: "onode flags", value: flags as u64 });
         }
         let size = r.u64()?;
@@ -106,7 +62,12 @@ impl<'a> OnodeRef<'a> {
             return Err(DecodeError::Invalid { what: "run count", value: run_count as u64 });
         }
         let runs = r.take("runs", run_count as usize * RUN_BYTES)?;
-        check_runs(runs)?;
+        let patch_count = if flags & PATCHES == 0 { 0 } else { r.u32()? };
+        if flags & PATCHES != 0 && (patch_count == 0 || flags & SHARED == 0) {
+            return Err(DecodeError::Invalid { what: "patch count", value: patch_count.into() });
+        }
+        let patches = r.take("patches", patch_count as usize * PATCH_BYTES)?;
+        BlockMapRef { runs: runs.as_chunks().0, patches: patches.as_chunks().0 }.check()?;
         if flags & LARGE_VALUES != 0 {
             let len = r.u32()? as usize;
             TableRef(r.take("large values", len)?).check()?;
@@ -134,6 +95,11 @@ impl<'a> OnodeRef<'a> {
             false => (u64_at(omap, 0), u64_at(omap, 8), u32_at(omap, 16)),
         };
         let (runs, rest) = rest.split_at(run_count as usize * RUN_BYTES);
+        let (patches, rest) = match flags & PATCHES {
+            0 => (&[][..], rest),
+            _ => rest[4..].split_at(u32_at(rest, 0) as usize * PATCH_BYTES),
+        };
+        let map = BlockMapRef { runs: runs.as_chunks().0, patches: patches.as_chunks().0 };
         let (table, xattrs) = match flags & LARGE_VALUES {
             0 => (&[][..], rest),
             _ => rest[4..].split_at(u32_at(rest, 0) as usize),
@@ -145,7 +111,7 @@ impl<'a> OnodeRef<'a> {
             omap_id,
             omap_count,
             omap_header_bytes,
-            runs,
+            map,
             large_values,
             xattr_count,
             xattrs,
@@ -156,8 +122,8 @@ impl<'a> OnodeRef<'a> {
     pub fn encoded_bytes(&self) -> usize {
         HEAD_BYTES
             + OMAP_BYTES
-            + self.runs.len()
-            + 4
+            + self.map.encoded_bytes()
+            + 8
             + self.large_values.0.len()
             + self.xattrs.len()
     }
@@ -168,7 +134,7 @@ impl<'a> OnodeRef<'a> {
 
     /// The logical address of a large value's first block, which identifies the value.
     pub fn value_id(&self, extent: ValueExtent) -> u64 {
-        self.laddr_of(extent.block).map_or(LADDR_END, |(laddr, _)| laddr)
+        self.laddr_of(extent.block).unwrap_or(LADDR_END)
     }
 
     /// What callers are told about the object.
@@ -203,53 +169,20 @@ impl<'a> OnodeRef<'a> {
         self.flags & SHARED != 0
     }
 
-    pub fn run_count(&self) -> usize {
-        self.runs.len() / RUN_BYTES
+    pub fn map(&self) -> BlockMapRef<'a> {
+        self.map
     }
-    /// Ascending by block.
+    /// The addresses of all its blocks, ascending.
     pub fn runs(&self) -> impl Iterator<Item = Run> + use<'a> {
-        self.runs.chunks_exact(RUN_BYTES).map(Run::from_chunk)
+        self.overlaps(0, u32::MAX)
     }
-    /// Run `index`, below [`OnodeRef::run_count`].
-    fn run(&self, index: usize) -> Run {
-        Run::from_chunk(&self.runs[index * RUN_BYTES..][..RUN_BYTES])
+    /// Laddr of `block`; `None` in a hole.
+    pub fn laddr_of(&self, block: u32) -> Option<u64> {
+        self.map.piece_at(block).0
     }
-    /// The first run that ends after `block`.
-    fn first_run_after(&self, block: u32) -> usize {
-        let (mut first, mut last) = (0, self.run_count());
-        while first < last {
-            let middle = first + (last - first) / 2;
-            if self.run(middle).end() <= block { first = middle + 1 } else { last = middle }
-        }
-        first
-    }
-    /// The run that holds `block`; `None` in a hole.
-    pub fn run_at(&self, block: u32) -> Option<Run> {
-        let index = self.first_run_after(block);
-        let run = (index < self.run_count()).then(|| self.run(index))?;
-        (run.block <= block).then_some(run)
-    }
-    /// Laddr of `block` and how many blocks of its run are left from there; `None` in a hole.
-    pub fn laddr_of(&self, block: u32) -> Option<(u64, u32)> {
-        let run = self.run_at(block)?;
-        Some((run.laddr + (block - run.block) as u64, run.end() - block))
-    }
-    /// Laddr of `block`, or `None` in a hole, and how many blocks go on in the same way from there.
-    pub fn piece_at(&self, block: u32) -> (Option<u64>, u32) {
-        let index = self.first_run_after(block);
-        match (index < self.run_count()).then(|| self.run(index)) {
-            Some(run) if run.block <= block => {
-                (Some(run.laddr + (block - run.block) as u64), run.end() - block)
-            }
-            Some(run) => (None, run.block - block),
-            None => (None, u32::MAX - block),
-        }
-    }
-    /// The parts of runs within the blocks `first..last`, ascending.
+    /// The addresses of the blocks `first..last`, ascending.
     pub fn overlaps(&self, first: u32, last: u32) -> impl Iterator<Item = Run> + use<'a> {
-        self.runs[self.first_run_after(first) * RUN_BYTES..]
-            .chunks_exact(RUN_BYTES)
-            .map_while(move |chunk| Run::from_chunk(chunk).cut(first, last))
+        self.map.overlaps(first, last)
     }
 
     pub fn xattr(&self, name: &[u8]) -> Option<&'a [u8]> {
@@ -268,17 +201,6 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("8 bytes"))
 }
 
-fn check_runs(bytes: &[u8]) -> Result<()> {
-    let mut end = 0;
-    for run in bytes.chunks_exact(RUN_BYTES).map(Run::from_chunk) {
-        if !run.is_sane() || run.block < end {
-            return Err(DecodeError::Invalid { what: "run at block", value: run.block as u64 });
-        }
-        end = run.end();
-    }
-    Ok(())
-}
-
 /// An onode being changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Onode {
@@ -291,8 +213,7 @@ pub(crate) struct Onode {
     pub omap_header_bytes: u32,
     /// Whether some of its blocks may have other owners, too. Never false when one has.
     pub shared: bool,
-    /// Ascending by block, without overlaps.
-    runs: Vec<Run>,
+    pub map: BlockMap,
     pub large_values: Table,
     pub xattrs: Xattrs,
 }
@@ -320,15 +241,14 @@ impl Onode {
             omap_count,
             omap_header_bytes,
             shared,
-            runs,
+            map,
             large_values,
             xattrs,
         } = self;
         (*size, *shared) = (stored.size, stored.shared());
         (*omap_id, *omap_count) = (stored.omap_id, stored.omap_count);
         *omap_header_bytes = stored.omap_header_bytes;
-        runs.clear();
-        runs.extend(stored.runs());
+        map.load(stored.map);
         large_values.load(stored.large_values);
         xattrs.load_checked(stored.xattrs, stored.xattr_count);
     }
@@ -338,7 +258,9 @@ impl Onode {
         let omap = if self.omap_id == 0 { 0 } else { OMAP_BYTES };
         let table =
             if self.large_values.is_empty() { 0 } else { 4 + self.large_values.encoded_bytes() };
-        HEAD_BYTES + omap + self.runs.len() * RUN_BYTES + table + self.xattrs.as_bytes().len()
+        let map = self.map.view();
+        let map = map.encoded_bytes() + if map.patches.is_empty() { 0 } else { 4 };
+        HEAD_BYTES + omap + map + table + self.xattrs.as_bytes().len()
     }
 
     #[cfg(test)]
@@ -354,9 +276,11 @@ impl Onode {
         let omap = if self.omap_id == 0 { 0 } else { OMAP };
         let shared = if self.shared { SHARED } else { 0 };
         let large = if self.large_values.is_empty() { 0 } else { LARGE_VALUES };
-        out.extend_from_slice(&[VERSION, shared | omap | large]);
+        let BlockMapRef { runs, patches } = self.map.view();
+        let patched = if patches.is_empty() { 0 } else { PATCHES };
+        out.extend_from_slice(&[VERSION, shared | omap | large | patched]);
         out.extend_from_slice(&self.size.to_le_bytes());
-        out.extend_from_slice(&(self.runs.len() as u32).to_le_bytes());
+        out.extend_from_slice(&(runs.len() as u32).to_le_bytes());
         out.extend_from_slice(&self.xattrs.count().to_le_bytes());
         if omap != 0 {
             out.extend_from_slice(&self.omap_id.to_le_bytes());
@@ -366,10 +290,10 @@ impl Onode {
             let keys = (self.omap_count, self.omap_header_bytes);
             assert_eq!(keys, (0, 0), "keys or header of an omap without id");
         }
-        for run in &self.runs {
-            out.extend_from_slice(&run.block.to_le_bytes());
-            out.extend_from_slice(&run.blocks.to_le_bytes());
-            out.extend_from_slice(&run.laddr.to_le_bytes());
+        out.extend_from_slice(runs.as_flattened());
+        if patched != 0 {
+            out.extend_from_slice(&(patches.len() as u32).to_le_bytes());
+            out.extend_from_slice(patches.as_flattened());
         }
         if large != 0 {
             out.extend_from_slice(&(self.large_values.encoded_bytes() as u32).to_le_bytes());
@@ -378,75 +302,19 @@ impl Onode {
         out.extend_from_slice(self.xattrs.as_bytes());
     }
 
-    /// Ascending by block, without overlaps.
-    pub fn runs(&self) -> &[Run] {
-        &self.runs
+    /// The addresses of all its blocks, ascending.
+    pub fn runs(&self) -> Vec<Run> {
+        self.overlaps(0, u32::MAX).collect()
     }
 
-    /// The first run that ends after `block`.
-    fn first_run_after(&self, block: u32) -> usize {
-        self.runs.partition_point(|run| run.end() <= block)
+    /// Laddr of `block`; `None` in a hole.
+    pub fn laddr_of(&self, block: u32) -> Option<u64> {
+        self.map.view().piece_at(block).0
     }
 
-    /// Laddr of `block` and how many blocks of its run are left from there; `None` in a hole.
-    pub fn laddr_of(&self, block: u32) -> Option<(u64, u32)> {
-        let run = self.runs.get(self.first_run_after(block))?;
-        let within = block.checked_sub(run.block)?;
-        Some((run.laddr + within as u64, run.blocks - within))
-    }
-
-    /// The parts of runs within the blocks `first..last`, ascending.
+    /// The addresses of the blocks `first..last`, ascending.
     pub fn overlaps(&self, first: u32, last: u32) -> impl Iterator<Item = Run> + '_ {
-        let from = self.first_run_after(first);
-        self.runs[from..].iter().map_while(move |run| run.cut(first, last))
-    }
-
-    /// Makes the blocks from `block` on lie at `laddr` and following, whatever held them before.
-    ///
-    /// # Panics
-    /// If `blocks` is 0, or past the bounds of objects or of laddrs.
-    pub fn set_run(&mut self, block: u32, blocks: u32, laddr: u64) {
-        let mut run = Run { block, blocks, laddr };
-        assert!(run.is_sane(), "{run:?}");
-        // What an append does; neither a search nor a move of runs.
-        if self.runs.last().is_none_or(|last| last.end() <= block) {
-            match self.runs.last_mut() {
-                Some(last) if last.joins(&run) => last.blocks += blocks,
-                _ => self.runs.push(run),
-            }
-            return;
-        }
-        if self.laddr_of(block).is_some_and(|(l, left)| l == laddr && left >= blocks) {
-            return;
-        }
-        self.remove_runs(block, run.end());
-        let mut at = self.first_run_after(block);
-        let mut replaced = at;
-        if at > 0 && self.runs[at - 1].joins(&run) {
-            at -= 1;
-            let before = self.runs[at];
-            run = Run { blocks: before.blocks + run.blocks, ..before };
-        }
-        if let Some(after) = self.runs.get(replaced).filter(|after| run.joins(after)) {
-            run.blocks += after.blocks;
-            replaced += 1;
-        }
-        self.runs.splice(at..replaced, [run]);
-    }
-
-    /// Makes the blocks `first..last` holes.
-    pub fn remove_runs(&mut self, first: u32, last: u32) {
-        if first >= last {
-            return;
-        }
-        let from = self.first_run_after(first);
-        let to = from + self.runs[from..].partition_point(|run| run.block < last);
-        if from == to {
-            return;
-        }
-        let before = self.runs[from].cut(0, first);
-        let after = self.runs[to - 1].cut(last, u32::MAX);
-        self.runs.splice(from..to, before.into_iter().chain(after));
+        self.map.view().overlaps(first, last)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Walks that look at what a change will need, before anything is changed.
 
 use crate::format::BLOCK;
+use crate::meta::address;
+use crate::meta::allocator::Allocator;
 use crate::meta::change::Change;
 use crate::meta::key;
 use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
@@ -64,6 +66,8 @@ pub(crate) struct Toucher<'a> {
     copies: Vec<Copied>,
     /// The object that was looked at last.
     seen: Option<(ObjectName, Option<OnodeRef<'a>>)>,
+    /// The group that was touched last. Many runs in a row may have the same.
+    last_group: Option<u64>,
     /// An earlier operation may take addresses away from an object, or share them.
     addresses_change: bool,
     /// An earlier operation removes an omap: keys that follow go to a new one.
@@ -112,6 +116,7 @@ impl<'a> Toucher<'a> {
             needs: Needs::default(),
             copies: Vec::new(),
             seen: None,
+            last_group: None,
             addresses_change: false,
             omap_reset: false,
             runs_shrink: false,
@@ -182,9 +187,24 @@ impl<'a> Toucher<'a> {
     }
 
     pub fn laddrs(&mut self, laddr: u64, blocks: u64) {
-        let end = laddr + blocks;
-        for group in laddr / GROUP..end.div_ceil(GROUP) {
-            self.touched(self.meta.touch_group(group));
+        for group in address::groups(laddr, blocks) {
+            if self.last_group.replace(group) != Some(group) {
+                self.touched(self.meta.touch_group(group));
+            }
+        }
+    }
+
+    /// The groups in which a write to the blocks `first..end` looks for free versions.
+    fn new_versions(&mut self, onode: OnodeRef<'a>, mut first: u32, end: u32) {
+        let meta = self.meta;
+        let allocator = Allocator { meta, map: onode.map(), is_shared: onode.shared() };
+        while first < end && allocator.uses_versions(first) {
+            let until = end.min((first + 1).next_multiple_of(CHUNK));
+            allocator.find_version(first..until, &mut |group| {
+                self.laddrs(group * GROUP, 1);
+                true
+            });
+            first = until;
         }
     }
 
@@ -215,7 +235,7 @@ impl<'a> Toucher<'a> {
             }
         }
         let Some(onode) = self.needs.note(self.meta.onode_ref(o)).flatten() else { return };
-        let Some((laddr, _)) = onode.laddr_of(block) else { return };
+        let Some(laddr) = onode.laddr_of(block) else { return };
         let found = self.meta.block(laddr);
         if let Some(Some((place, crc, _))) = self.needs.note(found)
             && !(self.at_hand)(place)
@@ -359,6 +379,9 @@ impl<'a> Toucher<'a> {
                 let onode = self.object(o);
                 let end = offset + data.len() as u64;
                 self.range(o, onode, *offset, end);
+                if let Some(onode) = onode {
+                    self.new_versions(onode, (offset / BLOCK) as u32, end.div_ceil(BLOCK) as u32);
+                }
             }
             TxnOp::Zero { o, offset, len } | TxnOp::Lose { o, offset, len } => {
                 let onode = self.object(o);

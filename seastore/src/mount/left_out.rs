@@ -4,6 +4,7 @@
 //! contents are gone, and only the checksum of the later write can verify what is there now.
 
 use crate::meta::Meta;
+use crate::meta::address::base_of;
 use crate::meta::change::{Change, Moved, WrittenRun};
 use crate::txn::ObjectName;
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ struct Block {
     crc: u32,
 }
 
-/// The blocks by logical address and current place. It has at most one entry for each block of the journal.
+/// The blocks by the base of their logical address and their current place. It has at most one entry for each block of the journal.
 #[derive(Default)]
 pub(super) struct LeftOutWrites {
     blocks: BTreeMap<(u64, u32), Block>,
@@ -30,7 +31,7 @@ impl LeftOutWrites {
         let blocks = runs.iter().flat_map(|run| (0..run.blocks).map(move |index| (run, index)));
         for ((run, index), &crc) in blocks.zip(crcs) {
             let block = Block { object: o.clone(), block: run.block + index, crc };
-            self.blocks.insert((run.laddr + u64::from(index), run.place + index), block);
+            self.blocks.insert((base_of(run.laddr) + u64::from(index), run.place + index), block);
         }
     }
 
@@ -41,7 +42,7 @@ impl LeftOutWrites {
         let Change::Move { to, moves } = change else { return rewritten };
         for (place, &Moved { laddr, from }) in (*to..).zip(moves) {
             let Some(moved) = self.blocks.remove(&(laddr, from)) else { continue };
-            if meta.touch_block(laddr) == Some(place) {
+            if matches!(meta.block_at(laddr, place), Ok(Some(_))) {
                 let Block { object: o, block, crc } = moved.clone();
                 let runs = vec![WrittenRun { block, blocks: 1, laddr, place }];
                 rewritten.push(Change::Write { o, end: 0, runs, crcs: vec![crc] });

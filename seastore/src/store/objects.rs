@@ -359,8 +359,8 @@ impl Store {
         let end = onode.size().div_ceil(BLOCK) as u32;
         let mut at = 0;
         while at < end {
-            let (laddr, blocks) = onode.piece_at(at);
-            let (others, others_blocks) = other.map_or((None, u32::MAX), |o| o.piece_at(at));
+            let (laddr, blocks) = onode.map().piece_at(at);
+            let (others, others_blocks) = other.map_or((None, u32::MAX), |o| o.map().piece_at(at));
             let blocks = blocks.min(others_blocks).min(end - at);
             if laddr != others {
                 let (offset, len) = (at as u64 * BLOCK, blocks as u64 * BLOCK);

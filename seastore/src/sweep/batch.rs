@@ -9,6 +9,7 @@ use crate::device::{Io, RelocationIo};
 use crate::format::BLOCK;
 use crate::meta::GROUP;
 use crate::meta::change::{Change, Moved};
+use crate::meta::group::homes::Places;
 use crate::tree::TreeError;
 use bytes::Bytes;
 use types::hash::crc32c;
@@ -165,6 +166,8 @@ impl Batch {
 
     fn write_homes(&mut self, core: &mut Core) {
         self.moves.sort_unstable_by_key(|m| (m.is_to_home, m.to));
+        // Copies of an object may each have a version that wants the same home.
+        self.moves.dedup_by_key(|m| m.to);
         let first = self.moves.partition_point(|m| !m.is_to_home);
         let homes = &mut self.moves[first..];
         let places: Vec<u32> = homes.iter().map(Move::place).collect();
@@ -231,13 +234,15 @@ impl Batch {
 
 /// Journals moves of blocks of one group. A move applies only if its block has not changed its place meanwhile.
 fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>) {
+    let group = core.meta.group_ref(moves[0].laddr / GROUP).ok().flatten();
     moves.retain(|m| {
-        let now = core.meta.block(m.laddr).ok().flatten();
-        let is_unchanged = now.is_some_and(|(place, _, _)| place == m.from);
+        let index = (m.laddr % GROUP) as u8;
+        let Some(group) = group.filter(|group| group.has_block(index)) else { return false };
+        let is_unchanged = group.is_at(index, m.from);
         // A home that has lost its last occupant meanwhile may be in a hole.
-        let is_home = || core.meta.home_of(m.laddr) == m.to && core.segments.may_revive(m.place());
+        let is_home = || group.homes().home(index) == m.to && core.segments.may_revive(m.place());
         let is_possible = is_unchanged && (!m.is_to_home || is_home());
-        if !is_possible && now.is_some() {
+        if !is_possible {
             again.push(m.position);
         }
         // A read of a home's old contents for a partial write would be staged under that place.

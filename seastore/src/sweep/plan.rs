@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 const EXTRA_RUNS: usize = 4;
 /// A shorter run in a journal segment is a leftover of small writes.
 const STRAY_BLOCKS: usize = 16;
-/// Gathering moves at most this many shared blocks for each run that it saves. A write after a snapshot makes two runs,
+/// Gathering moves at most this many shared blocks for each run that it saves. A write without a home makes two runs,
 /// and would otherwise have its whole piece copied, again after each snapshot.
 const SHARED_BLOCKS_PER_RUN: usize = 4;
 
@@ -55,7 +55,7 @@ impl Plan {
             return false;
         }
         let is_scattered =
-            runs(blocks, segments).count() > blocks.len() / GROUP as usize + EXTRA_RUNS;
+            self.run_count(blocks, segments) > blocks.len() / GROUP as usize + EXTRA_RUNS;
         let gathers = is_scattered && may_gather;
         let moves_strays = self.is_under_load && !is_scattered && blocks.len() >= GROUP as usize;
         self.has_skipped |= is_scattered && self.is_under_load;
@@ -84,10 +84,14 @@ impl Plan {
             // Each would keep a journal segment from becoming free, until the cleaner has read all of it.
             let is_in_journal = |block: &Block| !segments.get(segments.of(block.place)).is_cold();
             let is_stray = |run: &&[Block]| {
-                run.len() < STRAY_BLOCKS && run.iter().all(|b| b.home.is_none() && is_in_journal(b))
+                run.len() < STRAY_BLOCKS
+                    && run.iter().all(|b| final_place(b) == b.place && is_in_journal(b))
             };
-            let strays: Vec<_> =
-                runs(blocks, segments).filter(is_stray).flatten().take(self.space).collect();
+            let strays: Vec<_> = runs(blocks, segments, final_place)
+                .filter(is_stray)
+                .flatten()
+                .take(self.space)
+                .collect();
             self.space -= strays.len();
             self.moves.extend(strays.into_iter().map(|block| new_move(block, None)));
         }
@@ -95,9 +99,18 @@ impl Plan {
         self.moves.len() < self.size
     }
 
+    /// The number of requests that read `blocks` without any gathering. Only repeated reads do not wait for snapshots to go.
+    fn run_count(&self, blocks: &[Block], segments: &Segments) -> usize {
+        let soon = runs(blocks, segments, |block| block.home.unwrap_or(block.place)).count();
+        if self.is_for_reads || blocks.iter().all(|block| block.awaited_home.is_none()) {
+            return soon;
+        }
+        soon.min(runs(blocks, segments, final_place).count())
+    }
+
     /// Under load that is only a complete group with more runs than it can have homes for.
     fn is_worth_gathering(&self, piece: &[Block], segments: &Segments) -> bool {
-        let runs = runs(piece, segments).count();
+        let runs = self.run_count(piece, segments);
         if !self.is_under_load {
             let shared = piece.iter().filter(|block| block.is_shared).count();
             return runs > 1 && (self.is_for_reads || shared <= SHARED_BLOCKS_PER_RUN * (runs - 1));
@@ -107,10 +120,19 @@ impl Plan {
     }
 }
 
-/// Splits `blocks` into the runs that one request would read once all have gone home.
-fn runs<'a>(blocks: &'a [Block], segments: &Segments) -> impl Iterator<Item = &'a [Block]> {
-    blocks.chunk_by(|a, b| {
-        let (a, b) = (a.home.unwrap_or(a.place), b.home.unwrap_or(b.place));
+/// Where a block will be when no clone is in its way.
+fn final_place(block: &Block) -> u32 {
+    block.home.or(block.awaited_home).unwrap_or(block.place)
+}
+
+/// Splits `blocks` into the runs that one request would read if they were at these places.
+fn runs<'a>(
+    blocks: &'a [Block],
+    segments: &Segments,
+    place: impl Fn(&Block) -> u32,
+) -> impl Iterator<Item = &'a [Block]> {
+    blocks.chunk_by(move |a, b| {
+        let (a, b) = (place(a), place(b));
         (a + 1..=a + 1 + GAP_BLOCKS_MAX).contains(&b) && segments.of(a) == segments.of(b)
     })
 }

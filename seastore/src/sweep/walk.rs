@@ -1,7 +1,10 @@
 //! A walk over a range of objects, one chunk of 4 MiB at a time, which finds where their blocks are.
 
 use crate::format::BLOCK;
-use crate::meta::onode::{BLOCKS_MAX, OnodeRef, Run};
+use crate::meta::address::{self, Span};
+use crate::meta::group::BlockRef;
+use crate::meta::group::homes::Places;
+use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
 use crate::meta::{CHUNK, GROUP, Meta};
 use crate::segments::Segments;
 use crate::tree::TreeError;
@@ -25,6 +28,7 @@ fn position_in(key: &[u8]) -> Position {
 pub(super) struct Block {
     /// Its number within the object.
     pub number: u32,
+    /// Without its version.
     pub laddr: u64,
     pub place: u32,
     pub crc: u32,
@@ -32,38 +36,61 @@ pub(super) struct Block {
     pub is_shared: bool,
     /// Its home, if it is elsewhere and may return.
     pub home: Option<u32>,
+    /// Its home, if the version of a clone is still there.
+    pub awaited_home: Option<u32>,
 }
 
 /// The logical addresses of one chunk of an object.
 pub(super) struct Chunk {
-    runs: Vec<Run>,
+    /// Each with the number of its first block.
+    spans: Vec<(u32, Span)>,
 }
 
 impl Chunk {
+    fn new(onode: OnodeRef<'_>, first: u32, end: u32) -> Self {
+        let mut spans = Vec::new();
+        for run in onode.overlaps(first, end) {
+            let mut number = run.block;
+            for span in address::spans(run.laddr, run.blocks.into()) {
+                let blocks = span.indexes.len() as u32;
+                spans.push((number, span));
+                number += blocks;
+            }
+        }
+        Self { spans }
+    }
+
+    /// The number of each group, with the consecutive spans that are in it.
+    fn groups(&self) -> impl Iterator<Item = (u64, &[(u32, Span)])> {
+        self.spans.chunk_by(|a, b| a.1.group == b.1.group).map(|spans| (spans[0].1.group, spans))
+    }
+
     /// Returns the errors of the groups that cannot be changed now.
     fn touch(&self, meta: &Meta) -> impl Iterator<Item = TreeError> {
-        let groups =
-            |run: &Run| run.laddr / GROUP..(run.laddr + u64::from(run.blocks)).div_ceil(GROUP);
-        self.runs.iter().flat_map(groups).filter_map(|group| meta.touch_group(group).err())
+        self.groups().filter_map(|(number, _)| meta.touch_group(number).err())
     }
 
     /// Returns the blocks that exist, in the object's order.
     pub fn blocks(&self, meta: &Meta, segments: &Segments) -> Vec<Block> {
-        let mut blocks = Vec::new();
-        for run in &self.runs {
-            let laddrs = run.laddr..run.laddr + u64::from(run.blocks);
-            for number in laddrs.start / GROUP..laddrs.end.div_ceil(GROUP) {
-                let Ok(Some(group)) = meta.group_ref(number) else { continue };
-                let homes = group.homes();
-                for (index, block) in group.iter() {
-                    let laddr = number * GROUP + u64::from(index);
-                    if laddrs.contains(&laddr) {
-                        let (place, crc, is_shared) = (block.place, block.crc, block.refs > 1);
-                        let home =
-                            homes.home(index).filter(|h| *h != place && segments.may_revive(*h));
-                        let number = run.block + (laddr - run.laddr) as u32;
-                        blocks.push(Block { number, laddr, place, crc, is_shared, home });
-                    }
+        let mut blocks = Vec::with_capacity(CHUNK as usize);
+        for (group_number, spans) in self.groups() {
+            let Ok(Some(group)) = meta.group_ref(group_number) else { continue };
+            let homes = group.homes();
+            for (first, span) in spans {
+                for (number, slot) in (*first..).zip(span.slots()) {
+                    let Some(BlockRef { place, crc, refs }) = group.get(slot) else { continue };
+                    let home = homes.home(slot.index);
+                    let home = home.filter(|home| *home != place && segments.may_revive(*home));
+                    let awaited_home = home.filter(|home| group.is_at(slot.index, *home));
+                    blocks.push(Block {
+                        number,
+                        laddr: group_number * GROUP + u64::from(slot.index),
+                        place,
+                        crc,
+                        is_shared: refs > 1,
+                        home: home.filter(|_| awaited_home.is_none()),
+                        awaited_home,
+                    });
                 }
             }
         }
@@ -130,7 +157,7 @@ impl Walk {
         };
         self.block = run.block;
         let first = run.block / CHUNK * CHUNK;
-        let chunk = Chunk { runs: onode.overlaps(first, self.chunk_end()).collect() };
+        let chunk = Chunk::new(onode, first, self.chunk_end());
         let errors: Vec<TreeError> = chunk.touch(meta).collect();
         if errors.is_empty() { Found::Chunk(chunk) } else { Found::NoBlocks(errors) }
     }

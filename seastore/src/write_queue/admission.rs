@@ -9,7 +9,7 @@ use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
 use crate::event::SubmitError;
 use crate::format::{BLOCK, VALUE_BYTES_MAX};
 use crate::meta::touch::Takes;
-use crate::onode_limits::{LARGE_VALUES_MAX, ONODE_BYTES_MAX};
+use crate::onode_limits::{ADDRESS_BYTES_MAX, LARGE_VALUES_MAX, ONODE_BYTES_MAX};
 use crate::txn::{Transaction, TxnOp};
 
 /// The segments beyond the available space that [`Class::Small`] may take. An OSD has to record its state also when
@@ -118,7 +118,7 @@ impl Admitted {
         let new_values = self.large_value_blocks / (VALUE_BYTES_MAX as u64 / BLOCK);
         let may_exceed = |added: u64| bytes + added > ONODE_BYTES_MAX;
         // The first estimate is cheap, and decides nearly always.
-        let is_too_large = may_exceed(self.delta_bytes + 24 * self.data_blocks)
+        let is_too_large = may_exceed(self.delta_bytes + ADDRESS_BYTES_MAX * self.data_blocks)
             && may_exceed(ops.iter().map(TxnOp::onode_bytes_max).sum())
             && self.class != Class::Freeing;
         if is_too_large || new_values > 0 && large_values + new_values > LARGE_VALUES_MAX {

@@ -8,7 +8,8 @@ use super::omap_work::OmapWork;
 use crate::core::{Core, Staged};
 use crate::event::{ReadError, StoreEvent};
 use crate::format::BLOCK;
-use crate::holes::FILL_BLOCKS_MIN;
+use crate::meta::address::base_of;
+use crate::meta::block_map::Run;
 use crate::meta::change::{self, Change, WrittenRun};
 use crate::meta::key;
 use crate::meta::large::{ValueKey, ValueKind};
@@ -148,7 +149,7 @@ impl Applier<'_> {
             }
             TxnOp::Zero { o, offset, len } => self.zero(&o, offset, len),
             TxnOp::Truncate { o, size } => self.truncate(&o, size),
-            TxnOp::Remove { o } => self.core.change(Change::Remove { o }),
+            TxnOp::Remove { o } => self.remove(&o),
             TxnOp::SetXattr { o, name, value } => {
                 self.core.meta.ensured(&o);
                 self.core.meta.set_xattr(&name, &value);
@@ -174,9 +175,15 @@ impl Applier<'_> {
         None
     }
 
+    fn remove(&mut self, o: &ObjectName) {
+        let stored = self.core.meta.data_blocks;
+        self.core.change(Change::Remove { o: o.clone() });
+        self.relocator.on_remove(o, (stored - self.core.meta.data_blocks) as u32);
+    }
+
     /// The contents of a block of the object, and whether they are intact; `None` for a hole.
     fn block_of(&mut self, o: &ObjectName, block: u32) -> Option<(Bytes, bool)> {
-        let (laddr, _) = self.core.meta.opened(o)?.laddr_of(block)?;
+        let laddr = self.core.meta.opened(o)?.laddr_of(block)?;
         let found = self.core.meta.block(laddr).expect("touched");
         let (place, _, _) = found?;
         if let Some(fresh) = self.core.journal.fresh_block(place) {
@@ -252,7 +259,7 @@ impl Applier<'_> {
         let onode = self.core.meta.ensured(o);
         let (shared, size) = (onode.shared, onode.size);
         let mut left = blocks as u32;
-        self.relocator.on_write(self.core, o, first..first + left, size);
+        let stored = self.core.meta.data_blocks;
         if left == 0 {
             self.core.meta.grow(end);
             self.core.journal.put_change(&mut self.core.segments, |out, last| {
@@ -265,7 +272,8 @@ impl Applier<'_> {
         while left > 0 {
             let wanted = left.min(PIECE_BLOCKS);
             let delta_bytes = write_bytes_max(o, wanted, shared);
-            let (place, count) = self.reserve(block, wanted, delta_bytes);
+            let mut chosen = self.core.meta.addresses_for(block, wanted);
+            let (place, count) = self.reserve(chosen, wanted, delta_bytes);
             let record = self.core.journal.newest();
             crcs.clear();
             runs.clear();
@@ -283,7 +291,10 @@ impl Applier<'_> {
             }
             let mut at = 0;
             while at < count {
-                let (laddr, blocks) = self.core.meta.laddr_for(block + at, count - at);
+                if at > 0 {
+                    chosen = self.core.meta.addresses_for(block + at, count - at);
+                }
+                let (laddr, blocks) = (chosen.laddr, chosen.blocks.min(count - at));
                 let run = WrittenRun { block: block + at, blocks, laddr, place: place + at };
                 let own = &crcs[at as usize..(at + blocks) as usize];
 
@@ -301,18 +312,18 @@ impl Applier<'_> {
             assert_eq!(record, self.core.journal.newest(), "a write left the record of its data");
         }
         *self.scratch = (crcs, runs);
+        let kept = if shared { self.core.meta.data_blocks - stored } else { 0 };
+        self.relocator.on_write(self.core, o, first..block, size, kept as u32);
     }
 
-    /// Returns the place and the number of the next blocks of the current object that are written: up to `blocks` from
-    /// `block` on. They go to a hole or to the journal, and their record has space for a change of `delta_bytes`.
-    fn reserve(&mut self, block: u32, blocks: u32, delta_bytes: usize) -> (u32, u32) {
+    /// Returns the place and the number of the next blocks that are written: up to `blocks`, of which the first get the
+    /// addresses of `run`. They go to a hole or to the journal, and their record has space for a change of `delta_bytes`.
+    fn reserve(&mut self, run: Run, blocks: u32, delta_bytes: usize) -> (u32, u32) {
         let core = &mut *self.core;
-        if blocks >= FILL_BLOCKS_MIN {
-            // A label names one run of logical addresses.
-            let (laddr, blocks) = core.meta.laddr_for(block, blocks);
-            if let Some(hole) = self.relocator.take_hole(core, blocks) {
-                return core.journal.reserve_hole(hole, laddr, delta_bytes, &mut core.segments);
-            }
+        // A label names one run of logical addresses.
+        if let Some(hole) = self.relocator.take_hole(core, run.blocks) {
+            let base = base_of(run.laddr);
+            return core.journal.reserve_hole(hole, base, delta_bytes, &mut core.segments);
         }
         core.journal.reserve(blocks, delta_bytes, &mut core.segments)
     }

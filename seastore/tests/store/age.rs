@@ -1,10 +1,13 @@
 //! A store that ages: what the cleaner and the checkpoints write on top of what users write.
 
+mod snapshots;
 mod steady;
 
 use crate::common::{BLOCK, Rng, name, params};
 use bytes::Bytes;
 use seastore::*;
+use std::time::Duration;
+use types::Instant;
 use types::node::aligned_buf;
 
 const OBJECT: u64 = 256 << 10;
@@ -33,6 +36,7 @@ pub struct Bench {
     reads: (u64, u64),
     /// The result of the last read of an object.
     read_data: Option<ReadData>,
+    now: Instant,
 }
 
 impl Bench {
@@ -65,6 +69,7 @@ impl Bench {
             refused: 0,
             reads: (0, 0),
             read_data: None,
+            now: Instant::default(),
         };
         bench.mount();
         bench
@@ -127,6 +132,23 @@ impl Bench {
                 return;
             }
         }
+    }
+
+    /// Runs the store for as long as it asks to be woken.
+    fn rest(&mut self) {
+        for _ in 0..10_000 {
+            self.store.end_of_turn(&mut self.waiting);
+            while !self.waiting.is_empty() {
+                self.perform();
+                self.store.end_of_turn(&mut self.waiting);
+            }
+            if self.store.wake_at() == Instant::NEVER {
+                return;
+            }
+            self.now = self.now + Duration::from_millis(100);
+            self.store.on_time(self.now);
+        }
+        panic!("the store does not come to rest");
     }
 
     /// `Busy` waits; anything else is the answer.

@@ -59,11 +59,11 @@ fn a_full_store_grows_twice_and_any_shard_fills_it() {
 fn a_store_of_format_7_grows() {
     let mut source = Source::new(MIB);
     let (disk, new) = format(52 * MIB, 2);
-    let old = Superblock { group_shards: 1, is_extended: false, ..new };
+    let old = Superblock { group_shards: 1, is_extended: false, has_versions: false, ..new };
     let mut device = Device::mount(disk, old, Rng(1));
     let count = fill(&mut device, 1, OBJECT_BYTES, &mut source);
     let mut device = grown(&mut device, 90 * MIB);
-    assert_eq!((device.superblock.version(), device.superblock.group_shards), (15, 2));
+    assert_eq!((device.superblock.version(), device.superblock.group_shards), (17, 2));
     assert!(fill(&mut device, 1, OBJECT_BYTES, &mut source) > 4 * count);
     device.after_crash(Fate::Mixed).verify();
 }
@@ -80,7 +80,7 @@ fn a_crash_at_every_write_of_the_superblock_leaves_the_old_or_the_new_store() {
             crashed.write(offset, &left);
             let found = probe_disk(&crashed, 520 * MIB).unwrap();
             assert!([old, growth.superblock()].contains(&found));
-            seen.insert(found.version());
+            seen.insert(found.device_bytes);
             if found != old {
                 let cut_back = probe_disk(&crashed, old.device_bytes);
                 assert!(matches!(cut_back, Err(ProbeError::Shrunk { .. })), "{cut_back:?}");
@@ -88,7 +88,7 @@ fn a_crash_at_every_write_of_the_superblock_leaves_the_old_or_the_new_store() {
         }
         disk.write(offset, &block);
     }
-    assert_eq!(seen, [13, 15].into());
+    assert_eq!(seen, [52 * MIB, 520 * MIB].into());
     assert_eq!(Growth::new(growth.superblock(), 520 * MIB).unwrap().writes(), []);
 }
 

@@ -1,6 +1,7 @@
 //! Small overwrites return to their place in the object.
 
 mod holes;
+mod versions;
 
 use crate::common::{BLOCK, Model, Rng, format, name, seed_range};
 use crate::crash::look_at_crashes;
@@ -502,7 +503,7 @@ fn a_snapshot_keeps_its_blocks_through_torn_writes_to_homes() {
         rig.world.perform(0);
         rig.world.turn();
     }
-    assert!(rig.world.store.counters().cleaner_bytes > 0);
+    assert_eq!(rig.rewritten_blocks(), 5);
     rig.verify();
 }
 

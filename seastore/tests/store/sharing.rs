@@ -296,8 +296,8 @@ fn shifting_load_against_the_model() {
 #[test]
 fn a_store_with_fixed_regions_is_upgraded() {
     let (disk, new) = format(64 * MIB, 2);
-    let old = Superblock { group_shards: 1, is_extended: false, ..new };
-    assert_eq!((old.version(), new.version(), old.upgraded()), (7, 13, new));
+    let old = Superblock { group_shards: 1, is_extended: false, has_versions: false, ..new };
+    assert_eq!((old.version(), new.version(), old.upgraded()), (7, 17, new));
     assert_eq!(Superblock::decode(&old.encode()), Ok(old));
     let mut device = Device::mount(disk, old, Rng(1));
     let mut source = Source::new(MIB);

@@ -54,7 +54,7 @@ impl World {
     /// As `new`, in the format of release 0.2.0.
     pub fn of_older_format(device_bytes: u64, cache_bytes: usize) -> Self {
         let (mut disk, new) = format(device_bytes, 1);
-        let superblock = Superblock { is_extended: false, ..new };
+        let superblock = Superblock { is_extended: false, has_versions: false, ..new };
         superblock
             .offsets()
             .into_iter()

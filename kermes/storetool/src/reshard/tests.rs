@@ -164,7 +164,7 @@ fn large_values_survive_resharding_and_export_and_are_checked() {
         Writer::mount_all(&Readers::new(device), sb).unwrap().commit(0, ops.collect()).unwrap();
     }
     let before = contents(&path, 1);
-    assert_eq!(reshard_file(&path, 2).unwrap().version(), 14);
+    assert_eq!(reshard_file(&path, 2).unwrap().shards, 2);
     assert!(contents(&path, 2).objects == before.objects);
 
     let args = DeviceArgs { device: path.clone(), disk_keys: None, format: Format::Json };
@@ -265,7 +265,7 @@ fn a_store_is_resharded_before_and_after_it_grows() {
     assert!(reshard_file(&path, 8).is_err());
     for (mib, shards) in [(400, 8), (1000, 1), (1100, 16)] {
         resize(&path, mib);
-        assert_eq!(grow_file(&path).unwrap().version(), 16);
+        assert!(grow_file(&path).unwrap().added_segments > 0);
         reshard_file(&path, shards).unwrap();
         assert_eq!(contents(&path, shards), before, "{mib} MiB");
     }

@@ -3,7 +3,7 @@
 //! A group records up to three extents. Each names the blocks that were once written in line, in one segment. A member
 //! that is still at its place is an *occupant*. It keeps the segment from being reused, and until then nothing else is
 //! written to the places of the other members. An extent is dropped in the same change as its last occupant, so a
-//! recorded home is always safe to write. docs/formats.md#group
+//! recorded home is safe to write unless a version of its block is there. docs/formats.md#group
 
 use super::ones;
 
@@ -11,9 +11,18 @@ use super::ones;
 pub(crate) const EXTENTS_MAX: usize = 3;
 pub(crate) const EXTENT_BYTES: usize = 12;
 
-/// The current place of each block of a group, by its index.
-pub(crate) trait Places: Fn(u8) -> Option<u32> {}
-impl<F: Fn(u8) -> Option<u32>> Places for F {}
+/// Where the blocks of a group are.
+pub(crate) trait Places {
+    /// Whether some version of the block `index` is at `place`.
+    fn is_at(&self, index: u8, place: u32) -> bool;
+}
+
+/// The place of each block, in a group that has only version 0.
+impl<F: Fn(u8) -> Option<u32>> Places for F {
+    fn is_at(&self, index: u8, place: u32) -> bool {
+        self(index) == Some(place)
+    }
+}
 
 /// Blocks of one group whose homes are in line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -31,7 +40,7 @@ impl Extent {
 
     /// Whether one of the members in `among` is at its home.
     fn has_occupant(&self, among: u64, places: &impl Places) -> bool {
-        ones(self.members & among).any(|index| places(index) == Some(self.home(index)))
+        ones(self.members & among).any(|index| places.is_at(index, self.home(index)))
     }
 }
 
@@ -60,10 +69,6 @@ impl Homes {
         }
     }
 
-    pub fn encoded_bytes(&self) -> usize {
-        self.used().count() * EXTENT_BYTES
-    }
-
     fn used(&self) -> impl Iterator<Item = &Extent> {
         self.extents.iter().filter(|extent| extent.members != 0)
     }
@@ -86,7 +91,7 @@ impl Homes {
 
     /// Whether [`Homes::keep`] is worth calling for the consecutive blocks in `leaving`: one at an end of them has no
     /// home, and is in line with its neighbour outside. This is cheap enough for every write.
-    pub fn gains_extent(&self, leaving: u64, places: &impl Places) -> bool {
+    pub fn gains_extent(&self, leaving: u64, places: &impl Fn(u8) -> Option<u32>) -> bool {
         let (first, last) = (leaving.trailing_zeros() as u8, 63 - leaving.leading_zeros() as u8);
         let is_in_line = |index: u8, neighbour: u8| {
             let base = |index: u8| Some(places(index)?.wrapping_sub(index.into()));
@@ -122,11 +127,18 @@ impl Homes {
             return;
         }
         let in_line =
-            ones(!taken & !new.members).filter(|other| places(*other) == Some(new.home(*other)));
+            ones(!taken & !new.members).filter(|other| places.is_at(*other, new.home(*other)));
         let occupants = in_line.filter(is_near).fold(0, |all, other| all | 1 << other);
         let unused = self.extents.iter_mut().find(|extent| extent.members == 0);
         if let Some(unused) = unused.filter(|_| occupants != 0) {
             *unused = Extent { members: new.members | occupants, ..new };
+        }
+    }
+
+    /// Drops the extents that have one of these members.
+    pub fn forget(&mut self, members: u64) {
+        for extent in self.extents.iter_mut().filter(|extent| extent.members & members != 0) {
+            *extent = Extent::default();
         }
     }
 
@@ -157,7 +169,7 @@ mod tests {
     }
 
     /// A group whose blocks lie in line from `base` on, except that those in `away` are far apart.
-    fn places(base: u32, away: u64) -> impl Places {
+    fn places(base: u32, away: u64) -> impl Fn(u8) -> Option<u32> {
         move |index| {
             Some(if away >> index & 1 == 1 { 9000 + 7 * index as u32 } else { base + index as u32 })
         }
@@ -186,7 +198,7 @@ mod tests {
         assert_eq!(homes.home(5), None);
         homes.keep(6, 256, &places(250, 0), segment_of);
         homes.keep(4, 254, &places(250, 0), segment_of);
-        assert_eq!(homes.encoded_bytes(), 2 * EXTENT_BYTES);
+        assert_eq!(homes.used().count(), 2);
         homes.prune(&places(250, 0b111111));
         assert_eq!((homes.home(4), homes.home(6)), (None, Some(256)));
     }

@@ -1,6 +1,7 @@
 #![allow(clippy::disallowed_types)] // Macros of proptest use Arc.
 
 use super::*;
+use crate::meta::large;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -41,7 +42,7 @@ type Model = BTreeMap<u32, u64>;
 fn apply(onode: &mut Onode, model: &mut Model, step: Step) {
     match step {
         Step::Set { block, blocks, laddr } => {
-            onode.set_run(block, blocks, laddr);
+            onode.map.set(Run { block, blocks, laddr });
             (0..blocks).for_each(|i| _ = model.insert(block + i, laddr + i as u64));
         }
         Step::Continue { block, blocks } => {
@@ -49,7 +50,7 @@ fn apply(onode: &mut Onode, model: &mut Model, step: Step) {
             apply(onode, model, Step::Set { block, blocks, laddr });
         }
         Step::Remove { first, last } => {
-            onode.remove_runs(first, last);
+            onode.map.remove(first..last);
             model.retain(|block, _| !(first..last).contains(block));
         }
     }
@@ -91,12 +92,7 @@ proptest! {
         prop_assert_eq!(stored.runs().collect::<Vec<_>>(), onode.runs());
         for block in 0..BLOCKS + 8 {
             let laddr = model.get(&block).copied();
-            let found = onode.laddr_of(block);
-            prop_assert_eq!(found.map(|(laddr, _)| laddr), laddr);
-            prop_assert_eq!(stored.laddr_of(block), found);
-            let run = onode.runs().iter().find(|r| (r.block..r.end()).contains(&block));
-            prop_assert_eq!(stored.run_at(block), run.copied());
-            prop_assert_eq!(found.map(|(_, left)| left), run.map(|r| r.end() - block));
+            prop_assert_eq!((onode.laddr_of(block), stored.laddr_of(block)), (laddr, laddr));
         }
         let within: Vec<_> = model
             .iter()
@@ -183,8 +179,8 @@ fn sample() -> Onode {
         shared: true,
         ..Onode::default()
     };
-    onode.set_run(0, 1024, 4096);
-    onode.set_run(1030, 2, 9000);
+    onode.map.set(Run { block: 0, blocks: 1024, laddr: 4096 });
+    onode.map.set(Run { block: 1030, blocks: 2, laddr: 9000 });
     onode.xattrs.set(b"_", &[1; 250]);
     onode.xattrs.set(b"snapset", &[2; 40]);
     onode
@@ -208,7 +204,7 @@ fn an_onode_comes_back() {
 #[test]
 fn the_onode_of_a_block_of_an_image_is_small() {
     let mut onode = Onode { size: 4 << 20, ..Onode::default() };
-    onode.set_run(0, 1024, 1);
+    onode.map.set(Run { block: 0, blocks: 1024, laddr: 1 });
     onode.xattrs.set(b"_", &[1; 250]);
     onode.xattrs.set(b"snapset", &[2; 31]);
     assert_eq!(onode.encode().len(), 18 + 16 + (4 + 251) + (4 + 38));
@@ -217,7 +213,7 @@ fn the_onode_of_a_block_of_an_image_is_small() {
 #[test]
 fn runs_reach_the_bounds_and_not_past_them() {
     let mut onode = Onode::default();
-    onode.set_run(BLOCKS_MAX - 1, 1, LADDR_END - 1);
+    onode.map.set(Run { block: BLOCKS_MAX - 1, blocks: 1, laddr: LADDR_END - 1 });
     let good = onode.encode();
     assert_eq!(Onode::decode(&good).unwrap(), onode);
     let runs_at = HEAD_BYTES;
@@ -239,8 +235,8 @@ fn runs_reach_the_bounds_and_not_past_them() {
 #[test]
 fn runs_that_overlap_and_xattrs_in_disorder_are_refused() {
     let mut onode = Onode::default();
-    onode.set_run(0, 2, 100);
-    onode.set_run(4, 2, 200);
+    onode.map.set(Run { block: 0, blocks: 2, laddr: 100 });
+    onode.map.set(Run { block: 4, blocks: 2, laddr: 200 });
     onode.xattrs.set(b"a", b"");
     onode.xattrs.set(b"b", b"");
     let good = onode.encode();

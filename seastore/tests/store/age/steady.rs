@@ -3,8 +3,7 @@
 //! Every read is compared with what was written. The long form prints the table of docs/design/0003-seastore.md#costs.
 
 use super::*;
-use std::time::Duration;
-use types::{HObject, Instant, PoolId};
+use types::{HObject, PoolId};
 
 /// The blocks of an object of an image.
 const BLOCKS: u64 = 1024;
@@ -50,7 +49,6 @@ struct Image {
     /// 256 different blocks, five times over.
     source: Bytes,
     objects: Vec<ObjectName>,
-    now: Instant,
 }
 
 impl Image {
@@ -70,7 +68,6 @@ impl Image {
             contents: vec![0; order.len()],
             source: bench.source.repeat(5).into(),
             objects: (0..objects).map(object).collect(),
-            now: Instant::default(),
             bench,
         };
         match case.load {
@@ -156,23 +153,6 @@ impl Image {
         )
     }
 
-    /// Runs the store for as long as it asks to be woken.
-    fn rest(&mut self) {
-        for _ in 0..1000 {
-            self.bench.store.end_of_turn(&mut self.bench.waiting);
-            while !self.bench.waiting.is_empty() {
-                self.bench.perform();
-                self.bench.store.end_of_turn(&mut self.bench.waiting);
-            }
-            if self.bench.store.wake_at() == Instant::NEVER {
-                return;
-            }
-            self.now = self.now + Duration::from_millis(100);
-            self.bench.store.on_time(self.now);
-        }
-        panic!("the store does not come to rest");
-    }
-
     /// Overwrites `times` as many objects as there are. Returns the bytes written per byte.
     fn overwrite_objects(&mut self, times: f64) -> f64 {
         let (before, objects) = (self.bench.store.counters(), self.objects.len() as u64);
@@ -191,7 +171,7 @@ fn measure(case: Case) -> Counts {
     image.overwrite(case.times.0, case.load);
     let (written, read, small_read) = image.overwrite(case.times.1, case.load);
     image.bench.restart();
-    image.rest();
+    image.bench.rest();
     let starts = (0..image.blocks()).step_by(BLOCKS as usize);
     let large_read = starts.map(|start| image.read(start, BLOCKS).0).max().unwrap();
     let rested = image.bench.store.counters().device_bytes as f64 / (image.blocks() * 4096) as f64;
@@ -266,7 +246,7 @@ fn uniform_writes_to_a_roomy_store_are_only_logged_until_it_rests() {
     let mut image = Image::new(Case { percent: 50, ..SHORT });
     image.overwrite(1.0, Load::Uniform);
     assert_eq!(image.bench.store.counters().in_place_bytes, 0);
-    image.rest();
+    image.bench.rest();
     assert!(
         (0..image.blocks()).step_by(BLOCKS as usize).all(|start| image.read(start, BLOCKS).0 <= 20)
     );
@@ -281,7 +261,7 @@ fn a_full_and_scattered_store_becomes_contiguous_under_load() {
 fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
     let mut image = Image::new(Case { percent: 97, load: Load::Scattered, ..SHORT });
     image.bench.restart();
-    image.rest();
+    image.bench.rest();
     assert!(
         (0..image.blocks()).step_by(BLOCKS as usize).all(|start| image.read(start, BLOCKS).0 <= 20)
     );
@@ -295,10 +275,10 @@ fn a_few_writes_after_a_snapshot_do_not_make_a_resting_store_copy_the_image() {
         let to = HObject { snap: types::SnapId(1), ..HObject::clone(&o) }.into();
         image.bench.submit(TxnOp::Clone { o, to }).unwrap();
     }
-    image.rest();
+    image.bench.rest();
     let before = image.bench.store.counters();
     image.overwrite(0.02, Load::Uniform);
-    image.rest();
+    image.bench.rest();
     let after = image.bench.store.counters();
     let written = after.device_bytes - before.device_bytes;
     assert!(written <= 3 * (after.user_bytes - before.user_bytes), "{before:?}, {after:?}");

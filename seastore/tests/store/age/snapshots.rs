@@ -1,0 +1,265 @@
+//! What small writes cost in a store that is 80% full, with a snapshot after every 3% of the data.
+//!
+//! The transactions are an OSD's, without its PG logs. The long form prints the table of
+//! docs/design/0003-seastore.md#under-snapshots.
+
+use super::*;
+use std::collections::VecDeque;
+use types::{HObject, PoolId, SnapId};
+
+/// The blocks of an object of an image.
+const BLOCKS: u64 = 1024;
+const DISCARD_BLOCKS: u64 = 256;
+
+#[derive(Debug, Clone, Copy)]
+struct Case {
+    mib: u64,
+    segment_mib: u32,
+    kept: usize,
+    /// 90% of the writes go to 10% of the image.
+    is_skewed: bool,
+    /// Discards keep a fifth of the image empty.
+    is_thin: bool,
+    /// Otherwise the cache holds a twentieth of the metadata.
+    is_cached: bool,
+}
+
+/// Device blocks for each block that was written.
+#[derive(Debug, Clone, Copy)]
+struct Counts {
+    written: f64,
+    read: f64,
+}
+
+struct Snapshot {
+    id: u64,
+    /// The objects that have a clone for it.
+    cloned: Vec<u64>,
+}
+
+struct Image {
+    case: Case,
+    bench: Bench,
+    heads: Vec<ObjectName>,
+    /// For each object, the writes and discards since the last snapshot.
+    changes: Vec<usize>,
+    is_allocated: Vec<bool>,
+    allocated: u64,
+    /// The blocks that the image holds in the long run.
+    blocks: u64,
+    snapshots: VecDeque<Snapshot>,
+}
+
+impl Image {
+    fn new(case: Case) -> Self {
+        let bench = Bench::with_segments(case.mib << 20, 1 << 30, Some(case.segment_mib << 20));
+        // A block that is overwritten twice between two snapshots is kept once.
+        let each = if case.is_skewed { 0.0267 } else { 0.0296 };
+        let space = 0.8 * (bench.store.usage().capacity / 4096) as f64;
+        let blocks = (space / (1.0 + each * case.kept as f64)) as u64;
+        let objects = blocks * if case.is_thin { 5 } else { 4 } / 4 / BLOCKS;
+        let head = |n| HObject::head(PoolId(1), "", "", &format!("rbd_data.{n:016x}")).into();
+        let mut image = Self {
+            case,
+            bench,
+            heads: (0..objects).map(head).collect(),
+            changes: vec![0; objects as usize],
+            is_allocated: vec![false; (objects * BLOCKS) as usize],
+            allocated: 0,
+            blocks,
+            snapshots: VecDeque::new(),
+        };
+        for part in (0..objects * 4).filter(|part| !case.is_thin || part % 5 > 0) {
+            image.write(part * 256, 256);
+            image.bench.turn();
+        }
+        image
+    }
+
+    fn clone_of(&self, object: u64, id: u64) -> ObjectName {
+        HObject { snap: SnapId(id), ..HObject::clone(&self.heads[object as usize]) }.into()
+    }
+
+    /// The info of an object and its list of clones, which grows by a range with each change.
+    fn xattrs(&self, object: u64) -> TxnOp {
+        let len = 120 + 12 * self.snapshots.len() + 4 * self.changes[object as usize];
+        let (o, value) = (self.heads[object as usize].clone(), self.bench.source.slice(..len));
+        TxnOp::SetXattr { o, name: "_".into(), value }
+    }
+
+    /// Writes `data` to some blocks, or discards them.
+    fn change(&mut self, first: u64, blocks: u64, data: Option<Bytes>) {
+        for is_allocated in &mut self.is_allocated[first as usize..][..blocks as usize] {
+            self.allocated -= u64::from(std::mem::replace(is_allocated, data.is_some()));
+            self.allocated += u64::from(data.is_some());
+        }
+        let (object, offset) = (first / BLOCKS, first % BLOCKS * 4096);
+        let (o, mut ops) = (self.heads[object as usize].clone(), Vec::new());
+        if let (0, Some(newest)) = (self.changes[object as usize], self.snapshots.back_mut()) {
+            newest.cloned.push(object);
+            let id = newest.id;
+            ops.push(TxnOp::Clone { o: o.clone(), to: self.clone_of(object, id) });
+        }
+        self.changes[object as usize] += 1;
+        ops.push(match data {
+            Some(data) => TxnOp::Write { o, offset, data },
+            None => TxnOp::Zero { o, offset, len: blocks * 4096 },
+        });
+        ops.push(self.xattrs(object));
+        self.bench.submit_all(ops, true).unwrap();
+    }
+
+    fn write(&mut self, first: u64, blocks: u64) {
+        self.change(first, blocks, Some(self.bench.source.slice(..blocks as usize * BLOCK)));
+    }
+
+    fn random_block(&mut self) -> u64 {
+        let (all, rng) = (self.is_allocated.len() as u64, &mut self.bench.rng);
+        match self.case.is_skewed {
+            true if rng.chance(10) => all / 10 + rng.below(all - all / 10),
+            true => rng.below(all / 10),
+            false => rng.below(all),
+        }
+    }
+
+    fn take_snapshot(&mut self) {
+        let id = self.snapshots.back().map_or(1, |newest| newest.id + 1);
+        self.snapshots.push_back(Snapshot { id, cloned: Vec::new() });
+        self.changes.fill(0);
+    }
+
+    fn trim_oldest(&mut self) {
+        let Snapshot { id, cloned } = self.snapshots.pop_front().unwrap();
+        for objects in cloned.chunks(16) {
+            for &object in objects {
+                let ops = vec![TxnOp::Remove { o: self.clone_of(object, id) }, self.xattrs(object)];
+                self.bench.submit_all(ops, true).unwrap();
+            }
+            self.drain();
+        }
+    }
+
+    /// Ends turns until all transactions are durable, as clients of a fixed queue depth do.
+    fn drain(&mut self) {
+        self.bench.turn();
+        while !self.bench.store.is_idle() {
+            self.bench.turn();
+        }
+    }
+
+    /// Takes a snapshot, removes the oldest one, writes 3% of the data, and rests.
+    fn period(&mut self) {
+        self.take_snapshot();
+        if self.snapshots.len() > self.case.kept {
+            self.trim_oldest();
+        }
+        if !self.case.is_cached {
+            let metadata = self.bench.store.statfs().metadata;
+            self.bench.store.set_cache_bytes(metadata as usize / 20);
+        }
+        for _ in 0..self.blocks * 3 / 100 / DEPTH {
+            for _ in 0..DEPTH {
+                let block = self.random_block();
+                self.write(block, 1);
+            }
+            if self.allocated > self.blocks {
+                let first = self.random_block() / DISCARD_BLOCKS * DISCARD_BLOCKS;
+                self.change(first, DISCARD_BLOCKS, None);
+            }
+            self.drain();
+        }
+        self.bench.rest();
+    }
+
+    fn measure(&mut self, periods: u32) -> Counts {
+        let (before, read) = (self.bench.store.counters(), self.bench.reads.1);
+        (0..periods).for_each(|_| self.period());
+        let (after, usage) = (self.bench.store.counters(), self.bench.store.usage());
+        let share = |bytes: u64| bytes as f64 / (after.user_bytes - before.user_bytes) as f64;
+        let written = share(after.device_bytes - before.device_bytes);
+        let counts = Counts { written, read: share(self.bench.reads.1 - read) };
+        println!(
+            "up to snapshot {}: {}% full, {} KiB of metadata, {counts:.2?}; in place {:.2}, appended {:.2}, checkpoints {:.2}",
+            self.snapshots.back().unwrap().id,
+            100 * usage.used / usage.capacity,
+            self.bench.store.statfs().metadata >> 10,
+            share(after.in_place_bytes - before.in_place_bytes),
+            share(after.cleaner_bytes - before.cleaner_bytes),
+            share(after.checkpoint_bytes - before.checkpoint_bytes),
+        );
+        counts
+    }
+
+    /// The pages that a read of a whole object needs in a store that has none in memory.
+    fn pages_of_an_object(&mut self) -> u64 {
+        self.bench.config.cache_bytes = 0;
+        self.bench.restart();
+        self.bench.run();
+        let (bench, objects) = (&mut self.bench, self.heads.len() as u64);
+        let reads = bench.store.counters().page_reads;
+        for o in &self.heads {
+            bench.store.read(o, 0, BLOCKS * 4096, 1, &mut bench.waiting).unwrap();
+            bench.run();
+        }
+        let pages = (bench.store.counters().page_reads - reads) / objects;
+        bench.store.set_cache_bytes(1 << 30);
+        pages
+    }
+}
+
+const SHORT: Case =
+    Case { mib: 128, segment_mib: 1, kept: 2, is_skewed: false, is_thin: false, is_cached: true };
+
+#[test]
+fn the_cost_of_writes_does_not_grow_with_the_snapshots_that_there_have_been() {
+    let mut image = Image::new(SHORT);
+    image.measure(10);
+    let [early, _, late] = [10, 10, 10].map(|periods| image.measure(periods));
+    assert!(late.written <= 3.0 && late.written <= 1.2 * early.written && late.read <= 1.2);
+    assert!(image.pages_of_an_object() <= 10);
+    image.bench.assert_consistent();
+}
+
+#[test]
+fn the_scattered_objects_of_an_earlier_format_improve_as_they_are_rewritten() {
+    let mut image = Image::new(Case { mib: 96, ..SHORT });
+    image.bench.config.superblock.has_versions = false;
+    image.bench.restart();
+    image.measure(15);
+    image.bench.config.superblock.has_versions = true;
+    let scattered = image.pages_of_an_object();
+    for _ in 0..image.snapshots.len() {
+        image.trim_oldest();
+    }
+    let all = image.is_allocated.len() as u64;
+    (0..all).for_each(|n| image.write(n * 7919 % all, 1));
+    let improved = image.pages_of_an_object();
+    assert!(2 * improved < scattered, "{improved} pages, {scattered} before");
+    image.bench.assert_consistent();
+}
+
+/// `SEASTORE_ONLY` selects the cases whose description contains it.
+#[test]
+#[ignore = "prints a table of docs/design/0003-seastore.md#costs; the step store-long runs it"]
+fn long_snapshots() {
+    let (mib, segment_mib) = (setting("SEASTORE_AGE", 1024), setting("SEASTORE_SEGMENT", 1));
+    let only: String = setting("SEASTORE_ONLY", String::new());
+    let mut misses = Vec::new();
+    for bits in 0..16 {
+        let [is_skewed, keeps_many, is_thin, is_uncached] = [1, 2, 4, 8].map(|bit| bits & bit != 0);
+        let kept = if keeps_many { 24 } else { 2 };
+        let case = Case { mib, segment_mib, kept, is_skewed, is_thin, is_cached: !is_uncached };
+        if format!("{case:?}").contains(&only) {
+            println!("{case:?}");
+            let mut image = Image::new(case);
+            // The store is as full as it stays once the first snapshot has been removed.
+            let first = (kept as u32).max(15);
+            let between = setting("SEASTORE_TIMES", 200) - first - 20;
+            let [.., late] = [first, 10, between, 10].map(|periods| image.measure(periods));
+            println!("{} pages for each object", image.pages_of_an_object());
+            image.bench.assert_consistent();
+            misses.extend((late.written > if is_uncached { 7.0 } else { 4.0 }).then_some(case));
+        }
+    }
+    assert!(misses.is_empty(), "{misses:#?}");
+}
