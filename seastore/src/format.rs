@@ -15,7 +15,7 @@ pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
-use features::{EXTENDED, GROWN, RESHARDED, SHARED, VERSIONED, ZONED};
+use features::{ALIGNED, EXTENDED, GROWN, RESHARDED, SHARED, VERSIONED, ZONED};
 use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
@@ -35,6 +35,8 @@ pub const VALUE_BYTES_MAX: usize = 512 << 10;
 const SUPERBLOCK_BYTES: usize = 128;
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
+/// The segments of a new store begin at multiples of this, which is the largest unit in which QLC drives map their flash.
+const ALIGNMENT: u64 = 64 << 10;
 /// A region has at least this many segments, so that the reserves leave most of it for data.
 const SEGMENTS_MIN: u64 = 24;
 /// Segments are as large as possible with this many in a region: a dozen are always open, free, or
@@ -67,7 +69,7 @@ const ACTIVE_ZONES_MIN: u32 = 6;
 /// |     92 |    4 | segment size, bytes, a power of two; the       |
 /// |        |      | capacity of a zone                             |
 /// |     96 |    8 | region size, bytes; region i starts at         |
-/// |        |      | block size (two zones) + i * region size       |
+/// |        |      | that of the first + i * region size            |
 /// |    104 |    8 | zone size, bytes, a power of two; 0: not zoned |
 /// |        |      | from version 15: added segments of each group  |
 /// |    112 |    4 | zones that may be active, 0 for any number     |
@@ -97,6 +99,8 @@ pub struct Superblock {
     pub is_extended: bool,
     /// Logical addresses may have versions, which releases up to 0.4.0 lack. [`Superblock::upgraded`] sets this.
     pub has_versions: bool,
+    /// Its segments begin at multiples of 64 KiB. Only `mkfs` sets this, and not on a zoned device.
+    pub is_aligned: bool,
 }
 
 /// What a new store is made of.
@@ -309,6 +313,7 @@ impl Superblock {
             return ZONED | extended;
         }
         extended
+            | bit(self.is_aligned, ALIGNED)
             | bit(self.shares_segments(), SHARED)
             | bit(self.resharded.is_some(), RESHARDED)
             | bit(self.added_segments > 0, GROWN | EXTENDED)
@@ -357,7 +362,11 @@ impl Superblock {
 
     /// Returns the device offset of the first added segment.
     fn added_offset(&self) -> u64 {
-        self.region_offset(self.regions())
+        self.region_offset(self.regions()).next_multiple_of(self.alignment())
+    }
+
+    fn alignment(&self) -> u64 {
+        if self.is_aligned { ALIGNMENT } else { BLOCK }
     }
 
     /// Returns the size of the added segments of all groups.
@@ -482,12 +491,13 @@ impl Superblock {
             }),
             is_extended,
             has_versions: features & VERSIONED != 0,
+            is_aligned: features & ALIGNED != 0,
         };
         let segments_sane = match &sb.zones {
             None => {
                 (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&(sb.segment_bytes as u64))
                     && sb.segment_bytes.is_power_of_two()
-                    && sb.region_bytes.is_multiple_of(BLOCK)
+                    && sb.region_bytes.is_multiple_of(sb.alignment())
             }
             Some(zones) => {
                 are_usable(zones)
@@ -515,12 +525,18 @@ impl Superblock {
 
     /// Start of a shard's region, bytes from the start of the device.
     pub fn region_offset(&self, shard: u16) -> u64 {
-        let first = self.zones.map_or(BLOCK, |zones| SUPERBLOCK_ZONES * zones.bytes);
+        let first = match self.zones {
+            Some(zones) => SUPERBLOCK_ZONES * zones.bytes,
+            // Two anchors precede the segments.
+            None if self.is_aligned => ALIGNMENT - 2 * BLOCK,
+            None => BLOCK,
+        };
         first + shard as u64 * self.region_bytes
     }
     /// Bytes of the device that are in no region.
     fn around_regions(&self) -> u64 {
-        self.zones.map_or(2 * BLOCK, |zones| SUPERBLOCK_ZONES.saturating_mul(zones.bytes))
+        self.zones
+            .map_or(self.alignment() + BLOCK, |zones| SUPERBLOCK_ZONES.saturating_mul(zones.bytes))
     }
 
     /// Segments of one region, which has two anchor blocks at either end, or two zones of anchors.
@@ -597,8 +613,17 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         resharded: None,
         is_extended: false,
         has_versions: false,
+        is_aligned: false,
     };
-    Ok(superblock.upgraded())
+    Ok(aligned(superblock).unwrap_or(superblock).upgraded())
+}
+
+/// The same new store with aligned segments, unless it is zoned or too few would be left.
+fn aligned(plain: Superblock) -> Option<Superblock> {
+    let each = (plain.device_bytes - ALIGNMENT - BLOCK) / u64::from(plain.shards);
+    let region_bytes = each.min(plain.region_bytes) / ALIGNMENT * ALIGNMENT;
+    let aligned = Superblock { region_bytes, is_aligned: true, ..plain };
+    (plain.zones.is_none() && aligned.segment_count() >= SEGMENTS_MIN).then_some(aligned)
 }
 
 /// Bytes of a segment and of a region.

@@ -9,6 +9,7 @@ use runtime::signatures::{self, Signature};
 use seastore::{MkfsParams, ProbeError};
 use std::path::{Path, PathBuf};
 use types::node::BLOCK_SIZE;
+use types::node::aligned_buf;
 use types::zone::ZoneOp;
 use types::{Fsid, OsdId};
 
@@ -36,6 +37,9 @@ pub struct MkfsArgs {
     #[arg(long)]
     pub force: bool,
 }
+
+/// This much is zeroed at either end of a device.
+const EDGE_BYTES: usize = 1 << 20;
 
 /// Prints nothing on success. Refuses to overwrite anything without `force`.
 pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
@@ -66,6 +70,14 @@ pub fn mkfs(args: &MkfsArgs) -> anyhow::Result<()> {
     if let Some(zones) = device.zones() {
         let whole = device.size() / zones.bytes * zones.bytes;
         device.zone_op(0, whole, ZoneOp::Reset).with_context(failed)?;
+    } else {
+        // The store never writes the blocks around its regions, where RAID and LUKS have signatures.
+        let mut zeros = aligned_buf(EDGE_BYTES);
+        zeros.resize(EDGE_BYTES, 0);
+        let [first, last] = seastore::superblock_offsets(device.size());
+        for offset in [first, last - EDGE_BYTES as u64] {
+            device.write(offset, &zeros, false).with_context(failed)?;
+        }
     }
     for (offset, block) in plan {
         device.write(offset, &block, false).with_context(failed)?;
@@ -166,5 +178,21 @@ impl Blank {
         seastore::format::superblock_for(&params).with_context(|| path.display().to_string())?;
         let cores = crate::Host::current().default_cores(path).min(params.shards);
         Ok(Self { bytes: device.size(), cores })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_old_signature_stays_beside_the_regions() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), vec![1; 32 << 20]).unwrap();
+        let (device, fsid) = (file.path().to_owned(), types::Fsid([1; 16]));
+        mkfs(&MkfsArgs { device, id: 1, fsid, osd_uuid: None, shards: Some(1), force: true })
+            .unwrap();
+        let bytes = std::fs::read(file.path()).unwrap();
+        assert_eq!([4 << 10, 16 << 10, 32 << 10, bytes.len() - 8192].map(|at| bytes[at]), [0; 4]);
     }
 }

@@ -25,7 +25,9 @@ pub(super) const EXTENDED: u32 = 1 << 3;
 pub(super) const GROWN: u32 = 1 << 4;
 /// Logical addresses may have versions.
 pub(super) const VERSIONED: u32 = 1 << 5;
-const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED;
+/// Segments begin at multiples of 64 KiB.
+pub(super) const ALIGNED: u32 = 1 << 6;
+const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED;
 
 /// The versions that need no mask, with their features. A new feature gets a bit, and no row.
 const VERSIONS: [(u32, u32); 10] = [

@@ -85,3 +85,36 @@ impl Layout {
         if segment < count { (segment + regions * self.region_segments) % count } else { segment }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{Growth, MkfsParams, superblock_for};
+    use types::{Fsid, OsdId};
+
+    #[test]
+    fn all_segments_of_a_new_store_begin_at_multiples_of_64_kib_also_after_its_growth() {
+        for (device_bytes, shards) in [(100_000_000, 1), (999_999_488, 8), (15_360_950_534_144, 16)]
+        {
+            let (id, osd) = (Fsid([1; 16]), OsdId(0));
+            let params = MkfsParams {
+                cluster: id,
+                osd,
+                osd_uuid: id,
+                store_uuid: id,
+                device_bytes,
+                shards,
+                zones: None,
+            };
+            let new = superblock_for(&params).unwrap();
+            let sb = Growth::new(new, device_bytes + device_bytes / 10).unwrap().superblock();
+            assert!(sb.added_segments > 0 && Superblock::decode(&sb.encode()) == Ok(sb));
+            let layout = Layout::new(&sb, shards - 1);
+            for segment in 0..layout.group_segments() {
+                let start = layout.device_offset(segment * layout.segment_places);
+                assert_eq!(start % (64 << 10), 0);
+                assert!(start + u64::from(sb.segment_bytes) <= sb.offsets()[1]);
+            }
+        }
+    }
+}

@@ -342,6 +342,25 @@ pub fn format(device_bytes: u64, shards: u16) -> (Disk, Superblock) {
     (disk, sb)
 }
 
+/// As [`format`], in format 7.
+pub fn format_oldest(device_bytes: u64, shards: u16) -> (Disk, Superblock) {
+    let (new, mut disk) = (format(device_bytes, shards).1, Disk::default());
+    let old = Superblock {
+        group_shards: 1,
+        is_extended: false,
+        has_versions: false,
+        is_aligned: false,
+        ..new
+    };
+    for (offset, buf) in mkfs_plan(&params(device_bytes, shards)).unwrap() {
+        match old.offsets().contains(&offset) {
+            true => disk.write(offset, &old.encode()),
+            false => disk.write(offset - new.region_offset(0) + old.region_offset(0), &buf),
+        }
+    }
+    (disk, old)
+}
+
 /// Zones of 2 MiB that hold a number of blocks that is no power of two.
 pub const ZONES: ZoneTraits =
     ZoneTraits { bytes: 2 << 20, capacity: (1 << 20) + 300 * 1024, active_max: ACTIVE_MAX };

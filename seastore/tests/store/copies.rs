@@ -27,7 +27,7 @@ fn made(zoned: bool) -> (World, Model) {
 /// The newest checkpoint's root and chunks of the page table: both blocks of each.
 fn twice(disk: &Disk, config: &StoreConfig) -> Vec<(CheckpointPart, [u64; 2])> {
     // Behind superblock and anchors.
-    let first = config.superblock.zones.map_or(3, |zones| 4 * zones.bytes / BLOCK as u64);
+    let first = config.superblock.zones.map_or(16, |zones| 4 * zones.bytes / BLOCK as u64);
     let anchors = disk.blocks.values().filter(|b| b[..4] == *b"KSa2");
     let anchor = anchors.max_by_key(|b| u32_at(b, 32)).expect("an anchor");
     assert_eq!(u32_at(anchor, 68), 1, "the root has one block");

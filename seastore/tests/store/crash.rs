@@ -476,10 +476,10 @@ fn what_is_acknowledged_survives_every_crash_and_nothing_is_there_in_part_odd_se
 fn a_torn_record_at_a_segments_end_does_not_hide_what_the_next_run_wrote() {
     let mut world = World::new(32 << 20, 256 << 10);
     let segment = world.config.superblock.segment_bytes as u64;
-    // Bytes that are left behind the write under way; a superblock and two anchors come first.
+    // Bytes that are left behind the write under way; the first segment begins at 64 KiB.
     let left = |world: &World| match &world.waiting[..] {
         [StoreEffect::Write { offset, buf, .. }] => {
-            segment - 1 - (offset + buf.len() as u64 - 3 * 4096 - 1) % segment
+            segment - 1 - (offset + buf.len() as u64 - (64 << 10) - 1) % segment
         }
         other => panic!("{other:?}"),
     };

@@ -58,8 +58,7 @@ fn a_full_store_grows_twice_and_any_shard_fills_it() {
 #[test]
 fn a_store_of_format_7_grows() {
     let mut source = Source::new(MIB);
-    let (disk, new) = format(52 * MIB, 2);
-    let old = Superblock { group_shards: 1, is_extended: false, has_versions: false, ..new };
+    let (disk, old) = crate::common::format_oldest(52 * MIB, 2);
     let mut device = Device::mount(disk, old, Rng(1));
     let count = fill(&mut device, 1, OBJECT_BYTES, &mut source);
     let mut device = grown(&mut device, 90 * MIB);

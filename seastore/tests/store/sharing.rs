@@ -295,9 +295,9 @@ fn shifting_load_against_the_model() {
 /// With fixed regions the store writes what it always did. Only the superblock then changes.
 #[test]
 fn a_store_with_fixed_regions_is_upgraded() {
-    let (disk, new) = format(64 * MIB, 2);
-    let old = Superblock { group_shards: 1, is_extended: false, has_versions: false, ..new };
-    assert_eq!((old.version(), new.version(), old.upgraded()), (7, 17, new));
+    let (disk, old) = crate::common::format_oldest(64 * MIB, 2);
+    let new = old.upgraded();
+    assert_eq!((old.version(), new.version(), new.group_shards), (7, 17, 2));
     assert_eq!(Superblock::decode(&old.encode()), Ok(old));
     let mut device = Device::mount(disk, old, Rng(1));
     let mut source = Source::new(MIB);

@@ -3,7 +3,7 @@
 
 use crate::common::{
     BLOCK, Disk, Model, ModelObject, Rng, collection_pair, collections_object, format,
-    format_zoned, name,
+    format_oldest, format_zoned, name,
 };
 use bytes::Bytes;
 use seastore::*;
@@ -53,12 +53,7 @@ impl World {
     }
     /// As `new`, in the format of release 0.2.0.
     pub fn of_older_format(device_bytes: u64, cache_bytes: usize) -> Self {
-        let (mut disk, new) = format(device_bytes, 1);
-        let superblock = Superblock { is_extended: false, has_versions: false, ..new };
-        superblock
-            .offsets()
-            .into_iter()
-            .for_each(|offset| disk.write(offset, &superblock.encode()));
+        let (disk, superblock) = format_oldest(device_bytes, 1);
         Self::formatted(disk, StoreConfig { cache_bytes, ..StoreConfig::new(superblock, 0, 1) })
     }
     /// As `new`, on a device that discards.

@@ -1,4 +1,4 @@
-"""A store of format 7 is upgraded, and a pool of one PG then fills the device, on an OSD with two cores."""
+"""A store with fixed regions is upgraded, and a pool of one PG then fills the device, on an OSD with two cores."""
 
 import json
 import os
@@ -15,6 +15,8 @@ cluster = Cluster("shared", "--port", PORT, "--web-port", PORT + 90)
 DIR = cluster.directory
 DEVICE = DIR / "osd.0" / "block"
 BLOCK, OBJECT = 4096, 1 << 20
+# Bits of the features in docs/formats.md.
+ALIGNED, UPGRADED = 1 << 6, 1 << 1 | 1 << 3 | 1 << 5
 
 
 def kermes(*args):
@@ -33,17 +35,17 @@ def crc32c(data):
 
 
 def superblocks():
-    """The offset and the format version of both copies."""
+    """The offset and the features of both copies."""
     with DEVICE.open("rb") as device:
         offsets = (0, DEVICE.stat().st_size - BLOCK)
-        return {at: int.from_bytes(os.pread(device.fileno(), 4, at + 20), "little") for at in offsets}
+        return {at: int.from_bytes(os.pread(device.fileno(), 4, at + 76), "little") for at in offsets}
 
 
 def downgrade(offset):
-    """A store in which no segment has moved differs from format 7 only in its superblocks."""
+    """A store in which no segment has moved differs from one with fixed regions only in its superblocks."""
     with DEVICE.open("r+b") as device:
         block = bytearray(os.pread(device.fileno(), 128, offset))
-        block[20:24], block[90:92] = (7).to_bytes(4, "little"), bytes(2)
+        block[76:80], block[90:92] = ALIGNED.to_bytes(4, "little"), bytes(2)
         block[16:20] = crc32c(block[20:]).to_bytes(4, "little")
         os.pwrite(device.fileno(), block, offset)
 
@@ -58,7 +60,7 @@ try:
     for offset in superblocks():
         downgrade(offset)
     cluster.up()
-    assert set(superblocks().values()) == {13}, superblocks()
+    assert set(superblocks().values()) == {ALIGNED | UPGRADED}, superblocks()
     with rados.Rados(conffile=str(DIR / "ceph.conf")) as client, client.open_ioctx("p") as pool:
         while not (capacity := client.get_cluster_stats()["kb"] << 10):
             time.sleep(0.1)
