@@ -168,6 +168,8 @@ pub(super) struct Chain {
     unreadable: Option<u64>,
     /// The places that the search reads one by one, because one of them is unreadable.
     suspect: Range<u32>,
+    /// The place behind the last record that the search has found beyond the chain's end.
+    successor: Option<u32>,
     report: MountReport,
 }
 
@@ -187,6 +189,7 @@ impl Chain {
             damage: None,
             unreadable: None,
             suspect: 0..0,
+            successor: None,
             report: MountReport::default(),
         }
     }
@@ -505,6 +508,14 @@ impl Chain {
                     self.suspect = start..start + blocks;
                     continue;
                 }
+                // A record here could have confirmed the missing one.
+                Err(StoreError::ReadFailed { device_offset, .. })
+                    if self.successor == Some(start) && core.config.salvage =>
+                {
+                    self.unreadable.get_or_insert(device_offset);
+                    Bytes::new()
+                }
+                Err(error) if self.successor == Some(start) => return Err(error),
                 // The block is behind the journal's end, unless a readable record proves otherwise.
                 Err(_) => Bytes::new(),
             };
@@ -512,7 +523,10 @@ impl Chain {
             for (place, bytes) in (start..).zip(bytes.chunks_exact(BLOCK_SIZE)) {
                 let header = RecordHeader::decode(bytes, &core.journal.location(place));
                 let Some(h) = header.filter(|h| h.flags & COLD == 0) else { continue };
-                saw_later |= h.sequence >= head.sequence;
+                if h.sequence >= head.sequence {
+                    saw_later = true;
+                    self.successor = place.checked_add(h.total_blocks() as u32);
+                }
                 if h.sequence > head.sequence && h.durable >= head.sequence {
                     return self.on_damage(core, why).map(Next::Now);
                 }

@@ -252,3 +252,21 @@ fn an_unreadable_block_in_free_space() {
     damaged.blocks.remove(&headers[0]);
     assert!(matches!(mount(&damaged, end, false), Err(StoreError::JournalCorrupt { .. })));
 }
+
+#[test]
+fn a_corrupt_record_is_no_cut_if_its_successor_is_unreadable() {
+    let mut world = World::new(32 << 20, 1 << 20);
+    (0..2).for_each(|object| write(&mut world, object, 0, BLOCK));
+    let headers = world.disk.blocks.iter().filter(|(_, b)| b[..4] == *b"KSr2");
+    let headers: Vec<u64> = headers.map(|(block, _)| block * BLOCK as u64).collect();
+    let [.., corrupt, unreadable] = headers[..] else { panic!("{headers:?}") };
+    let mut block = world.disk.read(corrupt, BLOCK).to_vec();
+    block[100] ^= 1;
+    world.disk.write(corrupt, &block);
+    let mut after = World::opened(world.disk, world.config);
+    after.fault = Some(Box::new(move |_, effect| {
+        matches!(effect, StoreEffect::Read { offset, len, .. }
+            if (*offset..*offset + *len as u64).contains(&unreadable))
+    }));
+    assert!(matches!(after.mount(), Err(StoreError::ReadFailed { .. })));
+}
