@@ -15,9 +15,6 @@ use std::collections::BTreeSet;
 const EXTRA_RUNS: usize = 4;
 /// A shorter run in a journal segment is a leftover of small writes.
 const STRAY_BLOCKS: usize = 16;
-/// Gathering moves at most this many shared blocks for each run that it saves. A write without a home makes two runs,
-/// and would otherwise have its whole piece copied, again after each snapshot.
-const SHARED_BLOCKS_PER_RUN: usize = 4;
 
 /// The moves of the next batch.
 #[derive(Default)]
@@ -112,8 +109,9 @@ impl Plan {
     fn is_worth_gathering(&self, piece: &[Block], segments: &Segments) -> bool {
         let runs = self.run_count(piece, segments);
         if !self.is_under_load {
-            let shared = piece.iter().filter(|block| block.is_shared).count();
-            return runs > 1 && (self.is_for_reads || shared <= SHARED_BLOCKS_PER_RUN * (runs - 1));
+            // Under snapshots a piece would be copied again for each few writes to its holes.
+            let is_shared = piece.iter().any(|block| block.is_shared);
+            return runs > 1 && (self.is_for_reads || !is_shared);
         }
         let is_dense = piece.windows(2).all(|pair| pair[0].laddr + 1 == pair[1].laddr);
         runs > EXTENTS_MAX && is_dense && piece.len() == GROUP as usize

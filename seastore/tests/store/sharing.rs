@@ -1,7 +1,7 @@
 //! Segments change their owner: any shard can fill the device, and no crash or fault gives a segment two
 //! owners or none.
 
-use crate::common::{BLOCK, Rng, format, long_run, params, seed_range};
+use crate::common::{BLOCK, Rng, format_oldest, long_run, params, seed_range};
 use crate::crash::{FATES, Fate};
 use crate::device::Device;
 use crate::world::World;
@@ -295,7 +295,7 @@ fn shifting_load_against_the_model() {
 /// With fixed regions the store writes what it always did. Only the superblock then changes.
 #[test]
 fn a_store_with_fixed_regions_is_upgraded() {
-    let (disk, old) = crate::common::format_oldest(64 * MIB, 2);
+    let (disk, old) = format_oldest(64 * MIB, 2);
     let new = old.upgraded();
     assert_eq!((old.version(), new.version(), new.group_shards), (7, 17, 2));
     assert_eq!(Superblock::decode(&old.encode()), Ok(old));

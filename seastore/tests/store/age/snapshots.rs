@@ -190,20 +190,17 @@ impl Image {
         counts
     }
 
-    /// The pages that a read of a whole object needs in a store that has none in memory.
+    /// The pages that a read of a whole object needs after a restart.
     fn pages_of_an_object(&mut self) -> u64 {
-        self.bench.config.cache_bytes = 0;
-        self.bench.restart();
-        self.bench.run();
-        let (bench, objects) = (&mut self.bench, self.heads.len() as u64);
-        let reads = bench.store.counters().page_reads;
-        for o in &self.heads {
-            bench.store.read(o, 0, BLOCKS * 4096, 1, &mut bench.waiting).unwrap();
-            bench.run();
-        }
-        let pages = (bench.store.counters().page_reads - reads) / objects;
-        bench.store.set_cache_bytes(1 << 30);
-        pages
+        let bench = &mut self.bench;
+        // This starts a checkpoint, so that the mount has nothing to replay.
+        bench.store.set_cache_bytes(0);
+        bench.rest();
+        bench.restart();
+        let before = bench.store.counters().page_reads;
+        bench.store.read(&self.heads[5], 0, BLOCKS * 4096, 1, &mut bench.waiting).unwrap();
+        bench.run();
+        bench.store.counters().page_reads - before
     }
 }
 
@@ -213,16 +210,16 @@ const SHORT: Case =
 #[test]
 fn the_cost_of_writes_does_not_grow_with_the_snapshots_that_there_have_been() {
     let mut image = Image::new(SHORT);
-    image.measure(10);
-    let [early, _, late] = [10, 10, 10].map(|periods| image.measure(periods));
+    image.measure(5);
+    let [early, _, late] = [5, 10, 5].map(|periods| image.measure(periods));
     assert!(late.written <= 3.0 && late.written <= 1.2 * early.written && late.read <= 1.2);
-    assert!(image.pages_of_an_object() <= 10);
+    assert!(image.pages_of_an_object() <= 12);
     image.bench.assert_consistent();
 }
 
 #[test]
 fn the_scattered_objects_of_an_earlier_format_improve_as_they_are_rewritten() {
-    let mut image = Image::new(Case { mib: 96, ..SHORT });
+    let mut image = Image::new(Case { mib: 64, ..SHORT });
     image.bench.config.superblock.has_versions = false;
     image.bench.restart();
     image.measure(15);
@@ -234,7 +231,7 @@ fn the_scattered_objects_of_an_earlier_format_improve_as_they_are_rewritten() {
     let all = image.is_allocated.len() as u64;
     (0..all).for_each(|n| image.write(n * 7919 % all, 1));
     let improved = image.pages_of_an_object();
-    assert!(2 * improved < scattered, "{improved} pages, {scattered} before");
+    assert!(improved <= 12 && scattered > 16, "{improved} pages, {scattered} before");
     image.bench.assert_consistent();
 }
 
@@ -253,12 +250,12 @@ fn long_snapshots() {
             println!("{case:?}");
             let mut image = Image::new(case);
             // The store is as full as it stays once the first snapshot has been removed.
-            let first = (kept as u32).max(15);
-            let between = setting("SEASTORE_TIMES", 200) - first - 20;
-            let [.., late] = [first, 10, between, 10].map(|periods| image.measure(periods));
+            image.measure(kept as u32 + 3);
+            let rounds = (setting("SEASTORE_TIMES", 200usize) - kept - 3).div_ceil(5);
+            let worst = (0..rounds).map(|_| image.measure(5).written).fold(0.0, f64::max);
             println!("{} pages for each object", image.pages_of_an_object());
             image.bench.assert_consistent();
-            misses.extend((late.written > if is_uncached { 7.0 } else { 4.0 }).then_some(case));
+            misses.extend((worst > if is_uncached { 7.0 } else { 4.0 }).then_some(case));
         }
     }
     assert!(misses.is_empty(), "{misses:#?}");

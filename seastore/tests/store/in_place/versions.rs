@@ -112,10 +112,10 @@ fn a_large_write_is_not_drawn_to_the_homes_that_a_snapshot_keeps() {
     let mut rig = Rig::with_object(6);
     rig.scatter(30);
     rig.take_snapshot(SNAPSHOT);
-    rig.write(HEAD, 0, 192);
-    rig.submit(TxnOp::Truncate { o: name(HEAD), size: 192 * BLOCK as u64 });
+    rig.write(HEAD, 0, 128);
+    rig.submit(TxnOp::Truncate { o: name(HEAD), size: 128 * BLOCK as u64 });
     rig.rest();
-    assert!(rig.requests_of_read() <= 2);
+    assert_eq!(rig.rewritten_blocks(), 0);
     rig.verify();
 }
 
