@@ -4,9 +4,12 @@
 //! must not grow much with the number of snapshots. So the older clones stay encoded, in a few bytes each, and a long list
 //! of common ranges moves to the next newer clone, which is made at the moment when that list stops changing.
 
+mod ranges;
+
 use crate::varint::{put_varint, varint};
 /// Ranges of bytes.
 pub use maps::snaps::SnapSet as Ranges;
+use ranges::PackedRanges;
 use types::enc::{self, DecodeError, versioned};
 use types::{Decode, Encode, Reader};
 
@@ -17,7 +20,7 @@ pub const CLONES_XATTR: &[u8] = b"clones";
 pub const OVERLAP_XATTR: &[u8] = b"overlap";
 
 /// An overlap of up to this many ranges stays in the head. It is what one write leaves of an object.
-const INLINE_RANGES_MAX: usize = 2;
+const INLINE_RANGES_MAX: u64 = 2;
 
 const FORMAT_PLAIN: u8 = 1;
 const FORMAT_PACKED: u8 = 2;
@@ -36,7 +39,7 @@ pub struct Clone {
 /// What a clone has in common with the next newer clone, or the head.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Overlap {
-    Here(Ranges),
+    Here(PackedRanges),
     /// The ranges are in the [`OVERLAP_XATTR`] of the next newer clone. They leave this many bytes of the clone uncovered.
     InNewer {
         unshared_bytes: u64,
@@ -75,7 +78,7 @@ impl Clone {
     /// The bytes that the next newer clone, or the head, does not have too. Holes are included.
     fn unshared_bytes(&self) -> u64 {
         match &self.overlap {
-            Overlap::Here(ranges) => self.size.saturating_sub(ranges.id_count()),
+            Overlap::Here(ranges) => self.size.saturating_sub(ranges.bytes()),
             Overlap::InNewer { unshared_bytes } => *unshared_bytes,
         }
     }
@@ -87,7 +90,7 @@ impl Clone {
         of_newer: impl FnOnce() -> Result<Option<StoredOverlap>, E>,
     ) -> Result<Ranges, E> {
         if let Overlap::Here(ranges) = &self.overlap {
-            return Ok(ranges.clone());
+            return Ok(ranges.unpack());
         }
         Ok(of_newer()?.map(|stored| stored.0).unwrap_or_default())
     }
@@ -95,11 +98,11 @@ impl Clone {
     /// Gives up a long overlap, and returns it as the value for the next newer clone's [`OVERLAP_XATTR`].
     pub fn hand_over_overlap(&mut self) -> Option<Vec<u8>> {
         let Overlap::Here(ranges) = &self.overlap else { return None };
-        if ranges.range_count() <= INLINE_RANGES_MAX {
+        if ranges.count() <= INLINE_RANGES_MAX {
             return None;
         }
         let mut value = Vec::new();
-        put_ranges(ranges, &mut value);
+        ranges.encode(&mut value);
         self.overlap = Overlap::InNewer { unshared_bytes: self.unshared_bytes() };
         Some(value)
     }
@@ -110,7 +113,7 @@ impl Clone {
         }
         self.snaps.iter().for_each(|snap| put_varint(self.id.wrapping_sub(*snap), out));
         match &self.overlap {
-            Overlap::Here(ranges) => put_ranges(ranges, out),
+            Overlap::Here(ranges) => ranges.encode(out),
             Overlap::InNewer { unshared_bytes } => {
                 out.push(0);
                 put_varint(*unshared_bytes, out);
@@ -122,7 +125,7 @@ impl Clone {
         let (id, size) = (varint(r)?, varint(r)?);
         let snaps = (0..varint(r)?).map(|_| Ok(id.wrapping_sub(varint(r)?)));
         let snaps = snaps.collect::<enc::Result<_>>()?;
-        let overlap = match get_ranges(r)? {
+        let overlap = match PackedRanges::decode(r)? {
             Some(ranges) => Overlap::Here(ranges),
             None => Overlap::InNewer { unshared_bytes: varint(r)? },
         };
@@ -133,49 +136,23 @@ impl Clone {
     fn skip(r: &mut Reader<'_>) -> enc::Result<()> {
         let (_id, _size) = (varint(r)?, varint(r)?);
         (0..varint(r)?).try_for_each(|_| varint(r).map(drop))?;
-        if !visit_ranges(r, |_, _| ())? {
-            varint(r)?;
+        match varint(r)?.checked_sub(1) {
+            Some(count) => ranges::skip(r, count).map(drop),
+            None => varint(r).map(drop),
         }
-        Ok(())
     }
 }
 
-/// Appends the number of ranges plus one, and for each its distance from the one before and its length.
-fn put_ranges(ranges: &Ranges, out: &mut Vec<u8>) {
-    put_varint(ranges.range_count() as u64 + 1, out);
-    let mut end = 0;
-    for (offset, len) in ranges.ranges() {
-        put_varint(offset - end, out);
-        put_varint(len, out);
-        end = offset + len;
+impl Overlap {
+    pub fn here(ranges: &Ranges) -> Self {
+        Self::Here(ranges.into())
     }
-}
-
-/// Returns `None` for the count 0, which stands for ranges that are elsewhere.
-fn get_ranges(r: &mut Reader<'_>) -> enc::Result<Option<Ranges>> {
-    let mut ranges = Ranges::default();
-    let is_here = visit_ranges(r, |offset, len| ranges.insert(offset, len))?;
-    Ok(is_here.then_some(ranges))
-}
-
-/// Visits the offset and length of each range. Returns false if the ranges are elsewhere.
-fn visit_ranges(r: &mut Reader<'_>, mut visit: impl FnMut(u64, u64)) -> enc::Result<bool> {
-    let Some(count) = varint(r)?.checked_sub(1) else { return Ok(false) };
-    let mut end = 0u64;
-    for _ in 0..count {
-        let (distance, len) = (varint(r)?, varint(r)?);
-        let invalid = DecodeError::Invalid { what: "length of a common range", value: len };
-        end =
-            end.checked_add(distance).and_then(|offset| offset.checked_add(len)).ok_or(invalid)?;
-        visit(end - len, len);
-    }
-    Ok(true)
 }
 
 impl Decode for StoredOverlap {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        get_ranges(r)?
-            .map(Self)
+        PackedRanges::decode(r)?
+            .map(|ranges| Self(ranges.unpack()))
             .ok_or(DecodeError::Invalid { what: "count of an overlap", value: 0 })
     }
 }
@@ -242,9 +219,9 @@ impl Clones {
         let Some(Clone { overlap: Overlap::Here(ranges), .. }) = &mut self.newest else {
             return false;
         };
-        let before = ranges.id_count();
+        let before = ranges.bytes();
         ranges.subtract(changed);
-        ranges.id_count() != before
+        ranges.bytes() != before
     }
 }
 
@@ -268,7 +245,7 @@ impl Encode for Clones {
                 (*id, *size).encode(out);
                 snaps.encode(out);
                 match overlap {
-                    Overlap::Here(ranges) => ranges.encode(out),
+                    Overlap::Here(ranges) => ranges.unpack().encode(out),
                     Overlap::InNewer { .. } => Ranges::default().encode(out),
                 }
             }
@@ -284,7 +261,7 @@ impl Decode for Clones {
         if !is_packed {
             for _ in 0..r.count("clones", 24)? {
                 let (id, size, snaps) = (r.u64()?, r.u64()?, r.get()?);
-                list.push(Clone { id, size, snaps, overlap: Overlap::Here(r.get()?) });
+                list.push(Clone { id, size, snaps, overlap: Overlap::here(&r.get()?) });
             }
         } else if !r.is_empty() {
             list.older_unshared_bytes = varint(&mut r)?;

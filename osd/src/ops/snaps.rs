@@ -159,7 +159,7 @@ pub(super) fn keep_snapshots(
     let mut made = None;
     if let Some(before) = cx.before.as_ref().filter(|_| !newer.is_empty()) {
         let (id, size) = (context.seq, before.size);
-        let overlap = Overlap::Here(whole(size));
+        let overlap = Overlap::here(&whole(size));
         let older_overlap = clones.add(Clone { id, size, snaps: newer, overlap });
         // The clone exists already if an interval ended between its log entry and that of the head.
         let usage = UsageChange {
@@ -345,7 +345,7 @@ fn join_survivors(
             Some(older) if clone.snaps.is_empty() => {
                 let mut common = overlap_of(object, older, Some(clone))?;
                 common.intersect(&overlap_of(object, clone, list.get(at + 1))?);
-                (older.overlap, is_joined) = (Overlap::Here(common), true);
+                (older.overlap, is_joined) = (Overlap::here(&common), true);
             }
             Some(older) if std::mem::take(&mut is_joined) && is_packed => {
                 if let Some(info) = object.clone_info(SnapId(clone.id))?
