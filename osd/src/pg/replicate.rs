@@ -8,7 +8,7 @@ use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::bound::Bound;
-use types::{EVersion, HObject, OsdId, ReqId};
+use types::{EVersion, HObject, OsdId, ReqId, SnapId};
 
 /// The most writes that a replica keeps because it cannot apply them yet.
 pub const PARKED_MAX: Bound = Bound { name: "osd.parked_writes", value: 4096, least: 1 };
@@ -244,6 +244,10 @@ impl Pg {
             changes.push(Change::Remove);
         } else if changes.is_empty() && entry.kind != EntryKind::Failed {
             self.local.lack(&object, fx);
+        } else if creates_head(&entry, &object) && !self.is_replica() {
+            // The write must not build on the kept copy of an earlier object of that name. The scan for
+            // surplus objects may have missed that, because a listing can overtake a write that is resent.
+            changes.insert(0, Change::Remove);
         }
         self.apply(entry, object, changes, complete, fx);
         true
@@ -350,4 +354,11 @@ impl Pg {
     pub fn writes_in_flight(&self) -> usize {
         self.writes.len()
     }
+}
+
+/// Whether a write has found no object. A new clone replaces any old one by itself.
+fn creates_head(entry: &Entry, object: &HObject) -> bool {
+    entry.kind == EntryKind::Modify
+        && entry.prior == EVersion::default()
+        && object.snap == SnapId::HEAD
 }

@@ -56,7 +56,7 @@ impl World {
         self.hears(Body::Look { number: 1, look });
     }
 
-    fn hears(&mut self, body: Body) -> Vec<(OsdId, Body)> {
+    pub(super) fn hears(&mut self, body: Body) -> Vec<(OsdId, Body)> {
         let (mut out, epoch) = (Vec::new(), self.view.map.epoch);
         self.shard.on_peer(NOW, &self.view, PRIMARY, PeerMessage { pg: PG, epoch, body }, &mut out);
         self.take(out);

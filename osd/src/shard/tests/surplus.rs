@@ -59,3 +59,28 @@ fn the_log_decides_about_an_object_whose_info_cannot_be_decoded() {
         [Ok(true), Ok(false)]
     );
 }
+
+/// The primary's own listing has passed the name, so it sends the whole write and will not push the object.
+#[test]
+fn an_object_that_is_created_again_does_not_build_on_its_surplus_copy() {
+    for is_overtaken in [false, true] {
+        let mut w = World::with_acting(&[1, 0]);
+        w.told(activate(&[entry(3, 1)]));
+        w.set_stored(&named("x"), b"old", "?".into());
+        let map = Rc::make_mut(&mut w.view.map);
+        (map.epoch, map.info[0].up_from) = (Epoch(4), Epoch(4));
+        w.map();
+        w.hears(Body::Prepare { wipe: true, objects: Vec::new(), keep: true });
+        let (keep, executed) = (EVersion::default(), Default::default());
+        w.hears(Body::Follow { keep, reset: true, entries: Vec::new(), executed });
+        let has_old = |w: &World| w.shard.store().xattr(&named("x"), b"old").unwrap().is_some();
+        assert!(w.shard.shared.pgs[&PG].is_removing_surplus() && has_old(&w));
+        if is_overtaken {
+            let after = crate::pg::meta_object(PG);
+            w.hears(Body::Listed { after, objects: vec![named("x")], done: true });
+            w.hears(Body::Whole { complete: 0 });
+        }
+        w.hears(rep_op(&entry(4, 1)));
+        assert!(w.shard.store().exists(&named("x")).unwrap() && !has_old(&w));
+    }
+}
