@@ -203,6 +203,8 @@ pub(crate) fn heal(
     // A PG that moved at the very end would still have its stray.
     report.borrow_mut().orders.push_back(serde_json::json!({ "prefix": "balancer off" }));
     cluster.world.run_for(QUIET);
+    // A trim that a store has refused is repeated only after more than that time.
+    cluster.run_until(2 * QUIET, |cluster| !monitors::have_snapshots_to_trim(cluster));
     // A scrub may have begun meanwhile.
     while !clean(report) && cluster.world.now() < patience {
         report.borrow_mut().end_frequent_scrubs();

@@ -78,3 +78,9 @@ pub fn newest(cluster: &Cluster) -> impl Iterator<Item = (&str, Epoch)> {
         (cluster.world.hosts[mon.host.0 as usize].name.as_str(), epoch.unwrap_or_default())
     })
 }
+
+pub fn have_snapshots_to_trim(cluster: &Cluster) -> bool {
+    let mut running =
+        cluster.mons.iter().filter_map(|mon| cluster.world.node::<mon::Monitor>(mon.host));
+    running.any(|mon| !mon.services().osd.map().removed_snaps_queue.is_empty())
+}
