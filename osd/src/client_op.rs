@@ -133,6 +133,8 @@ pub struct ClientOp {
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
     pub damage: Damage,
+    /// The result of a write that is refused, and only has that logged.
+    pub failure: Option<i32>,
     /// The request trims its object.
     pub trims: Option<Box<Trim>>,
     /// In an erasure-coded pool, the object's layout as of the request's last execution.
@@ -154,15 +156,13 @@ pub enum Damage {
     Repaired(Option<u64>),
     /// A scrub has found copies of it that are wrong, perhaps this one.
     Wrong,
-    /// A write cannot read what it needs, and only has its failure logged.
-    Fatal,
 }
 
 impl Damage {
     pub fn repaired(self) -> Self {
         match self {
             Self::Found(seen) => Self::Repaired(seen),
-            Self::Wrong | Self::Fatal => self,
+            Self::Wrong => self,
             _ => Self::Repaired(None),
         }
     }
@@ -240,6 +240,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            failure: None,
             trims: None,
             layout: None,
             staging_failed: false,
@@ -289,6 +290,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            failure: None,
             trims: None,
             layout: None,
             staging_failed: false,
@@ -382,6 +384,10 @@ impl ClientOp {
             .ops
             .iter()
             .all(|o| o.code == OpCode::DELETE || op_is_unwatch(o) || !op_writes(o))
+    }
+    /// Records the result of a client's write that is not to run. Returns whether that has yet to be logged.
+    pub fn note_failure(&mut self, result: i32) -> bool {
+        self.is_write() && self.origin.conn != INTERNAL && self.failure.replace(result).is_none()
     }
     /// The client will read the same data again soon.
     pub fn will_need(&self) -> bool {

@@ -435,6 +435,7 @@ impl World {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Default::default(),
+            failure: None,
             trims: None,
             layout: None,
             staging_failed: false,

@@ -49,7 +49,7 @@ impl Admission {
             None if !mutation.object_remains() && removed == 0 => return Some(op),
             None | Some(SubmitError::Full) => {}
             Some(_) => {
-                cx.reply(op, E2BIG);
+                cx.refuse_write(op, E2BIG);
                 return None;
             }
         }
@@ -68,6 +68,9 @@ impl Admission {
         writes: &Writes,
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
+        if op.failure.is_some() {
+            return Some(op);
+        }
         let bytes = op.input_bytes();
         let claim = claim_of(&op, bytes, false, false);
         self.admit_claim(cx, writes, op, claim, bytes)
@@ -88,7 +91,7 @@ impl Admission {
                 let pool = cx.view.map.pool(op.pg.pool);
                 let has_quota = pool.is_some_and(|pool| pool.has_flag(pool_flags::FULL_QUOTA));
                 let result = if has_quota && claim == Claim::Ordinary { EDQUOT } else { ENOSPC };
-                cx.reply(op, result);
+                cx.refuse_write(op, result);
             }
             Some(_) => self.full_waits.add(op, claim, bytes),
         }

@@ -128,15 +128,17 @@ impl Requests {
             let Some(admitted) = fence::check(cx, unseen) else { return };
             op = admitted;
             // Delayed transactions are not in the store yet, so an operation would not see them.
-            if !op.only_frees() && !cx.store.accepting() || !cx.store.is_current() {
+            if op.failure.is_none() && !op.only_frees() && !cx.store.accepting()
+                || !cx.store.is_current()
+            {
                 if let Some(op) = self.admission.admit_unexecuted(cx, &self.writes, op) {
                     cx.hold(&op);
                     self.store_busy.push_back(op);
                 }
                 return;
             }
-            if op.damage == Damage::Fatal {
-                return self.write(cx, backend, op, Execution::failed(errno::EIO));
+            if let Some(result) = op.failure {
+                return self.write(cx, backend, op, Execution::failed(result));
             }
             if op.trims.is_some() {
                 return cx.pass_on(op, Next::Trim);
@@ -183,7 +185,7 @@ impl Requests {
         if let Disposition::Write(mutation) = &execution.disposition {
             match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
                 Ok(None) => {}
-                Ok(Some(result)) => return cx.reply(op, result),
+                Ok(Some(result)) => return cx.refuse_write(op, result),
                 Err(miss) => return self.await_metadata(cx, op, &miss),
             }
         }

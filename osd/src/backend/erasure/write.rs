@@ -150,7 +150,7 @@ pub fn prepare(
             return Some((op, execution));
         }
         Err(Refusal::Layout(miss)) => await_layout(cx, op, miss),
-        Err(Refusal::TooFragmented) => cx.reply(op, errno::EFBIG),
+        Err(Refusal::TooFragmented) => cx.refuse_write(op, errno::EFBIG),
     }
     None
 }

@@ -1,6 +1,6 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
-use crate::client_op::{ClientOp, Damage, INTERNAL, tail_reply};
+use crate::client_op::{ClientOp, Damage, tail_reply};
 use crate::context::{
     Action, Next, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
     Status, add_meta_ops,
@@ -62,12 +62,21 @@ impl PgContext<'_> {
         self.run_waiting(hash);
     }
 
-    /// Ends a request that holds its object, and cannot read it, with EIO.
+    /// Refuses a write for a reason that may pass.
     ///
     /// A client's write gets a log entry. Otherwise it could be resent after a lost reply, and run behind later writes.
+    pub fn refuse_write(&mut self, mut op: Box<ClientOp>, result: i32) {
+        if !op.note_failure(result) {
+            return self.reply(op, result);
+        }
+        self.hold(&op);
+        self.pass_on(op, Next::RunHeld);
+    }
+
+    /// Ends a request that holds its object, and cannot read it, with EIO. A write is logged as a refused one is.
     pub fn fail_unreadable(&mut self, mut op: Box<ClientOp>) {
-        if op.is_write() && op.origin.conn != INTERNAL && op.damage != Damage::Fatal {
-            op.damage = Damage::Fatal;
+        if op.note_failure(types::errno::EIO) {
+            op.damage = Damage::default();
             return self.pass_on(op, Next::RunHeld);
         }
         let hash = op.hash;

@@ -260,10 +260,21 @@ fn a_write_that_the_primary_cannot_store_is_undone_and_not_repeated_at_once() {
     w.settle();
     assert_eq!(w.results(), [(1, ENOSPC), (3, 0)]);
     assert_eq!(w.replies[1].1.outcomes[0].output.to_bytes(), "a");
-    w.at(11, Shard::on_tick);
-    w.send(1, "x", append("b"));
+    w.send(4, "x", append("b"));
     w.settle();
-    assert_eq!((w.results().pop(), w.failure), (Some((1, 0)), None));
+    assert_eq!((w.results().pop(), w.failure), (Some((4, 0)), None));
+}
+
+#[test]
+fn a_write_that_was_refused_for_space_does_not_run_behind_a_later_one_when_it_is_resent() {
+    let mut w = World::with_replica(FULL);
+    w.flags |= flag::FULL_TRY;
+    for _ in 0..2 {
+        w.send(101, "x", Op::write_full("longer".into()));
+        w.send(102, "x", Op::write_full("b".into()));
+        w.replica_reports(AMPLE);
+    }
+    assert_eq!(w.results(), [(101, ENOSPC), (102, 0)].repeat(2));
 }
 
 #[test]
