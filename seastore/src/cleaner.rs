@@ -483,6 +483,19 @@ mod tests {
     }
 
     #[test]
+    fn all_versions_of_a_block_are_moved_in_one_visit() {
+        let (mut rig, mut cleaner) = (Rig::new(), Cleaner::default());
+        let clone = TxnOp::Clone { o: crate::testing::name(1), to: crate::testing::name(3) };
+        rig.commit(vec![write(1, 0, 4, 1), clone, write(1, 2, 1, 5), write(2, 0, 300, 2)]);
+        rig.checkpoint();
+        cleaner.victims.push(Victim::begin(&mut rig.core, 0));
+        while rig.core.counters.segments_cleaned == 0 {
+            step(&mut cleaner, &mut rig);
+        }
+        assert_eq!(rig.core.segments.get(0).live(), 0);
+    }
+
+    #[test]
     fn the_blocks_of_a_victim_are_not_looked_up_again_for_each_page() {
         let mut rig = Rig::new();
         for block in (0..3600).step_by(200) {

@@ -90,3 +90,38 @@ pub(super) fn has_addresses(map: BlockMapRef<'_>, block: u32) -> bool {
     let chunk = block / CHUNK * CHUNK;
     map.overlaps(chunk, chunk + CHUNK).next().is_some()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::meta::address::base_of;
+    use crate::meta::touch::Toucher;
+    use crate::testing::{Rig, name, write};
+    use crate::txn::TxnOp;
+
+    fn clone(to: u32) -> TxnOp {
+        TxnOp::Clone { o: name(1), to: name(to) }
+    }
+
+    #[test]
+    fn a_full_group_fits_in_one_block_and_its_successor_gets_a_whole_window() {
+        let mut rig = Rig::new();
+        for (to, blocks) in (2..).zip([64, 64, 64, 64, 64, 16]) {
+            rig.commit(vec![write(1, 0, blocks, 1), clone(to), clone(100 + to)]);
+        }
+        let leaf = rig.core.meta.touch_group(0).unwrap().unwrap();
+        assert_eq!((base_of(rig.locate(1, 0).0), rig.core.meta.pager.blocks_of(leaf)), (0, 1));
+        rig.commit(vec![write(1, 0, 1, 1)]);
+        assert_eq!((rig.locate(1, 0).0, rig.core.meta.next_laddr), (with_version(1024, 1), 2048));
+    }
+
+    #[test]
+    fn a_write_to_a_discarded_block_touches_the_group_of_its_window() {
+        let mut rig = Rig::new();
+        let discard = TxnOp::Zero { o: name(1), offset: 0, len: 4096 };
+        rig.commit(vec![write(1, 0, 2, 1), clone(2), discard]);
+        let mut toucher = Toucher::new(&rig.core.meta, &|_| true);
+        toucher.op(&write(1, 0, 1, 1));
+        assert_eq!(toucher.leaf_blocks_max, 2, "that group, and the last one");
+    }
+}

@@ -133,6 +133,16 @@ fn repeated_reads_gather_a_head_for_good_while_its_snapshot_stays() {
 }
 
 #[test]
+fn writes_to_the_holes_of_a_snapshot_do_not_have_its_blocks_gathered() {
+    let mut rig = Rig::new(World::new(1 << 30, 8 << 20), 9);
+    (0..8).for_each(|part| rig.write(HEAD, 32 * part, 30));
+    rig.take_snapshot(SNAPSHOT);
+    (0..8).for_each(|part| rig.write(HEAD, 32 * part + 30, 1));
+    rig.rest();
+    assert_eq!(rig.world.store.counters().cleaner_bytes, 0);
+}
+
+#[test]
 fn salvage_reads_a_version_that_went_home_after_the_damaged_record() {
     let mut rig = Rig::with_object(8);
     let marker = mark(&mut rig);
