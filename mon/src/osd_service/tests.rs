@@ -459,3 +459,14 @@ fn flags_of_a_bucket_or_class_cover_its_osds_until_the_bucket_is_removed() {
     w.commit(at(3));
     assert!(w.osd.map().crush_node_flags.is_empty());
 }
+
+#[test]
+fn brief_elections_do_not_keep_an_osd_without_beacons_up() {
+    let mut world = World::up(1);
+    for second in 2..40 {
+        world.osd.on_elected(at(second).mono);
+        world.osd.on_tick(at(second));
+        world.commit(at(second));
+    }
+    assert!(!world.osd.map().is_up(OsdId(0)));
+}
