@@ -119,6 +119,19 @@ fn an_osd_from_the_abandoned_history_gets_no_map_until_it_is_declared_lost() {
 }
 
 #[test]
+fn only_so_many_requests_of_an_osd_wait_for_the_monitor_to_catch_up() {
+    let (mut w, old, newest) = stale(true);
+    let osd = subscribe(&mut w, 0, newest.epoch);
+    let asked = Vec::from_iter((0..70).map(|_| w.ask(osd, r#"{"prefix":"fsid"}"#)));
+    answer(&mut w, osd, &newest);
+    subscribe(&mut w, 1, old);
+    w.after(Duration::from_secs(2));
+    let answered = asked.iter().filter(|id| w.position_of_answer(osd, **id).is_some());
+    assert_eq!(answered.count(), 63);
+    assert!(w.peers[osd].map.as_ref().is_some_and(|map| map.pool_id("missed").is_some()));
+}
+
+#[test]
 fn an_osd_that_is_ahead_and_silent_cannot_be_given_up() {
     let (mut w, old, newest) = stale(true);
     let admin = w.add_client();
