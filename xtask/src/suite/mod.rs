@@ -25,6 +25,7 @@ use steps::{STEPS, Step, Suite};
 
 /// The end of a failed step's log that is printed.
 const LOG_LINES_SHOWN: usize = 80;
+const LOG_LINES_REPEATED: usize = 12;
 /// The interval at which the steps in progress are named while none ends.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -184,7 +185,12 @@ pub fn test(args: &TestArgs) -> anyhow::Result<()> {
     ensure!(!interrupted.load(Ordering::Relaxed), "the tests were interrupted");
     reports.sort_by_key(|report| STEPS.iter().position(|step| step.name == report.step.name));
     println!();
-    reports.iter().for_each(|report| println!("{report}"));
+    let (failures, others): (Vec<_>, Vec<_>) =
+        reports.iter().partition(|report| matches!(report.outcome, Outcome::Failed(_)));
+    others.iter().for_each(|report| println!("{report}"));
+    // Failures come last, because a reader may have only the end of the output.
+    failures.iter().for_each(|report| print_log(report.step, LOG_LINES_REPEATED));
+    failures.iter().for_each(|report| println!("{report}"));
     let count = |is: fn(&Outcome) -> bool| reports.iter().filter(|r| is(&r.outcome)).count();
     let passed = count(|outcome| matches!(outcome, Outcome::Passed(_)));
     let skipped = count(|outcome| matches!(outcome, Outcome::Skipped(_)));
@@ -249,7 +255,7 @@ fn run_all(
             };
             if matches!(report.outcome, Outcome::Failed(_)) && !interrupted.load(Ordering::Relaxed)
             {
-                print_log(report.step);
+                print_log(report.step, LOG_LINES_SHOWN);
             }
             println!("{report}");
             // A pass is not the commit's if the tree has changed during the run.
@@ -331,12 +337,12 @@ fn run_one(step: &Step, args: &TestArgs, scratch: &Scratch, stop: &Stop<'_>) -> 
     run().unwrap_or_else(|e: anyhow::Error| Outcome::Failed(format!("{e:#}")))
 }
 
-fn print_log(step: &Step) {
+fn print_log(step: &Step, count: usize) {
     let path = job::log_path(step);
     let text = String::from_utf8_lossy(&std::fs::read(&path).unwrap_or_default()).into_owned();
     let lines: Vec<&str> = text.lines().collect();
     println!("---- the end of {}", path.display());
-    println!("{}\n----", lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n"));
+    println!("{}\n----", lines[lines.len().saturating_sub(count)..].join("\n"));
 }
 
 #[cfg(test)]
