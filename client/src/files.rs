@@ -188,9 +188,9 @@ mod tests {
 
     const KEY: &str = "AQBSv+FjAAAAABAAEiM0RVZneImaq7zN3u8BAQ==";
 
-    /// A folder that is gone with the test.
-    struct Folder(tempfile::TempDir);
-    impl Folder {
+    /// A directory that is gone with the test.
+    struct Directory(tempfile::TempDir);
+    impl Directory {
         fn new(name: &str) -> Self {
             Self(tempfile::TempDir::with_prefix(name).unwrap())
         }
@@ -203,14 +203,14 @@ mod tests {
 
     #[test]
     fn a_key_is_found_wherever_ceph_has_it() {
-        let folder = Folder::new("keys");
-        let dir = folder.0.path().display().to_string();
-        folder.file("bad", b"[client.admin]\nkey = x\n");
-        folder.file(
+        let directory = Directory::new("keys");
+        let dir = directory.0.path().display().to_string();
+        directory.file("bad", b"[client.admin]\nkey = x\n");
+        directory.file(
             "good",
             format!("[osd.1]\nkey = x\n[client.admin]\nkey = {KEY} # x\n").as_bytes(),
         );
-        folder.file("bare", format!("{KEY}\r\n").as_bytes());
+        directory.file("bare", format!("{KEY}\r\n").as_bytes());
         let admin = entity(AuthName::new(EntityKind::Client, "admin"));
         let find = |text: &str| {
             let conf = Conf::parse(&text.replace("DIR", &dir)).unwrap();
@@ -235,8 +235,8 @@ mod tests {
 
     #[test]
     fn the_configuration_has_the_clusters_name() {
-        let folder = Folder::new("conf");
-        let path = folder.file("backup.conf", b"\xef\xbb\xbf[global]\r\nlog file = $cluster");
+        let directory = Directory::new("conf");
+        let path = directory.file("backup.conf", b"\xef\xbb\xbf[global]\r\nlog file = $cluster");
         let admin = Entity::client("admin");
         let log = |path: &Path, cluster: Option<&str>, environment: &Environment| {
             let conf = Places::new(Some(path), cluster, environment).read(environment)?;
@@ -249,6 +249,6 @@ mod tests {
         assert_eq!(log(&path, Some("y"), &environment).unwrap(), "y");
         environment.options.insert("log_file".into(), "other".into());
         assert_eq!(log(&path, None, &environment).unwrap(), "other");
-        assert!(log(&folder.0.path().join("none"), None, &environment).is_err());
+        assert!(log(&directory.0.path().join("none"), None, &environment).is_err());
     }
 }
