@@ -296,7 +296,7 @@ impl Context<'_> {
 }
 
 /// What is wrong with the message as a whole, whatever the object; checked before any op runs.
-fn check_request(request: &OpRequest, limits: &Limits) -> Result<(), i32> {
+pub fn check_request(request: &OpRequest, limits: &Limits) -> Result<(), i32> {
     // Ceph defines this flag, and has never implemented it.
     if request.flags & PARALLELEXEC != 0 {
         return Err(errno::EINVAL);

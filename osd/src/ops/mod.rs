@@ -42,6 +42,7 @@ use bytes::Bytes;
 pub use call::find_method;
 pub use classes::Caller;
 use copy::with_prefix as stored_name;
+pub use engine::check_request;
 pub use info::ObjectInfo;
 /// Ops as messages carry them; [`op::OpRequest`] is one op understood, [`OpRequest`] all of a message.
 pub use messenger::messages::op;

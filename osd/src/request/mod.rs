@@ -191,6 +191,10 @@ impl Requests {
         }
         op.fetched.clear();
         match execution.disposition {
+            // A request that is wrong in itself fails again, and its name may not fit in the log.
+            Disposition::Refused if ops::check_request(&op.request, &limits).is_ok() => {
+                cx.refuse_write(op, execution.result)
+            }
             Disposition::Refused => cx.reply(op, execution.result),
             Disposition::Read => self.read(cx, backend, op, execution),
             Disposition::LogOnly | Disposition::Write(_) => self.write(cx, backend, op, execution),

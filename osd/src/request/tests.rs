@@ -225,7 +225,7 @@ fn requests_that_were_queued_behind_a_copy_stay_behind_it() {
     let request = w.fetches[0].0;
     w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(-2)));
     w.settle();
-    assert_eq!(w.results(), [(2, 0), (3, 0), (5, -2), (4, 0), (6, 0), (7, 0)]);
+    assert_eq!(w.results(), [(2, 0), (3, 0), (4, 0), (5, -2), (6, 0), (7, 0)]);
 }
 
 #[test]

@@ -54,6 +54,9 @@ impl Reply {
 
     fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, mut op: Box<ClientOp>) {
         let Self { result, versions, outcomes, events } = self;
+        if op.failure.is_some() && result < 0 {
+            return cx.reply(op, result);
+        }
         fence::renew_token(cx, &mut op);
         watchers.apply(cx, &op, versions.user, events);
         let outcome = |(result, output)| Outcome { result, output: Data::from(output) };

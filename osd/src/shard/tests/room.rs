@@ -292,3 +292,18 @@ fn maps_that_arrive_during_a_reload_reach_the_pgs() {
     assert_eq!((pg.since(), pg.log().head().version), (Epoch(4), 2));
     assert!(pg.is_active());
 }
+
+#[test]
+fn a_copy_whose_source_was_missing_does_not_run_when_it_is_resent() {
+    let mut w = World::new();
+    w.copy(1, "source", "x");
+    w.settle();
+    w.answer_fetch();
+    w.send(2, "x", Op::write_full("later".into()));
+    w.send(3, "source", Op::write_full("old".into()));
+    w.settle();
+    w.copy(1, "source", "x");
+    w.settle();
+    assert!(w.fetches.is_empty());
+    assert_eq!(w.results().pop(), Some((1, types::errno::ENOENT)));
+}
