@@ -284,7 +284,7 @@ impl Meta {
     /// The version of the address `base` that is at `place`.
     pub fn block_at(&self, base: u64, place: u32) -> Result<Option<BlockRef>, TreeError> {
         let Some(group) = self.group_ref(base / GROUP)? else { return Ok(None) };
-        Ok(group.find(Slot::of(base).index, place).map(|(_, block)| block))
+        Ok(group.at(Slot::of(base).index, place).next().map(|(_, block)| block))
     }
 
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
@@ -583,22 +583,26 @@ impl Meta {
     /// A block that has left its old place meanwhile stays where it is, and the new place may become its home.
     fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
         self.steps += moves.len() as u64;
-        let mut outdated = Vec::new();
+        let (mut outdated, mut found) = (Vec::new(), Vec::new());
         for (to, moved) in (to..).zip(moves) {
             let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
             let Some(group) = self.group_ref(number).expect(RESIDENT) else { continue };
-            let Some((slot, block)) = group.find(index, moved.from) else {
+            // Only a salvaging mount, which leaves changes out, can have several versions at one place.
+            found.extend(group.at(index, moved.from));
+            if found.is_empty() {
                 let may_keep = self.keeps_homes && group.has_block(index);
                 outdated.extend(may_keep.then_some((number, index, to)));
                 continue;
-            };
-            segments.kill(moved.from);
-            segments.birth(to);
+            }
             let leaves_home = group.homes().home(index) == Some(moved.from);
             // Older versions would keep the homes of gathered blocks, and draw those back.
             let ends_extent = leaves_home
                 && (!group.versions().is_empty() || group.changes_homes(1 << index, false));
-            self.update_block(slot.laddr_in(number), to, block.crc);
+            for (slot, block) in found.drain(..) {
+                self.update_block(slot.laddr_in(number), to, block.crc);
+                segments.kill(moved.from);
+                segments.birth(to);
+            }
             if ends_extent {
                 let mut group = self.group(number);
                 group.forget_homes(1 << index);
@@ -612,14 +616,26 @@ impl Meta {
         }
     }
 
-    /// Gives the first block of `run` in `o` the checksum `crc`, if it is at that place and no other object shares it.
-    pub fn replace_checksum(&mut self, o: &ObjectName, run: &WrittenRun, crc: u32) {
+    /// Gives the first block of `run` in `o` the checksum `crc`, if it is at that place. Objects that share it keep the
+    /// old checksum, so that they do not show what was written for `o`.
+    pub fn replace_checksum(
+        &mut self,
+        o: &ObjectName,
+        run: &WrittenRun,
+        crc: u32,
+        segments: &mut Segments,
+    ) {
         let laddr = self.opened(o).and_then(|onode| onode.laddr_of(run.block));
-        if let Some(laddr) = laddr.filter(|laddr| base_of(*laddr) == run.laddr)
-            && let Some((place, _, 1)) = self.block(laddr).expect(RESIDENT)
-            && place == run.place
-        {
-            self.update_block(laddr, place, crc);
+        let Some(laddr) = laddr.filter(|laddr| base_of(*laddr) == run.laddr) else { return };
+        match self.block(laddr).expect(RESIDENT).filter(|(place, ..)| *place == run.place) {
+            Some((place, _, 1)) => self.update_block(laddr, place, crc),
+            Some(_) => {
+                let laddr = self.addresses_for(run.block, 1).laddr;
+                if self.touch_group(base_of(laddr) / GROUP).is_ok() {
+                    self.put_run(&WrittenRun { laddr, ..*run }, &[crc], segments);
+                }
+            }
+            None => {}
         }
     }
 

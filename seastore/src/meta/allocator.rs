@@ -95,6 +95,7 @@ pub(super) fn has_addresses(map: BlockMapRef<'_>, block: u32) -> bool {
 mod tests {
     use super::*;
     use crate::meta::address::base_of;
+    use crate::meta::change::{Change, Moved};
     use crate::meta::touch::Toucher;
     use crate::testing::{Rig, name, write};
     use crate::txn::TxnOp;
@@ -113,6 +114,18 @@ mod tests {
         assert_eq!((base_of(rig.locate(1, 0).0), rig.core.meta.pager.blocks_of(leaf)), (0, 1));
         rig.commit(vec![write(1, 0, 1, 1)]);
         assert_eq!((rig.locate(1, 0).0, rig.core.meta.next_laddr), (with_version(1024, 1), 2048));
+    }
+
+    /// A salvaging mount may have left out the removal of the clone.
+    #[test]
+    fn two_versions_at_one_place_move_together() {
+        let mut rig = Rig::new();
+        rig.commit(vec![write(1, 0, 8, 1), clone(2), write(1, 3, 1, 2)]);
+        let ((laddr, home), (_, place)) = (rig.locate(2, 3), rig.locate(1, 3));
+        for (from, to) in [(place, home), (home, place + 9)] {
+            rig.core.change(Change::Move { to, moves: vec![Moved { laddr, from }] });
+        }
+        assert_eq!(rig.locate(1, 3).1, place + 9);
     }
 
     #[test]

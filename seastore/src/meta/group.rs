@@ -111,12 +111,11 @@ impl<'a> GroupRef<'a> {
             .then(|| u32_at(self.blocks, rank(self.present, index) * BLOCK_BYTES))
     }
 
-    /// The version of the block `index` that is at `place`.
-    pub fn find(&self, index: u8, place: u32) -> Option<(Slot, BlockRef)> {
-        if self.place(index) == Some(place) {
-            return Some((Slot::plain(index), self.get(Slot::plain(index))?));
-        }
-        self.versions.of(index..index + 1).find(|(_, block)| block.place == place)
+    /// The versions of the block `index` that are at `place`.
+    pub fn at(&self, index: u8, place: u32) -> impl Iterator<Item = (Slot, BlockRef)> + use<'a> {
+        let plain = self.get(Slot::plain(index)).map(|block| (Slot::plain(index), block));
+        let all = plain.into_iter().chain(self.versions.of(index..index + 1));
+        all.filter(move |(_, block)| block.place == place)
     }
 
     /// Whether some version of the block `index` exists.
@@ -154,7 +153,7 @@ impl<'a> GroupRef<'a> {
 
 impl Places for GroupRef<'_> {
     fn is_at(&self, index: u8, place: u32) -> bool {
-        self.find(index, place).is_some()
+        self.at(index, place).next().is_some()
     }
 }
 

@@ -230,7 +230,7 @@ impl Replay {
             let change = self.take_first();
             match &change {
                 Change::Write { o, runs, crcs, .. } if is_checksum_only => {
-                    core.meta.replace_checksum(o, &runs[0], crcs[0])
+                    core.meta.replace_checksum(o, &runs[0], crcs[0], &mut core.segments)
                 }
                 _ => core.meta.apply(&change, &mut core.segments),
             }

@@ -144,14 +144,19 @@ fn writes_to_the_holes_of_a_snapshot_do_not_have_its_blocks_gathered() {
 
 #[test]
 fn salvage_reads_a_version_that_went_home_after_the_damaged_record() {
-    let mut rig = Rig::with_object(8);
-    let marker = mark(&mut rig);
-    rig.take_snapshot(SNAPSHOT);
-    rig.overwrite(3);
-    rig.trim(SNAPSHOT);
-    rig.rest();
-    let found = salvage(&rig, marker).0.read(&name(HEAD), 0, BYTES).unwrap();
-    assert!(found == rig.model()[&*name(HEAD)].data);
+    for is_snapshot_older in [false, true] {
+        let mut rig = Rig::with_object(8);
+        if is_snapshot_older {
+            rig.take_snapshot(SNAPSHOT);
+        }
+        let marker = mark(&mut rig);
+        rig.take_snapshot(SNAPSHOT);
+        rig.overwrite(3);
+        rig.trim(SNAPSHOT);
+        rig.rest();
+        let found = salvage(&rig, marker).0.read(&name(HEAD), 0, BYTES).unwrap();
+        assert!(found == rig.model()[&*name(HEAD)].data);
+    }
 }
 
 /// As [`random_operations_and_crashes_match_the_model`]. Odd seeds begin in a format without versions.
