@@ -87,6 +87,9 @@ class Machine:
         self.nspawn = subprocess.Popen(["sh", "-ec", script], stdin=subprocess.DEVNULL)
         self.init = until("systemd runs", lambda: shell(f"pgrep -x -P {self.nspawn.pid} systemd || true"))
         self.until("systemctl is-active basic.target")
+        # systemd breaks a cycle by skipping any one unit of it, so most boots would hide it.
+        console = (self.directory / "console").read_text(errors="replace")
+        assert "ordering cycle" not in console, console
 
     def cut_power(self):
         if not self.nspawn:
