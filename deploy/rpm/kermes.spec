@@ -29,10 +29,21 @@ getent passwd kermes >/dev/null || useradd --system --gid kermes --home-dir /var
 
 %post
 [ -d /var/lib/kermes ] || install -d -m 0750 -o kermes -g kermes /var/lib/kermes
+# The group's number differs between hosts.
+mkdir -p /usr/lib/sysctl.d
+cat >/usr/lib/sysctl.d/60-kermes.conf <<END
+# Enterprise Linux forbids io_uring, without which an OSD is slower and has no RDMA. This allows it for root and the
+# group kermes. To keep the system's setting, create an empty /etc/sysctl.d/60-kermes.conf.
+-kernel.io_uring_group = $(getent group kermes | cut -d: -f3)
+-kernel.io_uring_disabled = 1
+END
 systemctl enable --quiet --no-reload kermes.target 2>/dev/null || true
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload
-    /usr/lib/systemd/systemd-sysctl --prefix=kernel.io_uring_disabled || true
+    # Where io_uring is allowed already, other programs may be using it.
+    if grep -qsx 2 /proc/sys/kernel/io_uring_disabled; then
+        /usr/lib/systemd/systemd-sysctl --prefix=kernel.io_uring_group --prefix=kernel.io_uring_disabled || true
+    fi
     udevadm control --reload 2>/dev/null && udevadm trigger --name-match=cpu_dma_latency || true
 fi
 if [ "$1" -gt 1 ]; then
@@ -57,6 +68,7 @@ if [ "$1" = 0 ]; then
 fi
 
 %files -f %{file_list}
+%ghost %attr(0644, root, root) /usr/lib/sysctl.d/60-kermes.conf
 %dir /etc/ceph
 %dir /usr/lib/kermes
 %dir /usr/lib/kermes/volumes

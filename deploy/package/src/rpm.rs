@@ -15,8 +15,6 @@ pub fn make_rpm(version: &str) -> anyhow::Result<PathBuf> {
     let (root, work) = (stage(&directory)?, directory.join("rpmbuild"));
     check_glibc(&root.join("usr/bin/kermes"))?;
     check_glibc(&root.join("usr/lib/kermes").join(LIBRARY))?;
-    let sysctl = std::fs::read("deploy/rpm/60-kermes.conf").context("deploy/rpm/60-kermes.conf")?;
-    put(&root.join("usr/lib/sysctl.d/60-kermes.conf"), &sysctl, 0o644)?;
     let files =
         output(Command::new("find").arg(&root).args(["!", "-type", "d", "-printf", "/%P\\n"]))?;
     let entry = |path: &str| match path == SETTINGS {

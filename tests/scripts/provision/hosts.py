@@ -103,13 +103,15 @@ def root(host):
 
 def rpm():
     """The RPM has the files of the Debian package and a sysctl, and its scripts run."""
+    sysctl = "/usr/lib/sysctl.d/60-kermes.conf"
     listing = "dpkg-deb --fsys-tarfile kermes.deb | tar -t | cut -c2- | grep -v /$"
     on("c", "rpm --install --nodeps kermes.rpm; rpm --verify --nodeps kermes")
     files = on("c", "rpm --query --list kermes | while read -r path; do [ -d $path ] || echo $path; done")
-    assert sorted(files.split()) == sorted([*on("c", listing).split(), "/usr/lib/sysctl.d/60-kermes.conf"])
+    assert sorted(files.split()) == sorted([*on("c", listing).split(), sysctl])
+    on("c", f'grep "io_uring_disabled = 1$" {sysctl}; grep "io_uring_group = $(id -g kermes)$" {sysctl}')
     on("c", "kermes cluster bootstrap 10.0.0.3; kermes status")
     assert "data stay" in on("c", "rpm --erase kermes; ! pidof kermes; test -s /var/lib/kermes/mon.c/store.redb")
-    on("c", "rm -r /var/lib/kermes /etc/ceph; ! ls /etc/systemd/system/*.wants/kermes*")
+    on("c", f"test ! -e {sysctl}; rm -r /var/lib/kermes /etc/ceph; ! ls /etc/systemd/system/*.wants/kermes*")
 
 
 def monitors():
