@@ -71,6 +71,9 @@ fn search(sys: &Path, dev: &Path, is_wanted: impl Fn(&Label) -> bool) -> anyhow:
         if entries(&about.join("holders")).any(is_foreign) || must_not_be_read(&about) {
             continue;
         }
+        if luks::is_aligning(&attribute(&about, "dm/name")) {
+            continue;
+        }
         let path = dev.join(name(&about).replace('!', "/"));
         search.silent.push(path.clone());
         // Each device has a thread, so that one that hangs does not hold up the others.
@@ -296,6 +299,16 @@ mod tests {
             search(&host.0.0.path().join("sys"), host.0.0.path(), |l| l.uuid == uuid).unwrap(),
         );
         assert_eq!(found, [(path, label)]);
+    }
+
+    #[test]
+    fn the_mapping_that_aligns_a_disk_is_not_a_second_disk() {
+        let host = Host(Scratch::new("scan-aligned"));
+        host.with_store("sda", 0);
+        let mapping = host.with_store("dm-0", 0).join("dm");
+        std::fs::create_dir(&mapping).unwrap();
+        std::fs::write(mapping.join("name"), "kermes-7-aligned\n").unwrap();
+        assert_eq!(host.find(0).as_deref(), Ok("sda"));
     }
 
     #[test]

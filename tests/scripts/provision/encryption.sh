@@ -156,13 +156,16 @@ cryptsetup isLuks "$third"
 kermes store fsck --device "$second"
 cryptsetup close "kermes-$kept"
 
-echo '== a disk grows'
+echo '== a disk grows by a part of a sector'
 shut 1
-truncate -s +64M /tmp/disk
+truncate -s +$((64 * 1024 * 1024 + 512)) /tmp/disk
 losetup --set-capacity "$third"
 kermes store grow --device "$third" | grep 'has grown'
 systemctl start kermes-osd@1
 shut 1
+# An interrupted start has left the mapping that hides that part.
+udevadm settle
+dmsetup create "kermes-$(uuid_of 1)-aligned" --table "0 8 linear $third 0"
 systemctl start kermes-osd@1
 kermes osd list | tee said
 grep -q "^$second .* retired" said
