@@ -8,7 +8,6 @@ use cli::connect::{Cluster, ConnectArgs, ask_monitor, block_on, client_config};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::Fsid;
 
 /// How long the monitors may take to send a passphrase.
 pub const PATIENCE: Duration = Duration::from_secs(20);
@@ -32,7 +31,7 @@ pub fn config_key(uuid: impl std::fmt::Display) -> String {
 /// How the config-keys begin that hold the passphrases of replaced disks that are not erased. `N/UUID` follows.
 pub const KEPT: &str = "dm-crypt/kept/osd.";
 
-pub fn kept_key(osd: u32, uuid: Fsid) -> String {
+pub fn kept_key(osd: u32, uuid: impl std::fmt::Display) -> String {
     format!("{KEPT}{osd}/{uuid}")
 }
 

@@ -248,6 +248,16 @@ def keys(site):
     assert "cryptsetup open" in a("cryptsetup isLuks /dev/sdc; kermes store info --device /dev/sda", code=2)
     assert key["dmcrypt_key"] in a("kermes osd export-keys kept; cat kept")
 
+    # A rebuilt monitor has the key of the kept disk under the name that `export-keys` and `remove` know.
+    names = "ceph config-key ls | grep dm-crypt; ceph auth ls 2>&1 | grep lockbox"
+    before, data = a(names), "/var/lib/kermes/mon.a"
+    # An OSD stores its map at once when a pool is created.
+    a("ceph osd out 0; ceph osd pool create last 1 --size 2; ceph osd pool set last min_size 1; kermes rados -p last put keys keys")
+    a(f"""systemctl stop kermes-osd@1 kermes-mon@a; rm -r {data}
+        kermes mon rebuild --data {data} --listen 192.0.2.1:3300 --keyring /etc/ceph/*.keyring --device /dev/sdb --disk-keys kept
+        systemctl start kermes-mon@a""")
+    assert a(names) == before
+
 
 def refused_play(hosts, monitors, reason):
     top = hosts[0].site.top

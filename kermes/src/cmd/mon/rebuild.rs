@@ -7,7 +7,8 @@ use clap::Args;
 use messenger::auth::AuthName;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::keyring::{Keyring, KeyringEntry};
-use mon::rebuild::{Rebuild, rebuild};
+use mon::rebuild::{Found, Rebuild, rebuild};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use storetool::disk_keys::{self, DiskKey, Source};
@@ -57,6 +58,13 @@ fn lockbox(key: &DiskKey) -> Option<(AuthName, KeyringEntry)> {
     Some((AuthName::parse(&disk_keys::lockbox(&key.uuid))?, entry))
 }
 
+/// The UUIDs of these stores, and of the OSDs in their newest map.
+fn live_uuids(found: &[Found]) -> BTreeSet<String> {
+    let newest = found.iter().filter_map(|one| one.map.as_ref()).max_by_key(|map| map.epoch);
+    let in_map = newest.into_iter().flat_map(|map| &map.uuid);
+    in_map.chain(found.iter().map(|one| &one.uuid)).map(ToString::to_string).collect()
+}
+
 fn names(osds: &[OsdId]) -> String {
     osds.iter().map(|osd| format!("osd.{osd}")).collect::<Vec<_>>().join(", ")
 }
@@ -71,7 +79,6 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         keyring.entries.extend(one.entries);
     }
     let keys = args.disk_keys.as_deref().map(disk_keys::read).transpose()?.unwrap_or_default();
-    keyring.entries.extend(keys.iter().filter_map(lockbox));
     let (mut found, mut without_passphrase) = (Vec::new(), Vec::new());
     for disk in &args.device {
         let device = unlock(disk, args.disk_keys.as_deref())?;
@@ -81,6 +88,9 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         }
         found.push(one);
     }
+    let uuids = live_uuids(&found);
+    let (live, retired): (Vec<_>, Vec<_>) = keys.iter().partition(|key| uuids.contains(&key.uuid));
+    keyring.entries.extend(live.iter().copied().filter_map(lockbox));
     let mut rebuilt = rebuild(Rebuild {
         now: daemon::wall_now(),
         name: args.name.clone(),
@@ -89,9 +99,13 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         keyring,
         new_key: new_key()?,
     })?;
-    rebuilt.changes.extend(keys.into_iter().map(|key| {
-        mon::kv::put("config-key", &disk_keys::config_key(&key.uuid), key.dmcrypt_key.into_bytes())
-    }));
+    let put = |name: String, key: &DiskKey| {
+        mon::kv::put("config-key", &name, key.dmcrypt_key.clone().into_bytes())
+    };
+    let kept_name = |key: &DiskKey| disk_keys::kept_key(key.osd, &key.uuid);
+    rebuilt.changes.extend(live.iter().map(|key| put(disk_keys::config_key(&key.uuid), key)));
+    // Under the name of a live disk's passphrase, no command would export or delete these.
+    rebuilt.changes.extend(retired.iter().map(|key| put(kept_name(key), key)));
     super::store::write(&args.data, &rebuilt.changes)?;
     println!(
         "cluster {}: the map of epoch {} is epoch {} now",
@@ -104,6 +118,13 @@ pub fn run(args: &RebuildArgs) -> anyhow::Result<()> {
         println!(
             "WARNING: the disk keys of {} are lost; replace these OSDs before their hosts restart",
             names(&without_passphrase)
+        );
+    }
+    for key in retired {
+        println!(
+            "a disk of osd.{} is not in the map; `ceph config-key rm {}` deletes its key",
+            key.osd,
+            kept_name(key)
         );
     }
     if !rebuilt.unseen.is_empty() {
