@@ -137,6 +137,10 @@ def leftovers(site):
     assert states(a) == [(None, "blank"), (0, "missing")]
     a(remedy(a.refuses("kermes osd replace 0 /dev/sdb", "CRUSH weight")))
     a(f"kermes osd replace 0 /dev/sdb; {no_files}")
+    # Its monitor has kept the old name, and is the only one.
+    with a.start(recipe("Reboot a host")[0]) as reboot:
+        wait_for_line(reboot, "not enough monitors")
+        reboot.terminate()
 
     # The process of a purged OSD still runs, and the next disk has two paths.
     a("systemctl stop kermes-osd@0; ceph osd purge 0 --force; systemctl start --no-block kermes-osd@0")
