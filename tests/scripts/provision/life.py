@@ -179,6 +179,7 @@ def neighbours(site):
 def booting(site):
     a, address = single(site), "ip address {} 198.51.100.1/24 dev eth0"
     a(f"{address.format('add')}; echo cluster network = 198.51.100.0/24 >>{CONF}; systemctl restart kermes-osd@0")
+    assert "cycle" not in a("systemctl enable kermes-nvmeof kermes-volumes; systemd-analyze verify --man=no multi-user.target")
     # The gateway and the OSD stop slowly, and then count the daemons that are left.
     count = "[Service]\nExecStop=+sh -c 'sleep 3; pgrep -cx kermes >>/var/lib/kermes/osd.0/left'\n"
     units = a.root / "etc/systemd/system"
