@@ -308,6 +308,11 @@ def other_clusters(site):
         c.refuses(f"kermes {command}", "a cluster of Ceph")
     assert "1 mons" in c("ceph mon stat") and not c("ceph osd ls; ls /var/lib/kermes")
 
+    # Neither Ceph nor Kermes warns of an OSD that has never been up.
+    for host in (c, b):
+        said = host(f"ceph osd new {uuid.uuid4()}; ceph osd tree down; ceph health detail")
+        assert "osd.0" in said and "OSD_DOWN" not in said, said
+
 
 for part in (leftovers, neighbours, booting, same_pid, upgrades, keys, other_clusters, recipes):
     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
