@@ -1,4 +1,4 @@
-//! Stores, keyrings and their folders are their owner's alone: a monitor's store has every key of the
+//! Stores, keyrings and their directories are their owner's alone: a monitor's store has every key of the
 //! cluster. They are made so, and closed where an earlier release or a copy left them open.
 
 use anyhow::Context;
@@ -15,8 +15,8 @@ const OTHERS: u32 = 0o077;
 /// A line to log.
 pub type Note = (LogLevel, String);
 
-/// Makes a folder for its owner alone, and those above it as usual. One that is there stays as it is.
-pub fn make_folder(path: &Path) -> anyhow::Result<()> {
+/// Makes a directory for its owner alone, and those above it as usual. One that is there stays as it is.
+pub fn make_directory(path: &Path) -> anyhow::Result<()> {
     let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     match made.and_then(|()| DirBuilder::new().mode(0o700).create(path)) {
         Err(e) if e.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
@@ -49,7 +49,7 @@ pub fn sync_with_directories(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Closes files and folders to all but their owner. Block devices are the system's and stay as
+/// Closes files and directories to all but their owner. Block devices are the system's and stay as
 /// they are, and so does what cannot be changed: that is no reason not to serve.
 pub fn close(paths: &[&Path]) -> Vec<Note> {
     let mut closed = String::new();
@@ -81,30 +81,30 @@ pub fn close(paths: &[&Path]) -> Vec<Note> {
     notes
 }
 
-/// Closes a monitor's store, and its folder if that holds nothing else: others may have business with
+/// Closes a monitor's store, and its directory if that holds nothing else: others may have business with
 /// what lies beside it.
-pub fn close_store(folder: &Path, store: &Path) -> Vec<Note> {
+pub fn close_store(directory: &Path, store: &Path) -> Vec<Note> {
     let is_the_monitors = |name: &str| store.ends_with(name) || name.ends_with("keyring");
-    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let entries = directory.read_dir().into_iter().flatten().flatten();
     let shared = entries.map(|e| e.file_name()).find(|n| !is_the_monitors(&n.to_string_lossy()));
-    let Some(other) = shared else { return close(&[folder, store]) };
+    let Some(other) = shared else { return close(&[directory, store]) };
     let mut notes = close(&[store]);
-    let mode = folder.metadata().map_or(0, |m| m.permissions().mode() & 0o7777);
+    let mode = directory.metadata().map_or(0, |m| m.permissions().mode() & 0o7777);
     if mode & OTHERS != 0 {
-        let (folder, other) = (folder.display(), other.display());
+        let (directory, other) = (directory.display(), other.display());
         let text = format!(
-            "{folder} is open to other users (mode {mode:04o}), and stays so: {other} is in it too"
+            "{directory} is open to other users (mode {mode:04o}), and stays so: {other} is in it too"
         );
         notes.push((LogLevel::Warn, text));
     }
     notes
 }
 
-/// Closes the folder of a `kermes dev` cluster and those of its daemons, and says so on stderr.
-pub fn close_cluster(folder: &Path) {
-    let entries = folder.read_dir().into_iter().flatten().flatten().map(|e| e.path());
+/// Closes the directory of a `kermes dev` cluster and those of its daemons, and says so on stderr.
+pub fn close_cluster(directory: &Path) {
+    let entries = directory.read_dir().into_iter().flatten().flatten().map(|e| e.path());
     let of_osds = entries.filter(|path| path.join("keyring").exists());
-    let all: Vec<PathBuf> = std::iter::once(folder.to_owned()).chain(of_osds).collect();
+    let all: Vec<PathBuf> = std::iter::once(directory.to_owned()).chain(of_osds).collect();
     let all: Vec<&Path> = all.iter().map(PathBuf::as_path).collect();
     close(&all).iter().for_each(|(_, text)| runtime::reportln!("{text}"));
 }
@@ -113,8 +113,8 @@ pub fn close_cluster(folder: &Path) {
 mod tests {
     use super::*;
 
-    struct Folder(tempfile::TempDir);
-    impl Folder {
+    struct Directory(tempfile::TempDir);
+    impl Directory {
         fn new(name: &str) -> Self {
             Self(tempfile::TempDir::with_prefix(name).unwrap())
         }
@@ -131,20 +131,20 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_folder_is_made_private() {
-        let d = Folder::new("make-folder");
+    fn only_the_last_directory_is_made_private() {
+        let d = Directory::new("make-directory");
         let path = d.0.path().join("a/b");
-        make_folder(&path).unwrap();
-        make_folder(&path).unwrap();
+        make_directory(&path).unwrap();
+        make_directory(&path).unwrap();
         assert_eq!(mode(&path), 0o700);
         assert_ne!(mode(&d.0.path().join("a")) & 0o055, 0);
         let file = d.file("f", 0o600);
-        assert!(make_folder(&file).is_err());
+        assert!(make_directory(&file).is_err());
     }
 
     #[test]
     fn a_store_of_an_earlier_release_is_closed_once() {
-        let d = Folder::new("close-store");
+        let d = Directory::new("close-store");
         std::fs::set_permissions(d.0.path(), Permissions::from_mode(0o755)).unwrap();
         let store = d.file("store.redb", 0o644);
         let notes = close_store(d.0.path(), &store);
@@ -158,8 +158,8 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_with_other_things_stays_open() {
-        let d = Folder::new("shared");
+    fn a_directory_with_other_things_stays_open() {
+        let d = Directory::new("shared");
         std::fs::set_permissions(d.0.path(), Permissions::from_mode(0o755)).unwrap();
         let (store, page) = (d.file("store.redb", 0o644), d.file("index.html", 0o644));
         let notes = close_store(d.0.path(), &store);
@@ -168,8 +168,8 @@ mod tests {
     }
 
     #[test]
-    fn only_files_and_folders_are_closed() {
-        let d = Folder::new("others");
+    fn only_files_and_directories_are_closed() {
+        let d = Directory::new("others");
         let socket = d.0.path().join("socket");
         let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
         std::fs::set_permissions(&socket, Permissions::from_mode(0o666)).unwrap();

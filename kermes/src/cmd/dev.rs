@@ -340,7 +340,7 @@ fn create(args: &UpArgs, port: u16) -> anyhow::Result<()> {
         osd_cmd::check_unused(device)?;
     }
     let made = !args.dir.exists();
-    private::make_folder(&args.dir)?;
+    private::make_directory(&args.dir)?;
     runtime::process::make_all_private();
     let dir = std::path::absolute(&args.dir)?;
     if !made && std::fs::read_dir(&dir)?.next().is_some() {

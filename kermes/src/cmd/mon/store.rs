@@ -20,7 +20,7 @@ const HOW_TO_REPLACE: &str =
 /// new one. It belongs to the directory's owner: root runs these commands on a directory that systemd
 /// has given to the service's user, and systemd does not change owners there again.
 pub fn write(data: &Path, changes: &[KvChange]) -> anyhow::Result<()> {
-    private::make_folder(data)?;
+    private::make_directory(data)?;
     let path = store_path(data);
     let partial = path.with_extension("new");
     let written = || -> anyhow::Result<()> {
