@@ -29,13 +29,16 @@ getent passwd kermes >/dev/null || useradd --system --gid kermes --home-dir /var
 
 %post
 [ -d /var/lib/kermes ] || install -d -m 0750 -o kermes -g kermes /var/lib/kermes
+# A host that allows io_uring for all users keeps doing so.
+level=1
+if grep -qsx 0 /proc/sys/kernel/io_uring_disabled; then level=0; fi
 # The group's number differs between hosts.
 mkdir -p /usr/lib/sysctl.d
 cat >/usr/lib/sysctl.d/60-kermes.conf <<END
-# Enterprise Linux forbids io_uring, without which an OSD is slower and has no RDMA. This allows it for root and the
+# Enterprise Linux forbids io_uring, without which an OSD is slower and has no RDMA. 1 allows it for root and the
 # group kermes. To keep the system's setting, create an empty /etc/sysctl.d/60-kermes.conf.
 -kernel.io_uring_group = $(getent group kermes | cut -d: -f3)
--kernel.io_uring_disabled = 1
+-kernel.io_uring_disabled = $level
 END
 systemctl enable --quiet --no-reload kermes.target 2>/dev/null || true
 if [ -d /run/systemd/system ]; then

@@ -108,7 +108,7 @@ def rpm():
     on("c", "rpm --install --nodeps kermes.rpm; rpm --verify --nodeps kermes")
     files = on("c", "rpm --query --list kermes | while read -r path; do [ -d $path ] || echo $path; done")
     assert sorted(files.split()) == sorted([*on("c", listing).split(), sysctl])
-    on("c", f'grep "io_uring_disabled = 1$" {sysctl}; grep "io_uring_group = $(id -g kermes)$" {sysctl}')
+    on("c", f'grep "io_uring_disabled = [01]$" {sysctl}; grep "io_uring_group = $(id -g kermes)$" {sysctl}')
     on("c", "kermes cluster bootstrap 10.0.0.3; kermes status")
     assert "data stay" in on("c", "rpm --erase kermes; ! pidof kermes; test -s /var/lib/kermes/mon.c/store.redb")
     on("c", f"test ! -e {sysctl}; rm -r /var/lib/kermes /etc/ceph; ! ls /etc/systemd/system/*.wants/kermes*")
