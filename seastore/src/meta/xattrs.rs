@@ -82,10 +82,12 @@ impl Xattrs {
             return;
         }
         self.count += (old == 0) as u32;
-        let mut pair = Vec::with_capacity(new);
-        put_blob(&mut pair, name);
-        put_blob(&mut pair, value);
-        self.bytes.splice(at..at + old, pair);
+        // `splice` would copy the value byte by byte.
+        let later = self.bytes.split_off(at + old);
+        self.bytes.truncate(at);
+        put_blob(&mut self.bytes, name);
+        put_blob(&mut self.bytes, value);
+        self.bytes.extend_from_slice(&later);
     }
 
     /// Whether there was one.
