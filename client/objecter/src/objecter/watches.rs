@@ -68,6 +68,10 @@ impl Standing {
     /// The OSD is to be told anew, at once. Returns the operation under way, which is of no use then.
     fn forget(&mut self) -> Option<Tid> {
         self.known = None;
+        if let Purpose::Notify { id, .. } = &mut self.purpose {
+            // The next attempt gets another ID, and may end before the reply that has it.
+            *id = None;
+        }
         self.due = Instant::ZERO;
         self.asked.take()
     }

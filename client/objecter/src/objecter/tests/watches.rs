@@ -264,3 +264,15 @@ fn a_notification_whose_session_is_lost_is_sent_again() {
     assert!(w.has_said(|e| matches!(e, ObjecterEvent::Notified { result: Ok(_), .. })));
     assert_eq!(w.o.next_deadline(), Instant::NEVER);
 }
+
+#[test]
+fn a_notification_that_is_sent_again_may_end_before_its_reply() {
+    let mut w = World::with_map();
+    let id = w.notify();
+    let conn = w.answer(0, &77u64.to_vec());
+    w.lose_session(conn);
+    let second = w.only().1.sent.unwrap();
+    w.watch_notify(second, WatchNotify::COMPLETE, id, 78, &end());
+    w.answer(0, &78u64.to_vec());
+    assert!(w.has_said(|e| matches!(e, ObjecterEvent::Notified { result: Ok(_), .. })));
+}
