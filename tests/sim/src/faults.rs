@@ -48,7 +48,7 @@ impl Plan {
             Fault::Pause => {
                 let pause = Duration::from_millis(c.world.chance.within(50..15_000));
                 c.world.note(daemon, LogLevel::Info, &format!("stands still for {pause:?}"));
-                c.world.pause(daemon, pause);
+                c.world.pause_at_least(daemon, pause);
             }
             Fault::Cut => {
                 let other = if c.world.chance.once_in(3) { c.some_mon() } else { some_osd(c) };
