@@ -751,7 +751,9 @@ impl World {
             self.different.push(line.clone());
         }
         self.coverage.note_line(text);
-        self.has_spoiled_block |= text.starts_with("object ") && text.contains(": read at ");
+        let of_core = text.strip_prefix("core ").and_then(|rest| rest.split_once(": "));
+        let message = of_core.map_or(text, |(_, message)| message);
+        self.has_spoiled_block |= message.starts_with("object ") && message.contains(": read at ");
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());
         }
