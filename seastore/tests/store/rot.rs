@@ -330,8 +330,8 @@ fn the_cleaner_tells_of_rot_and_moves_it_in_the_end() {
         let (mut world, mut model) = aged();
         let mut rng = Rng(seed);
         let segment = world.config.superblock.segment_bytes as u64 / BLOCK as u64;
-        // Behind a superblock and two anchors.
-        let origin = 3;
+        // Behind a superblock and two anchors, aligned to 64 KiB.
+        let origin = 16;
         let of_records = |block: u64| {
             let first = block.checked_sub(origin).map(|b| origin + b / segment * segment);
             first.and_then(|b| world.disk.blocks.get(&b)).is_some_and(|b| b[..4] == *b"KSr2")

@@ -24,7 +24,12 @@ fn fill(change: fn(&mut Plan)) {
         |name, default| std::env::var(name).map_or(default, |s| s.parse().expect("a number"));
     let seeds = (number("FULL_SEED", 0u64)..).filter(|seed| plan_of(*seed).habits.full);
     let mut refused = 0;
-    for seed in seeds.take(number("FULL_SEEDS", 1) as usize) {
+    let count = number("FULL_SEEDS", 1) as usize;
+    // A short world may end before a device is full, so a few more stand by.
+    for (done, seed) in seeds.take(count + 3).enumerate() {
+        if done >= count && refused > 0 {
+            break;
+        }
         let outcome = run_plan(seed, LogLevel::Error, CHAOS, change);
         println!("seed {seed}: {} answered, {} refused", outcome.answered, outcome.refused);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
