@@ -141,6 +141,8 @@ pub struct ClientOp {
     pub layout: Option<Box<Layout>>,
     /// Its chunks could not be stored, so its data go to the overlay.
     pub staging_failed: bool,
+    /// It has waited for its edge blocks, which it does only once.
+    pub has_awaited_edges: bool,
     pub track: Track,
 }
 
@@ -244,6 +246,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
+            has_awaited_edges: false,
             track,
         }
     }
@@ -294,6 +297,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
+            has_awaited_edges: false,
             track: Track::new(now, Kind::Read),
         }
     }
@@ -389,9 +393,10 @@ impl ClientOp {
     pub fn note_failure(&mut self, result: i32) -> bool {
         self.is_write() && self.origin.conn != INTERNAL && self.failure.replace(result).is_none()
     }
-    /// The client will read the same data again soon.
+    /// The same data will be read again soon: the client says so, or it updates an image's object map.
     pub fn will_need(&self) -> bool {
         self.request.ops.iter().any(|op| op.flags & op_flag::FADVISE_WILLNEED != 0)
+            || self.request.object.name.starts_with("rbd_object_map.") && self.is_write()
     }
     /// Listings act on the PG. Clients do not always set the message's PGOP flag.
     pub fn is_pg_op(&self) -> bool {

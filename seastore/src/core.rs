@@ -12,7 +12,7 @@ mod space;
 
 pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Shortage, Unwritten};
 pub(crate) use claims::Claims;
-pub(crate) use fetch::{Arrival, FetchError, Staged, Waiter, no_object};
+pub(crate) use fetch::{Arrival, FetchError, Staged, StoredBlock, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};
 
 use crate::config::{StoreConfig, StoreCounters};
@@ -191,10 +191,19 @@ impl Core {
 
     /// Drops the copies in memory of places that get new contents.
     pub fn forget_blocks(&mut self, places: Range<u32>) {
-        while let Some((&place, _)) = self.fetcher.staged.range(places.clone()).next() {
-            self.fetcher.staged.remove(&place);
-        }
+        self.fetcher.staged.forget(places.clone());
         self.data_cache.forget(places);
+    }
+
+    /// Makes the copies in memory of a block follow it to the place `to`.
+    pub fn follow_block(&mut self, old: StoredBlock, to: u32) {
+        if let Some(block) = self.data_cache.get(old.place, old.crc) {
+            self.data_cache.forget(old.place..old.place + 1);
+            self.cache_block(to, old.crc, &block);
+        }
+        if let Some(staged) = self.fetcher.staged.get(old).filter(|s| s.error.is_none()).cloned() {
+            self.fetcher.staged.insert(StoredBlock { place: to, ..old }, staged);
+        }
     }
 
     /// Caches a verified data block. The data cache shares its budget with the pages.

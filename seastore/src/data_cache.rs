@@ -3,7 +3,8 @@
 //! Only those: what clients read once, or keep themselves, would push out metadata, which every
 //! operation needs. A block at a place does not change until its segment is used again: entries go
 //! when the segment becomes free, and until then a block that was overwritten is merely never asked
-//! for. The checksum that the block must have is compared all the same.
+//! for. The checksum that the block must have is compared all the same. An unaligned write
+//! to cached blocks replaces them, so an object map stays here while it is updated.
 
 use crate::tree::pages::PageId;
 use crate::tree::s3fifo::S3Fifo;

@@ -54,6 +54,10 @@ pub(crate) enum Io {
     Fetch {
         key: FetchKey,
     },
+    /// A request of [`crate::edge_reads::EdgeReads`].
+    Edges {
+        request: u64,
+    },
     Rebuild {
         lost: PageId,
         page: PageId,

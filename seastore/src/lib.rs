@@ -31,6 +31,7 @@ mod data_cache;
 mod device;
 mod discard;
 mod driver;
+mod edge_reads;
 pub mod event;
 pub mod format;
 mod garbage;

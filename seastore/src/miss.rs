@@ -1,5 +1,6 @@
 //! [`Miss`]: the answer to an access that needs something which is not in memory.
 
+use crate::core::StoredBlock;
 use crate::event::Undecodable;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId, PageSet};
@@ -47,6 +48,8 @@ pub(crate) enum MissKind {
     Page(PageId),
     Pages(Box<PageSet>),
     Value(Box<MissingValue>),
+    /// An edge block of a write.
+    Edge(StoredBlock),
     /// A transaction on the object is in the write queue.
     Queue,
     /// The page does not fit into its tree.

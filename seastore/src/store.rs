@@ -13,8 +13,9 @@ pub use objects::{Apart, LargeValue};
 
 use crate::checkpointer::Checkpointer;
 use crate::config::{StoreConfig, StoreCounters};
-use crate::core::{Arrival, Core, FetchError, Status, Waiter};
+use crate::core::{Arrival, Core, FetchError, Status, StoredBlock, Waiter};
 use crate::device::{Completion, FetchKey, Io};
+use crate::edge_reads::EdgeReads;
 use crate::event::{
     IoCompletion, ReadError, ReadStart, StoreEffect, StoreError, StoreEvent, SubmitError,
 };
@@ -31,6 +32,7 @@ use crate::txn::Transaction;
 use crate::write_queue::WriteQueue;
 use crate::{discard, garbage};
 use retries::Retries;
+use std::ops::Range;
 use std::rc::Rc;
 use types::node::WriteMemory;
 use types::{HObject, Instant};
@@ -77,6 +79,7 @@ pub struct Store {
     phase: Phase,
     queue: WriteQueue,
     reads: Reads,
+    edge_reads: EdgeReads,
     retries: Retries,
     relocator: Relocator,
     checkpointer: Checkpointer,
@@ -96,6 +99,7 @@ impl Store {
         Self {
             queue: WriteQueue::default(),
             reads: Reads::default(),
+            edge_reads: EdgeReads::default(),
             retries: Retries::default(),
             relocator: Relocator::new(&config),
             checkpointer: Checkpointer::default(),
@@ -177,7 +181,7 @@ impl Store {
     }
 
     /// Reads up to `len` bytes at `offset`. The read sees every transaction that was submitted before it, durable or
-    /// not, and none that is submitted later.
+    /// not, and none that is submitted later. It bypasses the data cache, so that a scrub verifies the device.
     pub fn read(
         &mut self,
         o: &HObject,
@@ -246,6 +250,25 @@ impl Store {
         result.map_or(Ok(ReadStart::Pending), |result| result.map(ReadStart::Ready))
     }
 
+    /// Begins to read the blocks that a write of `range` covers only in part. Returns the miss of the last one.
+    ///
+    /// A transaction that waits for them delays all later ones, so call this before submitting it. It ignores queued
+    /// transactions and missing pages, and is only an optimisation.
+    pub fn prefetch_edges(&mut self, o: &HObject, range: Range<u64>) -> Option<Miss> {
+        let core = self.phase.core_mut();
+        let mut miss = None;
+        for edge in [range.start, range.end] {
+            if !edge.is_multiple_of(BLOCK)
+                && core.is_ready()
+                && let Some(block) = block_at(core, o, edge).filter(|block| !core.has_block(*block))
+            {
+                self.edge_reads.fetch(core, block, Waiter::Nobody);
+                miss = Some(Miss(MissKind::Edge(block)));
+            }
+        }
+        miss
+    }
+
     /// Reads what an access has missed. [`StoreEvent::Fetched`] with `token` follows.
     pub fn fetch(&mut self, miss: &Miss, token: u64, fx: &mut Vec<StoreEffect>) {
         let core = self.phase.core_mut();
@@ -264,6 +287,9 @@ impl Store {
             }
             MissKind::Value(ref value) if self.reads.value(value.id).is_none() => {
                 self.reads.fetch_value(core, value, token)
+            }
+            MissKind::Edge(block) if core.fetcher.is_reading_block(block.place) => {
+                self.edge_reads.fetch(core, block, Waiter::Caller(token))
             }
             MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),
@@ -296,6 +322,7 @@ impl Store {
     /// Writes everything submitted since the last call as one journal record, and gives all background work one step.
     /// Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
+        self.edge_reads.submit(self.phase.core_mut());
         while self.core().is_ready() && !self.core().config.salvage && self.step_parts() {}
         self.phase.core_mut().device.take_effects(fx);
     }
@@ -394,6 +421,12 @@ impl Store {
                 .on_fetched(key, done.result)
                 .into_iter()
                 .for_each(|arrival| self.resume(arrival)),
+            Io::Edges { request } => {
+                for (key, result) in self.edge_reads.on_read(request, done.result) {
+                    let arrival = self.phase.core_mut().on_fetched(key, result);
+                    arrival.into_iter().for_each(|arrival| self.resume(arrival));
+                }
+            }
             Io::Rebuild { lost, page } => {
                 core.on_rebuild_read(lost, page, done.result)
                     .into_iter()
@@ -431,7 +464,7 @@ impl Store {
                 }
                 Waiter::Cleaner => self.relocator.on_fetched(core),
                 Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
-                Waiter::Set(_) | Waiter::Garbage | Waiter::Mount => {}
+                Waiter::Set(_) | Waiter::Garbage | Waiter::Mount | Waiter::Nobody => {}
             }
         }
         core.fetcher.end_arrival();
@@ -518,4 +551,12 @@ fn may_close_record(core: &Core) -> bool {
     let eager = (IN_FLIGHT_EAGER / core.config.shards_on_core.max(1) as usize).max(1);
     let gathered = core.journal.transactions() >= GATHERED;
     in_flight < eager || gathered && in_flight < IN_FLIGHT_MAX
+}
+
+/// The block that holds the byte at `offset`, if there is one and its metadata is in memory.
+fn block_at(core: &Core, o: &HObject, offset: u64) -> Option<StoredBlock> {
+    let onode = core.meta.onode_ref(o).ok()??;
+    let index = Some(offset / BLOCK).filter(|index| index * BLOCK < onode.size())?;
+    let (place, crc, _) = core.meta.block(onode.laddr_of(index as u32)?).ok()??;
+    Some(StoredBlock { place, crc })
 }

@@ -14,7 +14,7 @@ mod class;
 mod omap_work;
 mod page_wait;
 
-use crate::core::{Core, FetchError, Status};
+use crate::core::{Core, FetchError, Status, StoredBlock};
 use crate::device::Io;
 use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::format::BLOCK;
@@ -28,15 +28,12 @@ use omap_work::{OmapWork, TURN_STEPS};
 use page_wait::PageWait;
 use std::collections::{BTreeMap, VecDeque};
 use types::HObject;
-use types::bound::Bound;
 use types::node::BLOCK_SIZE;
 
 /// The pages of this many waiting transactions are fetched together.
 const PREFETCH: usize = 64;
 /// The steps that a queued transaction counts as, so that a long queue is applied over several turns.
 const TRANSACTION_STEPS: u64 = 4;
-/// Staged blocks are dropped beyond this number, because a busy queue never runs empty.
-const STAGED_MAX: Bound = Bound { name: "seastore.staged_blocks", value: 1024, least: 2 };
 
 enum Entry {
     Transaction(Queued),
@@ -178,9 +175,7 @@ impl WriteQueue {
             }
         }
         queued.wait.end(core);
-        if STAGED_MAX.is_exceeded_by(core.fetcher.staged.len()) {
-            core.fetcher.staged.clear();
-        }
+        core.fetcher.staged.trim();
     }
 
     pub fn is_empty(&self) -> bool {
@@ -228,6 +223,10 @@ impl WriteQueue {
     pub fn step(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
         if std::mem::take(&mut core.claims.queue.is_held) {
             self.drain(core, reads, relocator);
+        }
+        if self.entries.is_empty() {
+            core.fetcher.staged.forget_unreadable();
+            core.fetcher.staged.trim();
         }
         self.steps = 0;
     }
@@ -277,9 +276,6 @@ impl WriteQueue {
             }
         }
         core.claims.queue.len = self.entries.len();
-        if self.entries.is_empty() {
-            core.fetcher.staged.clear();
-        }
     }
 
     /// Applies or refuses the first transaction. Returns false if it has to wait instead.
@@ -420,9 +416,7 @@ fn objects_of(ops: &[TxnOp]) -> Vec<ObjectName> {
 /// Finds what the operations need that is not in memory. It also counts what they take, with `counting` or if they
 /// may dirty more pages than the estimate leaves room for.
 fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Needs, Touched) {
-    let at_hand = |place: u32| {
-        core.fetcher.staged.contains_key(&place) || core.journal.fresh_block(place).is_some()
-    };
+    let at_hand = |place, crc| core.has_block(StoredBlock { place, crc });
     let mut toucher = Toucher::new(&core.meta, &at_hand);
     if counting {
         toucher = toucher.counting();

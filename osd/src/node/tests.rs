@@ -439,6 +439,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
+            has_awaited_edges: false,
             track: Track::new(self.now.mono, Kind::Write),
         };
         let core = self.nodes[0].core.place_of(pg).0;

@@ -7,6 +7,7 @@
 mod admission;
 mod copy_from;
 mod degraded;
+mod edges;
 mod fence;
 mod full_waits;
 mod listing;
@@ -83,9 +84,11 @@ impl Requests {
         if !cx.view.map.pg_holds(op.pg, op.hash) {
             return cx.out.push(Out::Dropped { origin: op.origin });
         }
-        if let Some(op) = self.copies.pass(cx.pg, op)
-            && let Some(op) = cx.pg.queues().admit(op.hash, op.is_write(), op)
-        {
+        let Some(op) = self.copies.pass(cx.pg, op) else { return };
+        if cx.pg.queues().is_held(op.hash) {
+            edges::prefetch(cx, &op);
+        }
+        if let Some(op) = cx.pg.queues().admit(op.hash, op.is_write(), op) {
             self.start(cx, backend, op);
         }
     }
@@ -142,6 +145,10 @@ impl Requests {
             }
             if op.trims.is_some() {
                 return cx.pass_on(op, Next::Trim);
+            }
+            if let Some(miss) = edges::prefetch(cx, &op) {
+                op.has_awaited_edges = true;
+                return self.await_metadata(cx, op, &miss);
             }
             snaps::set_context(&cx.view.map, &mut op);
         } else if !has_lease(cx) {

@@ -270,9 +270,12 @@ impl Parts {
     /// Routes the messages that have waited for a fetch. If that has failed, the store meets the error again.
     fn on_held_messages(&mut self, cx: &mut Context<'_>, pg: PgId, has_failed: bool) {
         for (index, (from, message)) in self.held.take(pg).into_iter().enumerate() {
-            match index == 0 && has_failed {
-                true => self.route_message(cx, from, message),
-                false => self.on_peer(cx, from, message),
+            let passed = match index == 0 && has_failed {
+                true => Some(message),
+                false => self.held.pass_again(cx, from, message),
+            };
+            if let Some(message) = passed {
+                self.route_message(cx, from, message);
             }
             self.settle(cx);
         }

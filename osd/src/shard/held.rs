@@ -1,14 +1,16 @@
-//! Holds the messages for a PG while the store fetches the omap pages that a replicated write needs.
+//! Holds the messages for a PG while the store fetches the omap pages or edge blocks that a replicated write needs.
 //!
 //! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
 //! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.
 
 use crate::context::{Context, ReadTarget};
+use crate::ops::Change;
 use crate::ops::paging::{load_omaps, needs_many_pages};
 use crate::pg::log::Entry;
 use messenger::messages::peer::{Body, PeerMessage};
 use seastore::Miss;
 use std::collections::BTreeMap;
+use types::node::BLOCK_SIZE;
 use types::{OsdId, PgId};
 
 #[derive(Debug, Default)]
@@ -18,15 +20,37 @@ pub struct HeldMessages {
 }
 
 impl HeldMessages {
-    /// Returns the message unless it has to wait.
+    /// Returns a message that has arrived, unless it has to wait.
     pub fn pass(
         &mut self,
         cx: &mut Context<'_>,
         from: OsdId,
         message: PeerMessage,
     ) -> Option<PeerMessage> {
+        let edge = prefetch_edges(cx, &message);
+        self.pass_with(cx, from, message, edge)
+    }
+
+    /// The same for a message that has been taken. It does not wait for its edge blocks again, whose reads began when
+    /// it arrived.
+    pub fn pass_again(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: OsdId,
+        message: PeerMessage,
+    ) -> Option<PeerMessage> {
+        self.pass_with(cx, from, message, None)
+    }
+
+    fn pass_with(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: OsdId,
+        message: PeerMessage,
+        edge: Option<Miss>,
+    ) -> Option<PeerMessage> {
         if !self.by_pg.contains_key(&message.pg) {
-            let Some(miss) = miss_of(cx, &message) else { return Some(message) };
+            let Some(miss) = miss_of(cx, &message).or(edge) else { return Some(message) };
             cx.store.fetch(&miss, ReadTarget::HeldMessages(message.pg), cx.out);
         }
         self.by_pg.entry(message.pg).or_default().push((from, message));
@@ -47,4 +71,20 @@ fn miss_of(cx: &Context<'_>, message: &PeerMessage) -> Option<Miss> {
     }
     let (_, object) = Entry::parse_with_object(&op.entry).ok()?;
     load_omaps(cx.store, &object, &op.changes).err()
+}
+
+/// Begins to read the edge blocks of a replicated write, and returns the miss of one.
+fn prefetch_edges(cx: &mut Context<'_>, message: &PeerMessage) -> Option<Miss> {
+    let Body::RepOp(op) = &message.body else { return None };
+    let mut written = op.changes.iter().filter_map(|change| match change {
+        Change::Write { offset, data } => Some(*offset..offset.saturating_add(data.len() as u64)),
+        _ => None,
+    });
+    let range =
+        written.find(|range| !(range.start | range.end).is_multiple_of(BLOCK_SIZE as u64))?;
+    if cx.pgs.get(&message.pg)?.mapping().is_erasure_coded() {
+        return None;
+    }
+    let (_, object) = Entry::parse_with_object(&op.entry).ok()?;
+    cx.store.inner_mut().prefetch_edges(&object, range)
 }

@@ -3,6 +3,7 @@
 mod clones;
 mod cold_omap;
 mod degraded;
+mod edges;
 mod force;
 mod inventory;
 mod miss;
@@ -352,6 +353,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
+            has_awaited_edges: false,
             track: Track::new(NOW.mono, Kind::Write),
         })
     }

@@ -6,6 +6,9 @@
 
 mod rebuild;
 mod sets;
+mod staged;
+
+pub(crate) use staged::{Staged, StoredBlock};
 
 use super::{Core, Status};
 use crate::device::{FetchKey, Gather, Io};
@@ -20,6 +23,7 @@ use crate::txn::ObjectName;
 use bytes::Bytes;
 use rebuild::PageRebuild;
 use sets::SetFetches;
+use staged::StagedBlocks;
 use std::collections::{BTreeMap, BTreeSet};
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
@@ -32,14 +36,6 @@ const BLOCK_ROUNDS: u8 = 4;
 /// The name that stands in an error whose object is not known.
 pub(crate) fn no_object() -> ObjectName {
     HObject::head(PoolId(-1), "", "", "").into()
-}
-
-/// The old contents of a block that a queued transaction overwrites in part.
-#[derive(Debug, Clone)]
-pub(crate) struct Staged {
-    pub block: Bytes,
-    /// Why `block` is not what was written there.
-    pub error: Option<FetchError>,
 }
 
 /// Who is resumed when a fetch has ended.
@@ -56,6 +52,8 @@ pub(crate) enum Waiter {
     Garbage,
     Sweep,
     Mount,
+    /// Nothing waits for a prefetch.
+    Nobody,
 }
 
 /// A fetch that has ended. [`Fetcher::end_arrival`] must follow once its waiters have been resumed.
@@ -112,8 +110,7 @@ impl FetchError {
 /// The fetches in flight.
 #[derive(Default)]
 pub(crate) struct Fetcher {
-    /// Fetched data blocks by their places. The write queue drops them when it runs empty.
-    pub staged: BTreeMap<u32, Staged>,
+    pub staged: StagedBlocks,
     pub sets: SetFetches,
     waiters: BTreeMap<FetchKey, Vec<Waiter>>,
     /// The fetch that has failed, while its waiters are resumed. A later access reads the device again.
@@ -205,16 +202,30 @@ impl Core {
             },
             FetchKey::Block(place, _) => (place, 1),
         };
+        if self.join_fetch(key, place, waiter) {
+            self.read_extent(Io::Fetch { key }, place, blocks);
+        }
+    }
+
+    /// Adds a waiter to a fetch. Returns whether the fetch is new, so that the caller has to read from `place`.
+    pub fn join_fetch(&mut self, key: FetchKey, place: u32, waiter: Waiter) -> bool {
         if let Some(waiters) = self.fetcher.waiters.get_mut(&key) {
             if !waiters.contains(&waiter) {
                 waiters.push(waiter);
             }
-            return;
+            return false;
         }
         self.fetcher.waiters.insert(key, vec![waiter]);
         self.counters.page_reads += 1;
         self.segments.pin(self.segments.of(place));
-        self.read_extent(Io::Fetch { key }, place, blocks);
+        true
+    }
+
+    /// Whether a partial write of the block needs no fetch.
+    pub fn has_block(&self, block: StoredBlock) -> bool {
+        self.fetcher.staged.get(block).is_some()
+            || self.journal.fresh_block(block.place).is_some()
+            || self.data_cache.get(block.place, block.crc).is_some()
     }
 
     /// Reads blocks that may be a page in a chain of segments.
@@ -307,6 +318,8 @@ impl Core {
         let (key, device_offset) = (FetchKey::Block(place, expected), self.device_offset(place));
         let staged = match result {
             Ok(block) => {
+                // A copy, because the block may stay for long and the read's buffer is scarce.
+                let block = Bytes::copy_from_slice(&block);
                 let found = crc32c(!0, &block);
                 let corrupt = FetchError::Corrupt { key, device_offset, expected, found };
                 Staged { block, error: (found != expected).then_some(corrupt) }
@@ -316,7 +329,7 @@ impl Core {
                 Staged { block: vec![0; BLOCK_SIZE].into(), error }
             }
         };
-        self.fetcher.staged.insert(place, staged);
+        self.fetcher.staged.insert(StoredBlock { place, crc: expected }, staged);
     }
 
     /// Takes a page that was read for the rebuild of `lost`.

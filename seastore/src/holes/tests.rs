@@ -1,6 +1,6 @@
 use super::*;
 use crate::cold_stream::{ColdStream, LiveBlock};
-use crate::core::Staged;
+use crate::core::{Staged, StoredBlock};
 use crate::device::{Io, RelocationIo};
 use crate::meta::change::{Change, Moved};
 use crate::segments::Use;
@@ -93,11 +93,12 @@ fn a_segment_is_not_freed_before_a_write_to_its_hole_is_confirmed() {
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(segment).usage(), Use::Closed);
         let place = rig.core.segments.start(segment) + 5;
-        rig.core.fetcher.staged.insert(place, Staged { block: "stale".into(), error: None });
+        let stored = StoredBlock { place, crc: 0 };
+        rig.core.fetcher.staged.insert(stored, Staged { block: "stale".into(), error: None });
         rig.commit(vec![]);
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(segment).usage(), Use::Free);
-        assert!(rig.core.fetcher.staged.is_empty());
+        assert!(!rig.core.has_block(stored));
         rig.commit(vec![]);
         assert!(!rig.core.segments.holes.contains(place));
     }

@@ -133,7 +133,7 @@ mod tests {
         let mut rig = Rig::new();
         let discard = TxnOp::Zero { o: name(1), offset: 0, len: 4096 };
         rig.commit(vec![write(1, 0, 2, 1), clone(2), discard]);
-        let mut toucher = Toucher::new(&rig.core.meta, &|_| true);
+        let mut toucher = Toucher::new(&rig.core.meta, &|_, _| true);
         toucher.op(&write(1, 0, 1, 1));
         assert_eq!(toucher.leaf_blocks_max, 2, "that group, and the last one");
     }

@@ -82,8 +82,8 @@ pub(crate) struct Toucher<'a> {
     pub leaf_blocks_max: u64,
     /// The sum of the ranges of omaps that are removed or copied.
     pub ranges: RangeSize,
-    /// Whether the data of the block at a place are at hand.
-    at_hand: &'a dyn Fn(u32) -> bool,
+    /// Whether the data of the block with this place and checksum are at hand.
+    at_hand: &'a dyn Fn(u32, u32) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
     takes: Option<Takes>,
 }
@@ -110,7 +110,7 @@ impl Takes {
 }
 
 impl<'a> Toucher<'a> {
-    pub fn new(meta: &'a Meta, at_hand: &'a dyn Fn(u32) -> bool) -> Self {
+    pub fn new(meta: &'a Meta, at_hand: &'a dyn Fn(u32, u32) -> bool) -> Self {
         Self {
             meta,
             needs: Needs::default(),
@@ -130,7 +130,7 @@ impl<'a> Toucher<'a> {
     }
     /// The pages that `walk` needs and that are not in memory. It is for changes that read no old data.
     pub fn pages(meta: &Meta, walk: impl FnOnce(&mut Toucher<'_>)) -> Needs {
-        let mut toucher = Toucher::new(meta, &|_| true);
+        let mut toucher = Toucher::new(meta, &|_, _| true);
         walk(&mut toucher);
         toucher.needs
     }
@@ -238,7 +238,7 @@ impl<'a> Toucher<'a> {
         let Some(laddr) = onode.laddr_of(block) else { return };
         let found = self.meta.block(laddr);
         if let Some(Some((place, crc, _))) = self.needs.note(found)
-            && !(self.at_hand)(place)
+            && !(self.at_hand)(place, crc)
         {
             self.needs.blocks.push((place, crc));
         }

@@ -91,14 +91,20 @@ impl Plan {
         let mut at = first;
         for run in onode.overlaps(first, end) {
             self.add_hole(run.block - at);
-            self.add_run(core, run.laddr, run.blocks)?;
+            self.add_run(core, run.laddr, run.blocks, read.purpose != Purpose::Plain)?;
             at = run.end();
         }
         self.add_hole(end - at);
         Ok(true)
     }
 
-    fn add_run(&mut self, core: &Core, first: u64, blocks: u32) -> Result<(), TreeError> {
+    fn add_run(
+        &mut self,
+        core: &Core,
+        first: u64,
+        blocks: u32,
+        uses_cache: bool,
+    ) -> Result<(), TreeError> {
         core.meta.blocks(first, blocks.into(), &mut |found| {
             match found {
                 None => self.add_hole(1),
@@ -107,7 +113,9 @@ impl Plan {
                     Some(_) if core.incomplete.contains(&place) => {
                         self.spans.push(Span::Lost { place, crc })
                     }
-                    fresh => match fresh.or_else(|| core.data_cache.get(place, crc)) {
+                    fresh => match fresh
+                        .or_else(|| core.data_cache.get(place, crc).filter(|_| uses_cache))
+                    {
                         Some(data) => self.spans.push(Span::Memory(data)),
                         None => self.add_device_block(place, crc, &core.segments),
                     },

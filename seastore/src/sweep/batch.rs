@@ -4,7 +4,7 @@
 
 use super::walk::{Block, Position};
 use crate::cold_stream::{ColdStream, LiveBlock};
-use crate::core::Core;
+use crate::core::{Core, StoredBlock};
 use crate::device::{Io, RelocationIo};
 use crate::format::BLOCK;
 use crate::meta::GROUP;
@@ -262,6 +262,9 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
         if run[0].is_to_home {
             core.forget_blocks(to..to + run.len() as u32);
             core.segments.note_return(to, core.journal.newest());
+        }
+        for m in run {
+            core.follow_block(StoredBlock { place: m.from, crc: m.crc }, m.place());
         }
         core.change(Change::Move { to, moves: run.iter().map(Move::moved).collect() });
     }

@@ -5,7 +5,7 @@
 //! that its contents do not have, so readers keep getting an error for it.
 
 use super::omap_work::OmapWork;
-use crate::core::{Core, Staged};
+use crate::core::{Core, Staged, StoredBlock};
 use crate::event::{ReadError, StoreEvent};
 use crate::format::BLOCK;
 use crate::meta::address::base_of;
@@ -16,6 +16,7 @@ use crate::meta::large::{ValueKey, ValueKind};
 use crate::relocator::Relocator;
 use crate::txn::{ObjectName, TxnOp, VALUE_BYTES_MAX, copies_bytes};
 use bytes::{Bytes, BytesMut};
+use std::ops::Range;
 use types::node::BLOCK_SIZE;
 
 /// The most bytes of the change that describes a write. It has one run per chunk, or up to one per block if the object
@@ -31,8 +32,15 @@ const PIECE_BLOCKS: u32 = 512;
 /// Omap pairs are journaled in changes of about this many bytes.
 const OMAP_BYTES: usize = 48 << 10;
 
-/// Memory for the checksums and the runs of a write, which is reused from one to the next.
-pub(super) type Scratch = (Vec<u32>, Vec<WrittenRun>);
+/// Memory that is reused from one transaction to the next.
+#[derive(Default)]
+pub(super) struct Scratch {
+    crcs: Vec<u32>,
+    runs: Vec<WrittenRun>,
+    /// Blocks that leave the data cache, and those that enter it. That waits, because later operations count on it.
+    replaced: Vec<StoredBlock>,
+    replacing: Vec<(StoredBlock, Bytes)>,
+}
 
 pub(super) struct Applier<'a> {
     pub core: &'a mut Core,
@@ -70,6 +78,12 @@ impl Applier<'_> {
     pub fn end_part(&mut self) {
         self.core.meta.close();
         self.core.submit_records();
+        while let Some(StoredBlock { place, .. }) = self.scratch.replaced.pop() {
+            self.core.data_cache.forget(place..place + 1);
+        }
+        while let Some((stored, block)) = self.scratch.replacing.pop() {
+            self.core.cache_block(stored.place, stored.crc, &block);
+        }
     }
 
     /// Writes the large values that `op` sets and leaves empty ones in their place, and gives up the large values that
@@ -181,15 +195,44 @@ impl Applier<'_> {
         self.relocator.on_remove(o, (stored - self.core.meta.data_blocks) as u32);
     }
 
+    /// Where a block of the object is; `None` for a hole.
+    fn locate(&mut self, o: &ObjectName, block: u32) -> Option<StoredBlock> {
+        let laddr = self.core.meta.opened(o)?.laddr_of(block)?;
+        let (place, crc, _) = self.core.meta.block(laddr).expect("touched")?;
+        Some(StoredBlock { place, crc })
+    }
+
+    /// A block of the object that this transaction has written.
+    fn written(&mut self, o: &ObjectName, block: u32) -> Option<(StoredBlock, Bytes)> {
+        let stored = self.locate(o, block)?;
+        Some((stored, self.core.journal.fresh_block(stored.place)?))
+    }
+
+    /// Has the cached ones among these blocks dropped from the data cache. Returns whether there are any.
+    fn uncache(&mut self, o: &ObjectName, blocks: Range<u32>) -> bool {
+        if self.core.data_cache.bytes() == 0 {
+            return false;
+        }
+        let before = self.scratch.replaced.len();
+        for block in blocks {
+            let old = self.locate(o, block);
+            let cached = old.filter(|old| self.core.data_cache.get(old.place, old.crc).is_some());
+            self.scratch.replaced.extend(cached);
+        }
+        self.scratch.replaced.len() > before
+    }
+
     /// The contents of a block of the object, and whether they are intact; `None` for a hole.
     fn block_of(&mut self, o: &ObjectName, block: u32) -> Option<(Bytes, bool)> {
-        let laddr = self.core.meta.opened(o)?.laddr_of(block)?;
-        let found = self.core.meta.block(laddr).expect("touched");
-        let (place, _, _) = found?;
+        let stored @ StoredBlock { place, crc } = self.locate(o, block)?;
         if let Some(fresh) = self.core.journal.fresh_block(place) {
             return Some((fresh, !self.core.incomplete.contains(&place)));
         }
-        let Staged { block, error } = self.core.fetcher.staged[&place].clone();
+        if let Some(cached) = self.core.data_cache.get(place, crc) {
+            return Some((cached, true));
+        }
+        let Staged { block, error } =
+            self.core.fetcher.staged.get(stored).expect("touched").clone();
         if let Some(error) = &error {
             self.core.events.push(match self.core.read_error(Some(o.clone()), error) {
                 ReadError::Corrupt(corrupt) => StoreEvent::CorruptFound(corrupt),
@@ -217,6 +260,7 @@ impl Applier<'_> {
             return self.write_blocks(o, first, blocks, std::iter::once(data), end, &lost);
         }
         let size = self.core.meta.opened(o).map_or(0, |onode| onode.size);
+        let mut edges = Vec::new();
         while at < end {
             let inside = (at % BLOCK) as usize;
             let from = (at - offset) as usize;
@@ -240,10 +284,28 @@ impl Applier<'_> {
             }
             block[inside..inside + len].copy_from_slice(&data[from..from + len]);
             parts.push(block.freeze());
+            // A small object that is written whole is seldom continued.
+            edges.extend((offset > 0 || !is_all).then_some(index));
             at += len as u64;
         }
         let blocks = parts.iter().map(Bytes::len).sum::<usize>() / BLOCK_SIZE;
+        let range = first..first + blocks as u32;
+        let was_cached = self.uncache(o, range.clone());
         self.write_blocks(o, first, blocks, parts.into_iter(), end, &lost);
+        if !lost.is_empty() {
+            return;
+        }
+        if was_cached {
+            for block in range {
+                let written = self.written(o, block);
+                self.scratch.replacing.extend(written);
+            }
+        }
+        for edge in edges {
+            if let Some((stored, block)) = self.written(o, edge) {
+                self.core.fetcher.staged.insert(stored, Staged { block, error: None });
+            }
+        }
     }
 
     /// Writes `blocks` whole blocks from `first` on, and marks those in `lost`. The object grows to at least `end` bytes.
@@ -268,7 +330,8 @@ impl Applier<'_> {
         }
         let mut part = Bytes::new();
         let mut block = first;
-        let (mut crcs, mut runs) = std::mem::take(self.scratch);
+        let mut crcs = std::mem::take(&mut self.scratch.crcs);
+        let mut runs = std::mem::take(&mut self.scratch.runs);
         while left > 0 {
             let wanted = left.min(PIECE_BLOCKS);
             let delta_bytes = write_bytes_max(o, wanted, shared);
@@ -311,7 +374,7 @@ impl Applier<'_> {
             });
             assert_eq!(record, self.core.journal.newest(), "a write left the record of its data");
         }
-        *self.scratch = (crcs, runs);
+        (self.scratch.crcs, self.scratch.runs) = (crcs, runs);
         let kept = if shared { self.core.meta.data_blocks - stored } else { 0 };
         self.relocator.on_write(self.core, o, first..block, size, kept as u32);
     }

@@ -291,7 +291,7 @@ impl World {
     }
     /// Whether a read needs no device.
     pub fn is_in_memory(&mut self, o: &HObject, offset: u64, len: u64) -> bool {
-        let started = self.store.read(o, offset, len, 77, &mut self.waiting).unwrap();
+        let started = self.store.read_and_gather(o, offset, len, 77, &mut self.waiting).unwrap();
         let ready = matches!(started, ReadStart::Ready(_));
         self.end_read(started).unwrap();
         ready

@@ -1,0 +1,67 @@
+//! The *edge blocks* of writes: those that they cover only in part, and whose old contents they therefore need.
+//!
+//! A block is staged when it has been fetched, and when it has just been written in part, because an unaligned stream
+//! or a log continues in the same block.
+
+use super::FetchError;
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use types::bound::Bound;
+
+const STAGED_MAX: Bound = Bound { name: "seastore.staged_blocks", value: 1024, least: 2 };
+
+/// A data block on the device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StoredBlock {
+    pub place: u32,
+    pub crc: u32,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Staged {
+    pub block: Bytes,
+    /// Why `block` is not what was written there.
+    pub error: Option<FetchError>,
+}
+
+#[derive(Default)]
+pub(crate) struct StagedBlocks {
+    blocks: BTreeMap<StoredBlock, Staged>,
+    /// The oldest first. It may name blocks that have been forgotten.
+    order: VecDeque<StoredBlock>,
+    unreadable: Vec<StoredBlock>,
+}
+
+impl StagedBlocks {
+    pub fn get(&self, stored: StoredBlock) -> Option<&Staged> {
+        self.blocks.get(&stored)
+    }
+
+    pub fn insert(&mut self, stored: StoredBlock, staged: Staged) {
+        self.unreadable.extend(staged.error.map(|_| stored));
+        self.blocks.insert(stored, staged);
+        self.order.push_back(stored);
+    }
+
+    pub fn forget(&mut self, places: Range<u32>) {
+        let [first, end] = [places.start, places.end].map(|place| StoredBlock { place, crc: 0 });
+        self.blocks.extract_if(first..end, |_, _| true).for_each(drop);
+    }
+
+    /// Drops the oldest blocks beyond the bound. The first queued transaction must not be waiting for any.
+    pub fn trim(&mut self) {
+        while STAGED_MAX.is_exceeded_by(self.order.len())
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.blocks.remove(&oldest);
+        }
+    }
+
+    /// Drops the blocks that could not be read, so that a later write tries the device again.
+    pub fn forget_unreadable(&mut self) {
+        while let Some(stored) = self.unreadable.pop() {
+            self.blocks.remove(&stored);
+        }
+    }
+}
