@@ -367,6 +367,10 @@ impl ClientOp {
     pub fn is_write(&self) -> bool {
         self.trims.is_some() || self.request.is_write()
     }
+    /// It only reads data, which has no effect before its reply.
+    pub fn is_plain_read(&self) -> bool {
+        matches!(&self.request.ops[..], [op] if matches!(op.code, OpCode::READ | OpCode::SPARSE_READ))
+    }
     /// A read that its client may have sent to any OSD that has a copy.
     pub fn is_for_any_replica(&self) -> bool {
         self.request.flags & (flag::BALANCE_READS | flag::LOCALIZE_READS) != 0 && !self.is_write()

@@ -1,8 +1,9 @@
 //! Object queues, which order the requests for one object.
 //!
-//! Writes follow each other without waiting. A read waits until every write before it is durable on the whole acting
-//! set, so that it never returns what a crash could undo, and later requests wait behind it. Objects are identified by
-//! their placement hash, so two objects with the same hash wait for each other, which is harmless.
+//! Writes follow each other without waiting. A read must not return what a crash could undo, so its reply waits until
+//! every write before it is durable on the whole acting set. A plain read of data starts before that, as a write does.
+//! Any other read waits here, and later requests wait behind it. Objects are identified by their placement hash, so two
+//! objects with the same hash wait for each other, which is harmless.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +13,7 @@ struct Slot<T> {
     writes: u32,
     /// An operation waits for data from the device and will run again.
     held: bool,
-    /// The waiting operations, each with whether it is a write.
+    /// The waiting operations, each with whether it may start while writes are in flight.
     waiting: VecDeque<(bool, T)>,
 }
 
@@ -28,13 +29,13 @@ impl<T> Default for ObjectQueues<T> {
 }
 
 impl<T> ObjectQueues<T> {
-    /// Returns `op` if it may run now, and otherwise queues it.
-    pub fn admit(&mut self, hash: u32, is_write: bool, op: T) -> Option<T> {
+    /// Returns `op` if it may run now, and otherwise queues it. With `overlaps`, it need not wait for writes in flight.
+    pub fn admit(&mut self, hash: u32, overlaps: bool, op: T) -> Option<T> {
         let Some(slot) = self.slots.get_mut(&hash) else { return Some(op) };
-        if !slot.held && slot.waiting.is_empty() && (is_write || slot.writes == 0) {
+        if !slot.held && slot.waiting.is_empty() && (overlaps || slot.writes == 0) {
             return Some(op);
         }
-        slot.waiting.push_back((is_write, op));
+        slot.waiting.push_back((overlaps, op));
         None
     }
     fn slot(&mut self, hash: u32) -> &mut Slot<T> {
@@ -46,6 +47,9 @@ impl<T> ObjectQueues<T> {
     }
     pub fn write_started(&mut self, hash: u32) {
         self.slot(hash).writes += 1;
+    }
+    pub fn writes_in_flight(&self, hash: u32) -> u32 {
+        self.slots.get(&hash).map_or(0, |slot| slot.writes)
     }
     pub fn write_done(&mut self, hash: u32) {
         let slot = self.slots.get_mut(&hash).expect("a write that ends has started");
@@ -82,8 +86,8 @@ impl<T> ObjectQueues<T> {
     /// The next operation of this object that may run, if any.
     pub fn next(&mut self, hash: u32) -> Option<T> {
         let slot = self.slots.get_mut(&hash)?;
-        let (is_write, _) = slot.waiting.front()?;
-        if slot.held || (!is_write && slot.writes > 0) {
+        let (overlaps, _) = slot.waiting.front()?;
+        if slot.held || (!overlaps && slot.writes > 0) {
             return None;
         }
         let (_, op) = slot.waiting.pop_front().expect("the queue has a front");

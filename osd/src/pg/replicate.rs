@@ -27,7 +27,7 @@ pub(super) struct Parked {
 }
 
 /// Identifies a request that waits for [`Effect::Reply`]. It is unique within a shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WriteId(pub u64);
 
 /// A change of one object that is ready to be logged.

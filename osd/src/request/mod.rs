@@ -33,7 +33,7 @@ use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
 use maps::map_flags;
-use read::{Goal, Reads};
+use read::{EarlierWrites, Goal, Reads};
 use seastore::{Miss, SubmitError};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -88,7 +88,8 @@ impl Requests {
         if cx.pg.queues().is_held(op.hash) {
             edges::prefetch(cx, &op);
         }
-        if let Some(op) = cx.pg.queues().admit(op.hash, op.is_write(), op) {
+        let overlaps = op.is_plain_read() || op.is_write();
+        if let Some(op) = cx.pg.queues().admit(op.hash, overlaps, op) {
             self.start(cx, backend, op);
         }
     }
@@ -102,6 +103,9 @@ impl Requests {
 
     /// Runs a request that has just passed the gate, unless it has to wait for something else.
     fn start(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
+        if follows_writes(cx, &op) && !may_overlap_writes(cx, &op) {
+            return cx.pg.queues().put_first(op.hash, op, false);
+        }
         let Some(mut op) = self.admission.pass(op) else { return };
         op.request.now = cx.now.wall;
         if !self.watchers.number_notifications(cx, &mut op) {
@@ -180,7 +184,8 @@ impl Requests {
             Ok(execution) => execution,
             Err(Need::Data(need)) => {
                 cx.hold(&op);
-                return self.reads.start(cx, backend, op, Goal::Again { ranges: need.ranges });
+                let goal = Goal::Again { ranges: need.ranges };
+                return self.reads.start(cx, backend, op, goal, EarlierWrites::NONE);
             }
             Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
             Err(Need::Copy { op_index, source }) => {
@@ -198,6 +203,10 @@ impl Requests {
         }
         op.fetched.clear();
         match execution.disposition {
+            // ENOENT may be the result of a removal that is not durable yet.
+            Disposition::Refused if follows_writes(cx, &op) => {
+                cx.pg.queues().put_first(op.hash, op, false)
+            }
             // A request that is wrong in itself fails again, and its name may not fit in the log.
             Disposition::Refused if ops::check_request(&op.request, &limits).is_ok() => {
                 cx.refuse_write(op, execution.result)
@@ -279,7 +288,22 @@ impl Requests {
             _ => ReplyVersions { user: user_version, ..ReplyVersions::default() },
         };
         self.watchers.apply(cx, &op, versions.user, events);
-        self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions });
+        let count = if op.is_plain_read() { cx.pg.queues().writes_in_flight(op.hash) } else { 0 };
+        let earlier = EarlierWrites { count, before: self.writes.next_id() };
+        self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions }, earlier);
+    }
+
+    /// Replies to a write that is durable on the whole acting set, and continues the requests behind it.
+    pub fn on_replicated(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        id: WriteId,
+    ) {
+        if let Some(hash) = self.writes.acknowledge(cx, &mut self.watchers, id) {
+            self.reads.on_acknowledged(cx, hash, id);
+            self.run_next(cx, backend, hash);
+        }
     }
 
     /// Commits an executed write, unless it has to wait for free space, for recovery or for its back end.
@@ -462,6 +486,21 @@ fn pass_gate(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>>
         Some(Rejection::Superseded) => cx.drop_all(vec![op.origin]),
     }
     None
+}
+
+/// Whether `op` is a read that its object's queue has let through while writes are in flight.
+fn follows_writes(cx: &mut PgContext<'_>, op: &ClientOp) -> bool {
+    op.is_plain_read() && cx.pg.queues().writes_in_flight(op.hash) > 0
+}
+
+/// Whether such a read sees those writes in the store, and needs nothing but the store.
+fn may_overlap_writes(cx: &PgContext<'_>, op: &ClientOp) -> bool {
+    cx.store.is_current()
+        && cx.pg.is_active()
+        && op.request.snap == SnapId::HEAD
+        && op.damage == Damage::None
+        && !cx.pg.mapping().is_erasure_coded()
+        && !cx.pg.replaced().contains(&op.request.object)
 }
 
 fn note_waiting(pg: &mut Pg, op: &ClientOp) {

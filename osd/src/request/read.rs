@@ -7,6 +7,7 @@ use crate::context::{
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
+use crate::pg::replicate::WriteId;
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::Outcome;
@@ -19,12 +20,33 @@ pub struct Reads {
     last_job: u64,
     /// Jobs that have met a lost page, and wait for another replica to take their PG over.
     failed_over: Vec<(PgId, u64)>,
+    /// The jobs whose reply waits for writes, by their object's PG and hash, in order.
+    followers: FixedMap<(PgId, u32), Vec<Follower>>,
+}
+
+/// The writes in flight that a read has seen, and that have to be acknowledged before its reply.
+#[derive(Debug, Clone, Copy)]
+pub struct EarlierWrites {
+    pub count: u32,
+    /// They are the object's writes with lower IDs. A resent write has a later ID, and may end before them.
+    pub before: WriteId,
+}
+
+impl EarlierWrites {
+    pub const NONE: Self = Self { count: 0, before: WriteId(0) };
+}
+
+#[derive(Debug)]
+struct Follower {
+    job: u64,
+    earlier: EarlierWrites,
 }
 
 /// A request, and the reads that it waits for.
 #[derive(Debug)]
 struct Job {
     op: Box<ClientOp>,
+    /// The reads that have not ended, and one more while it waits for earlier writes.
     pending: usize,
     parts: Vec<Option<ReadResult>>,
     goal: Goal,
@@ -168,20 +190,25 @@ impl Reads {
         cx.store.fetch(miss, ReadTarget::Request(cx.pg.id(), ReadId { job, part: 0 }), cx.out);
     }
 
-    /// Reads the ranges of `goal`, and then continues with it.
+    /// Reads the ranges of `goal`, and continues with it once the `earlier` writes have ended too.
     pub fn start(
         &mut self,
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
         goal: Goal,
+        earlier: EarlierWrites,
     ) {
         let id = self.next_id();
         let mut parts = Vec::with_capacity(goal.ranges().count());
         for (part, range) in goal.ranges().enumerate() {
             parts.push(backend.read(cx, &op, ReadId { job: id, part }, range));
         }
-        let pending = parts.iter().filter(|part| part.is_none()).count();
+        let mut pending = parts.iter().filter(|part| part.is_none()).count();
+        if earlier.count > 0 {
+            self.followers.entry((op.pg, op.hash)).or_default().push(Follower { job: id, earlier });
+            pending += 1;
+        }
         let job = Job { op, pending, parts, goal };
         match pending {
             0 => self.on_complete(cx, job),
@@ -202,12 +229,34 @@ impl Reads {
         let Some(job) = self.jobs.get_mut(&id.job) else { return };
         job.parts[id.part] = Some(result);
         job.pending -= 1;
+        if job.op.track.kind == Kind::Read {
+            cx.recorder.mark_again(&mut job.op.track, Stage::Durable);
+        }
         if job.pending == 0 {
-            let mut job = self.jobs.remove(&id.job).expect("the job was just found");
-            if job.op.track.kind == Kind::Read {
-                cx.recorder.mark_again(&mut job.op.track, Stage::Durable);
-            }
+            let job = self.jobs.remove(&id.job).expect("the job was just found");
             self.on_complete(cx, job);
+        }
+    }
+
+    /// Sends the replies that have waited only for this write to the object with `hash`.
+    pub fn on_acknowledged(&mut self, cx: &mut PgContext<'_>, hash: u32, write: WriteId) {
+        let key = (cx.pg.id(), hash);
+        let Some(followers) = self.followers.get_mut(&key) else { return };
+        let is_due = |Follower { earlier, .. }: &mut Follower| {
+            earlier.count -= u32::from(write < earlier.before);
+            earlier.count == 0
+        };
+        let due: Vec<_> = followers.extract_if(.., is_due).collect();
+        if followers.is_empty() {
+            self.followers.remove(&key);
+        }
+        for Follower { job: id, .. } in due {
+            let mut job = self.jobs.remove(&id).expect("a follower ends with its job");
+            job.pending -= 1;
+            match job.pending {
+                0 => self.on_complete(cx, job),
+                _ => drop(self.jobs.insert(id, job)),
+            }
         }
     }
 
@@ -246,6 +295,7 @@ impl Reads {
     }
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
+        self.followers.retain(|(of, _), _| *of != pg);
         origins
             .extend(self.jobs.extract_if(|_, job| job.op.pg == pg).map(|(_, job)| job.op.origin));
     }

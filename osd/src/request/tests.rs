@@ -62,6 +62,38 @@ fn requests_wait_for_peering_and_a_read_waits_for_the_replica_to_store_the_write
 }
 
 #[test]
+fn reads_and_writes_of_one_object_use_the_device_together_and_are_answered_in_order() {
+    let mut w = World::with_acting(&[0, 1]);
+    activate(&mut w);
+    w.send(1, "x", append("a"));
+    w.send(2, "x", append("b"));
+    w.send(3, "x", Op::read(0, 0));
+    w.send(1, "x", append("a"));
+    w.send(4, "x", append("c"));
+    w.settle();
+    assert_eq!(w.sent.iter().filter(|(_, body)| matches!(body, Body::RepOp(_))).count(), 3);
+    replica_acks(&mut w, 1);
+    assert_eq!(w.results(), [(1, 0), (1, 0)], "the resent write does not stand for the second");
+    replica_acks(&mut w, 2);
+    assert_eq!((&w.results()[2..], last_output(&w)), (&[(2, 0), (3, 0)][..], "ab".into()));
+}
+
+#[test]
+fn a_read_does_not_report_a_removal_before_it_is_durable() {
+    let mut w = World::with_acting(&[0, 1]);
+    activate(&mut w);
+    w.send(1, "x", append("a"));
+    replica_acks(&mut w, 1);
+    w.send(2, "x", Op::delete());
+    w.send(3, "x", Op::read(0, 0));
+    w.send(4, "x", append("b"));
+    w.settle();
+    assert_eq!(w.results(), [(1, 0)]);
+    replica_acks(&mut w, 2);
+    assert_eq!(w.results(), [(1, 0), (2, 0), (3, errno::ENOENT)]);
+}
+
+#[test]
 fn a_resent_write_is_applied_once_and_every_attempt_gets_its_versions() {
     let mut w = World::new();
     w.send(1, "x", append("a"));
@@ -100,7 +132,7 @@ fn the_end_of_an_interval_returns_writes_in_flight_and_the_reads_behind_them() {
     w.settle();
     w.end_interval();
     replica_acks(&mut w, 1);
-    assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[2, 1][..], 1));
+    assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[1, 2][..], 1));
 }
 
 #[test]

@@ -99,7 +99,7 @@ impl Writes {
         None
     }
 
-    fn next_id(&self) -> WriteId {
+    pub fn next_id(&self) -> WriteId {
         WriteId(self.last_id + 1)
     }
 

@@ -174,11 +174,7 @@ impl Parts {
         match progress {
             Progress::ObjectFree(hash) => requests.run_next(cx, backend, hash),
             Progress::Read(id, result) => requests.reads.on_read(cx, id, *result),
-            Progress::Replicated(id) => {
-                if let Some(hash) = requests.writes.acknowledge(cx, &mut requests.watchers, id) {
-                    requests.run_next(cx, backend, hash);
-                }
-            }
+            Progress::Replicated(id) => requests.on_replicated(cx, backend, id),
         }
     }
 
