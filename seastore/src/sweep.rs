@@ -11,6 +11,7 @@
 mod agenda;
 mod backlog;
 mod batch;
+mod pacer;
 mod plan;
 mod policy;
 mod scattered;
@@ -26,6 +27,7 @@ use crate::tree::pages::{MissingPage, PageId};
 use agenda::{Agenda, Reason};
 use batch::{Batch, Move};
 use bytes::Bytes;
+use pacer::Pacer;
 use plan::Plan;
 pub use policy::RewriteInPlace;
 use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy};
@@ -204,7 +206,13 @@ impl Sweeper {
     ) {
         if self.batch.is_none() && self.pages.missing.is_empty() {
             let moves = self.plan(core, stream);
-            self.batch = (!moves.is_empty()).then(|| Batch::new(moves, planned_reads(), core));
+            if !moves.is_empty() {
+                let is_paced = self.backlog_limit.is_some()
+                    && self.option() == RewriteInPlace::Idle
+                    && moves.iter().all(Move::is_to_home);
+                let pacer = Pacer::new(core, is_paced);
+                self.batch = Some(Batch::new(moves, planned_reads(), pacer, core));
+            }
         }
         if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core)) {
             core.request_confirmation();

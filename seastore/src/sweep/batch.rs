@@ -2,6 +2,7 @@
 //! journals the moves. Nothing refers to a new place before that, so a crash may tear any of the writes, and a block
 //! that is dropped at any step stays valid where it is.
 
+use super::pacer::{Pacer, Request};
 use super::walk::{Block, Position};
 use crate::cold_stream::{ColdStream, LiveBlock};
 use crate::core::{Core, StoredBlock};
@@ -39,6 +40,10 @@ impl Move {
         Self { laddr, from, crc, to: home, is_to_home: home.is_some(), position, data: None }
     }
 
+    pub fn is_to_home(&self) -> bool {
+        self.is_to_home
+    }
+
     fn moved(&self) -> Moved {
         Moved { laddr: self.laddr, from: self.from }
     }
@@ -68,11 +73,13 @@ pub(super) struct Batch {
     /// Callers' reads that began before the batch, and so may still want the old contents of a home.
     older_reads: Vec<u64>,
     stage: Stage,
+    /// It includes the requests that wait in `pacer`.
     in_flight: usize,
+    pacer: Pacer,
 }
 
 impl Batch {
-    pub fn new(moves: Vec<Move>, older_reads: Vec<u64>, core: &mut Core) -> Self {
+    pub fn new(moves: Vec<Move>, older_reads: Vec<u64>, pacer: Pacer, core: &mut Core) -> Self {
         let places = moves.iter().flat_map(|m| [m.from, m.to.unwrap_or(m.from)]);
         let mut pinned: Vec<u32> = places.map(|place| core.segments.of(place)).collect();
         pinned.sort_unstable();
@@ -81,7 +88,7 @@ impl Batch {
         let mut by_source: Vec<usize> = (0..moves.len()).collect();
         by_source.sort_unstable_by_key(|index| moves[*index].from);
         let (sequence, stage) = (core.journal.newest(), Stage::Confirmation);
-        Self { moves, by_source, pinned, sequence, older_reads, stage, in_flight: 0 }
+        Self { moves, by_source, pinned, sequence, older_reads, stage, in_flight: 0, pacer }
     }
 
     pub fn blocks(&self) -> u64 {
@@ -120,17 +127,14 @@ impl Batch {
             (self.stage, self.in_flight) = (Stage::Flush, 1);
             core.device.flush(Io::Relocation(RelocationIo::SweepFlush));
         }
+        self.pacer.step(core, self.in_flight);
         dropped
     }
 
-    fn read(&mut self, core: &mut Core) {
+    fn read(&mut self, core: &Core) {
         let places: Vec<u32> = self.by_source.iter().map(|index| self.moves[*index].from).collect();
         for (first, blocks) in requests(&places, core) {
-            core.read_blocks(
-                Io::Relocation(RelocationIo::SweepRead { first }),
-                places[first],
-                blocks as u32,
-            );
+            self.pacer.push(Request::Read { first, place: places[first], blocks: blocks as u32 });
             self.in_flight += 1;
         }
     }
@@ -183,12 +187,7 @@ impl Batch {
             };
 
             core.counters.in_place_bytes += blocks as u64 * BLOCK;
-            core.write(
-                Io::Relocation(RelocationIo::HomeWrite),
-                core.device_offset(places[first]),
-                buf,
-                false,
-            );
+            self.pacer.push(Request::HomeWrite { place: places[first], buf });
             self.in_flight += 1;
         }
     }
