@@ -267,6 +267,17 @@ mod tests {
     }
 
     #[test]
+    fn a_freed_page_is_no_gap_while_the_newest_checkpoint_has_it() {
+        let mut rig = with_gaps();
+        let previous = blocks_of(&rig.core);
+        let keys = (0..100u16).map(|key| key.to_be_bytes().to_vec().into()).collect();
+        rig.commit(vec![TxnOp::OmapRemove { o: name(9), keys }]);
+        let mut gaps = Gaps::new(&rig.core, GapUse::All);
+        let gaps: Vec<u32> = std::iter::from_fn(|| gaps.take(1, None)).collect();
+        assert!(!gaps.is_empty() && previous.iter().all(|(place, _)| !gaps.contains(place)));
+    }
+
+    #[test]
     fn gaps_come_first_only_while_transactions_wait() {
         let (core, items) = (&with_gaps().core, [Item::of(1); 50]);
         assert!(!Placement::find(core, &items).unwrap().fills_gaps);

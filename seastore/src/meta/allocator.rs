@@ -116,6 +116,17 @@ mod tests {
         assert_eq!((rig.locate(1, 0).0, rig.core.meta.next_laddr), (with_version(1024, 1), 2048));
     }
 
+    #[test]
+    fn a_block_that_an_earlier_format_has_scattered_returns_to_its_window() {
+        let mut rig = Rig::new();
+        rig.core.meta.has_versions = false;
+        rig.commit(vec![write(1, 0, 8, 1), clone(2), write(1, 3, 1, 2)]);
+        assert!(rig.locate(1, 3).0 >= 1024);
+        rig.core.meta.has_versions = true;
+        rig.commit(vec![write(1, 3, 1, 3)]);
+        assert_eq!(rig.locate(1, 3).0, with_version(3, 1));
+    }
+
     /// A salvaging mount may have left out the removal of the clone.
     #[test]
     fn two_versions_at_one_place_move_together() {
