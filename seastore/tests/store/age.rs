@@ -6,6 +6,7 @@ mod steady;
 use crate::common::{BLOCK, Rng, name, params};
 use bytes::Bytes;
 use seastore::*;
+use seastore::{Check, CheckStep};
 use std::time::Duration;
 use types::Instant;
 use types::node::aligned_buf;
@@ -235,13 +236,18 @@ impl Bench {
     }
 
     pub fn assert_consistent(&mut self) {
+        let mut check = Check::new(&self.store);
         loop {
-            match self.store.check() {
-                Ok(findings) => {
-                    assert!(findings.is_empty(), "{findings:#?}");
-                    return;
+            match self.store.check_step(&mut check) {
+                CheckStep::Again => {}
+                CheckStep::Fetch(misses) => {
+                    misses.iter().for_each(|miss| self.store.fetch(miss, 1, &mut self.waiting))
                 }
-                Err(miss) => self.store.fetch(&miss, 1, &mut self.waiting),
+                CheckStep::Done => {
+                    let findings: Vec<_> =
+                        check.take_findings().iter().map(|f| f.to_string()).collect();
+                    return assert!(findings.is_empty(), "{findings:#?}");
+                }
             }
             while !self.waiting.is_empty() {
                 for effect in std::mem::take(&mut self.waiting) {
