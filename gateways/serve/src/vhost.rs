@@ -6,6 +6,7 @@
 
 mod connection;
 mod device;
+mod dirty_log;
 mod inflight;
 mod request;
 mod rings;
@@ -16,7 +17,9 @@ use crate::threads::Threads;
 use anyhow::{Context, Result, anyhow};
 use connection::Device;
 use device::Memory;
+use dirty_log::DirtyLog;
 use router::Router;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use vhost::vhost_user::Error;
@@ -37,8 +40,9 @@ pub async fn serve(path: &str, queues: u16, busy_poll: Duration, threads: &Threa
         socket.set_nonblocking(false)?;
         let (events, mut received) = mpsc::channel(EVENTS_MAX);
         let memory = Memory::new(GuestMemoryMmap::new());
-        let device = Device::new(image.is_read_only, queues, memory.clone(), events)?;
-        let mut router = Router::new(threads, queues, memory, busy_poll);
+        let log = Arc::new(DirtyLog::default());
+        let device = Device::new(image.is_read_only, queues, memory.clone(), log.clone(), events)?;
+        let mut router = Router::new(threads, queues, memory, log, busy_poll);
         // A thread of its own, and not one of the runtime, which would wait for it when the program ends.
         let machine = std::thread::spawn(move || connection::serve(socket, device));
         while let Some(event) = received.recv().await {

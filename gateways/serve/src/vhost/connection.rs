@@ -4,11 +4,13 @@
 //! 64 queues and supports neither in-flight tracking nor configuration changes.
 
 use super::device::{self, Event, Memory, RING_MAX, Ring};
+use super::dirty_log::DirtyLog;
 use super::inflight::{self, Record};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, mpsc as replies};
 use tokio::sync::mpsc;
 use vhost::VhostUserMemoryRegionBase;
@@ -74,6 +76,7 @@ fn receive_channel(mut socket: &UnixStream) -> io::Result<Option<UnixStream>> {
 pub struct Device {
     features: u64,
     memory: Memory,
+    log: Arc<DirtyLog>,
     /// Where the monitor has the guest's memory: it names rings by its own addresses.
     regions: Vec<VhostUserMemoryRegion>,
     rings: Vec<Ring>,
@@ -85,12 +88,13 @@ impl Device {
         is_read_only: bool,
         queues: u16,
         memory: Memory,
+        log: Arc<DirtyLog>,
         events: mpsc::Sender<Event>,
     ) -> io::Result<Self> {
         let ring = |_| Ring::new(memory.clone(), RING_MAX as u16).map_err(io::Error::other);
         let rings = (0..queues).map(ring).collect::<io::Result<_>>()?;
         let features = device::features(is_read_only);
-        Ok(Self { features, memory, regions: Vec::new(), rings, events })
+        Ok(Self { features, memory, log, regions: Vec::new(), rings, events })
     }
 
     fn send(&self, event: Event) {
@@ -163,6 +167,7 @@ impl VhostUserBackendReqHandlerMut for Device {
         if features & !self.features != 0 {
             return Err(Error::InvalidParam);
         }
+        self.log.switch(features & VhostUserVirtioFeatures::LOG_ALL.bits() != 0);
         for ring in &self.rings {
             ring.set_queue_event_idx(features & 1 << VIRTIO_RING_F_EVENT_IDX != 0);
             // Without protocol features there is no message that enables a ring.
@@ -176,6 +181,7 @@ impl VhostUserBackendReqHandlerMut for Device {
     fn get_protocol_features(&mut self) -> Result<VhostUserProtocolFeatures> {
         Ok(VhostUserProtocolFeatures::CONFIG
             | VhostUserProtocolFeatures::MQ
+            | VhostUserProtocolFeatures::LOG_SHMFD
             | VhostUserProtocolFeatures::REPLY_ACK
             | VhostUserProtocolFeatures::CONFIGURE_MEM_SLOTS
             | VhostUserProtocolFeatures::BACKEND_REQ
@@ -252,11 +258,23 @@ impl VhostUserBackendReqHandlerMut for Device {
         Ok(())
     }
 
+    /// If logging is on already, the device has restarted during a migration. Pages may have been written while there was
+    /// no log, also by a server that has died, so all count as dirty.
+    fn set_log_base(&mut self, place: &VhostUserLog, file: File) -> Result<()> {
+        self.log.replace(place, file).map_err(Error::ReqHandlerError)?;
+        for region in &self.regions {
+            self.log.mark(region.guest_phys_addr, region.memory_size);
+        }
+        Ok(())
+    }
+
     fn set_vring_num(&mut self, queue: u32, size: u32) -> Result<()> {
         let size = u16::try_from(size).map_err(failed)?;
         self.ring(queue)?.get_mut().get_queue_mut().try_set_size(size).map_err(failed)
     }
 
+    /// A migration sends this for a running ring, so no request may complete between its steps. Without an IOMMU, the used
+    /// ring's address in the dirty log is its guest physical address.
     fn set_vring_addr(
         &mut self,
         queue: u32,
@@ -266,11 +284,12 @@ impl VhostUserBackendReqHandlerMut for Device {
         available: u64,
         _log: u64,
     ) -> Result<()> {
-        let ring = self.ring(queue)?;
+        let mut ring = self.ring(queue)?.get_mut();
         let [descriptors, used, available] =
             [descriptors, used, available].map(|address| self.guest_address(address));
         ring.set_queue_info(descriptors?, available?, used?).map_err(failed)?;
-        ring.set_queue_next_used(ring.queue_used_idx().map_err(failed)?);
+        let next_used = ring.get_queue().used_idx(&*self.memory.memory(), Ordering::Relaxed);
+        ring.get_queue_mut().set_next_used(next_used.map_err(failed)?.0);
         Ok(())
     }
 
@@ -339,10 +358,6 @@ impl VhostUserBackendReqHandlerMut for Device {
     }
 
     fn get_shmem_config(&mut self) -> Result<VhostUserShMemConfig> {
-        Err(UNSUPPORTED)
-    }
-
-    fn set_log_base(&mut self, _: &VhostUserLog, _: File) -> Result<()> {
         Err(UNSUPPORTED)
     }
 }

@@ -5,6 +5,7 @@ use super::request::{DISCARD_MAX, SECTOR, SEGMENT_BYTES_MAX, SEGMENTS_MAX};
 use std::fs::File;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc as replies;
+use types::node::BLOCK_SIZE;
 use vhost::vhost_user::message::VhostUserVirtioFeatures;
 use vhost_user_backend::VringMutex;
 use virtio_bindings::{virtio_blk as blk, virtio_config, virtio_ring};
@@ -43,12 +44,13 @@ pub fn features(is_read_only: bool) -> u64 {
         blk::VIRTIO_BLK_F_SIZE_MAX,
         blk::VIRTIO_BLK_F_SEG_MAX,
         blk::VIRTIO_BLK_F_BLK_SIZE,
+        blk::VIRTIO_BLK_F_TOPOLOGY,
         blk::VIRTIO_BLK_F_FLUSH,
         blk::VIRTIO_BLK_F_MQ,
     ];
     let more = if is_read_only { &[blk::VIRTIO_BLK_F_RO][..] } else { &changes };
     let bits = all.iter().chain(more).fold(0, |bits, feature| bits | 1 << feature);
-    bits | VhostUserVirtioFeatures::PROTOCOL_FEATURES.bits()
+    bits | (VhostUserVirtioFeatures::PROTOCOL_FEATURES | VhostUserVirtioFeatures::LOG_ALL).bits()
 }
 
 /// `struct virtio_blk_config` up to the fields of discards and zeros (Virtio 1.2, 5.2.4), little endian.
@@ -60,8 +62,12 @@ pub fn configuration(size: u64, queues: u16) -> Vec<u8> {
     // There is no geometry.
     config.extend([0; 4]);
     config.extend((SECTOR as u32).to_le_bytes());
-    // Topology and the switch of a cache, which are not offered.
-    config.extend([0; 10]);
+    // Topology: the physical block, its offset, and the least efficient request. A smaller write makes an OSD read first.
+    let physical_sectors = BLOCK_SIZE as u16 / SECTOR as u16;
+    config.extend([physical_sectors.ilog2() as u8, 0]);
+    config.extend(physical_sectors.to_le_bytes());
+    // There is no optimal request size, and no switch of a cache.
+    config.extend([0; 6]);
     config.extend(queues.to_le_bytes());
     // Discards: the longest, segments, alignment.
     [sectors_max, 1, DISCARD_UNIT / SECTOR as u32]
@@ -84,6 +90,8 @@ mod tests {
         assert_eq!(field(offset_of!(blk::virtio_blk_config, capacity)), 1 << 21);
         assert_eq!(field(offset_of!(blk::virtio_blk_config, seg_max)), SEGMENTS_MAX);
         assert_eq!(field(offset_of!(blk::virtio_blk_config, blk_size)), 512);
+        assert_eq!(512 << config[offset_of!(blk::virtio_blk_config, physical_block_exp)], 4096);
+        assert_eq!(config[offset_of!(blk::virtio_blk_config, min_io_size)], 8);
         assert_eq!(config[offset_of!(blk::virtio_blk_config, num_queues)], 4);
         assert_eq!(field(offset_of!(blk::virtio_blk_config, discard_sector_alignment)), 128);
         assert_eq!(config[offset_of!(blk::virtio_blk_config, write_zeroes_may_unmap)], 1);

@@ -88,7 +88,7 @@ impl Target {
     }
 
     /// Does what the guest asks. Returns how many bytes of its memory were written.
-    pub async fn run(&self, chain: Chain) -> u32 {
+    pub async fn run(&self, chain: &Chain) -> u32 {
         let memory = chain.memory();
         let (Ok(mut request), Ok(mut room)) =
             (chain.clone().reader(memory), chain.clone().writer(memory))

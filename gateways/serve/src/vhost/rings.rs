@@ -1,6 +1,7 @@
 //! The rings of one machine that one thread serves: requests are taken out, run side by side, and given back in the order in which they end.
 
 use super::device::{Event, Memory, RING_MAX, Ring};
+use super::dirty_log::DirtyLog;
 use super::inflight::Record;
 use super::request::{Chain, Target};
 use crate::export::Export;
@@ -27,6 +28,7 @@ const UNDER_WAY_MAX: usize = RING_MAX + 1;
 pub struct Rings {
     target: Target,
     memory: Memory,
+    log: Arc<DirtyLog>,
     queues: Vec<Queue>,
     channel: RefCell<Option<UnixStream>>,
     busy_poll: Duration,
@@ -46,7 +48,13 @@ struct Queue {
 }
 
 impl Rings {
-    pub fn new(export: &Export, queues: u16, memory: Memory, busy_poll: Duration) -> Self {
+    pub fn new(
+        export: &Export,
+        queues: u16,
+        memory: Memory,
+        log: Arc<DirtyLog>,
+        busy_poll: Duration,
+    ) -> Self {
         let queue = |_| Queue {
             slots: Arc::new(Semaphore::new(UNDER_WAY_MAX)),
             is_telling: Cell::new(false),
@@ -55,7 +63,14 @@ impl Rings {
             watcher: Cell::new(None),
         };
         let queues = (0..queues).map(queue).collect();
-        Self { target: Target::new(export), memory, queues, channel: RefCell::new(None), busy_poll }
+        Self {
+            target: Target::new(export),
+            memory,
+            log,
+            queues,
+            channel: RefCell::new(None),
+            busy_poll,
+        }
     }
 
     pub fn handle(self: &Rc<Self>, event: Event) {
@@ -183,6 +198,7 @@ impl Rings {
         while is_started(&state) {
             let taken = self.take_available(queue, ring, &mut state);
             let has_more = state.enable_notification().unwrap_or(false);
+            self.log.mark_used_ring(state.get_queue());
             // A ring with more, of which none can be taken, has an index that makes no sense.
             if !has_more || taken == 0 && !is_first {
                 return;
@@ -225,12 +241,14 @@ impl Rings {
         slot: OwnedSemaphorePermit,
     ) {
         let head = chain.head_index();
-        let written = self.target.run(chain).await;
+        let written = self.target.run(&chain).await;
         // What the guest named as a request may be none: there is nothing to give back then.
         let is_returned = {
             let mut state = ring.get_mut();
+            self.log.mark_buffers(chain);
             self.queues[queue].note(|record| record.completing(head));
             let added = state.add_used(head, written);
+            self.log.mark_used_ring(state.get_queue());
             self.queues[queue].note(|record| record.completed(head, state.get_queue().next_used()));
             added.is_ok()
         };

@@ -2,6 +2,7 @@
 
 use super::EVENTS_MAX;
 use super::device::{Event, Memory};
+use super::dirty_log::DirtyLog;
 use super::inflight::Record;
 use super::rings::Rings;
 use crate::export::{Access, Export};
@@ -9,6 +10,7 @@ use crate::resized;
 use crate::threads::Threads;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
@@ -17,14 +19,21 @@ pub struct Router<'a> {
     threads: &'a Threads,
     queues: u16,
     memory: Memory,
+    log: Arc<DirtyLog>,
     busy_poll: Duration,
     /// The threads that serve this machine, by index: where their events go, and the end of their work.
     started: BTreeMap<usize, (mpsc::Sender<Event>, oneshot::Receiver<()>)>,
 }
 
 impl<'a> Router<'a> {
-    pub fn new(threads: &'a Threads, queues: u16, memory: Memory, busy_poll: Duration) -> Self {
-        Self { threads, queues, memory, busy_poll, started: BTreeMap::new() }
+    pub fn new(
+        threads: &'a Threads,
+        queues: u16,
+        memory: Memory,
+        log: Arc<DirtyLog>,
+        busy_poll: Duration,
+    ) -> Self {
+        Self { threads, queues, memory, log, busy_poll, started: BTreeMap::new() }
     }
 
     pub async fn route(&mut self, event: Event) {
@@ -60,8 +69,9 @@ impl<'a> Router<'a> {
         let (events, _) = self.started.entry(index).or_insert_with(|| {
             let (events, received) = mpsc::channel(EVENTS_MAX);
             let (queues, memory, busy_poll) = (self.queues, self.memory.clone(), self.busy_poll);
+            let log = self.log.clone();
             let serve = async move |export: Export| {
-                let rings = Rings::new(&export, queues, memory, busy_poll);
+                let rings = Rings::new(&export, queues, memory, log, busy_poll);
                 serve_rings(export, Rc::new(rings), received).await;
             };
             (events, self.threads.spawn(index, serve))

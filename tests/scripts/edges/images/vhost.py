@@ -1,4 +1,4 @@
-"""`kermes rbd serve --vhost-user-blk` with many queues, across a crash of the server, and across a resize.
+"""`kermes rbd serve --vhost-user-blk` with many queues, across a crash of the server and a resize, and with a dirty log.
 
 This script plays the virtual machine monitor and the guest's driver (vhost-user.rst; Virtio 1.2, 2.7 and 5.2), so that it can
 kill the server while chosen requests are in flight. If QEMU is installed, it also has to accept the device."""
@@ -18,7 +18,8 @@ from harness import until
  SET_VRING_CALL) = 1, 2, 5, 8, 9, 10, 11, 12, 13
 GET_PROTOCOL_FEATURES, SET_PROTOCOL_FEATURES, GET_QUEUE_NUM, SET_VRING_ENABLE = 15, 16, 17, 18
 SET_BACKEND_REQ_FD, GET_CONFIG, GET_INFLIGHT_FD, SET_INFLIGHT_FD = 21, 24, 31, 32
-CONFIG_CHANGE = 2
+SET_LOG_BASE, CONFIG_CHANGE = 6, 2
+FEATURES, LOG_ALL = 1 << 32 | 1 << 30, 1 << 26
 READ, WRITE = 0, 1
 # The last queue that the protocol can name, and where its ring and the requests are in the guest's memory.
 QUEUE, RING = 255, 32
@@ -51,7 +52,7 @@ class Machine:
         self.channel, theirs = socket.socketpair()
         self.channel.settimeout(PATIENCE)
         self.send(SET_BACKEND_REQ_FD, files=[theirs.fileno()])
-        self.send(SET_FEATURES, struct.pack("=Q", 1 << 32 | 1 << 30))
+        self.send(SET_FEATURES, struct.pack("=Q", FEATURES))
         self.inflight = self.inflight or self.send(GET_INFLIGHT_FD, struct.pack("=QQHH4x", 0, 0, QUEUE + 1, RING), has_reply=True)
         self.send(SET_INFLIGHT_FD, *self.inflight)
         self.send(SET_MEM_TABLE, struct.pack("=I4xQQQQ", 1, 0, MEMORY, 0, 0), [self.file])
@@ -78,6 +79,21 @@ class Machine:
     def completed(self):
         count, = struct.unpack_from("<H", self.memory, USED + 2)
         return [struct.unpack_from("<I", self.memory, USED + 4 + 8 * index)[0] // 3 for index in range(count)]
+
+    def new_log(self):
+        file, size = os.memfd_create("log"), MEMORY // 4096 // 8
+        os.ftruncate(file, size)
+        self.send(SET_LOG_BASE, struct.pack("=QQ", size, 0), [file], has_reply=True)
+        return mmap.mmap(file, size)
+
+    def dirtied_by_read(self, log):
+        """Takes the addresses of the dirty pages from the log."""
+        number = self.submit(READ)
+        until("the read is complete", lambda: number in self.completed())
+        # As QEMU does with a running ring. The reply also shows that the server has finished with the ring.
+        self.send(SET_VRING_ADDR, struct.pack("=IIQQQQ", QUEUE, 1, DESCRIPTORS, USED, AVAILABLE, USED))
+        bits, log[:] = int.from_bytes(log[:], "little"), bytes(len(log))
+        return [4096 * page for page in range(8 * len(log)) if bits >> page & 1]
 
     def capacity(self):
         reply = self.send(GET_CONFIG, struct.pack("=III8x", 0, 8, 0), has_reply=True)
@@ -126,6 +142,13 @@ with Server("growing", "--vhost-user-blk", "--threads", 4) as server:
         image.resize(2 << 20)
     assert struct.unpack("=III", machine.channel.recv(12)) == (CONFIG_CHANGE, 1, 0)
     assert machine.capacity() == 2 << 20
+    log = machine.new_log()
+    assert machine.dirtied_by_read(log) == []
+    machine.send(SET_FEATURES, struct.pack("=Q", FEATURES | LOG_ALL))
+    assert machine.dirtied_by_read(log) == [USED, REQUESTS]
+    assert machine.dirtied_by_read(machine.new_log()) == list(range(0, MEMORY, 4096))
+    machine.send(SET_FEATURES, struct.pack("=Q", FEATURES))
+    assert machine.dirtied_by_read(machine.new_log()) == []
     server.socket.close()
     if shutil.which("qemu-system-x86_64"):
         line = ("qemu-system-x86_64 -S -nodefaults -display none -monitor stdio -m 128M"
