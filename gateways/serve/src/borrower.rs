@@ -3,12 +3,14 @@
 //! The thread sends its reads to the OSDs itself, and its overwrites too while it has a loan. Everything else goes to
 //! the first thread, and so does a request that has failed here, because that thread knows whether the image is lost.
 
+use crate::allocation::Extent;
 use crate::command::Command;
 use crate::owner::{Owner, Share};
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Borrowed, Disk, IoError};
 use std::cell::{Cell, OnceCell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 
 /// This thread's part of a loan.
@@ -63,6 +65,10 @@ impl Borrower {
             loan.image.on_owner_wrote(offset, len);
         }
         Ok(data)
+    }
+
+    pub async fn extents(&self, range: Range<u64>) -> Result<Vec<Extent>, IoError> {
+        self.owner.extents(range).await
     }
 
     pub async fn size(&self) -> Result<u64, IoError> {

@@ -1,10 +1,12 @@
 //! The image as the queues of one thread see it.
 
+use crate::allocation::{self, Extent};
 use crate::borrower::Borrower;
 use crate::command::Command;
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Disk, IoError};
+use std::ops::Range;
 use std::rc::Rc;
 
 /// What is the same on every thread, and never changes.
@@ -13,7 +15,6 @@ pub struct Description {
     /// What clients and messages call the image.
     pub name: String,
     pub is_read_only: bool,
-    pub object_bytes: u64,
 }
 
 /// An open image. Clones are handles to the same one.
@@ -36,6 +37,14 @@ impl Export {
         match &self.access {
             Access::Owner(disk) => command.run_on(disk).await,
             Access::Borrower(borrower) => borrower.run(command).await,
+        }
+    }
+
+    /// See [`allocation::extents`].
+    pub async fn extents(&self, range: Range<u64>) -> Result<Vec<Extent>, IoError> {
+        match &self.access {
+            Access::Owner(disk) => allocation::extents(disk, range).await,
+            Access::Borrower(borrower) => borrower.extents(range).await,
         }
     }
 

@@ -5,6 +5,7 @@
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
+mod allocation;
 mod borrower;
 mod command;
 mod export;

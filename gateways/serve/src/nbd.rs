@@ -1,19 +1,27 @@
-//! The NBD protocol, "fixed newstyle" with simple replies (doc/proto.md of the NBD project).
+//! The NBD protocol, "fixed newstyle" with structured replies and block status (doc/proto.md of the NBD project).
+
+mod context;
+mod reply;
 
 use crate::command::Command;
 use crate::export::Export;
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
+use context::{ALLOCATION, ALLOCATION_ID, Query, take_string};
 use rbd::io::IoError;
+use reply::Reply;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use types::node::BLOCK_SIZE;
 
 /// The most that one request may read or write.
 const PAYLOAD_MAX: u32 = 32 << 20;
 /// Payloads of one client that are under way, in pages, and room for a request without one.
 const PAGE: u32 = 4096;
 const PAGES_MAX: u32 = (64 << 20) / PAGE;
+/// What a block status counts as, for the object maps and the extents that it holds.
+const BLOCK_STATUS_BYTES: u32 = 4 << 20;
 
 /// One system call moves the requests or the replies of a queue of 32 blocks of 4 KiB.
 const BUFFER_BYTES: usize = 160 << 10;
@@ -22,7 +30,6 @@ const MAGIC: u64 = u64::from_be_bytes(*b"NBDMAGIC");
 const OPTION_MAGIC: u64 = u64::from_be_bytes(*b"IHAVEOPT");
 const OPTION_REPLY_MAGIC: u64 = 0x0003_e889_0455_65a9;
 const REQUEST_MAGIC: u32 = 0x2560_9513;
-const REPLY_MAGIC: u32 = 0x6744_6698;
 
 mod handshake {
     pub const FIXED_NEWSTYLE: u16 = 1;
@@ -34,11 +41,15 @@ mod option {
     pub const LIST: u32 = 3;
     pub const INFO: u32 = 6;
     pub const GO: u32 = 7;
+    pub const STRUCTURED_REPLY: u32 = 8;
+    pub const LIST_META_CONTEXT: u32 = 9;
+    pub const SET_META_CONTEXT: u32 = 10;
 }
 mod answer {
     pub const ACK: u32 = 1;
     pub const SERVER: u32 = 2;
     pub const INFO: u32 = 3;
+    pub const META_CONTEXT: u32 = 4;
     pub const UNSUPPORTED: u32 = 1 << 31 | 1;
     pub const INVALID: u32 = 1 << 31 | 3;
     pub const UNKNOWN: u32 = 1 << 31 | 6;
@@ -63,8 +74,18 @@ mod command {
     pub const FLUSH: u16 = 3;
     pub const TRIM: u16 = 4;
     pub const WRITE_ZEROES: u16 = 6;
+    pub const BLOCK_STATUS: u16 = 7;
     /// A flag of `WRITE_ZEROES`: the zeros take space.
     pub const NO_HOLE: u16 = 1 << 1;
+    /// A flag of `BLOCK_STATUS`: the reply has only the first extent.
+    pub const REQ_ONE: u16 = 1 << 3;
+}
+
+/// What a client has negotiated.
+#[derive(Clone, Copy, Default)]
+struct Extensions {
+    has_structured_replies: bool,
+    has_block_status: bool,
 }
 
 impl Export {
@@ -83,26 +104,24 @@ pub async fn serve(
     export: Export,
 ) -> Result<()> {
     let mut read = BufReader::with_capacity(BUFFER_BYTES, read);
-    if !negotiate(&mut read, &mut write, &export).await? {
-        return Ok(());
-    }
-    let (replies, mut to_write) = mpsc::unbounded_channel::<Reply>();
+    let Some(extensions) = negotiate(&mut read, &mut write, &export).await? else { return Ok(()) };
+    let (replies, mut to_write) = mpsc::unbounded_channel::<Queued>();
     let writer = tokio::task::spawn_local(async move {
         let mut write = BufWriter::with_capacity(BUFFER_BYTES, write);
-        while let Some(mut reply) = to_write.recv().await {
+        while let Some(mut queued) = to_write.recv().await {
             loop {
-                write.write_all(&reply.head).await?;
-                write.write_all(&reply.data).await?;
-                drop(reply);
+                write.write_all(&queued.reply.head).await?;
+                write.write_all(&queued.reply.data).await?;
+                drop(queued);
                 // Replies that are there together leave together.
                 let Ok(next) = to_write.try_recv() else { break };
-                reply = next;
+                queued = next;
             }
             write.flush().await?;
         }
         write.shutdown().await
     });
-    let result = transmit(&mut read, &export, &replies).await;
+    let result = transmit(&mut read, &export, extensions, &replies).await;
     // What is under way has a sender of its own, so that all is answered first.
     drop(replies);
     let written = writer.await?;
@@ -112,16 +131,17 @@ pub async fn serve(
     Ok(())
 }
 
-/// Agrees on the export. False: the client wants to do nothing with it.
+/// Agrees on the export. `None`: the client wants to do nothing with it.
 async fn negotiate(
     read: &mut (impl AsyncRead + Unpin),
     write: &mut (impl AsyncWrite + Unpin),
     export: &Export,
-) -> Result<bool> {
+) -> Result<Option<Extensions>> {
     write.write_u64(MAGIC).await?;
     write.write_u64(OPTION_MAGIC).await?;
     write.write_u16(handshake::FIXED_NEWSTYLE | handshake::NO_ZEROES).await?;
     let client = read.read_u32().await?;
+    let mut extensions = Extensions::default();
     loop {
         ensure!(read.read_u64().await? == OPTION_MAGIC, "it does not speak NBD");
         let (option, len) = (read.read_u32().await?, read.read_u32().await?);
@@ -136,11 +156,11 @@ async fn negotiate(
                 if client & handshake::NO_ZEROES as u32 == 0 {
                     write.write_all(&[0; 124]).await?;
                 }
-                return Ok(true);
+                return Ok(Some(extensions));
             }
             option::ABORT => {
                 reply(write, option, answer::ACK, &[]).await?;
-                return Ok(false);
+                return Ok(None);
             }
             option::LIST => {
                 let name = export.description.name.as_bytes();
@@ -148,26 +168,54 @@ async fn negotiate(
                 reply(write, option, answer::SERVER, &entry).await?;
                 reply(write, option, answer::ACK, &[]).await?;
             }
-            option::INFO | option::GO => {
-                let name =
-                    data.get(..4).map(|len| u32::from_be_bytes([len[0], len[1], len[2], len[3]]));
-                let name = name.and_then(|len| data.get(4..4usize.checked_add(len as usize)?));
-                match name {
-                    None => reply(write, option, answer::INVALID, &[]).await?,
-                    Some(name) if !is_export(name, export) => {
-                        reply(write, option, answer::UNKNOWN, &[]).await?;
-                    }
-                    Some(_) => {
-                        describe(write, option, export).await?;
-                        if option == option::GO {
-                            return Ok(true);
-                        }
+            option::INFO | option::GO => match take_string(&mut &data[..]) {
+                None => reply(write, option, answer::INVALID, &[]).await?,
+                Some(name) if !is_export(name, export) => {
+                    reply(write, option, answer::UNKNOWN, &[]).await?;
+                }
+                Some(_) => {
+                    describe(write, option, export).await?;
+                    if option == option::GO {
+                        return Ok(Some(extensions));
                     }
                 }
+            },
+            option::STRUCTURED_REPLY if data.is_empty() => {
+                extensions.has_structured_replies = true;
+                reply(write, option, answer::ACK, &[]).await?;
+            }
+            option::LIST_META_CONTEXT => _ = offer_context(write, option, &data, export).await?,
+            option::SET_META_CONTEXT if extensions.has_structured_replies => {
+                extensions.has_block_status = offer_context(write, option, &data, export).await?;
+            }
+            option::STRUCTURED_REPLY | option::SET_META_CONTEXT => {
+                reply(write, option, answer::INVALID, &[]).await?;
             }
             _ => reply(write, option, answer::UNSUPPORTED, &[]).await?,
         }
     }
+}
+
+/// Replies to an option that lists or selects metadata contexts. Returns whether the allocation is among them.
+async fn offer_context(
+    write: &mut (impl AsyncWrite + Unpin),
+    option: u32,
+    data: &[u8],
+    export: &Export,
+) -> Result<bool> {
+    let (is_wanted, end) = match Query::parse(data) {
+        None => (false, answer::INVALID),
+        Some(query) if !is_export(query.export, export) => (false, answer::UNKNOWN),
+        Some(query) if option == option::LIST_META_CONTEXT => {
+            (query.lists_allocation(), answer::ACK)
+        }
+        Some(query) => (query.selects_allocation(), answer::ACK),
+    };
+    if is_wanted {
+        reply(write, option, answer::META_CONTEXT, &[&ALLOCATION_ID, ALLOCATION].concat()).await?;
+    }
+    reply(write, option, end, &[]).await?;
+    Ok(is_wanted)
 }
 
 /// There is one export; it is also that of clients that name none.
@@ -184,7 +232,8 @@ async fn describe(
     data.extend(export.size().await?.to_be_bytes());
     data.extend(export.flags().to_be_bytes());
     reply(write, option, answer::INFO, &data).await?;
-    let preferred = (export.description.object_bytes as u32).clamp(PAGE, PAYLOAD_MAX).min(64 << 10);
+    // The preferred size is the least that needs no read-modify-write.
+    let preferred = BLOCK_SIZE as u32;
     let mut data = info::BLOCK_SIZE.to_be_bytes().to_vec();
     [1, preferred, PAYLOAD_MAX].iter().for_each(|size: &u32| data.extend(size.to_be_bytes()));
     reply(write, option, answer::INFO, &data).await?;
@@ -213,9 +262,9 @@ struct Request {
     len: u32,
 }
 
-struct Reply {
-    head: Vec<u8>,
-    data: Bytes,
+/// A reply that waits to be written.
+struct Queued {
+    reply: Reply,
     /// The request's share of [`PAGES_MAX`]. It is held until the reply is written, so that a client that reads slowly
     /// cannot make replies pile up.
     _pages: OwnedSemaphorePermit,
@@ -225,7 +274,8 @@ struct Reply {
 async fn transmit(
     read: &mut (impl AsyncRead + Unpin),
     export: &Export,
-    replies: &mpsc::UnboundedSender<Reply>,
+    extensions: Extensions,
+    replies: &mpsc::UnboundedSender<Queued>,
 ) -> Result<()> {
     let room = Arc::new(Semaphore::new(PAGES_MAX as usize));
     loop {
@@ -242,8 +292,11 @@ async fn transmit(
             offset: read.read_u64().await?,
             len: read.read_u32().await?,
         };
-        let has_payload = matches!(request.command, command::READ | command::WRITE);
-        let payload = if has_payload { request.len } else { 0 };
+        let payload = match request.command {
+            command::READ | command::WRITE => request.len,
+            command::BLOCK_STATUS => BLOCK_STATUS_BYTES,
+            _ => 0,
+        };
         ensure!(
             payload <= PAYLOAD_MAX,
             "a request of {payload} bytes exceeds the limit of {PAYLOAD_MAX}"
@@ -262,21 +315,32 @@ async fn transmit(
         let (export, replies) = (export.clone(), replies.clone());
         // A task of its own ends also when the client has left, as a write must.
         tokio::task::spawn_local(async move {
-            let handle = request.handle;
-            let (errno, data) = match run(&export, request, data).await {
-                Ok(data) => (0, data),
-                Err(error) => (errno(&error), Bytes::new()),
+            let reply = match request.command {
+                command::BLOCK_STATUS if extensions.has_block_status => {
+                    Box::pin(block_status(&export, &request)).await
+                }
+                command::READ if extensions.has_structured_replies => {
+                    Reply::structured_read(&request, run(&export, &request, data).await)
+                }
+                _ => Reply::simple(&request, run(&export, &request, data).await),
             };
-            let mut head = Vec::with_capacity(16);
-            head.extend(REPLY_MAGIC.to_be_bytes());
-            head.extend(errno.to_be_bytes());
-            head.extend(handle.to_be_bytes());
-            let _ = replies.send(Reply { head, data, _pages: taken });
+            let _ = replies.send(Queued { reply, _pages: taken });
         });
     }
 }
 
-async fn run(export: &Export, request: Request, data: Bytes) -> Result<Bytes, IoError> {
+async fn block_status(export: &Export, request: &Request) -> Reply {
+    let range = request.offset..request.offset.saturating_add(request.len.into());
+    match export.extents(range).await {
+        Ok(extents) if request.flags & command::REQ_ONE != 0 => {
+            Reply::block_status(request, &extents[..1])
+        }
+        Ok(extents) => Reply::block_status(request, &extents),
+        Err(error) => Reply::error(request, &error),
+    }
+}
+
+async fn run(export: &Export, request: &Request, data: Bytes) -> Result<Bytes, IoError> {
     let (offset, len) = (request.offset, request.len.into());
     let command = match request.command {
         command::READ => Command::Read { offset, len },
@@ -289,17 +353,4 @@ async fn run(export: &Export, request: Request, data: Bytes) -> Result<Bytes, Io
         _ => return Err(IoError::Features(0)),
     };
     export.run(command).await
-}
-
-/// The errors that NBD has.
-fn errno(error: &IoError) -> u32 {
-    match error.errno() {
-        errno @ (1 | 5 | 12 | 22 | 28 | 95 | 108) => errno as u32,
-        // The image was lost.
-        107 => 108,
-        // Read-only, and quota.
-        30 => 1,
-        122 => 28,
-        _ => 5,
-    }
 }

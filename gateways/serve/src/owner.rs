@@ -2,11 +2,13 @@
 //!
 //! [`rbd::io::Loan`] has the rules of a loan.
 
+use crate::allocation::{self, Extent};
 use crate::command::Command;
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Disk, IoError, Loan};
 use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +25,7 @@ type Reply<T> = oneshot::Sender<Result<T, IoError>>;
 
 enum Question {
     Run(Command, Reply<Bytes>),
+    Extents(Range<u64>, Reply<Vec<Extent>>),
     Size(Reply<u64>),
 }
 
@@ -54,6 +57,10 @@ impl Owner {
         self.ask(|reply| Question::Run(command, reply)).await
     }
 
+    pub async fn extents(&self, range: Range<u64>) -> Result<Vec<Extent>, IoError> {
+        self.ask(|reply| Question::Extents(range, reply)).await
+    }
+
     pub async fn size(&self) -> Result<u64, IoError> {
         self.ask(Question::Size).await
     }
@@ -82,6 +89,9 @@ async fn answer(disk: Disk<LocalCluster>, mut asked: mpsc::UnboundedReceiver<Que
         spawn_local(async move {
             match question {
                 Question::Run(command, reply) => drop(reply.send(command.run_on(&disk).await)),
+                Question::Extents(range, reply) => {
+                    drop(reply.send(Box::pin(allocation::extents(&disk, range)).await));
+                }
                 Question::Size(reply) => drop(reply.send(disk.size().await)),
             }
         });

@@ -35,11 +35,7 @@ pub struct Threads {
 
 impl Threads {
     pub async fn new(name: &str, disk: &Disk<LocalCluster>, options: Options) -> Result<Self> {
-        let description = Description {
-            name: name.to_owned(),
-            is_read_only: disk.is_read_only(),
-            object_bytes: disk.object_bytes(),
-        };
+        let description = Description { name: name.to_owned(), is_read_only: disk.is_read_only() };
         Ok(Self {
             first: Export {
                 description: Rc::new(description),
