@@ -4,6 +4,7 @@
 //! none would end within the host's timeout. So those of one image take turns in a [`Line`].
 
 use crate::presence::Pulse;
+use futures_util::future::join_all;
 use rbd::Cluster;
 use rbd::io::{Disk, IoError};
 use std::cell::RefCell;
@@ -49,8 +50,8 @@ impl Line {
         pulse: &Pulse,
     ) -> Result<Turn<'_>, IoError> {
         let image = disk.image().await?;
-        let longest = ranges.iter().map(|range| range.end - range.start).max().unwrap_or(0);
-        self.take_turn(longest.div_ceil(image.stripe.unit).clamp(1, PIECE_OBJECTS), pulse).await
+        let objects = ranges.iter().map(|range| objects_of(range, image.stripe.unit)).sum::<u64>();
+        self.take_turn(objects.clamp(1, PIECE_OBJECTS), pulse).await
     }
 
     async fn take_turn(&self, objects: u64, pulse: &Pulse) -> Result<Turn<'_>, IoError> {
@@ -92,21 +93,44 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Discards `ranges`, one piece at a time.
+/// Discards `ranges`, of which short ones go together.
 pub async fn run<C: Cluster>(disk: &Disk<C>, ranges: &[Range<u64>]) -> Result<(), IoError> {
     let image = disk.image().await?;
     // Pieces end with object sets, so that whole objects are removed.
     let piece = image.object_bytes() * image.stripe.count;
     let piece = piece.saturating_mul((PIECE_OBJECTS / image.stripe.count).max(1));
-    for Range { start, end } in ranges {
-        let mut at = *start;
-        while at < *end {
-            let next = (at - at % piece).saturating_add(piece).min(*end);
+    let discard = async |range: &Range<u64>| {
+        let mut at = range.start;
+        while at < range.end {
+            let next = (at - at % piece).saturating_add(piece).min(range.end);
             disk.discard(at, next - at).await?;
             at = next;
         }
+        Ok(())
+    };
+    for batch in batches(ranges, image.stripe.unit) {
+        // All are awaited also after an error, because a change must not be dropped.
+        join_all(batch.iter().map(&discard)).await.into_iter().collect::<Result<(), IoError>>()?;
     }
     Ok(())
+}
+
+/// About how many objects the discard of a range works on at once.
+fn objects_of(range: &Range<u64>, unit: u64) -> u64 {
+    (range.end - range.start).div_ceil(unit).min(PIECE_OBJECTS)
+}
+
+/// Divides ranges into batches that work on no more objects than a piece has.
+fn batches(mut ranges: &[Range<u64>], unit: u64) -> impl Iterator<Item = &[Range<u64>]> {
+    std::iter::from_fn(move || {
+        let mut objects = 0;
+        let fitting = ranges.iter().take_while(|range| {
+            objects += objects_of(range, unit);
+            objects <= PIECE_OBJECTS
+        });
+        let count = fitting.count();
+        ranges.split_off(..count).filter(|batch| !batch.is_empty())
+    })
 }
 
 #[cfg(test)]
@@ -114,6 +138,12 @@ mod tests {
     use super::*;
     use futures_util::FutureExt;
     use types::Instant;
+
+    #[test]
+    fn short_ranges_go_together_and_a_long_one_alone() {
+        let ranges = [0..1, 10..310, 400..401, 500..501, 1000..9000, 600..601];
+        assert_eq!(batches(&ranges, 10).map(<[_]>::len).collect::<Vec<_>>(), [3, 1, 1, 1]);
+    }
 
     #[test]
     fn discards_take_turns_and_those_that_have_waited_long_are_returned() {
