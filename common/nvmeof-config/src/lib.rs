@@ -70,6 +70,9 @@ pub struct Namespace {
     /// The size of the image. A partial block at its end is not served.
     pub size_bytes: u64,
     pub read_only: bool,
+    /// The image's stripe unit is below 4 KiB, so a write of that size is not atomic. Each gateway reads this from the image.
+    #[serde(skip)]
+    pub is_finely_striped: bool,
 }
 
 impl Namespace {

@@ -22,6 +22,7 @@ stop() {
 mkdir -p /tmp/image
 serve
 [ "$(ls "/sys/block/${disk#/dev/}/mq" | wc -l)" -gt 1 ]
+[ "$(blockdev --getpbsz "$disk")" = 4096 ]
 mkfs.ext4 -q "$disk"
 mount "$disk" /tmp/image
 head -c 30000000 /dev/urandom | tee /tmp/image/file | sha256sum > /tmp/sum

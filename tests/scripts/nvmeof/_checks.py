@@ -41,6 +41,7 @@ def file_system_through_faults(cluster, guest):
     paths = controllers(guest, nqn)
     assert len(paths) == 2, f"connect-all has made the controllers {paths}"
     name = disk(guest, uuid)
+    assert guest.run(f"cat /sys/block/{name}/queue/physical_block_size") == "4096"
     states = "cat " + " ".join(f"/sys/class/nvme/{path}/state" for path in paths)
     guest.until(states, "live live")
     guest.run(f"echo round-robin >/sys/block/{name}/device/iopolicy")

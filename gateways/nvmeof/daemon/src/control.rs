@@ -303,6 +303,7 @@ fn review_images(assignment: &Assignment, watches: &Watches, beacon: &mut Beacon
             let Some(seen) = watches.seen(namespace) else { continue };
             let id = || NamespaceId { subsystem: nqn.clone(), number: *number };
             beacon.image_errors.extend(seen.error().map(|error| (id(), error)));
+            namespace.is_finely_striped = seen.is_finely_striped;
             if seen.facts.size_bytes != namespace.size_bytes
                 || seen.facts.name != assignment.image_name(nqn, *number)
             {

@@ -38,6 +38,8 @@ fn key_of(namespace: &Namespace) -> ImageKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seen {
     pub facts: ImageFacts,
+    /// See [`Namespace::is_finely_striped`].
+    pub is_finely_striped: bool,
     /// What is wrong with its header, if anything.
     header_error: Option<String>,
     /// Why this gateway cannot use its data, if so.
@@ -93,8 +95,12 @@ impl Watches {
             wanted.insert(key_of(namespace));
             let watch = self.all.entry(key_of(namespace)).or_insert_with(|| {
                 let facts = ImageFacts { name: name.to_owned(), size_bytes: namespace.size_bytes };
-                let seen =
-                    Rc::new(RefCell::new(Seen { facts, header_error: None, data_error: None }));
+                let seen = Rc::new(RefCell::new(Seen {
+                    facts,
+                    is_finely_striped: false,
+                    header_error: None,
+                    data_error: None,
+                }));
                 let (cluster, pool) = (self.shared.cluster.clone(), PoolId(namespace.pool));
                 let watcher = Watcher {
                     shared: self.shared.clone(),
@@ -232,6 +238,10 @@ impl Watcher {
         let ops = vec![size.op.clone(), bits.op.clone()];
         let reply = self.pool.read(&header_object(&self.id), ops).await?;
         let ((_, size_bytes), (bits, _)) = (size.answer(&reply, 0)?, bits.answer(&reply, 1)?);
+        if bits & features::STRIPING != 0 {
+            let (unit, _) = self.pool.ask(&header_object(&self.id), header::get_stripe()).await?;
+            self.update(|seen| seen.is_finely_striped = unit < types::node::BLOCK_SIZE as u64);
+        }
         let harmful = features::EXCLUSIVE_LOCK | features::JOURNALING | features::MIGRATING;
         let error = (bits & harmful != 0).then(|| {
             let names = features::names(bits & harmful).join(", ");

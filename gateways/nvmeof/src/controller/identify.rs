@@ -117,6 +117,13 @@ fn namespace(page: &mut [u8], namespace: &Namespace) {
     for at in [64, 66, 68, 70] {
         page.set(at, preferred.to_le_bytes()); // NPWG, NPWA, NPDG, NPDA
     }
+    // Linux reports no larger physical block than what is written atomically, as any write within one object is.
+    if !namespace.is_finely_striped {
+        page[24] |= 0b10; // NSFEAT: with atomic sizes
+        for at in [34, 36, 40, 44] {
+            page.set(at, preferred.to_le_bytes()); // NAWUN, NAWUPF, NABSN, NABSPF
+        }
+    }
     page.set(
         72,
         (TRANSFER_BYTES_MAX as u32 / namespace.block_bytes - 1).to_le_bytes().split_at(2).0,

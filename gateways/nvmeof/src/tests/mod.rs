@@ -33,6 +33,7 @@ fn served() -> Served {
         block_bytes: 512,
         size_bytes: 1 << 30,
         read_only: false,
+        is_finely_striped: false,
     };
     let subsystem = Subsystem {
         serial: "KERMES1".into(),

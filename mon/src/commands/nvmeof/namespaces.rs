@@ -133,6 +133,7 @@ fn volume(cx: &Cx<'_>, args: &Args) -> Result<Volume, Failure> {
         block_bytes,
         size_bytes: 0,
         read_only: args.flag("read_only"),
+        is_finely_striped: false,
     };
     Ok(Volume { namespace, image_name, features: 0 })
 }

@@ -1,9 +1,10 @@
 """What operators do to served images leads no host to other data, and leaves images that librbd reads correctly."""
 import contextlib
+import struct
 
 import rbd
 from _clients import connect, kermes
-from _nvme import INVALID_NAMESPACE, MIB, OUT_OF_RANGE, Disk, Target
+from _nvme import IDENTIFY, INVALID_NAMESPACE, MIB, OUT_OF_RANGE, Disk, Target
 from harness import until
 
 cluster = connect()
@@ -14,6 +15,19 @@ def create(name, **options):
     images.create(pool, name, 16 * MIB, **options)
     return name
 
+
+def physical_block_bytes(host):
+    """As Linux computes it: the preferred write granularity, as far as such a write is atomic."""
+    features, atomic, preferred = struct.unpack_from("<24xB11xH26xH", host.ask(IDENTIFY, length=4096, nsid=host.nsid)[2])
+    return 512 * (1 + min(preferred, atomic if features & 2 else 0))
+
+
+# Physical blocks have 4 KiB, unless striping spreads one over several objects.
+for unit, expected in ((4096, 4096), (2048, 512)):
+    striped = create(f"striped{unit}", features=3, stripe_unit=unit, stripe_count=2)
+    host = Disk(target.nvmeof("namespace add", rbd_image_name=striped)[0]["nsid"])
+    until(f"physical blocks have {expected} bytes", lambda host=host, size=expected: physical_block_bytes(host) == size)
+    target.remove(host.nsid)
 
 # A write that a host has queued for a removed namespace reaches no other image.
 old = target.serve(create("scratch"))

@@ -89,6 +89,7 @@ impl Admin {
             block_bytes: BLOCK_BYTES as u32,
             size_bytes: IMAGE_BYTES,
             read_only: false,
+            is_finely_striped: false,
         })
     }
 
