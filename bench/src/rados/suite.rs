@@ -57,6 +57,8 @@ pub enum Stage {
     New,
     /// Many images on a new pool.
     Fleet,
+    /// Thin images, clones and snapshots on a new pool, which `rig::guests` runs.
+    Guests,
     Aged,
 }
 
@@ -76,7 +78,7 @@ enum After {
 /// One load of the suite.
 #[derive(Debug, Clone, Copy)]
 pub struct Step {
-    stage: Stage,
+    pub stage: Stage,
     access: Access,
     bs: u64,
     depth: usize,
@@ -177,6 +179,20 @@ impl SuiteArgs {
         self.size.or(self.age().size(capacity)).unwrap_or_default()
     }
 
+    pub fn load(&self, bs: u64, depth: usize, warm_up: u64) -> LoadArgs {
+        let Self { seconds, cpu_latency, .. } = *self;
+        LoadArgs {
+            bs,
+            depth,
+            rate: None,
+            seconds,
+            warm_up,
+            interval: None,
+            sweep: Vec::new(),
+            cpu_latency,
+        }
+    }
+
     /// Describes the options that must be the same on all hosts.
     pub fn signature(&self) -> String {
         let Self { fill, size, precondition, jobs, seconds, rest, .. } = self;
@@ -211,7 +227,7 @@ impl<'a> Suite<'a> {
     /// Returns the bytes of each client host in a stage.
     pub fn bytes(&self, stage: Stage) -> u64 {
         let objects = match stage {
-            Stage::New => self.objects / NEW_DIVISOR,
+            Stage::New | Stage::Guests => self.objects / NEW_DIVISOR,
             Stage::Fleet => (self.objects / NEW_DIVISOR).max(IMAGES.into()),
             Stage::Aged => self.objects,
         };
@@ -228,16 +244,7 @@ impl<'a> Suite<'a> {
             transport: self.args.transport.clone(),
             pool: self.pool.to_owned(),
             workload: access,
-            load: LoadArgs {
-                bs,
-                depth,
-                rate: None,
-                seconds: self.args.seconds,
-                warm_up: u64::from(after != After::RandomWrites),
-                interval: None,
-                sweep: Vec::new(),
-                cpu_latency: self.args.cpu_latency,
-            },
+            load: self.args.load(bs, depth, u64::from(after != After::RandomWrites)),
             objects: self.bytes(stage) / OBJECT_BYTES,
             size: None,
             age: AgeArgs { fill: None, precondition },
@@ -287,7 +294,7 @@ impl<'a> Suite<'a> {
 }
 
 /// Adds up the CPU time of the OSDs of all hosts. It is unknown unless they have found each OSD exactly once.
-fn total_osd_cpu(
+pub fn total_osd_cpu(
     hosts: &mut Hosts,
     osds: &Osds,
     own: Option<Duration>,

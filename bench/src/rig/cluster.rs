@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 /// A cluster with an empty pool.
 pub struct Target {
     pub fsid: String,
+    pub pool: types::PoolId,
     /// The bytes that the pool can store.
     pub capacity: u64,
     pub osds: Osds,
@@ -48,6 +49,7 @@ impl Target {
             let health = [vec![status], keys(&health["checks"])].concat().join(", ");
             Ok(Self {
                 fsid,
+                pool: id,
                 capacity: capacity
                     .with_context(|| format!("`ceph df` reports no space for pool {name}"))?,
                 description: format!(

@@ -1,10 +1,12 @@
 //! `kermes bench rig`: checks the hosts of a cluster, runs the standard suite on them, and writes one report.
 //!
 //! `host` reads a host and `findings` judges it, `cluster` decides whether the pool may be filled, and `page` writes
-//! the report. The loads are in `rados::suite`.
+//! the report. The loads are in `rados::suite` and `guests`.
 
 mod cluster;
 mod findings;
+mod guest_job;
+mod guests;
 mod host;
 mod page;
 
@@ -16,6 +18,7 @@ use clap::Args;
 use cli::connect::{client_config, human_bytes};
 use cluster::Target;
 use findings::Finding;
+use guests::Guests;
 use host::Host;
 use page::Page;
 use runtime::cpu_latency::CpuLatency;
@@ -132,32 +135,79 @@ fn run_suite(
         human_bytes(target.capacity)
     );
     let suite = Suite::new(&args.suite, pool, bytes, clients)?;
+    let guests = Guests {
+        args: &args.suite,
+        pool: target.pool,
+        osds: &target.osds,
+        jobs: if args.no_load { 0 } else { args.suite.jobs },
+        bytes: suite.bytes(Stage::Guests),
+    };
+    let first_aged = STEPS.partition_point(|step| step.stage != Stage::Aged);
     if args.no_load {
-        return (0..STEPS.len()).try_for_each(|index| suite.observe(index, hosts, &target.osds));
+        for index in 0..STEPS.len() {
+            if index == first_aged {
+                guests.run(hosts, |_| Ok(()))?;
+            }
+            suite.observe(index, hosts, &target.osds)?;
+        }
+        return Ok(());
     }
     let method = method(&args.suite, &suite, clients)?;
     println!("\n{}\n{method}\n", target.description);
-    let mut page = args.html.as_deref().map(|path| Page::create(path, members)).transpose()?;
-    if let Some(page) = &mut page {
-        page.notes = vec![target.description.clone(), method];
-        page.save(STEPS.len())?;
-    }
+    let mut results = Results {
+        page: args.html.as_deref().map(|path| Page::create(path, members)).transpose()?,
+        loads: STEPS.len() + guest_job::LOADS.len(),
+        done: 0,
+    };
+    results.note(target.description.clone())?;
+    results.note(method)?;
     for index in 0..STEPS.len() {
-        let loads_left = STEPS.len() - index - 1;
+        if index == first_aged {
+            if guests.run(hosts, |row| results.add(row))? {
+                let size = human_bytes(guests.image_bytes());
+                results
+                    .note(format!("In the loads of guests, each job's filled image has {size}."))?;
+            } else {
+                results.loads = STEPS.len();
+                results.note(
+                    "The loads of guests were left out: a host cannot create images.".into(),
+                )?;
+            }
+        }
         // The last step removes the objects.
-        if let Some(page) = page.as_mut().filter(|_| loads_left == 0)
+        if index + 1 == STEPS.len()
             && let Some((least, most)) = cluster::utilisation(&args.suite.connect)?
         {
-            page.notes.push(format!("The aged OSDs were {least:.0} to {most:.0}% full."));
+            results.note(format!("The aged OSDs were {least:.0} to {most:.0}% full."))?;
         }
-        let row = suite.run(index, hosts)?;
-        print_row(&row, index == 0);
-        if let Some(page) = &mut page {
-            page.rows.push(row);
-            page.save(loads_left)?;
-        }
+        results.add(suite.run(index, hosts)?)?;
     }
     Ok(())
+}
+
+/// Prints each result, and keeps the report current.
+struct Results {
+    page: Option<Page>,
+    loads: usize,
+    done: usize,
+}
+
+impl Results {
+    fn add(&mut self, row: Row) -> anyhow::Result<()> {
+        print_row(&row, self.done == 0);
+        self.done += 1;
+        self.change(|page| page.rows.push(row))
+    }
+
+    fn note(&mut self, note: String) -> anyhow::Result<()> {
+        self.change(|page| page.notes.push(note))
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut Page)) -> anyhow::Result<()> {
+        let Some(page) = &mut self.page else { return Ok(()) };
+        change(page);
+        page.save(self.loads - self.done)
+    }
 }
 
 /// Describes how the loads run.

@@ -52,9 +52,12 @@ impl Page {
                 &format!("<p class=\"warning\">Incomplete: {loads_left} loads have not run.</p>\n");
         }
         html.extend(self.notes.iter().map(|note| format!("<p>{}</p>\n", escape(note))));
-        for (stage, heading) in
-            [(Stage::New, "New"), (Stage::Fleet, "Many images"), (Stage::Aged, "Aged")]
-        {
+        for (stage, heading) in [
+            (Stage::New, "New"),
+            (Stage::Fleet, "Many images"),
+            (Stage::Guests, "Guests"),
+            (Stage::Aged, "Aged"),
+        ] {
             let rows: Vec<&Row> = self.rows.iter().filter(|row| row.stage == stage).collect();
             html += &section_of_stage(heading, &rows);
         }

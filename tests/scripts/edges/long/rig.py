@@ -17,7 +17,7 @@ PORT = int(os.environ["PORT"])
 # Addresses for benchmarks of networks (RFC 2544).
 NETWORK = "198.18.79"
 POOL = "secretpool"
-LOADS = 19
+LOADS = 25
 RIG = [KERMES, "bench", "rig", "--pool", POOL, "--name", "client.rig", "--keyring", "rig.keyring"]
 RIG += ["--precondition", "0.1", "--seconds", "1", "--rest", "1", "--jobs", "2"]
 
@@ -128,6 +128,12 @@ with ExitStack() as cleanup:
     until("all PGs are clean", lambda: "16 active+clean" in shell("ceph pg stat"))
     run("ceph", "auth", "get-or-create", "client.rig", "mon", "allow r", "osd", f"allow rw pool={POOL}", "-o", "rig.keyring")
     check_refusals()
+    # A key that may not call object classes runs all loads but those of guests.
+    run(*RIG, "--size", "64M", "--html", "plain.html")
+    plain = Path("plain.html").read_text()
+    assert "guests were left out" in plain and "Incomplete" not in plain
+    run("ceph", "auth", "caps", "client.rig", "mon", "allow r", "osd", f"allow rwx pool={POOL}")
+    until("df shows no object", lambda: objects_in_df() == 0)
 
     leader = f"{NETWORK}.10:{PORT + 1}"
     benchmarks = [
