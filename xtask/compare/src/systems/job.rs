@@ -2,8 +2,10 @@
 
 use super::super::preamble_and_json_of;
 use super::client_cpu;
+use super::images::{Chain, Content};
 use super::load::{Extent, Load};
 use super::system::{System, Usage};
+use super::trace::Trace;
 use anyhow::{Context, ensure};
 use harness::directory;
 use serde::Serialize;
@@ -71,8 +73,7 @@ impl Subject {
 
     /// Runs a load. The offsets depend on the round, and are the same for all systems.
     pub fn measure(&mut self, load: Load, round: u32) -> anyhow::Result<Figures> {
-        let seed = format!("--randseed={}", 1 + 100 * round + load as u32);
-        let seeded = |job: Vec<String>| [job, vec!["--randrepeat=0".into(), seed.clone()]].concat();
+        let seeded = |job| seeded(job, load, round);
         let is_aged = self.extent.precondition.is_some();
         if (load == Load::Seqread || load.follows_scatter()) && self.is_scattered && !is_aged {
             self.run(&self.extent.fill_job())?;
@@ -91,6 +92,33 @@ impl Subject {
             Load::Sustained => self.measure_with_log(job),
             _ => self.measure_job(&job, load.writes()),
         }
+    }
+
+    /// Runs a load on an image that is made for this run. `trace` is what the load replays, if anything.
+    pub fn measure_on_new_image(
+        &self,
+        content: Content,
+        load: Load,
+        round: u32,
+        trace: Option<&Trace>,
+    ) -> anyhow::Result<Figures> {
+        let mib = match trace {
+            Some(trace) => trace.mib,
+            None if load == Load::ThinWrite => u64::from(self.extent.thin_gib) << 10,
+            None => self.extent.mib,
+        };
+        let extent = Extent { mib, ..self.extent };
+        let subject_of = |system| Self { system, extent, is_scattered: false };
+        let mut chain = Chain::create(&self.system, mib)?;
+        if let Content::Filled { clones } = content {
+            subject_of(chain.top()).run(&extent.fill_job())?;
+            (0..clones).try_for_each(|_| chain.add_clone())?;
+            self.wait_until_quiet()?;
+        }
+        let mut job = seeded(load.job(extent), load, round);
+        job.extend(trace.into_iter().flat_map(Trace::fio_options));
+        let measure = || subject_of(chain.top()).measure_job(&job, load.writes());
+        if load == Load::SnapshotWrite { chain.with_snapshots(measure) } else { measure() }
     }
 
     pub fn measure_job(&self, job: &[String], is_write: bool) -> anyhow::Result<Figures> {
@@ -145,6 +173,7 @@ impl Subject {
 
     fn figures(&self, run: &Run, is_write: bool) -> anyhow::Result<Figures> {
         let direction = &run.report[if is_write { "write" } else { "read" }];
+        let direction = run.report.get("mixed").unwrap_or(direction);
         let number = |pointer: &str| {
             let number = direction.pointer(pointer).and_then(Value::as_f64);
             number.with_context(|| format!("{}: fio's report has no {pointer}", self.name()))
@@ -165,6 +194,12 @@ impl Subject {
             retained: None,
         })
     }
+}
+
+fn seeded(mut job: Vec<String>, load: Load, round: u32) -> Vec<String> {
+    let seed = 1 + 100 * round + load as u32;
+    job.extend(["--randrepeat=0".into(), format!("--randseed={seed}")]);
+    job
 }
 
 /// Divides the operations in the last tenth of fio's IOPS log by those in its first tenth.

@@ -1,10 +1,11 @@
 //! The loads of a comparison, as options of fio.
 
+use super::images::Content;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 /// How much of each disk is used, and for how long.
-#[derive(Debug, Clone, Copy, Args, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Args, Serialize)]
 pub struct Extent {
     /// How much of each disk the loads use, from its start
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u64).range(4..))]
@@ -23,6 +24,12 @@ pub struct Extent {
     /// The duration of the load `sustained`
     #[arg(long, value_name = "N", default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
     pub sustained_seconds: u32,
+    /// The size of the image of the load `thin-write`
+    #[arg(long, value_name = "GIB", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..))]
+    pub thin_gib: u32,
+    /// The number of writes of the load `thin-write`
+    #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
+    pub thin_writes: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,6 +63,22 @@ pub enum Load {
     RestedPass,
     /// 4 KiB random writes at queue depth 32 for --sustained-seconds; choose --mib to fill the store
     Sustained,
+    /// 4 KiB random writes at queue depth 32 to an empty image of --thin-gib
+    ThinWrite,
+    /// 4 KiB random reads at queue depth 32 of a new clone
+    CloneRead,
+    /// The same through eight layers of clones
+    ChainRead,
+    /// One pass of 64 KiB sequential writes at queue depth 32 over a new clone
+    CloneWrite,
+    /// 4 KiB random writes at queue depth 32, with a snapshot every second
+    SnapshotWrite,
+    /// The requests of --trace at queue depth 8, on a filled image
+    Trace,
+    /// The same on an empty image
+    TraceThin,
+    /// The same on a new clone
+    TraceClone,
 }
 
 impl Load {
@@ -78,17 +101,47 @@ impl Load {
             Self::FirstPass => "4 MiB reads after random writes",
             Self::RestedPass => "4 MiB reads after random writes and a pause",
             Self::Sustained => "sustained 4 KiB random writes",
+            Self::ThinWrite => "4 KiB first writes to a thin image",
+            Self::CloneRead => "4 KiB random reads of a new clone",
+            Self::ChainRead => "4 KiB random reads through eight clones",
+            Self::CloneWrite => "64 KiB sequential writes to a new clone",
+            Self::SnapshotWrite => "4 KiB random writes under snapshots",
+            Self::Trace => "the trace on a filled image",
+            Self::TraceThin => "the trace on an empty image",
+            Self::TraceClone => "the trace on a new clone",
         }
+    }
+
+    /// Returns the image that is made for each run, or `None` if the load uses the system's disk.
+    pub fn own_image(self) -> Option<Content> {
+        match self {
+            Self::ThinWrite | Self::TraceThin => Some(Content::Empty),
+            Self::SnapshotWrite | Self::Trace => Some(Content::Filled { clones: 0 }),
+            Self::CloneRead | Self::CloneWrite | Self::TraceClone => {
+                Some(Content::Filled { clones: 1 })
+            }
+            Self::ChainRead => Some(Content::Filled { clones: 8 }),
+            _ => None,
+        }
+    }
+
+    pub fn replays_trace(self) -> bool {
+        matches!(self, Self::Trace | Self::TraceThin | Self::TraceClone)
     }
 
     /// Returns whether the measured run writes.
     pub fn writes(self) -> bool {
-        self.writes_small() || matches!(self, Self::Seqwrite | Self::Write4m)
+        self.writes_small()
+            || self.replays_trace()
+            || matches!(self, Self::Seqwrite | Self::Write4m | Self::CloneWrite)
     }
 
     /// Returns whether the measured run writes single blocks, which scatters the data.
     pub fn writes_small(self) -> bool {
-        matches!(self, Self::Write | Self::Write1 | Self::Sustained)
+        matches!(
+            self,
+            Self::Write | Self::Write1 | Self::Sustained | Self::ThinWrite | Self::SnapshotWrite
+        )
     }
 
     /// Returns whether random writes precede the measured run.
@@ -105,12 +158,21 @@ impl Load {
             Self::Seqread => extent.job("read", "4M", 4, &usual),
             Self::Write4m => extent.job("randwrite", "4M", 4, &usual),
             Self::First64k | Self::Read64k => extent.job("randread", "64k", 16, &usual),
-            Self::Read => extent.job("randread", "4k", 32, &usual),
+            Self::Read | Self::CloneRead | Self::ChainRead => {
+                extent.job("randread", "4k", 32, &usual)
+            }
             Self::Read1 => extent.job("randread", "4k", 1, &usual),
-            Self::Write => extent.job("randwrite", "4k", 32, &usual),
+            Self::Write | Self::SnapshotWrite => extent.job("randwrite", "4k", 32, &usual),
             Self::Write1 => extent.job("randwrite", "4k", 1, &usual),
             Self::FirstPass | Self::RestedPass => extent.job("read", "4M", 4, ""),
             Self::Sustained => extent.job("randwrite", "4k", 32, &timed(extent.sustained_seconds)),
+            Self::ThinWrite => {
+                let limit = format!("--io_size={}k", 4 * u64::from(extent.thin_writes));
+                extent.job("randwrite", "4k", 32, &limit)
+            }
+            Self::CloneWrite => extent.job("write", "64k", 32, ""),
+            // The trace's options follow, and replace the pattern and the block size.
+            Self::Trace | Self::TraceThin | Self::TraceClone => extent.job("rw", "4k", 8, ""),
         }
     }
 }

@@ -3,10 +3,12 @@
 //! `system` describes a system, `started` starts Kermes and Ceph clusters, `load` has the fio jobs, `job` runs
 //! and measures one, `client_cpu` finds fio's CPU time, and `report` writes the results. This file interleaves the runs,
 //! `neighbours` those of two loads at once, and `fleet` those of many images. `faults` measures latency while OSDs fail.
+//! `images` makes thin images, clones and snapshots, and `trace` converts a block trace.
 
 mod client_cpu;
 mod faults;
 mod fleet;
+mod images;
 mod job;
 mod load;
 mod neighbours;
@@ -15,6 +17,7 @@ mod report;
 mod spdk;
 mod started;
 mod system;
+mod trace;
 
 pub use faults::{FaultsArgs, compare as compare_faults};
 pub use nvmeof::{NvmeofArgs, compare as compare_nvmeof};
@@ -37,20 +40,22 @@ pub struct SystemsArgs {
     files: Vec<PathBuf>,
     #[command(flatten)]
     start: started::StartArgs,
-    /// The loads to run, in this order [default: all but `sustained`]
+    /// The loads to run, in this order [default: those before `sustained`, or with --trace those that replay it]
     #[arg(long, value_name = "LOAD,..", value_delimiter = ',')]
     loads: Vec<Load>,
     /// Instead of the loads: run these pairs of loads, on two disks of each system at once, and print a table
-    #[arg(long, value_name = "PAIR,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill"])]
+    #[arg(long, value_name = "PAIR,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill", "trace"])]
     neighbours: Vec<neighbours::Pair>,
     /// Instead of the loads: run these mixes of many images, and print a table
-    #[arg(long, value_name = "MIX,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill", "neighbours"])]
+    #[arg(long, value_name = "MIX,..", value_delimiter = ',', conflicts_with_all = ["loads", "out", "fill", "trace", "neighbours"])]
     fleet: Vec<fleet::Mix>,
     /// How often each load runs on each system. `sustained` runs once
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     #[command(flatten)]
     extent: Extent,
+    #[command(flatten)]
+    trace: trace::TraceArgs,
     /// Do not write the disks once before the first load: they have been written already
     #[arg(long)]
     no_prefill: bool,
@@ -77,7 +82,11 @@ impl SystemsArgs {
     }
 
     fn loads(&self) -> Vec<Load> {
-        let usual = Load::value_variants().iter().copied().filter(|load| *load != Load::Sustained);
+        let is_usual = |load: &Load| match self.trace.trace {
+            Some(_) => load.replays_trace(),
+            None => *load != Load::Sustained && load.own_image().is_none(),
+        };
+        let usual = Load::value_variants().iter().copied().filter(is_usual);
         if self.loads.is_empty() { usual.collect() } else { self.loads.clone() }
     }
 
@@ -98,6 +107,11 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
     let mut described = Vec::new();
     for file in &args.files {
         described.extend(system::read(file)?);
+    }
+    let trace = args.trace.convert()?;
+    for load in args.loads().into_iter().filter(|load| load.own_image().is_some()) {
+        ensure!(trace.is_some() || !load.replays_trace(), "the load {} needs --trace", load.key());
+        described.iter().try_for_each(|system| system.image_commands().map(drop))?;
     }
     if let Some(directory) = args.out.as_ref().and_then(|out| out.parent()) {
         std::fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
@@ -144,10 +158,16 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
         // Each round begins with another system, so that none always follows the same one.
         for step in 0..subjects.len() {
             let index = (step + round as usize) % subjects.len();
-            let figures = subjects[index].measure(load, round)?;
+            let figures = match load.own_image() {
+                Some(content) => {
+                    let trace = trace.as_ref().filter(|_| load.replays_trace());
+                    subjects[index].measure_on_new_image(content, load, round, trace)?
+                }
+                None => subjects[index].measure(load, round)?,
+            };
             print_progress(round, load, subjects[index].name(), &figures);
             results.add(load, index, figures);
-            if load.writes() || load.follows_scatter() {
+            if load.writes() || load.follows_scatter() || load.own_image().is_some() {
                 std::thread::sleep(Duration::from_secs(args.rest));
                 subjects[index].wait_until_quiet()?;
             }

@@ -74,7 +74,7 @@ pub fn compare(args: &NvmeofArgs) -> anyhow::Result<()> {
     );
     let up: Vec<&str> = up.split(' ').collect();
     let (cluster, _) = Cluster::up(&harness::directory("compare-nvmeof"), &up)?;
-    let extent = Extent { mib, seconds, precondition: None, scatter: 0, sustained_seconds: 0 };
+    let extent = Extent { mib, seconds, ..Extent::default() };
     let mut fio = Subject::prepare(with_own_library(FIO, &cluster, "fio", mib)?, extent, true)?;
     let fill =
         |port| args.bench(port, "--workload seqread --bs 128k --depth 8 --seconds 1 --prefill");

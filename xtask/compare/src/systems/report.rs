@@ -38,7 +38,7 @@ const COLUMNS: [Metric; 5] = [IOPS, MEAN, P99, DAEMON_CPU, CLIENT_CPU];
 const AGED_COLUMNS: [Metric; 5] = [IOPS, P99, DAEMON_CPU, WRITTEN, READ];
 
 /// The panels of the chart. Those whose load was not run are left out.
-const HEADLINES: [(Load, Metric); 12] = [
+const HEADLINES: [(Load, Metric); 20] = [
     (Load::Read, IOPS),
     (Load::Write, IOPS),
     (Load::Read, DAEMON_CPU),
@@ -51,6 +51,14 @@ const HEADLINES: [(Load, Metric); 12] = [
     (Load::Read64k, BANDWIDTH),
     (Load::FirstPass, BANDWIDTH),
     (Load::Write4m, BANDWIDTH),
+    (Load::CloneRead, IOPS),
+    (Load::ChainRead, IOPS),
+    (Load::ThinWrite, IOPS),
+    (Load::SnapshotWrite, IOPS),
+    (Load::Trace, IOPS),
+    (Load::TraceThin, IOPS),
+    (Load::TraceClone, IOPS),
+    (Load::CloneWrite, BANDWIDTH),
 ];
 
 /// The runs of one load, by system and then by round.
@@ -208,8 +216,7 @@ mod tests {
 
     #[test]
     fn ratios_pair_the_runs_of_one_round() {
-        let extent =
-            Extent { mib: 4, precondition: None, seconds: 1, scatter: 1, sustained_seconds: 1 };
+        let extent = Extent { mib: 4, seconds: 1, ..Extent::default() };
         let mut results = Results::new(vec!["a".into(), "b".into()], extent, false);
         // The machine drifts by a factor of ten, and `a` stays two to three times as fast.
         for (a, b) in [(200.0, 100.0), (3000.0, 1000.0), (500.0, 200.0)] {

@@ -1,6 +1,6 @@
 //! The Kermes and Ceph clusters that a comparison starts for itself, on loopback and on preallocated files.
 
-use super::system::System;
+use super::system::{ImageCommands, System};
 use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueEnum};
 use harness::cluster::{Cluster, Shell, kermes, retry};
@@ -43,6 +43,9 @@ pub struct StartArgs {
     /// Turn on zero-copy writes in Kermes's own library. The results name the systems that have them
     #[arg(long)]
     zero_copy: bool,
+    /// The object size of the thin images, templates and clones in started clusters
+    #[arg(long, value_name = "SIZE", default_value = "4M")]
+    object_size: String,
     /// A setting of `ceph osd qos set` for the first disk of the system `kermes`, such as latency=1ms
     #[arg(long, value_name = "NAME=VALUE")]
     qos: Option<String>,
@@ -133,7 +136,7 @@ impl StartArgs {
                 }
                 Ok(system)
             };
-            systems.push(match (kind, clusters) {
+            let system = match (kind, clusters) {
                 (Kind::Kermes, Clusters { kermes: Some(cluster), .. }) => {
                     with_library("Kermes", cluster)?
                 }
@@ -147,9 +150,23 @@ impl StartArgs {
                     with_image(&peer.version()?, peer, peer.osd_pids(), &image, mib)?
                 }
                 _ => unreachable!("the cluster of each system has been started"),
-            });
+            };
+            systems.push(System { images: Some(self.image_commands()), ..system });
         }
         Ok(systems)
+    }
+
+    fn image_commands(&self) -> ImageCommands {
+        let layout = format!("--object-size {}", self.object_size);
+        ImageCommands {
+            fio: fio_options("{image}"),
+            create: format!("rbd create {layout} --size {{mib}}M {{image}}"),
+            snapshot: "rbd snap create {image}@{snapshot}".into(),
+            clone: format!(
+                "rbd clone {layout} --rbd-default-clone-format 2 {{parent}}@{{snapshot}} {{image}}"
+            ),
+            remove: "rbd snap purge {image} && rbd rm {image}".into(),
+        }
     }
 
     /// Applies `--qos` to the image whose name begins with `stem`, and waits until the rule is in force.
@@ -194,6 +211,11 @@ impl StartArgs {
     }
 }
 
+fn fio_options(image: &str) -> Vec<String> {
+    let options = format!("--ioengine=rbd --clientname=admin --pool=rbd --rbdname={image}");
+    options.split(' ').map(str::to_owned).collect()
+}
+
 /// As [`with_image`], but fio runs under `kermes run`.
 pub fn with_own_library(
     name: &str,
@@ -215,7 +237,6 @@ pub fn with_image(
     mib: u64,
 ) -> anyhow::Result<System> {
     cluster.ok(&format!("rbd create --size {mib}M {image}"))?;
-    let options = format!("--ioengine=rbd --clientname=admin --pool=rbd --rbdname={image}");
     let env = [
         ("CEPH_CONF".to_owned(), cluster.dir().join("ceph.conf").display().to_string()),
         // With librbd's cache a completed write would not be durable.
@@ -223,7 +244,7 @@ pub fn with_image(
     ];
     Ok(System {
         name: name.to_owned(),
-        fio: options.split(' ').map(str::to_owned).collect(),
+        fio: fio_options(image),
         env: env.into(),
         pids,
         ..System::default()

@@ -20,6 +20,8 @@ pub struct System {
     /// The same for the small disks of `--fleet`, with `{}` for their numbers.
     #[serde(default)]
     pub fleet: Vec<String>,
+    /// How it makes thin images, clones and snapshots.
+    pub images: Option<ImageCommands>,
     /// The command with which `compare faults` starts the system and controls its OSDs.
     #[serde(default)]
     pub control: Vec<String>,
@@ -35,6 +37,19 @@ pub struct System {
     /// Files that hold the IDs of more daemons, separated by white space.
     #[serde(default)]
     pub pid_files: Vec<PathBuf>,
+}
+
+/// Shell commands, in which `{image}`, `{mib}`, `{snapshot}` and `{parent}` are replaced.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ImageCommands {
+    /// The options that choose fio's engine and `{image}`.
+    pub fio: Vec<String>,
+    pub create: String,
+    pub snapshot: String,
+    pub clone: String,
+    /// Removes an image with its snapshots.
+    pub remove: String,
 }
 
 /// What the daemons of a system have used.
@@ -95,6 +110,12 @@ impl System {
         command.arg("--name=compare").args(client_cpu::fio_options());
         command.args(job).args(&self.fio);
         command
+    }
+
+    pub fn image_commands(&self) -> anyhow::Result<&ImageCommands> {
+        self.images
+            .as_ref()
+            .with_context(|| format!("{} cannot make images: add `images`", self.name))
     }
 
     /// Returns the options that choose one of the small disks.
