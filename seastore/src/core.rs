@@ -197,18 +197,15 @@ impl Core {
 
     /// Makes the copies in memory of a block follow it to the place `to`.
     pub fn follow_block(&mut self, old: StoredBlock, to: u32) {
-        if let Some(block) = self.data_cache.get(old.place, old.crc) {
-            self.data_cache.forget(old.place..old.place + 1);
-            self.cache_block(to, old.crc, &block);
-        }
+        self.data_cache.rename(old.place, to);
         if let Some(staged) = self.fetcher.staged.get(old).filter(|s| s.error.is_none()).cloned() {
             self.fetcher.staged.insert(StoredBlock { place: to, ..old }, staged);
         }
     }
 
-    /// Caches a verified data block. The data cache shares its budget with the pages.
-    pub fn cache_block(&mut self, place: u32, crc: u32, block: &[u8]) {
-        self.data_cache.insert(place, crc, block);
+    /// Caches a verified block of the object with the hash `owner`. The data cache shares its budget with the pages.
+    pub fn cache_block(&mut self, owner: u32, place: u32, crc: u32, block: &[u8]) {
+        self.data_cache.insert(owner, place, crc, block);
         self.meta.pager.set_budget(self.config.cache_budget() - self.data_cache.bytes());
     }
 

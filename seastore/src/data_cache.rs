@@ -3,7 +3,7 @@
 //! Only those: what clients read once, or keep themselves, would push out metadata, which every
 //! operation needs. A block at a place does not change until its segment is used again: entries go
 //! when the segment becomes free, and until then a block that was overwritten is merely never asked
-//! for. The checksum that the block must have is compared all the same. An unaligned write
+//! for. The checksum that the block must have is compared all the same. A write
 //! to cached blocks replaces them, so an object map stays here while it is updated.
 
 use crate::tree::pages::PageId;
@@ -19,6 +19,8 @@ const ENTRY_BYTES: usize = BLOCK_SIZE + 96;
 struct Block {
     place: u32,
     crc: u32,
+    /// The hash of its object.
+    owner: u32,
     data: Bytes,
 }
 
@@ -26,6 +28,8 @@ struct Block {
 pub(crate) struct DataCache {
     /// Slots by place.
     index: BTreeMap<u32, PageId>,
+    /// The number of blocks of each owner, so that writes to other objects need not look for theirs.
+    owners: BTreeMap<u32, u32>,
     slots: Vec<Option<Block>>,
     free: Vec<PageId>,
     order: S3Fifo,
@@ -51,8 +55,20 @@ impl DataCache {
         (block.crc == crc).then(|| block.data.clone())
     }
 
+    pub fn has_blocks_of(&self, owner: u32) -> bool {
+        self.owners.contains_key(&owner)
+    }
+
+    /// Makes the block at `from`, if there is one, the block at `to`.
+    pub fn rename(&mut self, from: u32, to: u32) {
+        let Some(id) = self.index.remove(&from) else { return };
+        self.forget(to..to + 1);
+        self.slots[id.0 as usize].as_mut().expect("it was in the index").place = to;
+        self.index.insert(to, id);
+    }
+
     /// Keeps a copy of a block, whose checksum was found to be `crc`.
-    pub fn insert(&mut self, place: u32, crc: u32, data: &[u8]) {
+    pub fn insert(&mut self, owner: u32, place: u32, crc: u32, data: &[u8]) {
         if self.budget < ENTRY_BYTES {
             return;
         }
@@ -62,7 +78,7 @@ impl DataCache {
             self.release(id);
         }
         // A copy, as the buffer that it was read into is worth more to the next read.
-        let content = Some(Block { place, crc, data: Bytes::copy_from_slice(data) });
+        let content = Some(Block { place, crc, owner, data: Bytes::copy_from_slice(data) });
         let id = match self.free.pop() {
             Some(id) => {
                 self.slots[id.0 as usize] = content;
@@ -74,6 +90,7 @@ impl DataCache {
             }
         };
         self.index.insert(place, id);
+        *self.owners.entry(owner).or_default() += 1;
         self.order.insert(id, ENTRY_BYTES);
     }
 
@@ -89,6 +106,10 @@ impl DataCache {
     fn release(&mut self, id: PageId) {
         if let Some(block) = self.slots[id.0 as usize].take() {
             self.index.remove(&block.place);
+            match self.owners.get_mut(&block.owner) {
+                Some(count) if *count > 1 => *count -= 1,
+                _ => drop(self.owners.remove(&block.owner)),
+            }
             self.free.push(id);
         }
     }
@@ -103,7 +124,7 @@ mod tests {
         let mut cache = DataCache::new(10 * ENTRY_BYTES);
         let block = |place: u32| [place as u8; BLOCK_SIZE];
         for place in 0..100 {
-            cache.insert(place, place, &block(place));
+            cache.insert(0, place, place, &block(place));
             assert!(cache.bytes() <= 10 * ENTRY_BYTES);
         }
         let kept: Vec<u32> = (0..100).filter(|place| cache.get(*place, *place).is_some()).collect();
@@ -118,12 +139,16 @@ mod tests {
         assert_eq!(cache.bytes(), 7 * ENTRY_BYTES);
         cache.forget(0..u32::MAX);
         assert_eq!((cache.bytes(), cache.index.len()), (0, 0));
-        cache.insert(5, 5, &block(5));
+        cache.insert(0, 5, 5, &block(5));
         assert_eq!(cache.get(5, 5).unwrap(), block(5)[..]);
         assert_eq!(cache.get(5, 6), None, "another block has come to this place");
-        cache.insert(5, 6, &block(6));
+        cache.insert(0, 5, 6, &block(6));
         assert_eq!(cache.get(5, 6).unwrap(), block(6)[..]);
         assert_eq!(cache.bytes(), ENTRY_BYTES);
+        cache.rename(5, 9);
+        assert!(cache.get(5, 6).is_none() && cache.get(9, 6).is_some() && cache.has_blocks_of(0));
+        cache.forget(9..10);
+        assert!(!cache.has_blocks_of(0));
     }
 
     /// What is read again and again stays while others pass by.
@@ -133,12 +158,12 @@ mod tests {
         for round in 0..30 {
             for place in 0..5 {
                 if cache.get(place, 1).is_none() {
-                    cache.insert(place, 1, &[1; BLOCK_SIZE]);
+                    cache.insert(0, place, 1, &[1; BLOCK_SIZE]);
                 }
                 cache.get(place, 1);
             }
             for place in 0..10 {
-                cache.insert(1000 + round * 10 + place, 2, &[2; BLOCK_SIZE]);
+                cache.insert(0, 1000 + round * 10 + place, 2, &[2; BLOCK_SIZE]);
             }
         }
         assert!((0..5).all(|place| cache.get(place, 1).is_some()));

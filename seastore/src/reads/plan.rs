@@ -243,7 +243,12 @@ impl Plan {
                     }
                     if read.purpose == Purpose::Keep {
                         for (index, &crc) in crcs.iter().enumerate() {
-                            core.cache_block(place + index as u32, crc, block(index));
+                            core.cache_block(
+                                read.object.hash,
+                                place + index as u32,
+                                crc,
+                                block(index),
+                            );
                         }
                     }
                     out.push_data(data);

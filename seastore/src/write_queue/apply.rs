@@ -39,7 +39,13 @@ pub(super) struct Scratch {
     runs: Vec<WrittenRun>,
     /// Blocks that leave the data cache, and those that enter it. That waits, because later operations count on it.
     replaced: Vec<StoredBlock>,
-    replacing: Vec<(StoredBlock, Bytes)>,
+    replacing: Vec<CachedWrite>,
+}
+
+struct CachedWrite {
+    owner: u32,
+    stored: StoredBlock,
+    block: Bytes,
 }
 
 pub(super) struct Applier<'a> {
@@ -81,8 +87,8 @@ impl Applier<'_> {
         while let Some(StoredBlock { place, .. }) = self.scratch.replaced.pop() {
             self.core.data_cache.forget(place..place + 1);
         }
-        while let Some((stored, block)) = self.scratch.replacing.pop() {
-            self.core.cache_block(stored.place, stored.crc, &block);
+        while let Some(CachedWrite { owner, stored, block }) = self.scratch.replacing.pop() {
+            self.core.cache_block(owner, stored.place, stored.crc, &block);
         }
     }
 
@@ -156,7 +162,7 @@ impl Applier<'_> {
             }
             TxnOp::RemoveCollection { pg } => self.core.change(Change::RemoveCollection { pg }),
             TxnOp::Touch { o } => self.core.change(Change::Touch { o }),
-            TxnOp::Write { o, offset, data } => self.write(&o, offset, data, true),
+            TxnOp::Write { o, offset, data } => self.write_through_cache(&o, offset, data),
             TxnOp::Lose { o, offset, len } => {
                 let zeros = BytesMut::zeroed(len as usize).freeze();
                 self.write(&o, offset, zeros, false)
@@ -202,15 +208,15 @@ impl Applier<'_> {
         Some(StoredBlock { place, crc })
     }
 
-    /// A block of the object that this transaction has written.
+    /// A block of the object that this transaction has written, unless it is lost.
     fn written(&mut self, o: &ObjectName, block: u32) -> Option<(StoredBlock, Bytes)> {
-        let stored = self.locate(o, block)?;
+        let stored = self.locate(o, block).filter(|b| !self.core.incomplete.contains(&b.place))?;
         Some((stored, self.core.journal.fresh_block(stored.place)?))
     }
 
     /// Has the cached ones among these blocks dropped from the data cache. Returns whether there are any.
     fn uncache(&mut self, o: &ObjectName, blocks: Range<u32>) -> bool {
-        if self.core.data_cache.bytes() == 0 {
+        if !self.core.data_cache.has_blocks_of(o.hash) {
             return false;
         }
         let before = self.scratch.replaced.len();
@@ -243,6 +249,20 @@ impl Applier<'_> {
             });
         }
         Some((block, error.is_none()))
+    }
+
+    /// Writes bytes, and caches their blocks if they replace cached ones.
+    fn write_through_cache(&mut self, o: &ObjectName, offset: u64, data: Bytes) {
+        let blocks = (offset / BLOCK) as u32..(offset + data.len() as u64).div_ceil(BLOCK) as u32;
+        let was_cached = self.uncache(o, blocks.clone());
+        self.write(o, offset, data, true);
+        if was_cached {
+            for index in blocks {
+                if let Some((stored, block)) = self.written(o, index) {
+                    self.scratch.replacing.push(CachedWrite { owner: o.hash, stored, block });
+                }
+            }
+        }
     }
 
     /// Writes bytes at any offset. Without `is_intact` their blocks are marked as lost.
@@ -289,18 +309,7 @@ impl Applier<'_> {
             at += len as u64;
         }
         let blocks = parts.iter().map(Bytes::len).sum::<usize>() / BLOCK_SIZE;
-        let range = first..first + blocks as u32;
-        let was_cached = self.uncache(o, range.clone());
         self.write_blocks(o, first, blocks, parts.into_iter(), end, &lost);
-        if !lost.is_empty() {
-            return;
-        }
-        if was_cached {
-            for block in range {
-                let written = self.written(o, block);
-                self.scratch.replacing.extend(written);
-            }
-        }
         for edge in edges {
             if let Some((stored, block)) = self.written(o, edge) {
                 self.core.fetcher.staged.insert(stored, Staged { block, error: None });

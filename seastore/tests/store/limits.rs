@@ -171,7 +171,8 @@ fn data_stay_in_memory_when_asked_for() {
     let patch = rng.bytes(4096);
     write(&mut world, 8192, &patch);
     data[8192..12288].copy_from_slice(&patch);
-    assert!(!world.is_in_memory(&name(1), 8192, 4096), "it lies elsewhere now");
+    assert!(world.is_in_memory(&name(1), 8192, 4096), "the write has replaced it");
+    assert_eq!(world.read_and_keep(&name(1), 0, 64 << 10).unwrap(), data);
     assert!(world.is_in_memory(&name(1), 0, 8192));
     // Over all segments several times; the cleaner moves what is kept.
     for round in 0..300 {
