@@ -1,5 +1,6 @@
 //! The object map of an image: two bits for each data object, which say whether it exists.
 
+use std::ops::Range;
 use types::enc::{self, put_blob, versioned};
 use types::hash::crc32c;
 use types::{Decode, DecodeError, Encode, Reader};
@@ -10,6 +11,29 @@ pub const BLOCK: usize = 4096;
 pub const HEADER_BYTES: u64 = 18;
 /// Bytes between the states and the first checksum of them.
 pub const CHECKSUMS_AT: u64 = 12;
+/// Objects that one checksum covers.
+pub const PER_BLOCK: u64 = PER_BYTE * BLOCK as u64;
+/// The most ranges in one call of `object_map_update_ranges`. Its input stays below the 4 KiB that a full OSD accepts.
+pub const RANGES_MAX: usize = 128;
+
+/// Where consecutive blocks lie in an encoded map.
+pub struct Place {
+    pub states: Range<u64>,
+    pub checksums: Range<u64>,
+}
+
+impl Place {
+    /// `count` is the map's number of objects.
+    pub fn of(blocks: Range<u64>, count: u64) -> Self {
+        let bytes = count.div_ceil(PER_BYTE);
+        let states = |block: u64| HEADER_BYTES + bytes.min(block * BLOCK as u64);
+        let checksum = |block: u64| HEADER_BYTES + bytes + CHECKSUMS_AT + block * 4;
+        Self {
+            states: states(blocks.start)..states(blocks.end),
+            checksums: checksum(blocks.start)..checksum(blocks.end),
+        }
+    }
+}
 
 /// `BitVector<2>`.
 ///
@@ -91,6 +115,11 @@ impl Decode for ObjectMap {
 
 pub fn block_checksums(states: &[u8]) -> Vec<u32> {
     states.chunks(BLOCK).map(|block| crc32c(0, block)).collect()
+}
+
+/// [`block_checksums`] as they are stored.
+pub fn checksum_bytes(states: &[u8]) -> Vec<u8> {
+    block_checksums(states).iter().flat_map(|checksum| checksum.to_le_bytes()).collect()
 }
 
 /// How many objects the map has, and the header's checksum.

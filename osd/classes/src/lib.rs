@@ -23,6 +23,7 @@ mod log;
 mod numops;
 mod object;
 mod otp;
+mod pages;
 mod queue;
 mod rbd;
 mod readahead;

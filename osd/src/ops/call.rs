@@ -54,7 +54,13 @@ impl Target<'_, '_> {
         match fail.into() {
             Fail::Errno(errno) => classes::Fail::Errno(errno),
             Fail::Refuse(errno) => classes::Fail::Refuse(errno),
-            Fail::Need(need) => {
+            Fail::Need(mut need) => {
+                // A method may go on after a miss, so that all of its ranges are read together.
+                if let (Need::Data(new), Some(Need::Data(mut all))) = (&mut need, self.need.take())
+                {
+                    all.ranges.append(&mut new.ranges);
+                    *new = all;
+                }
                 self.need.set(Some(need));
                 classes::Fail::Suspended
             }

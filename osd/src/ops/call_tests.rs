@@ -68,7 +68,7 @@ fn nonsense_is_answered_without_panic_and_in_bounds() {
     let mut objects = BTreeMap::<String, Object>::new();
     let mut called = BTreeSet::new();
     for RecordedCall { object, class, method, input } in
-        recorded_calls().chain(gateway_tests::calls())
+        recorded_calls().chain(gateway_tests::calls()).chain(own_calls())
     {
         let object = objects.entry(object).or_insert_with(Object::new);
         let call = |input: &[u8]| vec![Op::call(&class, &method, input)];
@@ -102,6 +102,55 @@ fn nonsense_is_answered_without_panic_and_in_bounds() {
             let name = (class.name().to_owned(), method.name().to_owned());
             assert!(called.contains(&name), "the transcript does not call {name:?}");
         }
+    }
+}
+
+/// The input that marks the objects from `first` to the one before `end` as existing.
+fn existing(first: u64, end: u64) -> Vec<u8> {
+    [&first.to_le_bytes()[..], &end.to_le_bytes(), &[1]].concat()
+}
+
+fn empty_map(objects: u64) -> Vec<u8> {
+    [&objects.to_le_bytes()[..], &[0]].concat()
+}
+
+/// Calls of a method that Ceph does not have.
+fn own_calls() -> [RecordedCall; 2] {
+    let ranges = [existing(1, 2), existing(7, 9)].concat();
+    [("object_map_resize", empty_map(9)), ("object_map_update_ranges", ranges)].map(
+        |(method, input)| RecordedCall {
+            object: "ranges".into(),
+            class: "rbd".into(),
+            method: method.into(),
+            input,
+        },
+    )
+}
+
+#[test]
+fn ranges_of_an_object_map_change_as_by_single_updates_and_cost_only_their_pages() {
+    use crate::ops::{Disposition, engine::change_bytes};
+    for count in [1 << 18, 16 << 18] {
+        let [mut together, mut singly] = [(); 2].map(|()| Object::new());
+        for object in [&mut together, &mut singly] {
+            object.run(vec![Op::call("rbd", "object_map_resize", &empty_map(count))]);
+        }
+        let ranges =
+            [existing(0, 1), existing(2, 3), existing(16300, 16400), existing(count - 1, count)];
+        for range in &ranges {
+            singly.run(vec![Op::call("rbd", "object_map_update", &[&range[..], &[0]].concat())]);
+        }
+        let mut update =
+            |input: &[u8]| together.run(vec![Op::call("rbd", "object_map_update_ranges", input)]);
+        let too_many: Vec<u8> = (0..129).flat_map(|at| existing(at, at + 1)).collect();
+        assert_eq!(update(&too_many).result, errno::EINVAL);
+        assert_eq!(update(&existing(5, 6).repeat(2)).result, errno::EINVAL);
+        assert_eq!(update(&existing(5, count + 1)).result, errno::ERANGE);
+        let Disposition::Write(done) = update(&ranges.concat()).disposition else {
+            panic!("it writes")
+        };
+        assert!(done.changes().iter().map(change_bytes).sum::<u64>() <= 3 * 4096);
+        assert!(together.memory.object.unwrap().data == singly.memory.object.unwrap().data);
     }
 }
 

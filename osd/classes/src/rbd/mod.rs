@@ -95,6 +95,7 @@ pub const CLASS: Class = Class {
         changes("object_map_save", object_map::save),
         changes("object_map_resize", object_map::resize),
         changes("object_map_update", object_map::update),
+        changes("object_map_update_ranges", object_map::update_ranges),
         changes("object_map_snap_add", object_map::add_snapshot),
         changes("object_map_snap_remove", object_map::remove_snapshot),
         // The images of a pool.

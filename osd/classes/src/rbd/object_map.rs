@@ -3,16 +3,16 @@
 //! rest being read.
 
 use crate::call::{DONE, found};
+use crate::pages::Pages;
 use crate::{Answer, Call, Fail, errno};
 use rbd_format::object_map::{
-    BLOCK, CHECKSUMS_AT, HEADER_BYTES, ObjectMap, PER_BYTE, block_checksums, bytes_for, set_state,
-    state, take_header,
+    HEADER_BYTES, ObjectMap, PER_BLOCK, PER_BYTE, Place, RANGES_MAX, bytes_for, checksum_bytes,
+    set_state, state, take_header,
 };
+use std::ops::Range;
 use types::{Encode, Reader};
 
 const OBJECTS_MAX: u64 = 256_000_000;
-/// A map up to this size is read in one piece.
-const SMALL_BYTES: u64 = 64 << 10;
 
 mod state {
     pub const EXISTS: u8 = 1;
@@ -74,54 +74,95 @@ pub fn resize(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
-/// Input: first object, the one after the last, their new state, and the state that they must have for it.
-pub fn update(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let (first, end, new_state) = (input.u64()?, input.u64()?, input.u8()?);
-    let wanted: Option<u8> = input.get()?;
-    let is_wanted = |state: u8| match wanted {
-        None => true,
-        Some(state::EXISTS) => state == state::EXISTS || state == state::EXISTS_CLEAN,
-        Some(wanted) => state == wanted,
-    };
+/// A new state for consecutive objects.
+struct Update {
+    objects: Range<u64>,
+    to: u8,
+    /// Only objects in this state change.
+    from: Option<u8>,
+}
 
-    // What is read after this is a part of it, unless the map is large.
-    object.read(0, object.size()?.min(SMALL_BYTES))?;
-    let (count, _) = take_header(&mut Reader::new(&object.read(0, HEADER_BYTES)?))?;
-    if first >= end || end > count {
+impl Update {
+    fn changes(&self, state: u8) -> bool {
+        let matches = |from| state == from || (from, state) == (state::EXISTS, state::EXISTS_CLEAN);
+        state != self.to && self.from.is_none_or(matches)
+    }
+
+    /// The blocks of states that hold the objects.
+    fn blocks(&self) -> Range<u64> {
+        self.objects.start / PER_BLOCK..self.objects.end.div_ceil(PER_BLOCK)
+    }
+
+    /// Returns whether it has changed a map of `count` objects.
+    fn apply(&self, pages: &mut Pages, count: u64) -> Result<bool, Fail> {
+        let place = Place::of(self.blocks(), count);
+        let mut states = pages.get(place.states.clone())?;
+        if pages.get(place.checksums.clone())? != checksum_bytes(&states) {
+            return Err(errno::EINVAL.into());
+        }
+        let first = self.blocks().start * PER_BLOCK;
+        let mut is_changed = false;
+        for index in self.objects.start - first..self.objects.end - first {
+            if self.changes(state(&states, index)) {
+                set_state(&mut states, index, self.to);
+                is_changed = true;
+            }
+        }
+        pages.set(place.checksums.start, &checksum_bytes(&states));
+        pages.set(place.states.start, &states);
+        Ok(is_changed)
+    }
+}
+
+/// Loads the parts of the map that `updates` need, and returns its number of objects.
+fn load_for(updates: &[Update], object: &Call<'_>, pages: &mut Pages) -> Result<u64, Fail> {
+    // Only the header tells where the checksums are, but they nearly always lie in the last page.
+    let size = object.size()?;
+    let ends = [0..HEADER_BYTES, size.saturating_sub(1)..size];
+    let states = updates.iter().map(|update| Place::of(update.blocks(), u64::MAX).states);
+    pages.load(object, states.chain(ends))?;
+    let (count, _) = take_header(&mut Reader::new(&pages.get(0..HEADER_BYTES)?))?;
+    if updates.iter().any(|update| update.objects.is_empty() || update.objects.end > count) {
         return Err(errno::ERANGE.into());
     }
+    pages.load(object, updates.iter().map(|update| Place::of(update.blocks(), count).checksums))?;
+    Ok(count)
+}
 
-    // Blocks with their checksums, from the one of the first object to that of the last.
-    let block_of = |index: u64| index / PER_BYTE / BLOCK as u64;
-    let (first_block, last_block) = (block_of(first), block_of(end - 1));
-    let (states_bytes, start) = (bytes_for(count)? as u64, first_block * BLOCK as u64);
-    let len = ((last_block + 1) * BLOCK as u64).min(states_bytes) - start;
-    let mut states = Vec::from(object.read(HEADER_BYTES + start, len)?);
-    let checksums_at = HEADER_BYTES + states_bytes + CHECKSUMS_AT + first_block * 4;
-    let checksums = object.read(checksums_at, (last_block + 1 - first_block) * 4)?;
-    let is_whole = states.len() as u64 == len;
-    if !is_whole || checksums != checksum_bytes(&states) {
-        return Err(errno::EINVAL.into());
-    }
-
-    let mut is_changed = false;
-    for index in first..end {
-        let index = index - start * PER_BYTE;
-        let before = state(&states, index);
-        if is_wanted(before) && before != new_state {
-            set_state(&mut states, index, new_state);
-            is_changed = true;
+/// Input: first object, the one after the last, their new state, and the state that they must have for it.
+pub fn update(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let update =
+        Update { objects: input.u64()?..input.u64()?, to: input.u8()?, from: input.get()? };
+    let mut pages = Pages::default();
+    let count = load_for(std::slice::from_ref(&update), object, &mut pages)?;
+    if update.apply(&mut pages, count)? {
+        // Whole pages would undo an earlier call of the same message for another block, which Ceph allows.
+        let place = Place::of(update.blocks(), count);
+        for range in [place.checksums, place.states] {
+            object.write(range.start, pages.get(range)?.into())?;
         }
-    }
-    if is_changed {
-        object.write(checksums_at, checksum_bytes(&states).into())?;
-        object.write(HEADER_BYTES + start, states.into())?;
     }
     DONE
 }
 
-fn checksum_bytes(states: &[u8]) -> Vec<u8> {
-    block_checksums(states).iter().flat_map(|checksum| checksum.to_le_bytes()).collect()
+/// Several updates at the cost of one. Ceph does not have this method. docs/formats.md#requests-of-images
+pub fn update_ranges(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
+    let mut updates: Vec<Update> = Vec::new();
+    while !input.is_empty() {
+        let objects = input.u64()?..input.u64()?;
+        let is_ascending = updates.last().is_none_or(|last| last.objects.end <= objects.start);
+        if objects.is_empty() || !is_ascending || updates.len() == RANGES_MAX {
+            return Err(errno::EINVAL.into());
+        }
+        updates.push(Update { objects, to: input.u8()?, from: None });
+    }
+    let mut pages = Pages::default();
+    let count = load_for(&updates, object, &mut pages)?;
+    for update in &updates {
+        update.apply(&mut pages, count)?;
+    }
+    pages.store(object)?;
+    DONE
 }
 
 /// The lower bits of the four states of a byte, and the upper ones in their places.
