@@ -4,7 +4,7 @@
 use super::engine::{Context, DONE, Fail, OpResult};
 use super::errno;
 use super::op::{Op, OpCode};
-use super::{Change, Need, Piece, WRITE_METADATA_BYTES_MAX, watch};
+use super::{Change, DataRange, Need, Piece, WRITE_METADATA_BYTES_MAX, watch};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeMap;
 use types::bound::Bound;
@@ -171,9 +171,25 @@ impl Encode for CopyData {
         })
     }
 }
-impl Decode for CopyData {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (version, mut r) = r.versioned("object_copy_data_t", 8)?;
+
+impl CopyData {
+    /// The encoding, with `range` of the object in place of the empty `data`, so that those bytes are not copied.
+    fn around(&self, range: DataRange) -> [Piece; 3] {
+        const STRUCT_LEN_AT: usize = 2;
+        const ATTRS_AT: usize = 6 + 8 + 8 + 4;
+        let attrs: usize = self.attrs.iter().map(|(key, value)| 8 + key.len() + value.len()).sum();
+        let data_len_at = ATTRS_AT + attrs;
+        let mut head = self.to_vec();
+        let struct_len = (head.len() - STRUCT_LEN_AT - 4) as u32 + range.len as u32;
+        head[STRUCT_LEN_AT..][..4].copy_from_slice(&struct_len.to_le_bytes());
+        head[data_len_at..][..4].copy_from_slice(&(range.len as u32).to_le_bytes());
+        let tail = head.split_off(data_len_at + 4);
+        [Piece::Bytes(head.into()), Piece::Object(range), Piece::Bytes(tail.into())]
+    }
+
+    /// The result's data is a slice of `encoded`.
+    fn parse(encoded: &Bytes) -> Result<Self> {
+        let (version, mut r) = Reader::new(encoded).versioned("object_copy_data_t", 8)?;
         if version < 8 {
             return Err(DecodeError::Invalid {
                 what: "object_copy_data_t version",
@@ -183,7 +199,7 @@ impl Decode for CopyData {
         let size = r.u64()?;
         let mtime = r.get()?;
         let attrs = take_pairs(&mut r)?.into_iter().collect();
-        let data = Bytes::copy_from_slice(r.blob()?);
+        let data = encoded.slice_ref(r.blob()?);
         let mut omap_data = Reader::new(r.blob()?);
         let omap = if omap_data.is_empty() { Vec::new() } else { take_pairs(&mut omap_data)? };
         Ok(Self {
@@ -261,11 +277,11 @@ impl CopyFetch {
 
     /// Takes the answer to [`Self::next_ops`]: the reply's `result`, the output of its last op and
     /// its `user_version`. `Some` when the copy has ended.
-    pub fn on_reply(&mut self, result: i32, output: &[u8], user_version: u64) -> Option<Copied> {
+    pub fn on_reply(&mut self, result: i32, output: &Bytes, user_version: u64) -> Option<Copied> {
         if result < 0 {
             return Some(Copied::Failed(result));
         }
-        let Ok(chunk) = CopyData::from_slice(output) else {
+        let Ok(chunk) = CopyData::parse(output) else {
             return Some(Copied::Failed(errno::EIO));
         };
         // A source that answers without moving its cursor would keep us asking for ever.
@@ -314,6 +330,11 @@ pub(super) fn with_prefix(name: &[u8]) -> Bytes {
 /// Flags of copy-from: bits that Ceph 16 knows, and the one that gives truncate_seq and size.
 const FLAGS_KNOWN: u8 = 0x3f;
 pub(super) const FLAG_TRUNCATE_SEQ: u8 = 0x20;
+/// The copy is the copy-up of a clone's object, and gets the request's mtime. OSDs that would fill holes refuse this flag.
+const FLAG_COPY_UP: u8 = 0x80;
+/// A copy is searched for zeros in at most this many blocks, which bounds the number of its writes.
+const SPARSE_BLOCKS_MAX: usize = 1024;
+const SPARSE_BLOCK_BYTES_MIN: usize = 4096;
 
 /// Input: cursor, then the most bytes to answer.
 pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> OpResult {
@@ -337,9 +358,10 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
     if cursor.data_offset > info.size {
         return Err(errno::EINVAL.into());
     }
+    let mut data = None;
     if left > 0 && !cursor.data_complete {
         let range = cx.stored(cursor.data_offset, left as u64)?;
-        reply.data = cx.bytes(range)?;
+        data = (range.len > 0).then_some(range);
         left -= range.len as i64;
         cursor.data_offset += range.len;
         cursor.data_complete = cursor.data_offset == info.size;
@@ -372,7 +394,10 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
         COPY_CHUNK_BYTES.note_reached();
     }
     reply.cursor = cursor;
-    out.push(Piece::Bytes(reply.to_vec().into()));
+    match data {
+        Some(range) => out.extend(reply.around(range)),
+        None => out.push(Piece::Bytes(reply.to_vec().into())),
+    }
     DONE
 }
 
@@ -385,7 +410,7 @@ pub(super) fn copy_from(
     source: CopySource,
     truncate: Option<(u32, u64)>,
 ) -> OpResult {
-    if code == OpCode::COPY_FROM2 && flags & !FLAGS_KNOWN != 0 {
+    if code == OpCode::COPY_FROM2 && flags & !(FLAGS_KNOWN | FLAG_COPY_UP) != 0 {
         return Err(errno::EINVAL.into());
     }
     let target = &cx.request.object;
@@ -414,11 +439,7 @@ pub(super) fn copy_from(
     if !watchers.is_empty() {
         watch::set_watchers(cx, watchers)?;
     }
-    let mut size = 0;
-    for part in &copied.data {
-        cx.change(Change::Write { offset: size, data: part.clone() });
-        size += part.len() as u64;
-    }
+    let size = write_sparse(cx, &copied.data);
     for (name, value) in &copied.xattrs {
         cx.change(Change::SetXattr { name: name.clone(), value: value.clone() });
     }
@@ -435,9 +456,34 @@ pub(super) fn copy_from(
     cx.info.size = size;
     cx.info.user_version = copied.user_version;
     cx.info.mtime = copied.mtime;
-    cx.mtime = UTime::default();
+    if flags & FLAG_COPY_UP == 0 {
+        cx.mtime = UTime::default();
+    }
     cx.copied_user_version = Some(copied.user_version);
     DONE
+}
+
+/// Fills an empty object with `parts`, and returns its size. Blocks of zeros become holes.
+fn write_sparse(cx: &mut Context<'_>, parts: &[Bytes]) -> u64 {
+    let size: usize = parts.iter().map(Bytes::len).sum();
+    let block = size.div_ceil(SPARSE_BLOCKS_MAX).next_power_of_two().max(SPARSE_BLOCK_BYTES_MIN);
+    let (mut offset, mut written_to) = (0, 0);
+    for mut rest in parts.iter().cloned() {
+        let are_zero: Vec<bool> = rest.chunks(block).map(types::is_zero).collect();
+        for run in are_zero.chunk_by(|a, b| a == b) {
+            let data = rest.split_to(rest.len().min(run.len() * block));
+            let end = offset + data.len() as u64;
+            if !run[0] {
+                cx.change(Change::Write { offset, data });
+                written_to = end;
+            }
+            offset = end;
+        }
+    }
+    if written_to < offset {
+        cx.change(Change::Truncate { size: offset });
+    }
+    offset
 }
 
 #[cfg(test)]
@@ -462,7 +508,7 @@ mod tests {
     #[test]
     fn copy_data_round_trips() {
         let data = sample(CopyCursor { omap_offset: "k".into(), ..CopyCursor::default() }, b"abc");
-        assert_eq!(CopyData::from_slice(&data.to_vec()), Ok(data));
+        assert_eq!(CopyData::parse(&data.to_vec().into()), Ok(data));
     }
 
     #[test]
@@ -477,7 +523,7 @@ mod tests {
         let mut fetch = CopyFetch::new(source, 100);
         assert_eq!(fetch.next_ops().len(), 1);
         let half = CopyCursor { attr_complete: true, data_offset: 3, ..CopyCursor::default() };
-        assert_eq!(fetch.on_reply(0, &sample(half, b"abc").to_vec(), 77), None);
+        assert_eq!(fetch.on_reply(0, &sample(half, b"abc").to_vec().into(), 77), None);
         let ops = fetch.next_ops();
         assert_eq!(
             (ops.len(), u64::from_le_bytes(ops[0].args[8..16].try_into().unwrap())),
@@ -490,7 +536,8 @@ mod tests {
             omap_offset: Bytes::new(),
             omap_complete: true,
         };
-        let Some(Copied::Object(object)) = fetch.on_reply(0, &sample(end, b"def").to_vec(), 77)
+        let Some(Copied::Object(object)) =
+            fetch.on_reply(0, &sample(end, b"def").to_vec().into(), 77)
         else {
             panic!("the copy is complete");
         };
@@ -510,6 +557,6 @@ mod tests {
         };
         let mut fetch = CopyFetch::new(source, 100);
         let stuck = sample(CopyCursor::default(), b"").to_vec();
-        assert_eq!(fetch.on_reply(0, &stuck, 1), Some(Copied::Failed(errno::EIO)));
+        assert_eq!(fetch.on_reply(0, &stuck.into(), 1), Some(Copied::Failed(errno::EIO)));
     }
 }

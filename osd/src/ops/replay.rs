@@ -437,7 +437,9 @@ impl World {
                     let from = &self.objects[&from];
                     let done = execute(&read, from, &limits).expect("memory has all data");
                     let output = done.ops.last().map_or(Vec::new(), |op| bytes_of(op, from));
-                    if let Some(copied) = fetch.on_reply(done.result, &output, done.user_version) {
+                    if let Some(copied) =
+                        fetch.on_reply(done.result, &output.into(), done.user_version)
+                    {
                         break copied;
                     }
                 };

@@ -451,6 +451,19 @@ fn copies_replace_the_object_and_fail_as_their_source_does() {
 }
 
 #[test]
+fn a_copy_keeps_holes() {
+    let mut data = vec![0; 64 << 10];
+    data[5000] = 1;
+    let mut object = Object::new();
+    let copied = CopiedObject { data: vec![data.clone().into()], ..CopiedObject::default() };
+    object.memory.copied.insert(0, Copied::Object(copied));
+    let copy = Op::copy_from("s", &types::ObjectLocator::new(types::PoolId(1), ""), 0);
+    let Disposition::Write(done) = object.run(vec![copy]).disposition else { panic!("it writes") };
+    assert_eq!(done.changes().iter().map(super::engine::change_bytes).sum::<u64>(), 4096);
+    assert!(object.memory.object.unwrap().data == data);
+}
+
+#[test]
 fn trivial_maps_are_kept_sorted_and_become_omap() {
     let command = |letter: u8, key: &str, value: Option<&str>| {
         let mut out = vec![letter];
