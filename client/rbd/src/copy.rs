@@ -4,7 +4,7 @@ use crate::calls::header;
 use crate::calls::snapshots::{Kind as SnapshotKind, Protection};
 use crate::diff::{Change, Diff, Kind, READS};
 use crate::io::{Disk, IoError, with_disk};
-use crate::{At, Cluster, Error, Image, ImageRef, Pool, Progress, open, parent, resize, snapshot};
+use crate::{At, Cluster, Error, Image, ImageRef, Pool, Progress, parent, resize, snapshot};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -19,45 +19,48 @@ pub async fn deep<C: Cluster>(
     id: &str,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
-    let target = async || open(pool, ImageRef::Id(id), At::Head).await;
     let snapshots = source.snapshots.iter().map(|snapshot| &snapshot.info);
     let wanted = snapshots.filter(|info| info.kind == SnapshotKind::User && info.id < source.at);
     let mut states: Vec<(SnapId, u64)> = wanted.map(|info| (info.id, info.size)).collect();
     states.push((source.at, source.size));
     states.sort_unstable();
     let (mut done, all) = (0, states.iter().map(|(_, size)| size).sum());
-    let mut before = None;
-    for (at, size) in states {
-        let state = open(&source.pool, ImageRef::Id(&source.id), At::SnapshotId(at)).await?;
-        resize::resize(&target().await?, state.size, true, &|_, _| ()).await?;
-        let advance = async |disk: &Disk<C>| {
-            advance(disk, before.as_ref(), &state, &|at, _| progress(done + at, all)).await
-        };
-        with_disk(pool, ImageRef::Id(id), advance).await?;
-        if let Some(taken) = source.snapshot(at) {
-            snapshot::create(&target().await?, &taken.info.name).await?;
-            if taken.protection == Protection::Protected {
-                snapshot::protect(&target().await?, &taken.info.name).await?;
+    let copy_states = async |disk: &Disk<C>| {
+        let mut before = None;
+        for (at, size) in states {
+            let state =
+                Disk::open_read_only(&source.pool, ImageRef::Id(&source.id), At::SnapshotId(at))
+                    .await?;
+            let image = state.image().await?;
+            if disk.size().await? != image.size {
+                resize::resize_on(disk, image.size, true).await?;
             }
+            advance(disk, before.as_deref(), &state, &|at, _| progress(done + at, all)).await?;
+            if let Some(taken) = source.snapshot(at) {
+                snapshot::create_on(disk, &taken.info.name).await?;
+                if taken.protection == Protection::Protected {
+                    snapshot::protect(&*disk.image().await?, &taken.info.name).await?;
+                }
+            }
+            done += size;
+            before = Some(image);
         }
-        done += size;
-        before = Some(state);
-    }
+        Ok::<_, Error>(())
+    };
+    with_disk(pool, ImageRef::Id(id), copy_states).await?;
     // Last, as they may limit the rate of writes.
     let metadata = parent::inherited_metadata(source).await?;
-    Ok(pool.write(&target().await?.header(), vec![header::set_metadata(&metadata)]).await?)
+    Ok(pool.write(&crate::image::header_object(id), vec![header::set_metadata(&metadata)]).await?)
 }
 
-/// Makes `target`, which shows `before`, show `state`.
+/// Makes `target`, which shows `before`, show `source`.
 async fn advance<C: Cluster>(
     target: &Disk<C>,
     before: Option<&Image<C>>,
-    state: &Image<C>,
+    source: &Disk<C>,
     progress: Progress<'_>,
 ) -> Result<(), IoError> {
-    let source =
-        Disk::open_read_only(&state.pool, ImageRef::Id(&state.id), At::SnapshotId(state.at))
-            .await?;
+    let state = &*source.image().await?;
     let diff = Diff { image: state, from: before.map(|image| image.at), whole_objects: false };
     // A clone's objects do not tell where it has ceased to show its parent: all of it is compared.
     let compares = before.is_some_and(|image| image.parent.is_some());

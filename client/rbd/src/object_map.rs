@@ -7,6 +7,8 @@
 //! skips every object that the map lists as existing. So an object of which nothing is known is [`State::Pending`], and
 //! that includes all objects of an invalid map.
 
+mod batches;
+
 use crate::calls::lock::{self, Kind, NAME};
 use crate::calls::object_map::{self as calls, Map, State};
 use crate::calls::{features, header};
@@ -14,12 +16,15 @@ use crate::header::image::Snapshot;
 use crate::shared::{Shared, Waiters};
 use crate::signature::Signature;
 use crate::{Cluster, Image, IoError, found};
+use batches::{Batches, Changes};
 use futures_util::future::join_all;
+use messenger::messages::Op;
 use objecter::Failure;
+use rbd_format::object_map::RANGES_MAX;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::ops::Range;
 use types::SnapId;
-use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, EIO, ENOENT, ENOSPC};
+use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, EIO, ENOENT, ENOSPC, EOPNOTSUPP};
 
 /// The largest number of objects that the class `rbd` allows in an object map.
 pub const OBJECTS_MAX: u64 = 256_000_000;
@@ -28,19 +33,26 @@ pub const OBJECTS_MAX: u64 = 256_000_000;
 pub struct ObjectMap {
     loaded: Shared<Option<Loaded>>,
     has_checked_snapshots: Cell<bool>,
+    updates: Batches,
+    snapshot_updates: Batches,
+    /// An OSD has refused [`calls::update_ranges`] since the map was opened.
+    updates_singly: Cell<bool>,
 }
 
 struct Loaded {
     stored: Map,
     signature: Signature,
-    /// The changes that the next update will make.
-    queued: BTreeMap<u64, State>,
-    is_updating: bool,
 }
 
 impl ObjectMap {
     pub fn new(waiters: &Waiters) -> Self {
-        Self { loaded: Shared::new(None, waiters), has_checked_snapshots: Cell::new(false) }
+        Self {
+            loaded: Shared::new(None, waiters),
+            has_checked_snapshots: Cell::new(false),
+            updates: Batches::new(),
+            snapshot_updates: Batches::new(),
+            updates_singly: Cell::new(false),
+        }
     }
 
     /// Locks and loads the map, if the image has a valid one.
@@ -59,9 +71,8 @@ impl ObjectMap {
             repair_snapshots(image).await?;
         }
         let signature = signature.clone();
-        let loaded =
-            |stored| Loaded { stored, signature, queued: BTreeMap::new(), is_updating: false };
-        self.loaded.change(|map| *map = stored.map(loaded));
+        self.loaded.change(|map| *map = stored.map(|stored| Loaded { stored, signature }));
+        self.updates_singly.set(false);
         Ok(())
     }
 
@@ -79,15 +90,23 @@ impl ObjectMap {
         self.loaded.change(|map| *map = None);
     }
 
+    /// Returns `None` unless the map is loaded.
+    pub fn read<T>(&self, read: impl FnOnce(&Map) -> T) -> Option<T> {
+        self.loaded.read(|map| map.as_ref().map(|map| read(&map.stored)))
+    }
+
+    fn state(&self, object: u64) -> Option<State> {
+        self.read(|map| map.state(object))?
+    }
+
     /// Whether `object` is known not to exist.
     pub fn is_absent(&self, object: u64) -> bool {
-        self.loaded.read(|map| matches!(map, Some(map) if matches!(map.stored.state(object), Some(State::Absent))))
+        self.state(object) == Some(State::Absent)
     }
 
     /// Whether there is a map, and it does not say that `object` exists.
     pub fn may_be_absent(&self, object: u64) -> bool {
-        let state = self.loaded.read(|map| map.as_ref().and_then(|map| map.stored.state(object)));
-        matches!(state, Some(State::Absent | State::Pending))
+        matches!(self.state(object), Some(State::Absent | State::Pending))
     }
 
     /// Waits until the stored map has `state` for `object`. Changes that wait together share the next update.
@@ -98,24 +117,54 @@ impl ObjectMap {
         object: u64,
         state: State,
     ) -> Result<(), IoError> {
-        let batch = self.loaded.until(|map| match map {
-            Some(map) if map.stored.state(object).is_some_and(|now| now != state) => {
-                map.queued.insert(object, state);
-                let is_first = !std::mem::replace(&mut map.is_updating, true);
-                is_first.then(|| Some(std::mem::take(&mut map.queued)))
-            }
-            _ => Some(None),
-        });
-        let Some(batch) = batch.await else { return Ok(()) };
-        Box::pin(self.update(image, batch)).await
+        if self.state(object).is_none_or(|now| now == state) {
+            return Ok(());
+        }
+        let update = async |batch: &Changes| self.update(image, batch).await;
+        Box::pin(self.updates.submit(object, state, update)).await
     }
 
-    async fn update<C: Cluster>(
+    /// Marks `object` in the maps of all snapshots, as pending before a copy-up makes it part of them and as existing after it.
+    pub async fn mark_in_snapshots<C: Cluster>(
         &self,
         image: &Image<C>,
-        batch: BTreeMap<u64, State>,
+        object: u64,
+        state: State,
     ) -> Result<(), IoError> {
-        let is_valid = match self.store(image, &batch).await {
+        if !image.has(features::OBJECT_MAP) {
+            return Ok(());
+        }
+        let update = async |batch: &Changes| {
+            let mut older_count = 0;
+            let updates = image.snapshots.iter().rev().map(|Snapshot { info, .. }| {
+                let count = image.object_count(info.size);
+                let changes = batch.range(..count).map(|(object, state)| {
+                    // Diffs attribute the data to the oldest snapshot.
+                    let is_clean = *state == State::Exists
+                        && *object < older_count
+                        && image.has(features::FAST_DIFF);
+                    (*object, if is_clean { State::ExistsClean } else { *state })
+                });
+                let changes = changes.collect();
+                older_count = older_count.max(count);
+                async move {
+                    match found(self.send(image, info.id, &changes).await) {
+                        Ok(_) => Ok(()),
+                        Err(_) => invalidate(image, info.id, info.size).await,
+                    }
+                }
+            });
+            Ok(join_all(updates).await.into_iter().collect::<Result<(), Failure>>()?)
+        };
+        self.snapshot_updates.submit(object, state, update).await
+    }
+
+    async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {
+        // The batch before this one may have invalidated the map.
+        if self.loaded.read(Option::is_none) {
+            return Ok(());
+        }
+        let is_valid = match self.store(image, batch).await {
             Ok(()) => Ok(true),
             Err(Failure::Errno(errno @ EBUSY)) => Err(IoError::Lost { errno }),
             Err(_) => invalidate(image, SnapId::HEAD, image.size)
@@ -125,7 +174,6 @@ impl ObjectMap {
         };
         self.loaded.change(|loaded| {
             let Some(map) = loaded else { return };
-            map.is_updating = false;
             match is_valid {
                 Ok(true) => batch.iter().for_each(|(object, to)| map.stored.set(*object, *to)),
                 Ok(false) => *loaded = None,
@@ -136,24 +184,41 @@ impl ObjectMap {
     }
 
     /// Fails with EBUSY if another client has broken the map's lock.
-    async fn store<C: Cluster>(
-        &self,
-        image: &Image<C>,
-        batch: &BTreeMap<u64, State>,
-    ) -> Result<(), Failure> {
+    async fn store<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), Failure> {
         let object = calls::object(&image.id, SnapId::HEAD);
         loop {
-            // A call does not see the writes of earlier calls in its request, and would undo them.
-            let updates = ranges(batch).into_iter().map(|(first, end, to)| {
-                let lock = lock::assert_locked(NAME, Kind::Exclusive, "", "");
-                image.pool.write_when_full(&object, vec![lock, calls::update(first, end, to, None)])
-            });
-            let result: Result<(), Failure> = join_all(updates).await.into_iter().collect();
+            let result = self.send(image, SnapId::HEAD, batch).await;
             if result != Err(Failure::Errno(EBUSY)) || self.relock(image, &object).await != Ok(true)
             {
                 return result;
             }
         }
+    }
+
+    /// Updates the stored map of the image or of a snapshot.
+    async fn send<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        at: SnapId,
+        changes: &Changes,
+    ) -> Result<(), Failure> {
+        let (object, ranges) = (calls::object(&image.id, at), ranges(changes));
+        // Each call is a request, because it does not see the writes of earlier calls in the same one, and would undo them.
+        let send = |update: Op| {
+            let lock =
+                (at == SnapId::HEAD).then(|| lock::assert_locked(NAME, Kind::Exclusive, "", ""));
+            image.pool.write_when_full(&object, lock.into_iter().chain([update]).collect())
+        };
+        if !self.updates_singly.get() {
+            let updates = ranges.chunks(RANGES_MAX).map(calls::update_ranges);
+            match join_all(updates.map(send)).await.into_iter().collect() {
+                Err(Failure::Errno(EOPNOTSUPP)) => self.updates_singly.set(true),
+                result => return result,
+            }
+        }
+        let updates =
+            ranges.iter().map(|(objects, to)| calls::update(objects.start, objects.end, *to, None));
+        join_all(updates.map(send)).await.into_iter().collect()
     }
 
     /// Moves the map's lock from an earlier global ID of this client to the present one. Returns false if there is no such lock.
@@ -199,13 +264,19 @@ async fn lock_and_load<C: Cluster>(
     Ok(map)
 }
 
-/// Reads the map of the image or of a snapshot without a lock. Returns `None` if it is missing or damaged.
-pub async fn load<C: Cluster>(image: &Image<C>, at: SnapId) -> Result<Option<Map>, Failure> {
-    match image.pool.ask(&calls::object(&image.id, at), calls::load()).await {
-        Ok(reply) => Ok(Map::from_answer(&reply).ok()),
-        Err(Failure::Errno(_)) => Ok(None),
-        Err(other) => Err(other),
-    }
+/// Those of `objects` for which `has_any` holds. It is asked about long ranges first, so empty parts of an image cost little.
+pub fn select(
+    objects: Range<u64>,
+    has_any: impl Fn(Range<u64>) -> bool,
+) -> impl Iterator<Item = u64> {
+    const STRIDE: u64 = 1024;
+    objects.clone().step_by(STRIDE as usize).flat_map(move |first| {
+        let range = first..objects.end.min(first + STRIDE);
+        match has_any(range.clone()) {
+            true => range.filter(|object| has_any(*object..object + 1)).collect(),
+            false => Vec::new(),
+        }
+    })
 }
 
 /// Flags the map of the image or of a snapshot as invalid, so that no client trusts it until it is rebuilt.
@@ -246,34 +317,13 @@ async fn repair_snapshots<C: Cluster>(image: &Image<C>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Marks `object` in the maps of all snapshots, as pending before a copy-up makes it part of them and as existing after it.
-pub async fn mark_in_snapshots<C: Cluster>(
-    image: &Image<C>,
-    object: u64,
-    state: State,
-) -> Result<(), Failure> {
-    let snapshots = image.snapshots.iter().rev().map(|snapshot| &snapshot.info);
-    let has_entry = |size| image.has(features::OBJECT_MAP) && object < image.object_count(size);
-    for (index, info) in snapshots.filter(|info| has_entry(info.size)).enumerate() {
-        // Diffs attribute the data to the oldest snapshot.
-        let is_clean = state == State::Exists && index > 0 && image.has(features::FAST_DIFF);
-        let state = if is_clean { State::ExistsClean } else { state };
-        let ops = vec![calls::update(object, object + 1, state, None)];
-        let map = calls::object(&image.id, info.id);
-        if found(image.pool.write_when_full(&map, ops).await).is_err() {
-            invalidate(image, info.id, info.size).await?;
-        }
-    }
-    Ok(())
-}
-
 /// Ranges of consecutive objects that get the same state.
-fn ranges(batch: &BTreeMap<u64, State>) -> Vec<(u64, u64, State)> {
-    let mut ranges: Vec<(u64, u64, State)> = Vec::new();
+fn ranges(batch: &Changes) -> Vec<(Range<u64>, State)> {
+    let mut ranges: Vec<(Range<u64>, State)> = Vec::new();
     for (object, state) in batch {
         match ranges.last_mut() {
-            Some((_, end, last)) if end == object && last == state => *end += 1,
-            _ => ranges.push((*object, object + 1, *state)),
+            Some((objects, last)) if objects.end == *object && last == state => objects.end += 1,
+            _ => ranges.push((*object..object + 1, *state)),
         }
     }
     ranges
@@ -287,7 +337,7 @@ mod tests {
     fn neighbours_go_in_one_range() {
         let batch =
             [(3, State::Exists), (4, State::Exists), (5, State::Pending), (9, State::Pending)];
-        let expected = [(3, 5, State::Exists), (5, 6, State::Pending), (9, 10, State::Pending)];
+        let expected = [(3..5, State::Exists), (5..6, State::Pending), (9..10, State::Pending)];
         assert_eq!(ranges(&batch.into()), expected);
     }
 }

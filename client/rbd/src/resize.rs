@@ -1,5 +1,6 @@
 //! Growing and shrinking an image.
 
+use crate::disk::Disk;
 use crate::notify::messages::Operation;
 use crate::operations::{perform, resize::check};
 use crate::{Cluster, Error, Image, Progress};
@@ -13,4 +14,14 @@ pub async fn resize<C: Cluster>(
 ) -> Result<(), Error> {
     check(image, size, may_shrink)?;
     perform(image, Operation::Resize { size, may_shrink }, progress).await.map(drop)
+}
+
+/// As [`resize`], on an open image.
+pub async fn resize_on<C: Cluster>(
+    disk: &Disk<C>,
+    size: u64,
+    may_shrink: bool,
+) -> Result<(), Error> {
+    check(&*disk.image().await?, size, may_shrink)?;
+    disk.perform(&Operation::Resize { size, may_shrink }, &|_, _| ()).await.map(drop)
 }

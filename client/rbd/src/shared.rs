@@ -1,5 +1,6 @@
 //! Values that several futures of one thread change and wait for.
 
+use crate::IoError;
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -31,8 +32,8 @@ impl<T> Shared<T> {
     }
 
     /// As [`Shared::change`], for a change that no future waits for.
-    pub fn change_quietly(&self, change: impl FnOnce(&mut T)) {
-        change(&mut self.value.borrow_mut());
+    pub fn change_quietly<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        change(&mut self.value.borrow_mut())
     }
 
     /// Waits until `ready` returns a value. Changes that `ready` makes wake no other future.
@@ -47,6 +48,35 @@ impl<T> Shared<T> {
             }
             Poll::Pending
         })
+    }
+}
+
+/// The result of work that one future does for several. Clones share it, and the first result stays.
+#[derive(Clone)]
+pub struct Outcome(Rc<Shared<Option<Result<(), IoError>>>>);
+
+impl Default for Outcome {
+    fn default() -> Self {
+        Self(Rc::new(Shared::new(None, &Waiters::default())))
+    }
+}
+
+impl Outcome {
+    pub fn set(&self, result: Result<(), IoError>) {
+        self.0.change(|known| _ = known.get_or_insert(result));
+    }
+
+    /// Fails the waiters if the work was cancelled.
+    pub fn abandon(&self) {
+        self.set(Err(IoError::Abandoned));
+    }
+
+    pub fn is_known(&self) -> bool {
+        self.0.read(Option::is_some)
+    }
+
+    pub async fn wait(&self) -> Result<(), IoError> {
+        self.0.until(|result| result.clone()).await
     }
 }
 

@@ -9,7 +9,7 @@ use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::Snapshot, support};
 use crate::notify::{self, messages::Operation};
 use crate::operations::directory::check_name;
-use crate::operations::{clones, perform, snapshots, with_disk};
+use crate::operations::{clones, for_one_operation, perform, snapshots, with_disk};
 use crate::{Cluster, Error, Image, ImageRef, OpenError, Progress};
 use types::SnapId;
 
@@ -17,13 +17,23 @@ fn named<'a, C: Cluster>(image: &'a Image<C>, name: &str) -> Result<&'a Snapshot
     image.snapshot_named(name).ok_or(Error::Open(OpenError::NoSuchSnapshot))
 }
 
-pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
+fn creation<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error> {
     check_name(name)?;
     if image.snapshot_named(name).is_some() {
         return Err(Error::SnapshotExists);
     }
-    let operation = Operation::CreateSnapshot { name: name.to_owned() };
-    if let Some(id) = perform(image, operation, &|_, _| ()).await? {
+    Ok(Operation::CreateSnapshot { name: name.to_owned() })
+}
+
+fn removal<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error> {
+    if named(image, name)?.protection != Protection::None {
+        return Err(Error::Protected);
+    }
+    Ok(Operation::RemoveSnapshot { name: name.to_owned(), kind: Kind::User })
+}
+
+pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
+    if let Some(id) = perform(image, creation(image, name)?, &|_, _| ()).await? {
         return Ok(id);
     }
     // The lock's owner has created it, and does not report its ID.
@@ -32,14 +42,19 @@ pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, 
     Ok(named(&image, name)?.info.id)
 }
 
+/// As [`create`], on an open image.
+pub async fn create_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+    disk.perform(&creation(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
+}
+
 /// Removes a snapshot, or hides it until its last clone is gone.
 pub async fn remove<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Error> {
-    let snapshot = named(image, name)?;
-    if snapshot.protection != Protection::None {
-        return Err(Error::Protected);
-    }
-    let operation = Operation::RemoveSnapshot { name: name.to_owned(), kind: Kind::User };
-    perform(image, operation, &|_, _| ()).await.map(drop)
+    perform(image, removal(image, name)?, &|_, _| ()).await.map(drop)
+}
+
+/// As [`remove`], on an open image.
+pub async fn remove_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+    disk.perform(&removal(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
 }
 
 /// Removes all user snapshots, the newest first. If one is protected, none is removed.
@@ -49,12 +64,19 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
     if all.iter().any(|snapshot| snapshot.protection != Protection::None) {
         return Err(Error::Protected);
     }
-    for (done, snapshot) in (1..).zip(&all) {
-        remove(image, &snapshot.info.name).await?;
-        image.refresh().await?;
-        progress(done, all.len() as u64);
+    if all.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    support::check_maintenance(image)?;
+    let remove_all = async |disk: &Disk<C>| {
+        for (done, snapshot) in (1..).zip(&all) {
+            remove_on(disk, &snapshot.info.name).await?;
+            progress(done, all.len() as u64);
+        }
+        Ok::<_, Error>(())
+    };
+    with_disk(&image.pool, ImageRef::Id(&image.id), remove_all).await?;
+    Ok(image.refresh().await?)
 }
 
 pub async fn rename<C: Cluster>(image: &Image<C>, from: &str, to: &str) -> Result<(), Error> {
@@ -111,8 +133,14 @@ pub async fn rollback<C: Cluster>(
     progress: Progress<'_>,
 ) -> Result<(), Error> {
     let id = named(image, name)?.info.id;
-    with_disk(&image.pool, ImageRef::Id(&image.id), async |disk: &Disk<C>| {
+    for_one_operation(image, async |disk: &Disk<C>| {
         disk.0.lock.paused(async |image| snapshots::rollback(disk, image, id, progress).await).await
     })
     .await
+}
+
+/// As [`rollback`], on an open image.
+pub async fn rollback_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+    let id = named(&*disk.image().await?, name)?.info.id;
+    disk.0.lock.paused(async |image| snapshots::rollback(disk, image, id, &|_, _| ()).await).await
 }

@@ -2,9 +2,9 @@
 
 use super::{Call, change, input, read};
 use bytes::Bytes;
-use messenger::messages::Op;
+use messenger::messages::{Op, OpCode};
 use std::collections::{BTreeMap, BTreeSet};
-use types::SnapId;
+use types::{ObjectLocator, SnapId};
 
 /// A snapshot of an image, anywhere in the cluster (`ParentImageSpec`).
 pub type ParentImage = rbd_format::clones::ParentImage<String>;
@@ -61,4 +61,14 @@ pub fn copy_up(data: &[u8]) -> Op {
 /// As [`copy_up`]; `extents` are offsets and lengths, and `data` their bytes one after the other.
 pub fn copy_up_sparse(extents: &BTreeMap<u64, u64>, data: &Bytes) -> Op {
     change("sparse_copyup", input![*extents, *data])
+}
+/// A copy-up for which the OSD fetches `source` itself. It fails with EEXIST if the object exists, and with EINVAL on Ceph
+/// and Kermes 0.4.0, which would fill its holes. docs/formats.md#requests-of-images
+pub(crate) fn copy_up_from(source: &str, locator: &ObjectLocator, at: SnapId) -> Vec<Op> {
+    const FLAG_COPY_UP: u8 = 0x80;
+    let mut copy = Op::copy_from(source, locator, 0);
+    copy.code = OpCode::COPY_FROM2;
+    copy.args[..8].copy_from_slice(&at.0.to_le_bytes());
+    copy.args[16] = FLAG_COPY_UP;
+    vec![Op::create(true), copy]
 }

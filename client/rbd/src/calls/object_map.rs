@@ -4,6 +4,7 @@ use super::{Call, change, input, read};
 use bytes::Bytes;
 use messenger::messages::Op;
 use rbd_format::object_map::{ObjectMap, PER_BYTE};
+use std::ops::Range;
 use types::enc;
 use types::{Decode, Encode, Reader, SnapId};
 
@@ -20,7 +21,7 @@ pub enum State {
 
 /// The states of all data objects of an image or of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Map(ObjectMap);
+pub struct Map(pub(crate) ObjectMap);
 
 impl Map {
     /// From the answer to [`load`].
@@ -33,6 +34,22 @@ impl Map {
         const STATES: [State; 4] =
             [State::Absent, State::Exists, State::Pending, State::ExistsClean];
         self.0.get(object).map(|bits| STATES[usize::from(bits)])
+    }
+
+    /// Whether all of `objects` are absent, or beyond the end of the map.
+    pub(crate) fn lacks(&self, objects: Range<u64>) -> bool {
+        let end = objects.end.min(self.count());
+        let bytes = (objects.start.min(end) / PER_BYTE) as usize..end.div_ceil(PER_BYTE) as usize;
+        types::is_zero(&self.0.states[bytes])
+            || (objects.start..end).all(|object| self.state(object) == Some(State::Absent))
+    }
+
+    /// The map of only `objects`, whose start is a multiple of [`PER_BYTE`].
+    pub(crate) fn part(&self, objects: Range<u64>) -> Self {
+        let count = objects.end.min(self.count()).saturating_sub(objects.start);
+        let rest = self.0.states.get((objects.start / PER_BYTE) as usize..).unwrap_or_default();
+        let states = rest[..count.div_ceil(PER_BYTE) as usize].into();
+        Self(ObjectMap { count, states, has_checksums: false })
     }
 
     pub(crate) fn set(&mut self, object: u64, state: State) {
@@ -82,6 +99,16 @@ pub fn resize(count: u64, state: State) -> Op {
 /// Of the objects from `first` to the one before `end`, those that are in state `from` become `to`.
 pub fn update(first: u64, end: u64, to: State, from: Option<State>) -> Op {
     change("object_map_update", input![first, end, to as u8, from.map(|state| state as u8)])
+}
+/// Several updates, in ascending order. Ceph and Kermes 0.4.0 fail with EOPNOTSUPP.
+pub(crate) fn update_ranges(ranges: &[(Range<u64>, State)]) -> Op {
+    let encoded =
+        ranges.iter().flat_map(|(objects, to)| input![objects.start, objects.end, *to as u8]);
+    change("object_map_update_ranges", encoded.collect())
+}
+/// Replaces a map, in whatever state it is.
+pub(crate) fn write(map: Map) -> Op {
+    Op::write_full(ObjectMap { has_checksums: true, ..map.0 }.to_vec().into())
 }
 pub fn add_snapshot() -> Op {
     change("object_map_snap_add", input![])

@@ -3,21 +3,26 @@
 //! Object maps say which objects have changed, where the image has the feature fast-diff. Which of an object's bytes
 //! have changed, the cluster says, which keeps versions of it for snapshots (`versions.rs`).
 
+mod maps;
+mod status;
 mod versions;
 
+pub use status::Status;
+
 use crate::calls::features;
-use crate::calls::object_map::{Map, State};
 use crate::disk::Disk;
 use crate::header::stripe::Run;
 use crate::operations::trim::CONCURRENT;
 use crate::{At, Cluster, Image, ImageRef, IoError, Progress, found, object_map};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use maps::Maps;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
 use objecter::Failure;
 use std::ops::Range;
 use std::pin::pin;
+use std::rc::Rc;
 use types::{Decode, SnapId};
 use versions::{Difference, Versions};
 
@@ -54,31 +59,6 @@ pub struct Change {
     pub kind: Kind,
 }
 
-/// What object maps say of two states.
-struct Maps {
-    from: Option<Map>,
-    to: Map,
-    /// Objects that were written, or came or went, in between.
-    changed: Vec<bool>,
-}
-
-fn exists(map: &Map, object: u64) -> bool {
-    map.state(object).is_some_and(|state| state != State::Absent)
-}
-
-impl Maps {
-    /// `None`: the object is there and has changed, in which of its bytes is not known.
-    fn difference(&self, object: u64, object_bytes: u64) -> Option<Difference> {
-        let existed = self.from.as_ref().is_some_and(|from| exists(from, object));
-        match (existed, exists(&self.to, object)) {
-            (false, false) => Some(Difference::Absent),
-            (true, false) => Some(Difference::Removed(object_bytes)),
-            (_, true) if self.changed[object as usize] => None,
-            (_, true) => Some(Difference::NONE),
-        }
-    }
-}
-
 impl<C: Cluster> Diff<'_, C> {
     /// Whether object maps can say what has changed. Otherwise the cluster is asked for each object.
     pub fn is_fast(&self) -> bool {
@@ -90,42 +70,22 @@ impl<C: Cluster> Diff<'_, C> {
         image.has(features::FAST_DIFF) && flags.all(|flags| flags & invalid == 0)
     }
 
-    async fn maps(&self) -> Result<Option<Maps>, Failure> {
-        if !self.is_fast() {
+    /// The objects that may have changed within these bytes of the image.
+    fn objects(&self, range: Range<u64>) -> Range<u64> {
+        let image = self.image;
+        let end = if self.from == Some(image.at) {
+            0
+        } else {
+            image.object_count(range.end.min(image.size))
+        };
+        image.layout().objects_around(range).start.min(end)..end
+    }
+
+    async fn maps(&self, objects: Range<u64>) -> Result<Option<Maps>, Failure> {
+        if !self.is_fast() || objects.is_empty() {
             return Ok(None);
         }
-        let image = self.image;
-        let newer = |id: &SnapId| self.from.is_some_and(|from| from < *id) && *id < image.at;
-        let mut between: Vec<SnapId> =
-            image.snapshots.iter().map(|snapshot| snapshot.info.id).filter(newer).collect();
-        between.sort_unstable();
-        let from = match self.from {
-            Some(from) => match object_map::load(image, from).await? {
-                None => return Ok(None),
-                map => map,
-            },
-            None => None,
-        };
-        let mut changed = vec![from.is_none(); image.object_count(image.size) as usize];
-        let mut last = from.clone();
-        // In this order: what the map of a snapshot says that goes meanwhile, the next map says then.
-        for id in between.into_iter().chain([image.at]) {
-            let Some(map) = object_map::load(image, id).await? else {
-                if id == image.at {
-                    return Ok(None);
-                }
-                continue;
-            };
-            if let Some(last) = &last {
-                for (object, changed) in (0..).zip(&mut changed) {
-                    let is_written =
-                        matches!(map.state(object), Some(State::Exists | State::Pending));
-                    *changed |= is_written || exists(&map, object) != exists(last, object);
-                }
-            }
-            last = Some(map);
-        }
-        Ok(last.map(|to| Maps { from, to, changed }))
+        Maps::load(self.image, self.from, objects).await
     }
 
     /// What has changed, in order of data objects.
@@ -144,25 +104,27 @@ impl<C: Cluster> Diff<'_, C> {
         if crate::support::check_read(self.image).is_err() {
             return Err(Failure::Errno(types::errno::EOPNOTSUPP));
         }
-        let maps = self.maps().await?;
-        let count = self.image.object_count(range.end.min(self.image.size));
-        let count = if self.from == Some(self.image.at) { 0 } else { count };
-        let (bytes, width) = (self.image.object_bytes(), self.image.stripe.count);
-        let first = range.start / (bytes * width) * width;
-        let known = move |object| maps.as_ref().map(|maps| maps.difference(object, bytes));
-        let changes = stream::iter(first..count).map(move |object| {
-            let known = known(object);
-            async move {
-                let difference = match known {
-                    Some(Some(known)) => known,
-                    // That it has changed is enough.
-                    Some(None) if self.whole_objects => Difference::whole(bytes),
-                    _ => self.ask(object).await?,
-                };
-                Ok(self.in_image(object, difference))
-            }
+        let objects = self.objects(range);
+        let maps = self.maps(objects.clone()).await?.map(Rc::new);
+        let shows_parent = self.from.is_none() && self.image.parent.is_some();
+        let filter = maps.clone().filter(|_| !shows_parent);
+        let has_any = move |objects| filter.as_ref().is_none_or(|maps| maps.has_any(objects));
+        let changes = object_map::select(objects, has_any).map(move |object| {
+            let maps = maps.clone();
+            async move { self.of_object(object, maps.as_deref()).await }
         });
-        Ok(changes.buffered(CONCURRENT))
+        Ok(stream::iter(changes).buffered(CONCURRENT))
+    }
+
+    async fn of_object(&self, object: u64, maps: Option<&Maps>) -> Result<Vec<Change>, Failure> {
+        let bytes = self.image.object_bytes();
+        let difference = match maps.map(|maps| maps.difference(object, bytes)) {
+            Some(Some(known)) => known,
+            // That it has changed is enough.
+            Some(None) if self.whole_objects => Difference::whole(bytes),
+            _ => self.ask(object).await?,
+        };
+        Ok(self.in_image(object, difference))
     }
 
     async fn ask(&self, object: u64) -> Result<Difference, Failure> {

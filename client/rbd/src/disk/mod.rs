@@ -8,8 +8,10 @@
 //!   the parent has is copied up first.
 
 mod claims;
+mod copy_ups;
 pub mod delegation;
 pub mod fence;
+mod inherited;
 pub mod read;
 #[cfg(test)]
 mod tests;
@@ -26,6 +28,7 @@ use crate::object_map::ObjectMap;
 use crate::shared::Waiters;
 use crate::{Cluster, IoError, Pool};
 use claims::Claims;
+use copy_ups::CopyUps;
 use fence::Permit;
 use objecter::Failure;
 use std::convert::Infallible;
@@ -46,9 +49,10 @@ impl<C> Clone for Disk<C> {
 }
 
 pub(crate) struct Parts<C> {
-    header: Rc<Header<C>>,
-    map: Rc<ObjectMap>,
+    pub header: Rc<Header<C>>,
+    pub map: Rc<ObjectMap>,
     claims: Claims,
+    copy_ups: CopyUps,
     pub lock: Rc<ExclusiveLock<C>>,
     pub lease: Lease<C>,
     pub forwarder: Forwarder<C>,
@@ -57,9 +61,15 @@ pub(crate) struct Parts<C> {
 impl<C: Cluster> Disk<C> {
     /// Opens an image for reading and writing. [`Disk::attend`] has to run for as long as it is open.
     pub async fn open(pool: &Pool<C>, image: ImageRef<'_>) -> Result<Self, IoError> {
-        let image = image::open(pool, image, At::Head).await?;
+        Self::open_known(image::open(pool, image, At::Head).await?).await
+    }
+
+    /// As [`Disk::open`], with a header that was read earlier, at any snapshot.
+    pub(crate) async fn open_known(mut image: Image<C>) -> Result<Self, IoError> {
+        image.at = types::SnapId::HEAD;
         support::check_write(&image)?;
-        Self::new(Notifier::watching(&image).await?, image).await
+        let notifier = crate::found(Notifier::watching(&image).await)?;
+        Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image).await
     }
 
     /// Opens a snapshot. While [`Disk::attend`] runs, reads fail once the snapshot is removed; without a watch they
@@ -86,22 +96,36 @@ impl<C: Cluster> Disk<C> {
         Self::new(Notifier::new(&image), image).await
     }
 
-    async fn new(notifier: Notifier<C>, image: Image<C>) -> Result<Self, IoError> {
+    async fn new(notifier: Notifier<C>, mut image: Image<C>) -> Result<Self, IoError> {
         let waiters = &Waiters::default();
-        let header = Header::load(image, waiters).await;
+        let load = async {
+            if notifier.watch_id().is_some() {
+                // The header may have changed before it was watched.
+                image.refresh().await?;
+            }
+            Header::load(image, waiters).await
+        };
+        let header = load.await;
         if header.is_err() {
             notifier.unwatch().await;
         }
         let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new(waiters)));
-        if notifier.watch_id().is_some() {
-            // The header may have changed before it was watched.
-            header.expire();
-        }
         let lock =
             Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));
         let lease = Lease::new(lock.clone(), waiters);
-        Ok(Self(Rc::new(Parts { header, map, claims, lock, lease, forwarder }), None))
+        Ok(Self(
+            Rc::new(Parts {
+                header,
+                map,
+                claims,
+                copy_ups: CopyUps::new(),
+                lock,
+                lease,
+                forwarder,
+            }),
+            None,
+        ))
     }
 
     /// A handle to the same open image whose writes, discards and compare-and-writes are fenced: none takes effect after

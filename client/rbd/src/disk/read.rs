@@ -11,10 +11,10 @@ use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
-use objecter::{Failure, OpSpec};
+use objecter::{Failure, OpReply, OpSpec};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::rc::Rc;
+use types::errno::ENOENT;
 
 /// The size of the requests of a large read. Device, checksum and network then work on different parts at the same time,
 /// and a part stays in the CPU's cache from its checksum to its send (docs/design/0013-measured-choices.md).
@@ -36,8 +36,8 @@ impl<C: Cluster> Disk<C> {
         self.0.header.throttle(Direction::Read, len).await;
         let image = &layers[0];
         Ok(match (image.layout().single_run(offset, len), &image.parent) {
-            (Some((object, run)), None) => self.read_run(image, object, run, buffer).await?.0,
-            _ => read_layers(&layers, Some(self), offset, len).await?,
+            (Some((object, run)), None) => self.read_run(&layers, object, run, buffer).await?.0,
+            _ => Box::pin(Reader::new(self, &layers).read(0, offset, len)).await?,
         })
     }
 
@@ -61,7 +61,7 @@ impl<C: Cluster> Disk<C> {
         self.0.header.throttle(Direction::Read, len).await;
         let read = async |object: u64, run: Run| {
             let buffer = buffer_for(run.offset..run.offset + run.len);
-            let (data, version) = self.read_run(image, object, run, buffer).await?;
+            let (data, version) = self.read_run(&layers, object, run, buffer).await?;
             take(run.offset, data);
             Ok::<_, Failure>(version)
         };
@@ -85,13 +85,13 @@ impl<C: Cluster> Disk<C> {
     /// Reads from an object of an image that has no parent. Also returns the object's version, if it exists.
     async fn read_run(
         &self,
-        image: &Image<C>,
+        layers: &Layers<C>,
         object: u64,
         run: Run,
         buffer: Buffer,
     ) -> Result<(Bytes, Option<u64>), Failure> {
-        let mut reply = None;
-        if !self.0.map.is_absent(object) {
+        let (image, mut reply) = (&layers[0], None);
+        if !self.0.map.is_absent(object) && !layers.is_absent(0, object) {
             let spec = read_spec(image, object, &[run], self.0.header.read_flags());
             reply = found(image.data.cluster.op_into(spec, buffer).await)?;
         }
@@ -118,73 +118,153 @@ fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32
     OpSpec { name, flags: flag::READ | flags, snap: image.at, ..image.data.spec("", ops) }
 }
 
-/// How many bytes from the start of the first layer may come from its parent.
-fn overlap<C>(layers: &[Rc<Image<C>>]) -> u64 {
-    layers[0].parent.as_ref().map_or(0, |parent| parent.overlap.min(layers[1].size))
+/// A read on its way down through the layers.
+struct Reader<'a, C> {
+    disk: &'a Disk<C>,
+    layers: &'a Layers<C>,
+    /// Whether the object maps of snapshots may be used.
+    may_skip: bool,
+    has_skipped: bool,
 }
 
-/// The parts of `object` that the parent has.
-pub(super) fn parent_runs<C: Cluster>(layers: &Layers<C>, object: u64) -> Vec<Run> {
-    layers[0].layout().bytes_of(object, overlap(layers))
-}
-
-/// Reads a range of the first layer, which is that of `disk` if there is one.
-fn read_layers<'a, C: Cluster>(
-    layers: &'a [Rc<Image<C>>],
-    disk: Option<&'a Disk<C>>,
-    offset: u64,
-    len: u64,
-) -> LocalBoxFuture<'a, Result<Bytes, Failure>> {
-    // Returns the data of each run, which is short if the object or the parent ends within it.
-    let read_object = move |object: u64, runs: Vec<Run>| async move {
-        let image = &layers[0];
-        let flags = disk.map_or(0, |disk| disk.0.header.read_flags());
-        if !disk.is_some_and(|disk| disk.0.map.is_absent(object))
-            && let Some(reply) =
-                found(image.data.cluster.op(read_spec(image, object, &runs, flags)).await)?
-        {
-            return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
-        }
-        if image.parent.is_none() {
-            return Ok(Vec::new());
-        }
-        let inherited = runs.iter().map(|run| {
-            let from = offset + run.offset;
-            read_layers(&layers[1..], None, from, run.len.min(overlap(layers).saturating_sub(from)))
-        });
-        try_join_all(inherited).await
-    };
-    async move {
-        let objects = layers[0].layout().objects(offset, len);
-        let reads = objects.iter().map(|(object, runs)| read_object(*object, runs.clone()));
-        let mut parts = try_join_all(reads).await?;
-        if let [part] = &mut parts[..]
-            && let [only] = &mut part[..]
-            && only.len() as u64 == len
-        {
-            return Ok(std::mem::take(only));
-        }
-        let mut all = BytesMut::zeroed(len as usize);
-        for (runs, parts) in objects.values().zip(parts) {
-            for (run, part) in runs.iter().zip(parts) {
-                all[run.offset as usize..][..part.len()].copy_from_slice(&part);
-            }
-        }
-        Ok(all.freeze())
+impl<'a, C: Cluster> Reader<'a, C> {
+    fn new(disk: &'a Disk<C>, layers: &'a Layers<C>) -> Self {
+        Self { disk, layers, may_skip: true, has_skipped: false }
     }
-    .boxed_local()
+
+    /// A reader for a part of the range, or for one attempt.
+    fn fork(&self) -> Self {
+        Self { ..*self }
+    }
+
+    /// Reads a range of the layer at `depth`.
+    ///
+    /// A skipped layer may have been flattened since its map was loaded, and its parent removed. An object of a removed
+    /// snapshot is either unchanged or missing, so after a miss the skipped layers are asked too.
+    async fn read(self, depth: usize, offset: u64, len: u64) -> Result<Bytes, Failure> {
+        let data = match self.fork().descend(depth, offset, len).await {
+            Err(Failure::Errno(ENOENT)) => {
+                Self { may_skip: false, ..self }.descend(depth, offset, len).await
+            }
+            data => data,
+        };
+        Ok(padded(data?, len as usize))
+    }
+
+    /// The result is short if an object or a parent ends within the range.
+    async fn descend(
+        mut self,
+        mut depth: usize,
+        offset: u64,
+        mut len: u64,
+    ) -> Result<Bytes, Failure> {
+        while len > 0 {
+            let Some((object, run)) = self.layers[depth].layout().single_run(offset, len) else {
+                return self.gather(depth, offset, len).await;
+            };
+            if !self.skips(depth, object)
+                && let Some(reply) = self.ask(depth, object, &[run]).await?
+            {
+                return Ok(reply
+                    .outcomes
+                    .into_iter()
+                    .next()
+                    .unwrap_or_default()
+                    .output
+                    .into_bytes());
+            }
+            len = len.min(self.layers.overlap(depth).saturating_sub(offset));
+            depth += 1;
+        }
+        Ok(Bytes::new())
+    }
+
+    /// Reads a range that spans stripe units.
+    fn gather(
+        self,
+        depth: usize,
+        offset: u64,
+        len: u64,
+    ) -> LocalBoxFuture<'a, Result<Bytes, Failure>> {
+        let read_object = async move |mut reader: Self, object: u64, runs: &[Run]| {
+            if !reader.skips(depth, object)
+                && let Some(reply) = reader.ask(depth, object, runs).await?
+            {
+                return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
+            }
+            let inherited = runs.iter().map(|run| {
+                let from = offset + run.offset;
+                let len = run.len.min(reader.layers.overlap(depth).saturating_sub(from));
+                reader.fork().descend(depth + 1, from, len)
+            });
+            try_join_all(inherited).await
+        };
+        async move {
+            let objects = self.layers[depth].layout().objects(offset, len);
+            let reads =
+                objects.iter().map(|(object, runs)| read_object(self.fork(), *object, runs));
+            let parts = try_join_all(reads).await?;
+            let mut all = BytesMut::zeroed(len as usize);
+            for (run, part) in objects.values().flatten().zip(parts.iter().flatten()) {
+                all[run.offset as usize..][..part.len()].copy_from_slice(part);
+            }
+            Ok(all.freeze())
+        }
+        .boxed_local()
+    }
+
+    /// Whether a layer need not be asked for `object`.
+    fn skips(&mut self, depth: usize, object: u64) -> bool {
+        if self.may_skip && self.layers.is_absent(depth, object) {
+            self.has_skipped = true;
+            return true;
+        }
+        depth == 0
+            && (self.disk.0.map.is_absent(object) || self.disk.0.copy_ups.shows_parent(object))
+    }
+
+    /// Returns `None` if the object does not exist, but fails with ENOENT if a layer above was skipped.
+    async fn ask(
+        &self,
+        depth: usize,
+        object: u64,
+        runs: &[Run],
+    ) -> Result<Option<OpReply>, Failure> {
+        let image = &self.layers[depth];
+        let flags = if depth == 0 { self.disk.0.header.read_flags() } else { 0 };
+        match found(image.data.cluster.op(read_spec(image, object, runs, flags)).await) {
+            // The parent's pool, or the capability for it, may be gone too.
+            Ok(None) | Err(Failure::NoSuchPool | Failure::Errno(_)) if self.has_skipped => {
+                Err(Failure::Errno(ENOENT))
+            }
+            Ok(None) if depth == 0 && image.parent.is_some() => {
+                self.disk.0.lock.on_read_missed();
+                Ok(None)
+            }
+            reply => reply,
+        }
+    }
 }
 
-/// Reads the parent's `runs` of an object. Returns the extents of the object that are not zeros, and their data.
+/// Reads what the parent shows of an object. Returns the extents of the object that are neither zeros nor `unneeded`, and their data.
 pub(super) async fn read_for_copy_up<C: Cluster>(
+    disk: &Disk<C>,
     layers: &Layers<C>,
-    runs: &[Run],
+    object: u64,
+    unneeded: &[Range<u64>],
 ) -> Result<(BTreeMap<u64, u64>, Bytes), Failure> {
-    let read = |run: &Run| read_layers(&layers[1..], None, run.offset, run.len);
+    let runs = layers.parent_runs(object);
+    let read = |run: &Run| Reader::new(disk, layers).read(1, run.offset, run.len);
     let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
     for (run, part) in runs.iter().zip(try_join_all(runs.iter().map(read)).await?) {
         let blocks = (run.at..).step_by(SPARSE_BYTES).zip(part.chunks(SPARSE_BYTES));
         for (at, block) in blocks.filter(|(_, block)| !types::is_zero(block)) {
+            if unneeded
+                .iter()
+                .any(|range| range.start <= at && at + block.len() as u64 <= range.end)
+            {
+                continue;
+            }
             let last = extents.last_key_value().filter(|(start, len)| *start + *len == at);
             *extents.entry(last.map_or(at, |(start, _)| *start)).or_insert(0u64) +=
                 block.len() as u64;

@@ -1,6 +1,8 @@
 //! Orders of events that a real cluster rarely has: the other end is a small store of objects, which answers when a
 //! test lets it.
 
+mod clones;
+
 use super::read::PART_BYTES;
 use super::*;
 use crate::calls::features;
@@ -50,6 +52,10 @@ struct Store {
     flags: u64,
     context: SnapContext,
     parent: bool,
+    /// The parent's object map, if it has one.
+    parent_map: Option<Vec<u8>>,
+    /// The objects of all requests, in order.
+    requests: Vec<String>,
     metadata: Vec<(String, String)>,
     /// Changes, and what else matters, in order.
     log: Vec<String>,
@@ -76,6 +82,8 @@ impl Store {
             flags: 0,
             context: SnapContext::default(),
             parent: false,
+            parent_map: None,
+            requests: Vec::new(),
             metadata: Vec::new(),
             log: Vec::new(),
             failing: BTreeMap::new(),
@@ -88,6 +96,8 @@ impl Store {
         // The second would not see what the first has changed.
         let is_update = |op: &&Op| op.input.starts_with(b"rbdobject_map_update");
         assert!(spec.ops.iter().filter(is_update).count() <= 1);
+        self.requests.push(spec.name.clone());
+        let before = self.objects.clone();
         self.fences.extend(Fence::of(&spec.ops));
         let mut outcomes = Vec::new();
         let mut result = 0;
@@ -103,6 +113,7 @@ impl Store {
             outcomes
                 .push(Outcome { result, output: Bytes::from(answer.unwrap_or_default()).into() });
             if result < 0 {
+                self.objects = before;
                 break;
             }
         }
@@ -146,6 +157,11 @@ impl Store {
                     types::Decode::from_slice(&data).unwrap();
                 self.map = (0..map.count).filter_map(|object| map.get(object)).collect();
             }
+            OpRequest::CopyFrom { source, .. } => {
+                self.failing.get("copy-from").copied().map_or(Ok(()), Err)?;
+                *self.change("fetch", name) = self.objects.get(&source).ok_or(-2)?.clone();
+            }
+            OpRequest::Create { exclusive: true } if exists => return Err(-17),
             OpRequest::Create { .. } => drop(self.change("create", name)),
             OpRequest::Delete => {
                 self.change("delete", name);
@@ -157,7 +173,9 @@ impl Store {
     }
 
     fn call(&mut self, name: &str, method: &str, input: &[u8]) -> Result<Vec<u8>, i32> {
-        if let Some((_, errno)) = self.failing.iter().find(|(failing, _)| **failing == method) {
+        if let Some((_, errno)) =
+            self.failing.iter().find(|(failing, _)| method.starts_with(**failing))
+        {
             return Err(*errno);
         }
         let no_parent = (PoolId(-1), String::new(), String::new(), SnapId::HEAD);
@@ -166,6 +184,9 @@ impl Store {
         Ok(match method {
             "rbd.get_size" => (self.order, 8u64 << self.order).to_vec(),
             "rbd.get_features" if name == HEADER => (self.features, 0u64).to_vec(),
+            "rbd.get_features" if self.parent_map.is_some() => {
+                (features::OBJECT_MAP, 0u64).to_vec()
+            }
             "rbd.get_features" => (0u64, 0u64).to_vec(),
             "rbd.get_flags" => self.flags.to_vec(),
             "rbd.op_features_get" => 0u64.to_vec(),
@@ -182,10 +203,10 @@ impl Store {
                 });
                 out
             }
-            "rbd.parent_overlap_get" => is_clone.then_some(SIZE).to_vec(),
+            "rbd.parent_overlap_get" => is_clone.then_some(8u64 << self.order).to_vec(),
             "rbd.metadata_list" => self.metadata.to_vec(),
             "rbd.dir_get_name" => return Err(-2),
-            "rbd.snapshot_get" => snapshot(),
+            "rbd.snapshot_get" => snapshot(8 << self.order),
             "rbd.get_protection_status" => vec![0],
             "rbd.object_map_load" => {
                 let mut out = Vec::new();
@@ -193,15 +214,18 @@ impl Store {
                 versioned(&mut header, 1, 1, |out| 8u64.encode(out));
                 put_blob(&mut out, &header);
                 let pack = |four: &[u8]| four.iter().fold(0, |byte, state| byte << 2 | state);
-                out.extend(self.map.chunks(4).map(pack));
+                let map = self.parent_map.as_ref().filter(|_| name.contains("parent"));
+                out.extend(map.unwrap_or(&self.map).chunks(4).map(pack));
                 0u32.encode(&mut out);
                 out
             }
-            "rbd.object_map_update" => {
-                let (first, end, state) = (input[0], input[8], input[16]);
-                self.log.push(format!("map {first}..{end} {state}"));
-                if name == MAP {
-                    self.map[first as usize..end as usize].fill(state);
+            "rbd.object_map_update" | "rbd.object_map_update_ranges" => {
+                for input in input.as_chunks::<17>().0 {
+                    let (first, end, state) = (input[0], input[8], input[16]);
+                    self.log.push(format!("map {first}..{end} {state}"));
+                    if name == MAP {
+                        self.map[first as usize..end as usize].fill(state);
+                    }
                 }
                 Vec::new()
             }
@@ -215,6 +239,7 @@ impl Store {
                 self.log.push("invalid".into());
                 Vec::new()
             }
+            "rbd.sparse_copyup" if self.objects.contains_key(name) => Vec::new(),
             "rbd.sparse_copyup" => {
                 self.log.push(format!("copy up {name}"));
                 let (extents, data): (BTreeMap<u64, u64>, Bytes) =
@@ -304,13 +329,13 @@ fn lock_info(holder: Option<&(u64, String)>, descriptions: &BTreeMap<u64, String
     out
 }
 
-fn snapshot() -> Vec<u8> {
+fn snapshot(size: u64) -> Vec<u8> {
     let mut out = Vec::new();
     versioned(&mut out, 1, 1, |out| {
         3u64.encode(out);
         versioned(out, 1, 1, |out| 0u32.encode(out));
         "s".encode(out);
-        SIZE.encode(out);
+        size.encode(out);
         UTime::default().encode(out);
         0u32.encode(out);
     });
@@ -494,16 +519,20 @@ fn an_object_is_in_the_map_before_it_is_written() {
     assert_eq!(sorted, expected);
 }
 
-/// Objects that are wanted at the same time, and are no neighbours.
 #[test]
-fn the_map_is_changed_in_one_place_at_a_time() {
-    let mut world = World::new(Store::new(), |disk| async move {
-        let write = |object: u64| disk.write(object << ORDER, Bytes::from_static(b"x"));
-        futures_util::future::try_join_all([0, 2, 3, 5].map(write)).await.unwrap();
-    });
-    world.run();
-    assert_eq!(world.store.borrow().map, [1, 0, 1, 1, 0, 1, 0, 0]);
-    assert_eq!(world.log().iter().filter(|line| line.starts_with("map")).count(), 3);
+fn scattered_updates_that_wait_together_are_one_request_if_the_osd_can() {
+    for (is_old_osd, expected) in [(false, 2), (true, 1 + 4)] {
+        let mut store = Store::new();
+        store.failing.extend(is_old_osd.then_some(("rbd.object_map_update_ranges", -95)));
+        let mut world = World::new(store, |disk| async move {
+            let write = |object: u64| disk.write(object << ORDER, Bytes::from_static(b"x"));
+            futures_util::future::try_join_all([0, 0, 2, 3, 5, 7].map(write)).await.unwrap();
+        });
+        let store = world.run().store.borrow();
+        assert_eq!((&store.map[..], store.flags), (&[1, 0, 1, 1, 0, 1, 0, 1][..], 0));
+        // The map is also locked and loaded.
+        assert_eq!(store.requests.iter().filter(|name| *name == MAP).count(), 2 + expected);
+    }
 }
 
 #[test]

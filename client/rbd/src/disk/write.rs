@@ -1,27 +1,24 @@
-//! Writes, discards and compare-and-write. An object that only the parent has is *copied up* first, so that its other
-//! bytes stay the same.
+//! Writes, discards and compare-and-write. Those of an object for which a parent has data continue in `inherited.rs`.
 //!
 //! Rare paths are boxed, because a future is as large as its largest path and is copied for every request.
 
 use super::fence::{Fence, Permit, submit};
-use super::read::{parent_runs, read_for_copy_up};
+use super::inherited::{IfAbsent, Inherited};
 use super::{Disk, check_range};
 use crate::calls::object_map::State;
-use crate::calls::{clones, features};
 use crate::error::CompareError;
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
-use crate::{Cluster, Image, IoError, found, object_map};
+use crate::{Cluster, Image, IoError, found};
 use bytes::Bytes;
 use futures_util::future::join_all;
+use messenger::messages::Op;
 use messenger::messages::fence::REFUSED;
-use messenger::messages::{Op, OpCode};
 use objecter::Failure;
 use std::future::poll_fn;
 use std::pin::pin;
-use types::SnapContext;
-use types::errno::{EBLOCKLISTED, ENOENT, EOPNOTSUPP, MAX_ERRNO};
+use types::errno::{EBLOCKLISTED, EOPNOTSUPP, MAX_ERRNO};
 
 /// The size of one write of zeros.
 const ZEROS_BYTES_MAX: u64 = 4 << 20;
@@ -31,6 +28,7 @@ const ZEROS_BYTES_MAX: u64 = 4 << 20;
 enum Change<'a> {
     Write(&'a Bytes),
     Discard,
+    Trim,
     CompareAndWrite { expected: &'a Bytes, data: &'a Bytes },
 }
 
@@ -66,6 +64,11 @@ impl<C: Cluster> Disk<C> {
         self.change(offset, len, Change::Discard).await
     }
 
+    /// As [`Disk::discard`], but bytes that a clone could zero only with a copy-up keep the parent's data.
+    pub async fn trim(&self, offset: u64, len: u64) -> Result<(), IoError> {
+        self.change(offset, len, Change::Trim).await
+    }
+
     /// Writes zeros that take space.
     pub async fn write_zeros(&self, offset: u64, len: u64) -> Result<(), IoError> {
         let zeros = Bytes::from(vec![0; len.min(ZEROS_BYTES_MAX) as usize]);
@@ -84,21 +87,13 @@ impl<C: Cluster> Disk<C> {
     /// As [`Disk::copy_up`], for a caller that has claimed the object or paused all other changes.
     pub(crate) async fn copy_up_unclaimed(&self, object: u64) -> Result<(), IoError> {
         let layers = self.0.header.cached();
-        let (image, runs) = (&layers[0], parent_runs(&layers, object));
-        if runs.is_empty() || exists(image, object).await? {
+        // A map may list an object whose copy-up librbd has not completed.
+        if !inherits(&layers, object)
+            || !self.0.map.is_absent(object) && exists(&layers[0], object).await?
+        {
             return Ok(());
         }
-        let (extents, data) = read_for_copy_up(&layers, &runs).await?;
-        // An absent object reads as zeros too.
-        if data.is_empty() {
-            return Ok(());
-        }
-        // Diffs attribute the data to the oldest snapshot.
-        let is_clean = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
-        let state = if is_clean { State::ExistsClean } else { State::Exists };
-        self.mark(image, object, State::Pending).await?;
-        copy_up_for_all(image, object, clones::copy_up_sparse(&extents, &data), None).await?;
-        self.mark(image, object, state).await
+        Inherited { disk: self, layers: &layers, object, fence: None }.flatten().await
     }
 
     /// Records in the object map whether `object` exists.
@@ -128,7 +123,7 @@ impl<C: Cluster> Disk<C> {
     async fn change(&self, offset: u64, len: u64, change: Change<'_>) -> Result<(), IoError> {
         let lock = &self.0.lock;
         let work = pin!(async {
-            let bytes = if matches!(change, Change::Discard) { 0 } else { len };
+            let bytes = if matches!(change, Change::Discard | Change::Trim) { 0 } else { len };
             self.0.header.throttle(Direction::Write, bytes).await;
             if let Some(permit) = &self.1 {
                 return self.change_fenced(&**permit, (offset, len), change).await;
@@ -202,14 +197,17 @@ impl<C: Cluster> Disk<C> {
         change: Change<'_>,
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
-        let (image, inherited) = (&layers[0], parent_runs(layers, object));
+        let image = &layers[0];
         let is_entire = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
-        let result = if matches!(change, Change::Discard) && is_entire && inherited.is_empty() {
+        let result = if matches!(change, Change::Discard | Change::Trim)
+            && is_entire
+            && layers.parent_runs(object).is_empty()
+        {
             self.0.claims.take_exclusive(object).await;
             Box::pin(self.remove_object(image, object, fence)).await
         } else {
             self.0.claims.share(object).await;
-            self.write_object(layers, object, (runs, is_entire), &inherited, change, fence).await
+            self.write_object(layers, object, (runs, is_entire), change, fence).await
         };
         self.0.claims.release(object);
         result
@@ -230,91 +228,60 @@ impl<C: Cluster> Disk<C> {
         self.mark(image, object, State::Absent).await
     }
 
-    async fn mark(&self, image: &Image<C>, object: u64, state: State) -> Result<(), IoError> {
+    pub(super) async fn mark(
+        &self,
+        image: &Image<C>,
+        object: u64,
+        state: State,
+    ) -> Result<(), IoError> {
         match self.0.map.mark(image, object, state).await {
             Err(IoError::Lost { errno }) => Err(self.0.lock.lose(errno)),
-            result => result,
+            // A lost image has no map, so the object may not have been marked.
+            result => self.0.lock.check().and(result),
         }
     }
 
-    /// `inherited` is the part of the object that the parent has.
     async fn write_object(
         &self,
         layers: &Layers<C>,
         object: u64,
         (runs, is_entire): (&[Run], bool),
-        inherited: &[Run],
         change: Change<'_>,
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
-        let (image, is_absent) = (&layers[0], self.0.map.is_absent(object));
+        let (image, inherits) = (&layers[0], inherits(layers, object));
         let ops = match change {
             Change::Write(data) => write_ops(image, runs, data),
             Change::CompareAndWrite { expected, data } => {
                 [vec![Op::cmpext(runs[0].at, expected.clone())], write_ops(image, runs, data)]
                     .concat()
             }
-            Change::Discard if is_absent && inherited.is_empty() => return Ok(()),
+            _ if !inherits && self.0.map.is_absent(object) => return Ok(()),
             // An empty object hides the parent's data.
-            Change::Discard if is_entire => vec![Op::create(false), Op::truncate(0)],
-            Change::Discard => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
+            _ if is_entire => vec![Op::create(false), Op::truncate(0)],
+            _ => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
         };
-        // If this is interrupted, librbd's flatten must still copy the parent's data.
-        let is_pending = !inherited.is_empty() && self.0.map.may_be_absent(object);
-        self.mark(image, object, if is_pending { State::Pending } else { State::Exists }).await?;
-        if inherited.is_empty() || is_entire && !needs_old_data(image, &ops) {
-            let name = image.data_object(object);
-            submit(image, (&name, &image.context), ops, fence).await?;
-        } else {
-            Box::pin(write_over_parent(layers, (object, is_absent), inherited, ops, fence)).await?;
+        if !inherits {
+            self.mark(image, object, State::Exists).await?;
+            return Ok(
+                submit(image, (&image.data_object(object), &image.context), ops, fence).await?
+            );
         }
-        if is_pending { Box::pin(self.mark(image, object, State::Exists)).await } else { Ok(()) }
+        let if_absent = match change {
+            Change::CompareAndWrite { .. } => IfAbsent::CopyUp,
+            _ if is_entire && image.context.snaps.is_empty() => IfAbsent::Create,
+            Change::Trim => IfAbsent::Skip,
+            _ => IfAbsent::CopyUp,
+        };
+        Box::pin(Inherited { disk: self, layers, object, fence }.change(ops, if_absent)).await
     }
 }
 
-/// Applies `ops` to an object of a clone, after a copy-up if the object does not exist.
-async fn write_over_parent<C: Cluster>(
-    layers: &Layers<C>,
-    (object, is_absent): (u64, bool),
-    inherited: &[Run],
-    mut ops: Vec<Op>,
-    fence: Option<Fence<'_>>,
-) -> Result<(), Failure> {
-    let (image, name) = (&layers[0], layers[0].data_object(object));
-    let write = |ops| submit(image, (&name, &image.context), ops, fence);
-    if !is_absent {
-        match write(std::iter::once(Op::stat()).chain(ops.iter().cloned()).collect()).await {
-            Err(Failure::Errno(ENOENT)) => {}
-            other => return other,
-        }
-    }
-    let (extents, data) = read_for_copy_up(layers, inherited).await?;
-    let copy = clones::copy_up_sparse(&extents, &data);
-    // A comparison would not see a copy-up in the same request.
-    if data.is_empty() || !needs_old_data(image, &ops) {
-        ops.insert(0, copy);
-    } else {
-        copy_up_for_all(image, object, copy, fence).await?;
-    }
-    write(ops).await
-}
-
-/// Whether a snapshot or a comparison needs the bytes that `ops` replace.
-fn needs_old_data<C>(image: &Image<C>, ops: &[Op]) -> bool {
-    !image.context.snaps.is_empty() || ops[0].code == OpCode::CMPEXT
-}
-
-/// Sends a copy-up without a snapshot context, which makes the object part of the image's snapshots too. They need it
-/// after a flatten, which copies only the objects that are missing then.
-async fn copy_up_for_all<C: Cluster>(
-    image: &Image<C>,
-    object: u64,
-    copy: Op,
-    fence: Option<Fence<'_>>,
-) -> Result<(), Failure> {
-    object_map::mark_in_snapshots(image, object, State::Pending).await?;
-    submit(image, (&image.data_object(object), &SnapContext::default()), vec![copy], fence).await?;
-    object_map::mark_in_snapshots(image, object, State::Exists).await
+/// Whether an ancestor may have data for `object`.
+fn inherits<C: Cluster>(layers: &Layers<C>, object: u64) -> bool {
+    layers.len() > 1
+        && layers.may_inherit(0, object..object + 1)
+        && !layers.parent_runs(object).is_empty()
 }
 
 /// The operations that write these runs of `data` to one object.

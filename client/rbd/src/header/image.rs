@@ -5,6 +5,7 @@ pub use crate::error::OpenError;
 
 use super::stripe::Layout;
 use crate::calls::clones::{self, ParentImage};
+use crate::calls::object_map::{self, Map};
 use crate::calls::snapshots::{self, Info, Kind, Protection};
 use crate::calls::{directory, features, header};
 use crate::pool::list_all;
@@ -109,6 +110,14 @@ impl<C: Cluster> Image<C> {
     pub(crate) fn has_valid_map(&self) -> bool {
         self.has(features::OBJECT_MAP) && self.flags & features::flag::OBJECT_MAP_INVALID == 0
     }
+    /// Reads the object map of the image or of a snapshot without a lock. Returns `None` if it is missing or damaged.
+    pub(crate) async fn load_map(&self, at: SnapId) -> Result<Option<Map>, Failure> {
+        match self.pool.ask(&object_map::object(&self.id, at), object_map::load()).await {
+            Ok(reply) => Ok(Map::from_answer(&reply).ok()),
+            Err(Failure::Errno(_)) => Ok(None),
+            Err(other) => Err(other),
+        }
+    }
     pub(crate) fn layout(&self) -> Layout {
         Layout { order: self.order, stripe: self.stripe }
     }
@@ -173,6 +182,8 @@ pub async fn open<C: Cluster>(
 
 /// A snapshot may be removed while the header is read, which takes another attempt.
 const ATTEMPTS: u32 = 10;
+/// The number of snapshots that one request reads.
+const SNAPSHOTS_PER_REQUEST: usize = 64;
 
 async fn read<C: Cluster>(
     pool: Pool<C>,
@@ -182,9 +193,13 @@ async fn read<C: Cluster>(
 ) -> Result<Image<C>, OpenError> {
     for _ in 0..ATTEMPTS {
         let mut image = read_header(pool.clone(), name.clone(), id.clone()).await?;
-        let ids = image.context.snaps.iter().map(|id| read_snapshot(&image, SnapId(*id)));
+        let ids = image
+            .context
+            .snaps
+            .chunks(SNAPSHOTS_PER_REQUEST)
+            .map(|ids| read_snapshots(&image, ids));
         let Some(snapshots) = found(try_join_all(ids).await)? else { continue };
-        image.snapshots = snapshots;
+        image.snapshots = snapshots.concat();
         return select(image, at);
     }
     Err(Failure::TimedOut.into())
@@ -249,17 +264,32 @@ fn check(order: u8, stripe: Stripe, data_pool: PoolId) -> Result<(), Failure> {
     if is_right { Ok(()) } else { Err(Failure::BadReply) }
 }
 
-async fn read_snapshot<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Snapshot, Failure> {
-    let (info, protection) = (snapshots::get(id), snapshots::get_protection(id));
-    let (flags, overlap) = (header::get_flags(id), clones::get_overlap(id));
-    let ops = [&info.op, &protection.op, &flags.op, &overlap.op];
-    let reply = image.pool.read(&image.header(), ops.into_iter().cloned().collect()).await?;
-    Ok(Snapshot {
-        info: info.answer(&reply, 0)?,
-        protection: protection.answer(&reply, 1)?,
-        flags: flags.answer(&reply, 2)?,
-        overlap: overlap.answer(&reply, 3)?,
-    })
+async fn read_snapshots<C: Cluster>(
+    image: &Image<C>,
+    ids: &[u64],
+) -> Result<Vec<Snapshot>, Failure> {
+    let calls = ids.iter().copied().map(SnapId).map(|id| {
+        (
+            snapshots::get(id),
+            snapshots::get_protection(id),
+            header::get_flags(id),
+            clones::get_overlap(id),
+        )
+    });
+    let ops = calls.clone().flat_map(|(info, protection, flags, overlap)| {
+        [info.op, protection.op, flags.op, overlap.op]
+    });
+    let reply = image.pool.read(&image.header(), ops.collect()).await?;
+    let snapshots =
+        calls.zip((0..).step_by(4)).map(|((info, protection, flags, overlap), first)| {
+            Ok(Snapshot {
+                info: info.answer(&reply, first)?,
+                protection: protection.answer(&reply, first + 1)?,
+                flags: flags.answer(&reply, first + 2)?,
+                overlap: overlap.answer(&reply, first + 3)?,
+            })
+        });
+    snapshots.collect()
 }
 
 fn select<C: Cluster>(mut image: Image<C>, at: At<'_>) -> Result<Image<C>, OpenError> {

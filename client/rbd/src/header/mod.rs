@@ -3,28 +3,28 @@
 //! [`image::Image`] is the header as it was read once. [`Header`] keeps it current for an open image.
 
 pub mod image;
+mod layers;
 pub mod limits;
 pub mod settings;
 pub mod stripe;
 pub mod support;
 
 use crate::shared::{OnDrop, Shared, Waiters};
-use crate::{Cluster, IoError, Pool};
-use image::{At, Image, ImageRef, Parent};
+use crate::{Cluster, IoError};
+use image::Image;
+pub use layers::Layers;
 use limits::{Direction, Limits};
 use settings::Settings;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// An image followed by its ancestors. Each shows through where the one before it has no object.
-pub type Layers<C> = Vec<Rc<Image<C>>>;
-
 /// The cached headers of an open image and its ancestors. They are read again on the first use after [`Header::expire`].
 pub struct Header<C> {
     state: Shared<State<C>>,
     limits: RefCell<Limits>,
     read_flags: Cell<u32>,
+    are_settings_stale: Cell<bool>,
 }
 
 struct State<C> {
@@ -37,11 +37,17 @@ struct State<C> {
 
 impl<C: Cluster> Header<C> {
     pub async fn load(image: Image<C>, waiters: &Waiters) -> Result<Self, IoError> {
-        let (layers, settings) = read(image, &[]).await?;
+        let settings = read_settings(&image).await?;
+        let layers = Rc::new(Layers::read(image, None).await?);
         let limits = RefCell::new(Limits::read(&settings));
         let read_flags = Cell::new(settings.read_flags());
         let state = State { layers, settings, is_stale: false, is_refreshing: false };
-        Ok(Self { state: Shared::new(state, waiters), limits, read_flags })
+        Ok(Self {
+            state: Shared::new(state, waiters),
+            limits,
+            read_flags,
+            are_settings_stale: Cell::new(false),
+        })
     }
 
     /// The current headers. Concurrent callers share one refresh.
@@ -72,6 +78,12 @@ impl<C: Cluster> Header<C> {
     }
 
     pub fn expire(&self) {
+        self.are_settings_stale.set(true);
+        self.expire_image();
+    }
+
+    /// As [`Header::expire`], but the settings stay until a notification arrives.
+    pub fn expire_image(&self) {
         self.state.change(|state| state.is_stale = true);
     }
 
@@ -107,17 +119,18 @@ impl<C: Cluster> Header<C> {
         if !is_ours {
             return Ok(old);
         }
-        let is_read = Cell::new(false);
+        let (is_read, needs_settings) = (Cell::new(false), self.are_settings_stale.take());
         // If this fails or is cancelled, the next caller reads the header again.
         let _end = OnDrop(|| {
-            self.state.change(|state| {
-                state.is_refreshing = false;
-                state.is_stale |= !is_read.get();
-            });
+            self.state.change(|state| state.is_refreshing = false);
+            if !is_read.get() {
+                self.expire();
+            }
         });
         let mut image = Image::clone(&old[0]);
         image.refresh().await?;
-        let (layers, settings) = read(image, &old).await?;
+        let settings = if needs_settings { read_settings(&image).await? } else { self.settings() };
+        let layers = Rc::new(Layers::read(image, Some(&old)).await?);
         self.limits.borrow_mut().replace(Limits::read(&settings));
         self.read_flags.set(settings.read_flags());
         self.state.change(|state| (state.layers, state.settings) = (layers.clone(), settings));
@@ -132,26 +145,6 @@ impl<C> State<C> {
     }
 }
 
-/// Reads the settings and the ancestors of `image`. Ancestors are snapshots, so those in `known` are not read again.
-async fn read<C: Cluster>(
-    image: Image<C>,
-    known: &[Rc<Image<C>>],
-) -> Result<(Rc<Layers<C>>, Rc<Settings>), IoError> {
-    let settings = Settings::of_client(&image.pool.cluster).await?.in_image(&image).await?;
-    support::check_read(&image)?;
-    let mut layers = vec![Rc::new(image)];
-    while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
-        let depth = layers.len();
-        let same = known.get(depth - 1).and_then(|child| child.parent.as_ref());
-        if same.is_some_and(|same| same.image == image) {
-            layers.extend_from_slice(&known[depth..]);
-            break;
-        }
-        let pool = Pool::new(layers[0].pool.cluster.clone(), image.pool, &image.namespace);
-        let at = At::SnapshotId(image.snapshot);
-        let parent = image::open(&pool, ImageRef::Id(&image.id), at).await?;
-        support::check_read(&parent)?;
-        layers.push(Rc::new(parent));
-    }
-    Ok((Rc::new(layers), Rc::new(settings)))
+async fn read_settings<C: Cluster>(image: &Image<C>) -> Result<Rc<Settings>, IoError> {
+    Ok(Rc::new(Settings::of_client(&image.pool.cluster).await?.in_image(image).await?))
 }

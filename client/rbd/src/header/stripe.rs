@@ -1,6 +1,7 @@
 //! Striping: the mapping between the bytes of an image and those of its data objects, in both directions.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Consecutive units of `unit` bytes go to `count` objects round robin, until those objects are full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +59,19 @@ impl Layout {
             done += len;
         }
         objects
+    }
+
+    /// The objects of all object sets that hold any of `bytes`.
+    pub fn objects_around(&self, bytes: Range<u64>) -> Range<u64> {
+        let set = self.object_bytes() * self.stripe.count;
+        bytes.start / set * self.stripe.count..bytes.end.div_ceil(set) * self.stripe.count
+    }
+
+    /// The bytes of all object sets that hold any of `objects`.
+    pub fn bytes_around(&self, objects: Range<u64>) -> Range<u64> {
+        let Stripe { count, .. } = self.stripe;
+        let set = self.object_bytes() * count;
+        objects.start / count * set..objects.end.div_ceil(count).saturating_mul(set)
     }
 
     /// The runs of `object` that lie within the first `end` bytes of the image.

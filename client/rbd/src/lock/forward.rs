@@ -4,7 +4,7 @@
 //! and the result as notifications of its own. A requester that receives neither sends the same request again, so the
 //! owner remembers the requests that it has seen.
 
-use super::ExclusiveLock;
+use super::{ExclusiveLock, IfOwned};
 use crate::notify::messages::{Message, Operation, RequestId};
 use crate::shared::{Shared, Waiters};
 use crate::{Cluster, Error, IoError, OpenError, Progress};
@@ -64,7 +64,7 @@ impl<C: Cluster> Forwarder<C> {
         let notifier = &self.lock.notifier;
         let (number, mut is_retry) = (notifier.cluster().random(), false);
         let result = loop {
-            if self.lock.prepare(false).await? {
+            if self.lock.prepare(IfOwned::BreakIfDead).await? {
                 break here.run(operation, progress).await;
             }
             let id = RequestId { client: notifier.me(), number };
@@ -149,6 +149,8 @@ impl<C: Cluster> Forwarder<C> {
     /// Runs an operation for another client, and sends it the result.
     pub(super) async fn serve(&self, id: RequestId, operation: &Operation, here: &impl Run) {
         let notifier = &self.lock.notifier;
+        // The requester would take a release for an interruption.
+        self.lock.releases_after_maintenance.set(false);
         let reported = Cell::new(notifier.cluster().now().sec);
         let progress = |done, total| {
             let second = notifier.cluster().now().sec;

@@ -21,6 +21,7 @@ use futures_util::future::select;
 use objecter::{Failure, WatchId};
 use slab::Slab;
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -35,6 +36,8 @@ const RELEASE_TIME: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 /// How long the requester has to acquire a released lock, before this client may acquire it again.
 const YIELD: Duration = Duration::from_secs(1);
+/// After this many reads of a clone have missed, a free lock is worth the dozen requests that it takes. It is a power of two.
+const MISSES_BEFORE_LOCKING: u64 = 64;
 
 pub struct ExclusiveLock<C> {
     header: Rc<Header<C>>,
@@ -42,9 +45,22 @@ pub struct ExclusiveLock<C> {
     notifier: Rc<Notifier<C>>,
     signature: Signature,
     is_read_only: bool,
+    releases_after_maintenance: Cell<bool>,
     state: Shared<State>,
     /// The changes in flight, which are woken only if the image is lost.
     abortable: RefCell<Slab<Waker>>,
+    /// The reads of a clone that have found no object since this client last acquired the lock.
+    misses: Cell<u64>,
+    is_wanted_for_reads: Shared<bool>,
+}
+
+/// What an attempt to acquire the lock does if another client owns it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfOwned {
+    Leave,
+    BreakIfDead,
+    /// It also breaks the lock of a dead owner.
+    Request,
 }
 
 #[derive(Default)]
@@ -91,13 +107,21 @@ impl<C: Cluster> ExclusiveLock<C> {
             notifier,
             signature,
             is_read_only,
+            releases_after_maintenance: Cell::new(false),
             state,
             abortable: RefCell::default(),
+            misses: Cell::new(0),
+            is_wanted_for_reads: Shared::new(false, &Waiters::default()),
         }
     }
 
     pub fn is_read_only(&self) -> bool {
         self.is_read_only
+    }
+
+    /// Has [`ExclusiveLock::paused`] release the lock, which spares loading the object map again.
+    pub fn release_after_maintenance(&self) {
+        self.releases_after_maintenance.set(true);
     }
 
     pub fn is_owned(&self) -> bool {
@@ -117,7 +141,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             if let Some(layers) = self.try_begin() {
                 return Ok(layers);
             }
-            Box::pin(self.prepare(true)).await?;
+            Box::pin(self.prepare(IfOwned::Request)).await?;
         }
     }
 
@@ -134,8 +158,8 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.state.change(|state| state.changes -= 1);
     }
 
-    /// Waits until a change can begin. Without `may_request`, it returns false if a live client owns the lock.
-    async fn prepare(&self, may_request: bool) -> Result<bool, IoError> {
+    /// Waits until a change can begin. Returns false if the lock was left with its owner.
+    async fn prepare(&self, if_owned: IfOwned) -> Result<bool, IoError> {
         if self.is_read_only {
             return Err(IoError::ReadOnly);
         }
@@ -149,7 +173,7 @@ impl<C: Cluster> ExclusiveLock<C> {
                 phase => (phase == Phase::Free).then_some(Ok(true)),
             });
             match must_acquire.await? {
-                true if !self.acquire(may_request).await? => return Ok(false),
+                true if !self.acquire(if_owned).await? => return Ok(false),
                 false if self.header.current().is_some() => {
                     return support::check_write(&self.image()).map(|()| true);
                 }
@@ -172,7 +196,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         let drain = pin!(async {
             self.drain_to(1).await?;
             // Snapshots are protected and cloned without the lock.
-            self.header.expire();
+            self.header.expire_image();
             let image = self.header.layers().await?[0].clone();
             support::check_maintenance(&image).map(|()| image)
         });
@@ -180,17 +204,20 @@ impl<C: Cluster> ExclusiveLock<C> {
             Ok(image) => work(&image).await,
             Err(error) => Err(error.into()),
         };
-        self.header.expire();
+        self.header.expire_image();
         let has_lock = matches!(self.phase(), Phase::Owned | Phase::Releasing);
-        let must_abandon = has_lock && self.reload().await != Ok(true);
+        let must_abandon =
+            has_lock && (self.releases_after_maintenance.get() || self.reload().await != Ok(true));
         self.end();
-        if must_abandon {
+        let notified = if must_abandon {
             // A client that learned of the release first would acquire a lock that the image has stopped using.
-            let _ = notify::changed(&before).await;
+            let notified = notify::changed(&before).await;
             self.abandon(Phase::Owned).await;
-        }
-        drop((pause, maintenance));
-        let notified = notify::changed(&before).await;
+            notified
+        } else {
+            drop((pause, maintenance));
+            notify::changed(&before).await
+        };
         result.and_then(|value| Ok(notified.map(|()| value)?))
     }
 
@@ -247,8 +274,35 @@ impl<C: Cluster> ExclusiveLock<C> {
         }
     }
 
-    /// Returns false if the lock was left with a live owner.
-    async fn acquire(&self, may_request: bool) -> Result<bool, IoError> {
+    /// Counts a request that the object map would have spared. Attempts to get the lock for that back off exponentially.
+    pub fn on_read_missed(&self) {
+        self.misses.update(|count| count + 1);
+        if self.misses.get() >= MISSES_BEFORE_LOCKING && self.misses.get().is_power_of_two() {
+            self.is_wanted_for_reads.change(|is_wanted| *is_wanted = true);
+        }
+    }
+
+    /// Acquires a free lock whenever reads want it, because only its owner may use the object map.
+    async fn acquire_for_reads(&self) -> Infallible {
+        loop {
+            self.is_wanted_for_reads
+                .until(|is_wanted| std::mem::take(is_wanted).then_some(()))
+                .await;
+            let image = self.image();
+            let is_free = self.state.read(|state| state.phase == Phase::Free && state.pauses == 0);
+            if is_free
+                && !self.is_read_only
+                && image.has_valid_map()
+                && support::check_write(&image).is_ok()
+            {
+                // Reads work without it.
+                let _ = self.acquire(IfOwned::Leave).await;
+            }
+        }
+    }
+
+    /// Returns false if the lock was left with its owner.
+    async fn acquire(&self, if_owned: IfOwned) -> Result<bool, IoError> {
         self.advance(Phase::Free, Phase::Acquiring);
         let _end = OnDrop(|| _ = self.advance(Phase::Acquiring, Phase::Free));
         let (image, cookie) = (self.image(), self.cookie());
@@ -264,9 +318,10 @@ impl<C: Cluster> ExclusiveLock<C> {
             match image.pool.write_when_full(&image.header(), vec![op]).await {
                 // A cancelled attempt may have succeeded.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
+                Err(Failure::Errno(EBUSY)) if if_owned == IfOwned::Leave => return Ok(false),
                 Err(Failure::Errno(EBUSY)) => {
                     match owner::break_unless_alive(&image, must_fence).await? {
-                        true if may_request => self.request().await?,
+                        true if if_owned == IfOwned::Request => self.request().await?,
                         true => return Ok(false),
                         false => {}
                     }
@@ -279,6 +334,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         if is_needed != Ok(true) {
             self.abandon(Phase::Acquiring).await;
         } else if self.advance(Phase::Acquiring, Phase::Owned) {
+            self.misses.set(0);
             self.notifier.queue(Message::Acquired(self.notifier.me()));
         }
         is_needed.map(|_| true)
@@ -304,7 +360,7 @@ impl<C: Cluster> ExclusiveLock<C> {
     /// Reads the header and the object map again, as the owner. Unless it returns true, which means that the image still
     /// has the feature exclusive-lock, the lock has to be abandoned.
     async fn reload(&self) -> Result<bool, IoError> {
-        self.header.expire();
+        self.header.expire_image();
         let image = self.header.layers().await?[0].clone();
         support::check_write(&image)?;
         self.map.open(&image, &self.signature).await?;

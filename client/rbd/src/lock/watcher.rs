@@ -33,6 +33,7 @@ pub async fn serve<C: Cluster>(
     };
     let next_queued = || notifier.next_queued().map(Event::Queued).boxed_local();
     let mut tasks = FuturesUnordered::from_iter([listen(watch), next_queued()]);
+    tasks.push(lock.acquire_for_reads().map(|never| match never {}).boxed_local());
     let errno = loop {
         match tasks.next().await.expect("a task always waits for the queue") {
             Event::Heard(_, Heard::Lost { errno: ENOTCONN | ETIMEDOUT })

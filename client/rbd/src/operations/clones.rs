@@ -5,6 +5,7 @@ use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
 use crate::calls::features::{self, operation};
 use crate::disk::Disk;
 use crate::header::image::{Snapshot, header_object};
+use crate::object_map::select;
 use crate::{Cluster, Error, Image, Pool, Progress, found};
 use objecter::{Completion, Failure, Request};
 use types::SnapId;
@@ -87,10 +88,12 @@ pub async fn flatten<C: Cluster>(
     progress: Progress<'_>,
     detach: impl AsyncFnOnce(&Image<C>, &ParentImage) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let image = disk.image().await?;
-    attached_parent(&image).await?.ok_or(Error::NoParent)?;
+    let layers = disk.0.header.layers().await?;
+    let image = &layers[0];
+    attached_parent(image).await?.ok_or(Error::NoParent)?;
     let count = image.object_count(image.parent.as_ref().map_or(0, |parent| parent.overlap));
-    trim::for_each(0..count, count, progress, |object| disk.copy_up(object)).await?;
+    let objects = select(0..count, |objects| layers.may_inherit(0, objects));
+    trim::for_each(objects, count, progress, |object| disk.copy_up(object)).await?;
     let finish = async |image: &Image<C>| {
         let Some(parent) = attached_parent(image).await? else { return Ok(()) };
         if image.has(features::DEEP_FLATTEN) || image.snapshots.iter().all(|s| s.overlap.is_none())

@@ -31,8 +31,18 @@ pub async fn perform<C: Cluster>(
     progress: Progress<'_>,
 ) -> Outcome {
     support::check_maintenance(image)?;
-    let work = async |disk: &Disk<C>| disk.0.forwarder.perform(&operation, progress, disk).await;
-    with_disk(&image.pool, ImageRef::Id(&image.id), work).await
+    let work = async |disk: &Disk<C>| disk.perform(&operation, progress).await;
+    for_one_operation(image, work).await
+}
+
+/// As [`with_disk`], for work that ends with its only maintenance operation.
+pub async fn for_one_operation<C: Cluster, T>(
+    image: &Image<C>,
+    work: impl AsyncFnOnce(&Disk<C>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let disk = Disk::open_known(image.clone()).await?;
+    disk.0.lock.release_after_maintenance();
+    attend_and_close(disk, work).await
 }
 
 /// Opens an image for writing, runs `work` beside [`Disk::attend`], and closes the image.
@@ -41,7 +51,13 @@ pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
     image: ImageRef<'_>,
     work: impl AsyncFnOnce(&Disk<C>) -> Result<T, E>,
 ) -> Result<T, E> {
-    let disk = Disk::open(pool, image).await?;
+    attend_and_close(Disk::open(pool, image).await?, work).await
+}
+
+async fn attend_and_close<C: Cluster, T>(
+    disk: Disk<C>,
+    work: impl AsyncFnOnce(&Disk<C>) -> T,
+) -> T {
     // Closing notifies all watchers, and this client is one of them.
     let work = async {
         let result = work(&disk).await;
@@ -56,6 +72,17 @@ pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
 }
 
 impl<C: Cluster> Disk<C> {
+    /// As [`perform`], on an image that is open already.
+    pub(crate) async fn perform(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
+        support::check_maintenance(&self.0.header.cached()[0])?;
+        let outcome = self.0.forwarder.perform(operation, progress, self).await;
+        if !self.has_lock() {
+            // The owner's result may arrive before its notification of the new header.
+            self.forget_header();
+        }
+        outcome
+    }
+
     /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
     /// all use of the disk, and ends when the disk is closed or lost.
     pub async fn attend(&self) {

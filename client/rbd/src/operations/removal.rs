@@ -54,7 +54,8 @@ pub async fn remove<C: Cluster>(
     means(pool.write_when_full(TRASH, vec![begin]).await, &[(116, Error::ChangedMeanwhile)])?;
     let remove_objects = async {
         let Some(image) = &image else { return Ok::<_, Error>(()) };
-        match trim::trim(image, 0, progress).await {
+        let map = if image.has_valid_map() { image.load_map(SnapId::HEAD).await? } else { None };
+        match trim::trim(image, map, 0, progress).await {
             // The data pool was deleted, and the objects with it.
             Err(Failure::NoSuchPool) => {}
             trimmed => trimmed?,

@@ -4,7 +4,7 @@ use super::trim;
 use crate::calls::object_map::{self, State};
 use crate::calls::{features, header};
 use crate::disk::Disk;
-use crate::object_map::{OBJECTS_MAX, invalidate};
+use crate::object_map::{OBJECTS_MAX, invalidate, select};
 use crate::{Cluster, Error, Image, Progress};
 use objecter::Failure;
 use types::SnapId;
@@ -34,7 +34,7 @@ pub async fn run<C: Cluster>(
         return Ok(image.pool.write(&image.header(), set_size).await?);
     }
     copy_up_for_snapshots(disk, image, size).await?;
-    trim::trim(image, size, progress).await?;
+    trim::trim(image, disk.0.map.read(Clone::clone), size, progress).await?;
     image.pool.write_when_full(&image.header(), set_size).await?;
     Ok(resize_map(image, size).await?)
 }
@@ -52,7 +52,9 @@ async fn copy_up_for_snapshots<C: Cluster>(
     }
     let len = |object, size| trim::object_len(object, size, image.order, image.stripe);
     let count = image.object_count(overlap);
-    let objects = (0..count).filter(|object| len(*object, size) < len(*object, overlap));
+    let layers = disk.0.header.cached();
+    let objects = select(0..count, |objects| layers.may_inherit(0, objects))
+        .filter(|object| len(*object, size) < len(*object, overlap));
     Ok(trim::for_each(objects, count, &|_, _| (), |object| disk.copy_up_unclaimed(object)).await?)
 }
 

@@ -4,16 +4,17 @@
 
 use super::{clones, resize, trim};
 use crate::calls::clones::ParentImage;
-use crate::calls::object_map::{self, State};
+use crate::calls::object_map::{self, Map, State};
 use crate::calls::snapshots::{self as calls, Kind};
 use crate::calls::{features, header};
 use crate::disk::Disk;
 use crate::error::means;
 use crate::header::image::Snapshot;
-use crate::object_map::invalidate;
+use crate::object_map::{invalidate, select};
 use crate::{Cluster, Error, Image, OpenError, Progress, found};
 use messenger::messages::{Op, OpCode};
 use objecter::{Completion, Failure, Request};
+use std::ops::Range;
 use types::SnapId;
 use types::errno::{ENOENT, ESTALE};
 
@@ -142,35 +143,32 @@ pub async fn rollback<C: Cluster>(
         invalidate(image, SnapId::HEAD, size).await?;
     }
     let count = image.object_count(size);
-    trim::for_each(0..count, count, progress, |index| async move {
+    let is_valid =
+        image.has(features::OBJECT_MAP) && snapshot.flags & features::flag::OBJECT_MAP_INVALID == 0;
+    let old = if is_valid { image.load_map(id).await? } else { None };
+    let old = old.filter(|map| map.count() >= count);
+    // The map in memory is that from before the resize, with the objects that the resize has copied up.
+    let may_exist = |objects: Range<u64>| {
+        !old.as_ref().is_some_and(|map| map.lacks(objects.clone()))
+            || disk.0.map.read(|map| map.lacks(objects)) != Some(true)
+    };
+    trim::for_each(select(0..count, may_exist), count, progress, |index| async move {
         let (object, context) = (image.data_object(index), image.context.clone());
         let mut op = Op::new(OpCode::ROLLBACK);
         op.args[..8].copy_from_slice(&id.0.to_le_bytes());
         found(image.data.write_under(&object, context, vec![op]).await).map(drop)
     })
     .await?;
-    if image.has(features::OBJECT_MAP) {
-        restore_map(image, snapshot, count).await?;
+    if let Some(map) = old {
+        restore_map(image, id, map).await?;
     }
     Ok(())
 }
 
-/// Gives the image the snapshot's object map, if that is valid.
-async fn restore_map<C: Cluster>(
-    image: &Image<C>,
-    snapshot: &Snapshot,
-    count: u64,
-) -> Result<(), Failure> {
-    if snapshot.flags & features::flag::OBJECT_MAP_INVALID != 0 {
-        return Ok(());
-    }
-    let id = snapshot.info.id;
-    let old = object_map::object(&image.id, id);
-    let Some(map) = found(image.pool.read(&old, vec![Op::read(0, 0)]).await)? else {
-        return Ok(());
-    };
-    let head = object_map::object(&image.id, SnapId::HEAD);
-    image.pool.write(&head, vec![Op::write_full(map.output(0).to_bytes())]).await?;
+/// Gives the image the object map of the snapshot `id`.
+async fn restore_map<C: Cluster>(image: &Image<C>, id: SnapId, map: Map) -> Result<(), Failure> {
+    let (head, count) = (object_map::object(&image.id, SnapId::HEAD), map.count());
+    image.pool.write(&head, vec![object_map::write(map)]).await?;
     if image.has(features::FAST_DIFF) && count > 0 {
         // Every object may differ from the newest snapshot.
         let op = object_map::update(0, count, State::Exists, Some(State::ExistsClean));

@@ -1,8 +1,8 @@
 //! Trimming, which removes the data beyond a given size, and the loop over data objects that other operations share.
 
-use crate::calls::object_map::{self, State};
+use crate::calls::object_map::{self, Map, State};
 use crate::header::stripe::Stripe;
-use crate::object_map::load;
+use crate::object_map::select;
 use crate::{Cluster, Image, Progress, found};
 use futures_util::{StreamExt, stream};
 use messenger::messages::Op;
@@ -37,7 +37,7 @@ where
             }
         }
     }
-    result
+    result.inspect(|()| progress(count, count))
 }
 
 /// How many bytes of an image of `size` are in data object `index`.
@@ -50,20 +50,20 @@ pub fn object_len(index: u64, size: u64, order: u8, stripe: Stripe) -> u64 {
     rest / row * unit + in_last_row
 }
 
-/// Removes all data beyond `size`. Snapshots keep theirs.
+/// Removes all data beyond `size`. Snapshots keep theirs. `map` is the image's object map, if that is valid.
 pub async fn trim<C: Cluster>(
     image: &Image<C>,
+    map: Option<Map>,
     size: u64,
     progress: Progress<'_>,
 ) -> Result<(), Failure> {
     let count = image.object_count(image.size);
-    let present = if image.has_valid_map() { load(image, SnapId::HEAD).await? } else { None };
+    let present = map.filter(|map| map.count() >= count);
     let set = image.object_bytes() * image.stripe.count;
     let len = |index, size| object_len(index, size, image.order, image.stripe);
     let shrinks = |index: &u64| len(*index, size) < len(*index, image.size);
-    let objects = (size / set * image.stripe.count..count)
-        .filter(|index| present.as_ref().is_none_or(|map| map.state(*index) != Some(State::Absent)))
-        .filter(shrinks);
+    let may_exist = |objects| !present.as_ref().is_some_and(|map| map.lacks(objects));
+    let objects = select(size / set * image.stripe.count..count, may_exist).filter(shrinks);
     let present = &present;
     for_each(objects, count, progress, |index| async move {
         // An object that stays in the map differs from the last snapshot from now on, and diffs rely on the map.

@@ -66,3 +66,21 @@ with rbd.Image(pool, "rebuilt") as image:
     assert image.flags() == 0
     image.flatten()
     assert image.read(0, SIZE) == DATA
+
+# The middle of a chain is flattened and its parent removed, while a server has their maps in memory.
+images.create(pool, "base", SIZE, order=14)
+for name, child, data in ("base", "middle", DATA), ("middle", "top", DATA[:1]):
+    with rbd.Image(pool, name) as image:
+        image.write(data, 0)
+        image.create_snap("old")
+        image.protect_snap("old")
+    images.clone(pool, name, "old", pool, child)
+with Nbd("top") as disk:
+    assert disk.read(0, SIZE) == DATA
+    kermes("flatten", "middle")
+    with rbd.Image(pool, "base") as image:
+        image.unprotect_snap("old")
+        image.remove_snap("old")
+        image.write(b"x" * SIZE, 0)
+    disk.write(DATA[OBJECT:OBJECT + 1], OBJECT)
+    assert disk.read(0, SIZE) == DATA

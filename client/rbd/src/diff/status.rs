@@ -1,0 +1,103 @@
+//! Block status: which bytes of an open image have data, in any of its layers.
+
+use super::maps::Maps;
+use super::{Change, Diff, Kind};
+use crate::calls::object_map::Map;
+use crate::disk::Disk;
+use crate::header::Layers;
+use crate::object_map::select;
+use crate::operations::trim::CONCURRENT;
+use crate::{Cluster, IoError};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use std::ops::Range;
+use types::SnapId;
+
+/// A question about the changes of an open image. Object maps that the disk has in memory answer it without requests.
+#[derive(Debug, Clone, Copy)]
+pub struct Status {
+    /// As [`Diff::from`].
+    pub from: Option<SnapId>,
+    /// As [`Diff::whole_objects`].
+    pub whole_objects: bool,
+    /// Whether data that a clone shows of its ancestors counts as written.
+    pub includes_parent: bool,
+}
+
+impl Status {
+    /// The changes within `range`, in order and cut to it. None is of [`Kind::Parent`].
+    pub async fn of<C: Cluster>(
+        self,
+        disk: &Disk<C>,
+        range: Range<u64>,
+    ) -> Result<Vec<Change>, IoError> {
+        let layers = disk.0.header.layers().await?;
+        let mut found = self.of_layer(disk, &layers, 0, range).await?;
+        found.retain(|change| change.kind != Kind::Parent || self.includes_parent);
+        for depth in 1..layers.len() {
+            let mut shown = found.iter().filter(|change| change.kind == Kind::Parent);
+            let Some(first) = shown.next() else { break };
+            let last = shown.next_back().unwrap_or(first);
+            let below =
+                self.of_layer(disk, &layers, depth, first.offset..last.offset + last.len).await?;
+            for change in std::mem::take(&mut found) {
+                if change.kind != Kind::Parent {
+                    found.push(change);
+                    continue;
+                }
+                let after = below.partition_point(|part| part.offset + part.len <= change.offset);
+                let range = change.offset..change.offset + change.len;
+                found.extend(below[after..].iter().map_while(|part| cut(*part, &range)));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn of_layer<C: Cluster>(
+        self,
+        disk: &Disk<C>,
+        layers: &Layers<C>,
+        depth: usize,
+        range: Range<u64>,
+    ) -> Result<Vec<Change>, IoError> {
+        let diff =
+            Diff { image: &*layers[depth], from: self.from, whole_objects: self.whole_objects };
+        let objects = diff.objects(range.clone());
+        let in_memory = |map: &Map| Maps::since_creation(map, objects.clone());
+        // A flatten moves objects up from the layers below, which may then be removed. So a snapshot's map in memory may
+        // leave objects to those layers only if their maps in memory answer too.
+        let are_maps_enough =
+            self.whole_objects && (depth..layers.len()).all(|below| layers.map(below).is_some());
+        let known = match layers.map(depth) {
+            _ if self.from.is_some() => None,
+            Some(map) if are_maps_enough || depth + 1 == layers.len() => Some(in_memory(map)),
+            // A maintenance operation changes only the stored map.
+            None if depth == 0 && disk.0.lock.is_ready() => disk.0.map.read(in_memory),
+            _ => None,
+        };
+        // An ancestor's header is never read again, so its stored map may have been flagged as invalid.
+        let maps =
+            if known.is_none() && depth == 0 { diff.maps(objects.clone()).await? } else { known };
+        let may_have = |objects: Range<u64>| {
+            self.from.is_some()
+                || !layers.map(depth).is_some_and(|map| map.lacks(objects.clone()))
+                || layers.may_inherit(depth, objects)
+        };
+        let is_wanted = |objects: Range<u64>| match &maps {
+            Some(maps) => maps.has_any(objects.clone()) || layers.may_inherit(depth, objects),
+            None => may_have(objects),
+        };
+        let changes =
+            select(objects, is_wanted).map(|object| diff.of_object(object, maps.as_ref()));
+        let all: Vec<Change> = stream::iter(changes).buffered(CONCURRENT).try_concat().await?;
+        let mut changes: Vec<Change> = all.into_iter().filter_map(|one| cut(one, &range)).collect();
+        changes.sort_unstable_by_key(|change| change.offset);
+        Ok(changes)
+    }
+}
+
+/// The part of a change that lies within a range.
+fn cut(change: Change, range: &Range<u64>) -> Option<Change> {
+    let offset = change.offset.max(range.start);
+    let end = range.end.min(change.offset + change.len);
+    (offset < end).then(|| Change { offset, len: end - offset, ..change })
+}

@@ -1,0 +1,99 @@
+//! The layers of an open image: the image, followed by its ancestors. Each shows through where the one before it has no object.
+//!
+//! A layer that is a snapshot comes with its object map, which needs no lock because a snapshot's bytes never change. A
+//! copy-up may still add an object to it, but with the bytes that the layers below have shown there.
+
+use super::image::{self, At, Image, ImageRef, Parent};
+use super::stripe::Run;
+use super::support;
+use crate::calls::object_map::{Map, State};
+use crate::{Cluster, IoError, Pool};
+use std::ops::{Deref, Range};
+use std::rc::Rc;
+use types::SnapId;
+
+/// The index of a layer is its *depth*.
+pub struct Layers<C> {
+    images: Vec<Rc<Image<C>>>,
+    maps: Vec<Option<Rc<Map>>>,
+}
+
+impl<C> Deref for Layers<C> {
+    type Target = [Rc<Image<C>>];
+
+    fn deref(&self) -> &Self::Target {
+        &self.images
+    }
+}
+
+impl<C: Cluster> Layers<C> {
+    /// Reads the ancestors of `image`, unless they are those of `known`.
+    pub async fn read(image: Image<C>, known: Option<&Self>) -> Result<Self, IoError> {
+        let parent_of = |image: &Image<C>| image.parent.clone().map(|parent| parent.image);
+        let known = known.filter(|known| parent_of(&known[0]) == parent_of(&image));
+        let mut layers = Self { images: Vec::new(), maps: Vec::new() };
+        layers.push(image, known.and_then(|known| known.maps[0].clone())).await?;
+        if let Some(known) = known {
+            layers.images.extend_from_slice(&known.images[1..]);
+            layers.maps.extend_from_slice(&known.maps[1..]);
+        }
+        while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
+            let pool = Pool::new(layers[0].pool.cluster.clone(), image.pool, &image.namespace);
+            let at = At::SnapshotId(image.snapshot);
+            layers.push(image::open(&pool, ImageRef::Id(&image.id), at).await?, None).await?;
+        }
+        Ok(layers)
+    }
+
+    async fn push(&mut self, image: Image<C>, known: Option<Rc<Map>>) -> Result<(), IoError> {
+        support::check_read(&image)?;
+        let map = match known {
+            _ if image.at == SnapId::HEAD || !image.has_valid_map() => None,
+            None => image.load_map(image.at).await?.map(Rc::new),
+            known => known,
+        };
+        self.maps.push(map.filter(|map| map.count() >= image.object_count(image.size)));
+        self.images.push(Rc::new(image));
+        Ok(())
+    }
+
+    /// The object map of a layer, if that is a snapshot with a valid one.
+    pub fn map(&self, depth: usize) -> Option<&Map> {
+        self.maps[depth].as_deref()
+    }
+
+    pub fn is_absent(&self, depth: usize, object: u64) -> bool {
+        self.map(depth).is_some_and(|map| map.state(object) == Some(State::Absent))
+    }
+
+    /// How many bytes from the start of a layer may come from its parent.
+    pub fn overlap(&self, depth: usize) -> u64 {
+        self[depth].parent.as_ref().map_or(0, |parent| parent.overlap.min(self[depth + 1].size))
+    }
+
+    /// The parts of the image's `object` that lie within the parent overlap.
+    pub fn parent_runs(&self, object: u64) -> Vec<Run> {
+        self[0].layout().bytes_of(object, self.overlap(0))
+    }
+
+    /// Whether an ancestor may have data for any of these objects of the layer at `depth`.
+    pub fn may_inherit(&self, depth: usize, objects: Range<u64>) -> bool {
+        let mut bytes = self[depth].layout().bytes_around(objects);
+        (depth + 1..self.len()).any(|depth| {
+            bytes.end = bytes.end.min(self.overlap(depth - 1));
+            let objects = self[depth].layout().objects_around(bytes.clone());
+            !bytes.is_empty() && !self.map(depth).is_some_and(|map| map.lacks(objects))
+        })
+    }
+
+    /// The ancestor whose `object` holds exactly the bytes that the image inherits for its own, if the maps show one.
+    pub fn source_of(&self, object: u64) -> Option<&Image<C>> {
+        let layout = self[0].layout();
+        let end = layout.bytes_around(object..object + 1).end;
+        let lines_up =
+            |depth: &usize| self[*depth].layout() == layout && end <= self.overlap(depth - 1);
+        let depth =
+            (1..self.len()).take_while(lines_up).find(|depth| !self.is_absent(*depth, object))?;
+        self.map(depth).map(|_| &*self[depth])
+    }
+}
