@@ -175,11 +175,11 @@ async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Re
         return Err(Error::SnapshotExists).context(to.clone());
     }
     let size = head.size.unwrap_or(image.size);
-    if size != image.size {
-        resize::resize(&image, size, true, &|_, _| ()).await?;
-    }
     let progress = s.progress("importing");
     with_disk(&image.pool, ImageRef::Id(&image.id), async |disk: &Disk<Cluster>| {
+        if size != image.size {
+            resize::resize_on(disk, size, true).await?;
+        }
         let mut window = Window::default();
         let mut result = Ok(());
         while result.is_ok() && next != Record::End {
@@ -195,15 +195,15 @@ async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Re
             }
         }
         let finished = window.finish().await;
-        result.and(finished)
+        result.and(finished)?;
+        let Some(to) = &head.to else { return anyhow::Ok(()) };
+        snapshot::create_on(disk, to).await?;
+        if head.is_protected {
+            snapshot::protect(&*disk.image().await?, to).await?;
+        }
+        Ok(())
     })
-    .await?;
-    let Some(to) = head.to else { return Ok(()) };
-    snapshot::create(&s.open(name).await?, &to).await?;
-    if head.is_protected {
-        snapshot::protect(&s.open(name).await?, &to).await?;
-    }
-    Ok(())
+    .await
 }
 
 /// Does what a record says, and reads its data.
@@ -243,7 +243,7 @@ async fn change(
 }
 
 /// Runs of blocks of `sparse` bytes that are zeros, or are not.
-fn parts(data: &[u8], sparse: usize) -> Vec<(Range<usize>, bool)> {
+pub fn parts(data: &[u8], sparse: usize) -> Vec<(Range<usize>, bool)> {
     let mut parts: Vec<(Range<usize>, bool)> = Vec::new();
     for block in data.chunks(sparse) {
         let is_zero = is_zero(block);

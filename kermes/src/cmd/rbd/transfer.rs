@@ -1,5 +1,6 @@
 //! Whole images, from and to files and other images.
 
+use super::diff::parts;
 use super::images::ShapeArgs;
 use super::names::{Name, usage};
 use super::{Opened, Session};
@@ -19,6 +20,8 @@ use types::is_zero;
 
 /// Bytes per request, and requests under way.
 pub const CHUNK: u64 = 4 << 20;
+/// Blocks of this size that contain only zeros are not written.
+const SPARSE_BYTES: usize = 4096;
 const WINDOW: usize = 8;
 /// Bytes of an image whose size is still unknown. It doubles when it is full.
 const FIRST_SIZE: u64 = 64 << 20;
@@ -90,12 +93,24 @@ impl Target {
         Self { disk: disk.clone(), offset, under_way: Window::default() }
     }
     async fn write(&mut self, data: Bytes) -> Result<()> {
-        let (disk, offset) = (self.disk.clone(), self.offset);
+        let mut writes = Vec::new();
+        for (range, _) in parts(&data, SPARSE_BYTES).into_iter().filter(|(_, is_zero)| !is_zero) {
+            let (disk, offset) = (self.disk.clone(), self.offset + range.start as u64);
+            let part = data.slice(range);
+            writes.push(spawn_local(async move { disk.write(offset, part).await }));
+        }
         self.offset += data.len() as u64;
-        if is_zero(&data) {
+        if writes.is_empty() {
             return Ok(());
         }
-        self.under_way.add(async move { disk.write(offset, data).await }).await
+        let all = async move {
+            let mut result = Ok(());
+            for write in writes {
+                result = result.and(write.await.expect("a write is never cancelled"));
+            }
+            result
+        };
+        self.under_way.add(all).await
     }
     async fn finish(self) -> Result<()> {
         self.under_way.finish().await
