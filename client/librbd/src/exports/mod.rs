@@ -10,7 +10,7 @@ mod trampoline;
 mod unsupported;
 
 use crate::completion::*;
-use crate::image::{info::*, io::*, manage::*, *};
+use crate::image::{info::*, io::*, manage::*, options::*, *};
 use crate::rados::{object::*, pool::*, usage::*, *};
 use trampoline::export;
 

@@ -22,6 +22,10 @@ macro_rules! with_names { ($to:ident) => { $to! {
     rbd_is_exclusive_lock_owner rbd_namespace_exists rbd_open rbd_open_read_only rbd_poll_io_events rbd_read rbd_read2
     rbd_remove rbd_resize rbd_resize2 rbd_set_image_notification rbd_snap_create rbd_snap_list rbd_snap_list_end
     rbd_snap_remove rbd_snap_rollback rbd_stat rbd_version rbd_write rbd_write2 rbd_write_zeroes
+    rbd_create2 rbd_create3 rbd_create4 rbd_image_options_clear rbd_image_options_create rbd_image_options_destroy
+    rbd_image_options_get_string rbd_image_options_get_uint64 rbd_image_options_is_empty rbd_image_options_is_set
+    rbd_image_options_set_string rbd_image_options_set_uint64 rbd_image_options_unset rbd_remove_with_progress
+    rbd_snap_create2
 }}}
 pub(super) use with_names;
 

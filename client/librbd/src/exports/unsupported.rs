@@ -49,7 +49,7 @@ refuse! {
     rbd_aio_open_by_id_read_only rbd_aio_open_read_only rbd_aio_write_with_crc32c rbd_aio_writesame rbd_break_lock
     rbd_clone rbd_clone2 rbd_clone3 rbd_clone4 rbd_config_image_list rbd_config_pool_list rbd_copy
     rbd_copy2 rbd_copy3 rbd_copy4 rbd_copy_with_progress rbd_copy_with_progress2 rbd_copy_with_progress3
-    rbd_copy_with_progress4 rbd_create2 rbd_create3 rbd_create4 rbd_deep_copy rbd_deep_copy_with_progress
+    rbd_copy_with_progress4 rbd_deep_copy rbd_deep_copy_with_progress
     rbd_diff_iterate rbd_diff_iterate3 rbd_encryption_format rbd_encryption_load rbd_encryption_load2
     rbd_features_from_string rbd_features_to_string rbd_flatten rbd_flatten_with_progress rbd_get_access_timestamp
     rbd_get_block_name_prefix rbd_get_create_timestamp rbd_get_data_pool_id rbd_get_group rbd_get_id
@@ -58,9 +58,8 @@ refuse! {
     rbd_group_image_list rbd_group_image_list_cleanup rbd_group_image_remove rbd_group_image_remove_by_id
     rbd_group_info_cleanup rbd_group_list rbd_group_remove rbd_group_rename rbd_group_snap_create rbd_group_snap_create2
     rbd_group_snap_get_info rbd_group_snap_list rbd_group_snap_list2 rbd_group_snap_list_cleanup rbd_group_snap_remove
-    rbd_group_snap_rename rbd_group_snap_rollback rbd_group_snap_rollback_with_progress rbd_image_options_get_string
-    rbd_image_options_get_uint64 rbd_image_options_is_empty rbd_image_options_is_set rbd_image_options_set_string
-    rbd_image_options_set_uint64 rbd_image_options_unset rbd_list rbd_list2 rbd_list_children rbd_list_children2
+    rbd_group_snap_rename rbd_group_snap_rollback rbd_group_snap_rollback_with_progress
+    rbd_list rbd_list2 rbd_list_children rbd_list_children2
     rbd_list_children3 rbd_list_descendants rbd_list_lockers rbd_lock_acquire rbd_lock_break rbd_lock_exclusive
     rbd_lock_get_owners rbd_lock_release rbd_lock_shared rbd_metadata_get rbd_metadata_list rbd_metadata_remove
     rbd_metadata_set rbd_migration_abort rbd_migration_abort_with_progress rbd_migration_commit
@@ -80,7 +79,7 @@ refuse! {
     rbd_namespace_create rbd_namespace_list rbd_namespace_remove rbd_open_by_id rbd_open_by_id_read_only rbd_pool_init
     rbd_pool_metadata_get rbd_pool_metadata_list rbd_pool_metadata_remove rbd_pool_metadata_set rbd_pool_stats_get
     rbd_pool_stats_option_add_uint64 rbd_quiesce_unwatch rbd_quiesce_watch rbd_read_iterate rbd_read_iterate2
-    rbd_rebuild_object_map rbd_remove_with_progress rbd_rename rbd_resize_with_progress rbd_snap_create2 rbd_snap_exists
+    rbd_rebuild_object_map rbd_rename rbd_resize_with_progress rbd_snap_exists
     rbd_snap_get_group_namespace rbd_snap_get_id rbd_snap_get_limit rbd_snap_get_mirror_namespace rbd_snap_get_name
     rbd_snap_get_namespace_type rbd_snap_get_timestamp rbd_snap_get_trash_namespace rbd_snap_get_trash_namespace2
     rbd_snap_group_namespace_cleanup rbd_snap_is_protected rbd_snap_mirror_namespace_cleanup rbd_snap_protect
@@ -156,7 +155,7 @@ extern "C" fn store_null(handle: Out<usize>) {
     handle.write(0);
 }
 
-refuse! { store_null: rbd_image_options_create rbd_pool_stats_create }
+refuse! { store_null: rbd_pool_stats_create }
 
 extern "C" fn fail_completion(io: &IoCtx, _snapshot: u64, handle: Handle) {
     refuse_async(io, handle);
@@ -184,7 +183,7 @@ refuse! {
     rados_read_op_omap_get_vals rados_read_op_omap_get_vals2 rados_read_op_omap_get_vals_by_keys
     rados_read_op_omap_get_vals_by_keys2 rados_read_op_read rados_read_op_set_flags rados_read_op_stat
     rados_read_op_stat2 rados_release_read_op rbd_config_image_list_cleanup rbd_config_pool_list_cleanup
-    rbd_group_snap_get_info_cleanup rbd_group_snap_list2_cleanup rbd_image_options_clear rbd_image_options_destroy
+    rbd_group_snap_get_info_cleanup rbd_group_snap_list2_cleanup
     rbd_image_spec_cleanup rbd_image_spec_list_cleanup rbd_linked_image_spec_cleanup rbd_linked_image_spec_list_cleanup
     rbd_list_child_cleanup rbd_list_children_cleanup rbd_lock_get_owners_cleanup rbd_migration_status_cleanup
     rbd_mirror_image_get_info_cleanup rbd_mirror_image_global_status_cleanup rbd_mirror_image_global_status_list_cleanup

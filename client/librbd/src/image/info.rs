@@ -1,13 +1,11 @@
 //! What the header of an image says, and which of its bytes are allocated.
 
 use super::{Header, Image};
-use crate::error::{Errno, Result, count, status};
+use crate::error::{Errno, count, status};
 use crate::ffi::{Address, Opaque, Out, Text};
 use crate::rados::pool::pool_name;
-use futures_util::TryStreamExt;
 use rbd::calls::snapshots;
-use rbd::diff::{Change, Diff, Kind};
-use rbd::image::Parent;
+use rbd::diff::{Change, Kind, Status};
 use rbd::{At, ImageRef, Pool};
 use std::ffi::{CString, c_char, c_int};
 
@@ -147,55 +145,6 @@ pub extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
     }
 }
 
-/// The part of a change that lies within a range.
-fn cut(change: Change, start: u64, end: u64) -> Option<Change> {
-    let (offset, end) = (change.offset.max(start), (change.offset + change.len).min(end));
-    (offset < end).then(|| Change { offset, len: end - offset, ..change })
-}
-
-/// The changes within a range, in order and cut to the range.
-async fn changes(
-    diff: Diff<'_, client::LocalCluster>,
-    start: u64,
-    end: u64,
-) -> Result<Vec<Change>> {
-    let all: Vec<Change> = diff.changes_within(start..end).await?.try_concat().await?;
-    let mut changes: Vec<Change> = all.into_iter().filter_map(|one| cut(one, start, end)).collect();
-    changes.sort_unstable_by_key(|change| change.offset);
-    Ok(changes)
-}
-
-/// Replaces each range that a clone shows of its parent with the parts of it that an ancestor has data for.
-async fn resolve_parents(
-    image: &Header,
-    mut found: Vec<Change>,
-    whole_objects: bool,
-) -> Result<Vec<Change>> {
-    let mut next = image.parent.clone();
-    while let Some(Parent { image: parent, .. }) = next {
-        let mut shown = found.iter().filter(|change| change.kind == Kind::Parent);
-        let Some(first) = shown.next() else { break };
-        let last = shown.next_back().unwrap_or(first);
-        let pool = Pool::new(image.pool.cluster.clone(), parent.pool, &parent.namespace);
-        let at = At::SnapshotId(parent.snapshot);
-        let parent = rbd::open(&pool, ImageRef::Id(&parent.id), at).await?;
-        let diff = Diff { image: &parent, from: None, whole_objects };
-        let mut below = changes(diff, first.offset, last.offset + last.len).await?;
-        below.retain(|change| change.kind != Kind::Discarded);
-        for change in std::mem::take(&mut found) {
-            if change.kind != Kind::Parent {
-                found.push(change);
-                continue;
-            }
-            let after = below.partition_point(|part| part.offset + part.len <= change.offset);
-            let end = change.offset + change.len;
-            found.extend(below[after..].iter().map_while(|part| cut(*part, change.offset, end)));
-        }
-        next = parent.parent;
-    }
-    Ok(found)
-}
-
 pub extern "C" fn rbd_diff_iterate2(
     image: &Image,
     from: Text,
@@ -210,17 +159,19 @@ pub extern "C" fn rbd_diff_iterate2(
         let from = from.optional()?;
         let changes = image.call(async move |image| {
             image.barrier.wait().await;
-            let image = &*image.disk.image().await?;
+            let disk = &image.disk;
+            let image = disk.image().await?;
             let id = |name: String| Some(image.snapshot_named(&name)?.info.id);
             let from = from.map(|name| id(name).ok_or(Errno::NOT_FOUND)).transpose()?;
             if from.is_some_and(|from| from > image.at) || offset > image.size {
                 return Err(Errno::INVALID);
             }
-            let diff = Diff { image, from, whole_objects: whole_objects != 0 };
-            let mut found =
-                changes(diff, offset, offset.saturating_add(len).min(image.size)).await?;
-            found.retain(|change| change.kind != Kind::Parent || include_parent != 0);
-            resolve_parents(image, found, whole_objects != 0).await
+            let status = Status {
+                from,
+                whole_objects: whole_objects != 0,
+                includes_parent: include_parent != 0,
+            };
+            Ok(status.of(disk, offset..offset.saturating_add(len).min(image.size)).await?)
         })?;
         for Change { offset, len, kind } in changes {
             let exists = kind != Kind::Discarded;

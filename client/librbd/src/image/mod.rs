@@ -4,6 +4,7 @@
 pub mod info;
 pub mod io;
 pub mod manage;
+pub mod options;
 
 use crate::engine::{Engine, Local};
 use crate::error::{Errno, Result, report, status};

@@ -136,8 +136,9 @@ def without_the_fallback_they_fail_cleanly():
 
 
 def an_interpreter_that_the_user_names_stays_on_our_library():
-    done = run(sys.executable, "-c", BINDINGS, code=1)
-    assert "rbd_create4 is not supported" in done.stderr, done
+    script = BINDINGS.replace('"python"', '"named"')
+    done = run(sys.executable, "-c", script, code=1)
+    assert "rbd_metadata_set is not supported" in done.stderr, done
     # The bindings repeat this call forever if it fails.
     pools = (
         "import rados; c = rados.Rados(conffile=''); c.connect(); print(c.list_pools())"
