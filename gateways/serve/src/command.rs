@@ -20,6 +20,11 @@ pub enum Command {
         offset: u64,
         len: u64,
     },
+    /// The bytes are no longer needed, and may keep their data.
+    Trim {
+        offset: u64,
+        len: u64,
+    },
     /// Zeros that take space.
     WriteZeros {
         offset: u64,
@@ -35,6 +40,7 @@ impl Command {
             Self::Write { offset, data } => disk.write(offset, data).await?,
             Self::Flush => disk.flush().await?,
             Self::Discard { offset, len } => disk.discard(offset, len).await?,
+            Self::Trim { offset, len } => disk.trim(offset, len).await?,
             Self::WriteZeros { offset, len } => disk.write_zeros(offset, len).await?,
         }
         Ok(Bytes::new())

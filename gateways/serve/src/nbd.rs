@@ -349,7 +349,8 @@ async fn run(export: &Export, request: &Request, data: Bytes) -> Result<Bytes, I
         command::WRITE_ZEROES if request.flags & command::NO_HOLE != 0 => {
             Command::WriteZeros { offset, len }
         }
-        command::TRIM | command::WRITE_ZEROES => Command::Discard { offset, len },
+        command::TRIM => Command::Trim { offset, len },
+        command::WRITE_ZEROES => Command::Discard { offset, len },
         _ => return Err(IoError::Features(0)),
     };
     export.run(command).await

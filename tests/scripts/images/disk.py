@@ -309,22 +309,22 @@ def clones():
             disk.write(at, data)
             expected[at:at + len(data)] = data
 
-        def trim(at, size):
-            disk.ask(TRIM, at, size)
+        def zero(at, size):
+            disk.ask(ZEROES, at, size)
             expected[at:at + size] = bytes(size)
 
         write(M + 5, b"small")
         write(2 * M, noise(10, M))
-        trim(4 * M, M)
-        trim(5 * M + 100, 1000)
+        zero(4 * M, M)
+        zero(5 * M + 100, 1000)
         write(18 * M, b"beyond the parent")
         sh("rbd snap create --no-progress c@t")
         at_snapshot = bytes(expected)
         write(M + 10, b"again")
         write(6 * M + 5, b"first after the snapshot")
         write(7 * M, noise(11, M))
-        trim(8 * M, M)
-        trim(9 * M + 100, 1000)
+        zero(8 * M, M)
+        zero(9 * M + 100, 1000)
         write(13 * M, b"where the parent has nothing")
         same("read", bytes(expected), disk.read(0, 20 * M))
         disk.end()
@@ -340,7 +340,7 @@ def clones():
 
 
 def change_together(image, expected, order):
-    """Four clients write and trim at the same time, also parts of the same objects."""
+    """Four clients write and zero at the same time, also parts of the same objects."""
     size_each, errors = 1 << order, []
 
     def change(disk, me):
@@ -366,7 +366,7 @@ def change_together(image, expected, order):
                     data = chance.randbytes(size)
                     client.write(at, data)
                 else:
-                    client.ask(TRIM, at, size)
+                    client.ask(ZEROES, at, size)
                 expected[at:at + size] = data
                 if chance.random() < 0.2:
                     same("read of client %d" % me, data, client.read(at, size))

@@ -58,6 +58,10 @@ enum Work {
     },
     Flush,
     Name,
+    Trim {
+        offset: u64,
+        len: u64,
+    },
     Discard {
         offset: u64,
         len: u64,
@@ -135,6 +139,9 @@ impl Target {
                 let rest = room.available_bytes().min(blk::VIRTIO_BLK_ID_BYTES as usize - len);
                 room.write_all(&vec![0; rest])?;
             }
+            Work::Trim { offset, len } => {
+                _ = self.export.run(Command::Trim { offset, len }).await?
+            }
             Work::Discard { offset, len } => {
                 _ = self.export.run(Command::Discard { offset, len }).await?
             }
@@ -181,8 +188,8 @@ fn parse(request: &mut Reader<'_>, room: usize) -> Result<Work, Refusal> {
                 return Err(Refusal::Malformed);
             }
             match (kind, flags) {
-                (blk::VIRTIO_BLK_T_DISCARD, 0)
-                | (blk::VIRTIO_BLK_T_WRITE_ZEROES, blk::VIRTIO_BLK_WRITE_ZEROES_FLAG_UNMAP) => {
+                (blk::VIRTIO_BLK_T_DISCARD, 0) => Ok(Work::Trim { offset, len }),
+                (blk::VIRTIO_BLK_T_WRITE_ZEROES, blk::VIRTIO_BLK_WRITE_ZEROES_FLAG_UNMAP) => {
                     Ok(Work::Discard { offset, len })
                 }
                 (blk::VIRTIO_BLK_T_WRITE_ZEROES, 0) => Ok(Work::Zero { offset, len }),
@@ -243,7 +250,7 @@ mod tests {
         assert_eq!(parsed(&header(blk::VIRTIO_BLK_T_FLUSH, 0), 0), Ok(Work::Flush));
         assert_eq!(parsed(&header(blk::VIRTIO_BLK_T_GET_ID, 0), 20), Ok(Work::Name));
         let (discard, zero) = (blk::VIRTIO_BLK_T_DISCARD, blk::VIRTIO_BLK_T_WRITE_ZEROES);
-        assert_eq!(range(discard, 8, 16, 0), Ok(Work::Discard { offset: 4096, len: 8192 }));
+        assert_eq!(range(discard, 8, 16, 0), Ok(Work::Trim { offset: 4096, len: 8192 }));
         assert_eq!(range(zero, 8, 16, 1), Ok(Work::Discard { offset: 4096, len: 8192 }));
         assert_eq!(range(zero, 8, 16, 0), Ok(Work::Zero { offset: 4096, len: 8192 }));
     }

@@ -10,7 +10,7 @@ import tempfile
 import rados
 
 PATIENCE = 120
-READ, WRITE, TRIM = 0, 1, 4
+READ, WRITE, TRIM, WRITE_ZEROES = 0, 1, 4, 6
 
 
 class Refused(Exception):
@@ -117,6 +117,16 @@ class Nbd(Server):
         self.send(WRITE, offset, len(data), data)
         self.reply()
 
+    def write_together(self, writes):
+        for data, offset in writes:
+            self.send(WRITE, offset, len(data), data)
+        for _ in writes:
+            self.reply()
+
     def write_zeroes(self, offset, size):
+        self.send(WRITE_ZEROES, offset, size)
+        self.reply()
+
+    def discard(self, offset, size):
         self.send(TRIM, offset, size)
         self.reply()
