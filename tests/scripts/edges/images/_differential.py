@@ -18,13 +18,16 @@ from _state import RBD, image_ids, image_state, objects
 POOL, DATA_POOL = "rbd", "differential-data"
 IMAGES_MAX = 5
 # These operations need images that no client has open. librbd does not request the lock for a rollback.
-NEED_CLOSED = {"close", "remove", "rename", "rollback", "trash_move", "migration_prepare", "migration_finish"}
+NEED_CLOSED = {"close", "kill", "remove", "rename", "rollback", "trash_move", "migration_prepare", "migration_finish"}
 # Reading the state is the main cost. After I/O it is left to a later step, and after these operations only one image is read.
-IO = {"close", "read", "export", "backup", "write", "zero"}
+IO = {"close", "read", "export", "backup", "write", "burst", "zero"}
 LOCAL = {"resize", "features", "rebuild", "sparsify", "metadata", "snap", "snap_rename", "snap_limit", "rollback"}
 # Every sequence begins by trying these, to reach clones with snapshots soon.
 OPENING = ["create", "write", "write", "write", "snap create", "snap protect", "clone", "write", "snap create"]
+# Every other one goes on to a chain of clones.
+CHAIN = ["snap protect", "clone", "burst", "snap create", "snap protect", "clone", "kill"]
 WEIGHTS = {
+    "burst": 6, "kill": 1,
     "write": 20, "zero": 6, "read": 3, "export": 2, "backup": 4, "close": 2, "create": 2, "clone": 7, "copy": 1, "remove": 3,
     "rename": 1, "resize": 8, "flatten": 2, "features": 5, "rebuild": 2, "sparsify": 1, "metadata": 2,
     "snap create": 9, "snap rm": 5, "snap protect": 3, "snap unprotect": 1, "snap_rename": 1, "snap_limit": 0.3, "rollback": 4,
@@ -99,7 +102,7 @@ class Generator:
     """Chooses operations that mostly fit the images of the reference world."""
 
     def __init__(self, seed):
-        self.random, self.names, self.opening = random.Random(seed), 0, list(OPENING)
+        self.random, self.names, self.opening = random.Random(seed), 0, OPENING + CHAIN * (seed % 2)
         self.clone_format = self.random.choice([1, 2, 2])
 
     def fresh(self, prefix):
@@ -148,6 +151,8 @@ class Generator:
         if verb == "create" or not listed:
             return "create", target, self.size(), self.shape()
         name = pick.choice(listed + [name for name in listed if "parent" in images[name]["keys"]] * 2)
+        if self.opening:
+            name = max(listed, key=lambda name: int(name.removeprefix("image")))
         image = images[name]
         is_migrating = image["features"] & rbd.RBD_FEATURE_MIGRATING
         if is_migrating and verb in ("resize", "rollback"):
@@ -163,6 +168,15 @@ class Generator:
             offset = pick.randrange(image["size"]) // unit * unit
             size = min(pick.choice([pick.randrange(1, 3000), 4096, 16384, 49152]), image["size"] - offset)
             return verb, name, offset, pick.randbytes(size) if verb == "write" else size
+        if verb in ("burst", "kill"):
+            if not image["size"] or is_migrating:
+                return None
+            # Unaligned writes that do not overlap, in a third of the image.
+            start = pick.randrange(image["size"] * 2 // 3)
+            edges = sorted(pick.sample(range(start, start + image["size"] // 3), 48))
+            writes = [(pick.randbytes(end - offset), offset) for offset, end in zip(edges[::2], edges[1::2])]
+            pick.shuffle(writes)
+            return verb, name, writes, *[pick.random() / 100] * (verb == "kill")
         if verb == "snap create":
             return len(snapshots) < 3 and ("snap", name, "create", snapshot if is_careless else self.fresh("snap"))
         # librbd releases the parent of a flattened image although the removed snapshot stays for its clones.
@@ -222,7 +236,7 @@ def run_seed(seed, steps):
     try:
         for _ in range(steps):
             verb, *arguments = generator.step(reference.images)
-            print(" ", verb, *(f"{len(word)} bytes" if isinstance(word, bytes) else word for word in arguments), end=" -> ", flush=True)
+            print(" ", verb, *(f"[{len(word)}]" if isinstance(word, (bytes, list)) else word for word in arguments), end=" -> ", flush=True)
             _, expected = reference.apply(verb, arguments)
             print(expected, end=" ", flush=True)
             for world in others:

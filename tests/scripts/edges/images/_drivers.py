@@ -3,10 +3,12 @@
 A driver works in one RADOS namespace. It keeps images open after I/O, so that it still holds their exclusive locks when the
 other driver comes to them. A method returns what is to be compared, or raises an error with an errno."""
 import struct
+import time
 
 import rbd
-from _clients import Nbd, kermes
+from _clients import WRITE, Nbd, kermes
 from _state import RBD, image_ids
+from harness import run, until
 
 FEATURES = {1: "layering", 4: "exclusive-lock", 8: "object-map", 16: "fast-diff", 32: "deep-flatten"}
 
@@ -65,6 +67,15 @@ class Librbd(Driver):
         else:
             with self.open(name) as image:
                 getattr(image, method)(*arguments)
+
+    def burst(self, name, writes):
+        image = self.disk(name)
+        for write in [image.aio_write(data, offset, lambda _: None) for data, offset in writes]:
+            write.wait_for_complete_and_cb()
+            assert write.get_return_value() == 0
+
+    def kill(self, name, writes, _):
+        self.burst(name, writes)
 
     def create(self, name, size, shape):
         RBD.create(self.io, name, size, **shape)
@@ -157,6 +168,29 @@ class Kermes(Driver):
 
     def open(self, name):
         return Nbd(self.spec(name))
+
+    def burst(self, name, writes):
+        self.disk(name).write_together(writes)
+
+    def kill(self, name, writes, delay):
+        """Kills a server with writes in flight. Each of their bytes must then be old or new, and all others old."""
+        theirs, server = Librbd(self.io), self.disk(name)
+        old = theirs.export(name, None)
+        new = bytearray(old)
+        server.write(*writes[0])
+        for data, offset in writes:
+            new[offset:offset + len(data)] = data
+            server.send(WRITE, offset, len(data), data)
+        time.sleep(delay)
+        self.handles.pop(name).process.kill()
+        server.process.communicate()
+        # This ends its watch at once.
+        with rbd.Image(self.io, name, read_only=True) as image:
+            for watcher in image.watchers_list():
+                run("ceph", "osd", "blocklist", "add", watcher["addr"])
+            until("the watch has ended", lambda: not list(image.watchers_list()))
+        assert all(byte in pair for byte, *pair in zip(theirs.export(name, None), old, new))
+        self.burst(name, writes)
 
     @staticmethod
     def flags(shape):
