@@ -45,6 +45,8 @@ struct State {
     /// Requests that were submitted and not reaped, and how many of them were signalled ahead.
     outstanding: u64,
     signalled: u64,
+    /// A call has reaped nothing since the queue was last empty, so its caller may have spent a count in vain.
+    may_lack_counts: bool,
 }
 
 impl Notification {
@@ -56,7 +58,13 @@ impl Notification {
             EVENT_TYPE_EVENTFD => Kind::Eventfd,
             _ => return Err(Errno::INVALID),
         };
-        let state = State { fd: Some(fd), ready: VecDeque::new(), outstanding: 0, signalled: 0 };
+        let state = State {
+            fd: Some(fd),
+            ready: VecDeque::new(),
+            outstanding: 0,
+            signalled: 0,
+            may_lack_counts: false,
+        };
         Ok(Self { kind, state: Mutex::new(state) })
     }
 
@@ -111,9 +119,12 @@ impl Notification {
         Some(completion)
     }
 
-    /// After a wait without result: a caller that took its count before the call needs another to come back.
-    pub fn signal_again(&self) {
-        let fd = self.state().fd;
+    /// Ends a call that has reaped `count` completions. A caller that took its count before a call without result needs
+    /// another, but that shows only when the descriptor runs out while requests are left.
+    pub fn on_reaped(&self, count: usize) {
+        let mut state = self.state();
+        state.may_lack_counts = state.outstanding > 0 && (state.may_lack_counts || count == 0);
+        let fd = state.fd.filter(|_| state.may_lack_counts);
         if fd.is_some_and(|fd| !is_readable(fd)) {
             write(fd, &1u64.to_ne_bytes());
         }

@@ -215,9 +215,7 @@ impl Image {
             slot.write(Handle::of(&completion));
             reaped += 1;
         }
-        if reaped == 0 && notification.is_expecting() {
-            notification.signal_again();
-        }
+        notification.on_reaped(reaped);
         Ok(reaped)
     }
 }

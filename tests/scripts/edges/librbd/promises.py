@@ -197,6 +197,30 @@ def every_kind_of_descriptor_announces_every_completion():
 
 
 @test
+def a_count_that_was_spent_on_an_empty_wait_comes_back():
+    semaphore, handles = os.eventfd(0, os.EFD_SEMAPHORE), (c_void_p * 1)()
+    like_fio = Client(KEY, kermes_rbd_wait_in_poll="true")
+    with like_fio.create("counts", SIZE) as image:
+
+        def reap():
+            assert select.select([semaphore], [], [], 0)[0]
+            os.eventfd_read(semaphore)
+            return ok(image.call("poll_io_events", handles, 1))
+
+        ok(image.call("set_image_notification", semaphore, EVENTFD))
+        # These overlap, so they complete one after the other.
+        for _ in range(4):
+            ok(image.call("aio_write", 0, 100, DATA, completion()))
+        while not reap():
+            pass
+        with stopped_osds():
+            reaped = 1 + reap()
+        while reaped < 4:
+            reaped += reap()
+    like_fio.close()
+
+
+@test
 def a_descriptor_announces_nothing_early():
     semaphore, done = os.eventfd(0, os.EFD_SEMAPHORE), completion()
     with client.create("early", SIZE) as image:
