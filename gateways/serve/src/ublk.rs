@@ -140,6 +140,7 @@ async fn perform(queues: &Queues, export: &Export, request: &Request) -> io::Res
         Operation::Write => Command::Write { offset, data: queues.take_data(request)?.into() },
         Operation::Flush => Command::Flush,
         Operation::Discard => Command::Discard { offset, len },
+        Operation::Trim => Command::Trim { offset, len },
         Operation::WriteZeros => Command::WriteZeros { offset, len },
         Operation::Unknown => return Err(io::ErrorKind::Unsupported.into()),
     };

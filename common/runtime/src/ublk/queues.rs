@@ -30,6 +30,8 @@ pub enum Operation {
     Flush,
     /// Zeros that need take no space.
     Discard,
+    /// The bytes are no longer needed, and may keep their data.
+    Trim,
     /// Zeros that take space.
     WriteZeros,
     Unknown,
@@ -155,8 +157,9 @@ impl Queues {
             0 => Operation::Read,
             1 => Operation::Write,
             2 => Operation::Flush,
+            3 => Operation::Trim,
             5 if op_flags & F_NOUNMAP != 0 => Operation::WriteZeros,
-            3 | 5 => Operation::Discard,
+            5 => Operation::Discard,
             _ => Operation::Unknown,
         };
         let (offset, len) = (first_sector << SECTOR_SHIFT, u64::from(sectors) << SECTOR_SHIFT);
