@@ -9,8 +9,8 @@ use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::Snapshot, support};
 use crate::notify::{self, messages::Operation};
 use crate::operations::directory::check_name;
-use crate::operations::{clones, for_one_operation, perform, snapshots, with_disk};
-use crate::{Cluster, Error, Image, ImageRef, OpenError, Progress};
+use crate::operations::{attend_and_close, clones, for_one_operation, perform, snapshots};
+use crate::{Cluster, Error, Image, OpenError, Progress};
 use types::SnapId;
 
 fn named<'a, C: Cluster>(image: &'a Image<C>, name: &str) -> Result<&'a Snapshot, Error> {
@@ -70,12 +70,15 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
     support::check_maintenance(image)?;
     let remove_all = async |disk: &Disk<C>| {
         for (done, snapshot) in (1..).zip(&all) {
+            if done == all.len() as u64 {
+                disk.0.lock.release_after_maintenance();
+            }
             remove_on(disk, &snapshot.info.name).await?;
             progress(done, all.len() as u64);
         }
         Ok::<_, Error>(())
     };
-    with_disk(&image.pool, ImageRef::Id(&image.id), remove_all).await?;
+    attend_and_close(Disk::open_known(image.clone()).await?, remove_all).await?;
     Ok(image.refresh().await?)
 }
 

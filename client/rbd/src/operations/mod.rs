@@ -54,7 +54,7 @@ pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
     attend_and_close(Disk::open(pool, image).await?, work).await
 }
 
-async fn attend_and_close<C: Cluster, T>(
+pub async fn attend_and_close<C: Cluster, T>(
     disk: Disk<C>,
     work: impl AsyncFnOnce(&Disk<C>) -> T,
 ) -> T {
