@@ -3,11 +3,13 @@
 //! A change that arrives before the copy-up is sent *joins* it: its operations become part of the same request.
 
 use crate::IoError;
-use crate::shared::{OnDrop, Outcome, Shared, Waiters};
+use crate::shared::{OnDrop, Outcome};
 use messenger::messages::{Op, OpCode};
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::ops::Range;
+use std::task::{Poll, Waker};
 use types::FixedMap;
 use types::bound::Bound;
 
@@ -19,7 +21,7 @@ const JOINED_BYTES_MAX: Bound = Bound { name: "rbd.joined_bytes", value: 4 << 20
 
 pub struct CopyUps {
     objects: RefCell<FixedMap<u64, Entry>>,
-    budget: Shared<Budget>,
+    budget: RefCell<Budget>,
     /// An OSD has refused to fetch a parent's data itself.
     pub is_fetch_refused: Cell<bool>,
 }
@@ -43,13 +45,14 @@ struct Entry {
 #[derive(Default)]
 struct Budget {
     bytes: usize,
-    /// The objects that wait for it, in order of arrival.
-    waiting: VecDeque<u64>,
+    /// The copies that wait for it, by their tickets, which are in order of arrival.
+    waiting: BTreeMap<u64, Waker>,
+    last_ticket: u64,
 }
 
 impl CopyUps {
     pub fn new() -> Self {
-        let budget = Shared::new(Budget::default(), &Waiters::default());
+        let budget = RefCell::default();
         Self { objects: RefCell::default(), budget, is_fetch_refused: Cell::new(false) }
     }
 
@@ -108,16 +111,69 @@ impl CopyUps {
         plan.ops.clone()
     }
 
-    /// Waits until `bytes` may be copied for `object`. They count until the result is dropped.
-    pub async fn reserve(&self, object: u64, bytes: usize) -> impl Sized {
-        self.budget.change_quietly(|budget| budget.waiting.push_back(object));
-        let _leave =
-            OnDrop(|| self.budget.change(|budget| budget.waiting.retain(|it| *it != object)));
-        let reserved = self.budget.until(|budget| {
-            let is_next = budget.waiting.front() == Some(&object);
-            (is_next && !BYTES_MAX.is_reached_by(budget.bytes)).then(|| budget.bytes += bytes)
-        });
-        reserved.await;
-        OnDrop(move || self.budget.change(|budget| budget.bytes -= bytes))
+    /// Waits until `bytes` may be copied. They count until the result is dropped.
+    pub async fn reserve(&self, bytes: usize) -> impl Sized {
+        let ticket = self.budget.borrow_mut().next_ticket();
+        let _leave = OnDrop(|| self.budget.borrow_mut().leave(ticket));
+        poll_fn(|context| self.budget.borrow_mut().poll_take(ticket, bytes, context.waker())).await;
+        OnDrop(move || self.budget.borrow_mut().release(bytes))
+    }
+}
+
+impl Budget {
+    fn next_ticket(&mut self) -> u64 {
+        self.last_ticket += 1;
+        self.last_ticket
+    }
+
+    fn poll_take(&mut self, ticket: u64, bytes: usize, waker: &Waker) -> Poll<()> {
+        let is_next = self.waiting.range(..ticket).next().is_none();
+        if !is_next || BYTES_MAX.is_reached_by(self.bytes) {
+            self.waiting.insert(ticket, waker.clone());
+            return Poll::Pending;
+        }
+        self.bytes += bytes;
+        Poll::Ready(())
+    }
+
+    fn leave(&mut self, ticket: u64) {
+        self.waiting.remove(&ticket);
+        self.wake_next();
+    }
+
+    fn release(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+        self.wake_next();
+    }
+
+    /// Wakes only one copy, because a long discard has thousands waiting.
+    fn wake_next(&self) {
+        self.waiting.values().take(1).for_each(Waker::wake_by_ref);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::stream::FuturesUnordered;
+    use futures_util::{FutureExt, StreamExt};
+
+    #[test]
+    fn a_copy_that_ends_wakes_only_the_next_one() {
+        const COUNT: usize = 200;
+        let (copy_ups, polls) = (CopyUps::new(), &Cell::new(0));
+        let reserve = |_| {
+            let mut reserved = Box::pin(copy_ups.reserve(BYTES_MAX.get()));
+            poll_fn(move |context| {
+                polls.update(|count| count + 1);
+                reserved.poll_unpin(context)
+            })
+        };
+        let mut waiting: FuturesUnordered<_> = (0..COUNT).map(reserve).collect();
+        for _ in 0..COUNT {
+            let _reserved = waiting.next().now_or_never().expect("the budget is free");
+            assert!(waiting.next().now_or_never().flatten().is_none());
+        }
+        assert!(polls.get() <= 3 * COUNT, "{} polls", polls.get());
     }
 }

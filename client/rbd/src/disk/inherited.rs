@@ -110,7 +110,7 @@ impl<C: Cluster> Inherited<'_, C> {
     async fn copy(&self) -> Result<bool, IoError> {
         let Self { disk, layers, object, .. } = *self;
         let copy_ups = &disk.0.copy_ups;
-        let _reserved = copy_ups.reserve(object, layers[0].object_bytes() as usize).await;
+        let _reserved = copy_ups.reserve(layers[0].object_bytes() as usize).await;
         // A fence would take the OSD's copy for a write of the whole object, and refuse the other paths' writes.
         let may_fetch = self.fence.is_none() && !copy_ups.is_fetch_refused.get();
         let source = layers.source_of(object).filter(|_| may_fetch);
