@@ -13,12 +13,10 @@ use crate::calls::features;
 use crate::disk::Disk;
 use crate::header::stripe::Run;
 use crate::operations::trim::CONCURRENT;
-use crate::{At, Cluster, Image, ImageRef, IoError, Progress, found, object_map};
+use crate::{At, Cluster, Image, ImageRef, IoError, Progress, object_map};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use maps::Maps;
-use messenger::messages::osd_op::flag;
-use messenger::messages::{Op, OpCode};
 use objecter::Failure;
 use std::ops::Range;
 use std::pin::pin;
@@ -129,11 +127,7 @@ impl<C: Cluster> Diff<'_, C> {
 
     async fn ask(&self, object: u64) -> Result<Difference, Failure> {
         let image = self.image;
-        let mut spec =
-            image.data.spec(&image.data_object(object), vec![Op::new(OpCode::LIST_SNAPS)]);
-        spec.flags |= flag::READ;
-        spec.snap = SnapId::DIR;
-        let versions = match found(image.data.cluster.op(spec).await)? {
+        let versions = match image.list_versions(object).await? {
             Some(reply) => Versions::from_slice(&reply.output(0).to_bytes()),
             None => Ok(Versions::default()),
         };

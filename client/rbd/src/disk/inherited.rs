@@ -113,7 +113,10 @@ impl<C: Cluster> Inherited<'_, C> {
         let _reserved = copy_ups.reserve(layers[0].object_bytes() as usize).await;
         // A fence would take the OSD's copy for a write of the whole object, and refuse the other paths' writes.
         let may_fetch = self.fence.is_none() && !copy_ups.is_fetch_refused.get();
-        let source = layers.source_of(object).filter(|_| may_fetch);
+        let mut source = layers.source_of(object).filter(|_| may_fetch);
+        if source.is_some() && self.may_differ_between_snapshots().await? {
+            source = None;
+        }
         if let Some(source) = source {
             let locator = ObjectLocator::new(source.data.id, &source.data.namespace);
             match self
@@ -140,6 +143,18 @@ impl<C: Cluster> Inherited<'_, C> {
             return Ok(false);
         }
         self.store(vec![clones::copy_up_sparse(&extents, &data)]).await.map(|()| true)
+    }
+
+    /// Whether the object has versions in snapshots, as it has after a rollback removed it.
+    ///
+    /// The parent has only zeros then, which a client that reads them does not copy up for the snapshots. A fetch would
+    /// mark the object as clean in their maps, and so hide those versions from diffs.
+    async fn may_differ_between_snapshots(&self) -> Result<bool, Failure> {
+        let image = &self.layers[0];
+        if image.snapshots.len() < 2 || !image.has(features::FAST_DIFF) {
+            return Ok(false);
+        }
+        Ok(image.list_versions(self.object).await?.is_some())
     }
 
     /// Sends `copy` and the plan's changes.

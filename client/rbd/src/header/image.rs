@@ -11,7 +11,9 @@ use crate::calls::{directory, features, header};
 use crate::pool::list_all;
 use crate::{Cluster, Pool, found};
 use futures_util::future::try_join_all;
-use objecter::Failure;
+use messenger::messages::osd_op::flag;
+use messenger::messages::{Op, OpCode};
+use objecter::{Failure, OpReply};
 use types::{PoolId, SnapContext, SnapId};
 
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
@@ -117,6 +119,13 @@ impl<C: Cluster> Image<C> {
             Err(Failure::Errno(_)) => Ok(None),
             Err(other) => Err(other),
         }
+    }
+    /// Asks for the versions of a data object. Returns `None` if neither the image nor a snapshot has it.
+    pub(crate) async fn list_versions(&self, object: u64) -> Result<Option<OpReply>, Failure> {
+        let mut spec = self.data.spec(&self.data_object(object), vec![Op::new(OpCode::LIST_SNAPS)]);
+        spec.flags |= flag::READ;
+        spec.snap = SnapId::DIR;
+        found(self.data.cluster.op(spec).await)
     }
     pub(crate) fn layout(&self) -> Layout {
         Layout { order: self.order, stripe: self.stripe }

@@ -84,3 +84,19 @@ with Nbd("top") as disk:
         image.write(b"x" * SIZE, 0)
     disk.write(DATA[OBJECT:OBJECT + 1], OBJECT)
     assert disk.read(0, SIZE) == DATA
+
+# A rollback removes an object for which the parent has zeros. The next write must not hide an older change from diffs.
+images.create(pool, "zeros", OBJECT, order=14)
+with rbd.Image(pool, "zeros") as image:
+    image.write(bytes(OBJECT), 0)
+    image.create_snap("old")
+    image.protect_snap("old")
+images.clone(pool, "zeros", "old", pool, "returned")
+with rbd.Image(pool, "returned") as image:
+    image.create_snap("before")
+    image.write(b"changed", 0)
+    image.create_snap("after")
+    image.rollback_to_snap("before")
+with Nbd("returned") as disk:
+    disk.write(b"x", 0)
+assert b"changed" in kermes("export-diff", "--from-snap", "before", "returned@after", "-")
