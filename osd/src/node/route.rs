@@ -407,7 +407,9 @@ impl OsdNode {
         // A write has been paid for with its first attempt. The gate may still drop one that is only running.
         let has_run = request.is_write && shard.has_logged(&op);
         let is_running = is_resent && request.is_write && self.scheduler.is_running(&request);
-        if has_run || (is_running || !shard.serves(&op)) && !self.is_behind(tenant, &op) {
+        // A fetch serves a copy that has had its turn. That copy holds up those of other tenants, and repeats a late fetch.
+        let is_due = has_run || op.is_fetch();
+        if is_due || (is_running || !shard.serves(&op)) && !self.is_behind(tenant, &op) {
             op.origin.ticket = Some(self.scheduler.force(now.mono, tenant, request));
             return Some(op);
         }

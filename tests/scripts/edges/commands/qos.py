@@ -6,7 +6,7 @@ import time
 
 import rados
 import rbd
-from harness import ceph, run, until
+from harness import KERMES, ceph, run, until
 
 
 def refusal(*words):
@@ -52,6 +52,23 @@ def a_limit_holds_and_stays_with_its_image(pool):
     assert rules() == {}
 
 
+def copy_ups_do_not_wait_for_the_limit_of_their_source(pool):
+    """Fetches that waited were repeated faster than they were served, so the flatten never ended."""
+    data = b"x" * (512 << 10)
+    rbd.RBD().create(pool, "template", len(data), order=12)
+    with rbd.Image(pool, "template") as image:
+        image.write(data, 0)
+        image.create_snap("s")
+        image.protect_snap("s")
+    rbd.RBD().clone(pool, "template", "s", pool, "clone")
+    ceph("osd", "qos", "set", "image", "rbd/template", "iops=1")
+    until("the rule is in force", lambda: rules()["rbd/template"]["in_force"])
+    subprocess.run([KERMES, "rbd", "--no-progress", "flatten", "clone"], check=True, timeout=60)
+    ceph("osd", "qos", "rm", "image", "rbd/template")
+    with rbd.Image(pool, "clone") as image:
+        assert image.read(0, len(data)) == data
+
+
 def a_missed_target_is_reported(pool):
     ceph("osd", "qos", "set", "image", "rbd/renamed", "latency=10us")
     assert rules()["rbd/renamed"]["latency_us"] == 10
@@ -88,5 +105,6 @@ KEY = ceph("auth", "get-or-create", "client.tenant", "mon", "profile rbd", "osd"
 OPTIONS = {"key": KEY, "rbd_cache": "false"}
 with rados.Rados(conffile="", name="client.tenant", conf=OPTIONS) as tenant, tenant.open_ioctx("rbd") as ioctx:
     a_limit_holds_and_stays_with_its_image(ioctx)
+    copy_ups_do_not_wait_for_the_limit_of_their_source(ioctx)
     a_missed_target_is_reported(ioctx)
     waiting_writes_of_a_fenced_client_are_not_applied(ioctx, tenant)
