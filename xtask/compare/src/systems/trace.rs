@@ -69,10 +69,12 @@ impl TraceArgs {
 
 impl Trace {
     /// Returns the options that make a job replay the trace, and count its reads and writes together.
-    pub fn fio_options(&self) -> [String; 3] {
+    pub fn fio_options(&self) -> [String; 4] {
         [
             format!("--read_iolog={}", self.log.display()),
             format!("--bs={}", self.length_max),
+            // fio replays all of a log in any case. If this size is not reached by then, it frees the buffers of reads in flight.
+            format!("--io_size={}", self.length_max),
             "--unified_rw_reporting=1".into(),
         ]
     }
