@@ -45,7 +45,7 @@ enum With {
     /// first system to each other one.
     ///
     /// Example: cargo xtask compare systems --start kermes,ceph other.json --out results/size1
-    Systems(systems::SystemsArgs),
+    Systems(Box<systems::SystemsArgs>),
     /// The whole path: our cluster and one of real Ceph on the same kind of files, with the same
     /// clients.
     ///
