@@ -320,7 +320,7 @@ mod tests {
         let mut w = World::new();
         let commits = w.shard.commits().count;
         w.send(1, "x", Op::append(Bytes::from_static(b"abc")));
-        w.send(2, "x", Op::read(0, 0));
+        w.send_ops(7, 2, "x", vec![Op::read(0, 1), Op::read(1, 2)]);
         let part = w.shard.observe(NOW, Level::Operations);
         assert_eq!(part.in_flight, 2);
         let texts: Vec<_> = part.ops.iter().map(|op| (op.text.clone(), op.waits_for)).collect();
