@@ -1,9 +1,10 @@
 //! The autoscaler: how many PGs each pool should have for the data that it has or is to have, by the rules of Ceph 16's
-//! manager module. Start with [`targets`]. It changes pools whose mode is `on`, and health tells of those that `warn`.
+//! manager module, and for the cores of its OSDs. Start with [`targets_now`].
+//! It changes pools whose mode is `on`, and health tells of those that `warn`.
 
 pub use crate::autoscaler_state::Autoscaler;
+use crate::osd_service::cores::{Cores, pg_num_for};
 use crate::pg_count::set_pg_num;
-use crate::pg_stats::PgStats;
 use crate::services::Services;
 use crush::{CrushMap, Op};
 use maps::pool::PoolOption;
@@ -25,6 +26,8 @@ const EVERY: Duration = Duration::from_secs(60);
 const THRESHOLD: f64 = 3.0;
 /// Of pools without a `pg_num_min` of their own.
 const PG_NUM_MIN: u32 = 32;
+/// Pools share all cores once they use this share of the capacity, so that a cluster's first few objects split no pool.
+const RATIO_FOR_ALL_CORES: f64 = 0.05;
 
 /// What a pool has and what it should have.
 #[derive(Debug, Clone, PartialEq)]
@@ -50,6 +53,8 @@ pub struct Target {
     pub bias: f64,
     pub is_bulk: bool,
     pub pg_num_ideal: f64,
+    /// The PGs that its share of the cores needs.
+    pub pg_num_for_cores: u32,
     pub pg_num_final: u32,
     /// It is so far from that that it is changed.
     pub is_far: bool,
@@ -59,7 +64,10 @@ pub struct Target {
 #[derive(Debug, Default)]
 struct Subtree {
     capacity: u64,
+    cores: usize,
     pools: usize,
+    /// The sum of [`claim_on_cores`] over its pools.
+    claims: f64,
     /// Sums over its pools.
     target_ratio: f64,
     target_bytes: f64,
@@ -94,6 +102,7 @@ fn power_of_two(n: f64) -> u32 {
 fn subtrees(
     map: &OsdMap,
     crush: &CrushMap,
+    cores: &Cores,
     capacity_of: impl Fn(OsdId) -> u64,
     pgs_per_osd: u64,
 ) -> BTreeMap<i32, Subtree> {
@@ -105,6 +114,7 @@ fn subtrees(
             let ids = osds.iter().filter_map(|osd| u32::try_from(*osd).ok());
             Subtree {
                 capacity: ids.map(|osd| capacity_of(OsdId(osd))).sum(),
+                cores: osds.iter().map(|osd| cores.of_osd(*osd).len()).sum(),
                 pgs_left: (osds.len() as u64 * pgs_per_osd) as f64,
                 ..Subtree::default()
             }
@@ -152,25 +162,28 @@ pub fn skipped(map: &OsdMap, crush: &CrushMap, counts: impl Fn(&PgPool) -> bool)
 }
 
 /// What every pool should have, but those on OSDs that are shared by several roots.
-pub fn targets(map: &OsdMap, crush: &CrushMap, stats: &PgStats, pgs_per_osd: u64) -> Vec<Target> {
-    let capacity_of = |osd| stats.space_of(osd).map_or(0, |space| space.total);
-    let used = |pool| stats.sum(map, Some(pool)).raw();
-    plan(map, crush, capacity_of, used, pgs_per_osd)
-}
-
 fn plan(
     map: &OsdMap,
     crush: &CrushMap,
+    cores: &Cores,
     capacity_of: impl Fn(OsdId) -> u64,
     used: impl Fn(PoolId) -> u64,
     pgs_per_osd: u64,
 ) -> Vec<Target> {
-    let mut trees = subtrees(map, crush, capacity_of, pgs_per_osd);
+    let mut trees = subtrees(map, crush, cores, capacity_of, pgs_per_osd);
     let mut found: Vec<Target> = Vec::new();
     for (id, pool) in &map.pools {
         let Some(root) = root_of(crush, pool) else { continue };
-        let Some(tree) = trees.get(&root) else { continue };
-        found.push(wishes(*id, pool, root, tree, used(*id)));
+        let Some(tree) = trees.get_mut(&root) else { continue };
+        let target = wishes(*id, pool, root, tree, used(*id));
+        tree.claims += claim_on_cores(&target);
+        found.push(target);
+    }
+    for target in &mut found {
+        let tree = &trees[&target.root];
+        let share = claim_on_cores(target) / tree.claims.max(RATIO_FOR_ALL_CORES);
+        target.pg_num_for_cores =
+            pg_num_for(share * tree.cores as f64, target.size, share * tree.pgs_left);
     }
     // Small pools get PGs by what they have. Of the rest, each bulk pool gets an even share, or more if it has more.
     let (mut bulk, mut small): (Vec<_>, Vec<_>) = found.into_iter().partition(|t| t.is_bulk);
@@ -201,6 +214,11 @@ fn plan(
     small
 }
 
+/// Pools share the cores in proportion to their data. A bulk pool counts as if it filled the cluster.
+fn claim_on_cores(target: &Target) -> f64 {
+    if target.is_bulk { 1.0 } else { target.ratio }
+}
+
 fn wishes(id: PoolId, pool: &PgPool, root: i32, tree: &Subtree, used: u64) -> Target {
     let (raw_used_rate, capacity) = (pool.raw_used_rate(), tree.capacity as f64);
     let target_ratio = number(pool, "target_size_ratio");
@@ -229,6 +247,7 @@ fn wishes(id: PoolId, pool: &PgPool, root: i32, tree: &Subtree, used: u64) -> Ta
         bias: if bias > 0.0 { bias } else { 1.0 },
         is_bulk: pool.has_flag(pool_flags::BULK),
         pg_num_ideal: 0.0,
+        pg_num_for_cores: 0,
         pg_num_final: 0,
         is_far: false,
     }
@@ -246,7 +265,8 @@ fn settle(target: &mut Target, pool: &PgPool, ratio: f64, pgs: f64) {
     let bound = |name| number(pool, name) as u32;
     let least = Some(bound("pg_num_min")).filter(|min| *min > 0).unwrap_or(PG_NUM_MIN);
     let most = Some(bound("pg_num_max")).filter(|max| *max > 0).unwrap_or(u32::MAX);
-    target.pg_num_final = power_of_two(target.pg_num_ideal).max(least).min(most);
+    let needed = power_of_two(target.pg_num_ideal).max(target.pg_num_for_cores);
+    target.pg_num_final = needed.max(least).min(most);
     let (wanted, now) = (target.pg_num_final as f64, target.pg_num as f64);
     let is_far = wanted > now * THRESHOLD || wanted < now / THRESHOLD;
     target.is_far = is_far && (0.0..=1.0).contains(&ratio);
@@ -255,7 +275,9 @@ fn settle(target: &mut Target, pool: &PgPool, ratio: f64, pgs: f64) {
 /// What every pool should have by the committed map.
 pub fn targets_now(s: &Services) -> Vec<Target> {
     let pgs_per_osd = s.config.number("mon_target_pg_per_osd");
-    targets(s.osd.map(), s.osd.crush(), &s.stats, pgs_per_osd)
+    let capacity_of = |osd| s.stats.space_of(osd).map_or(0, |space| space.total);
+    let used = |pool| s.stats.sum(s.osd.map(), Some(pool)).raw();
+    plan(s.osd.map(), s.osd.crush(), &Cores::reported(&s.osd), capacity_of, used, pgs_per_osd)
 }
 
 /// Changes pools that are far from what they should have. Returns lines for the cluster log.
@@ -305,6 +327,7 @@ fn turn_off(s: &mut Services) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::osd_service::cores::Layout;
     use types::{Epoch, UTime};
 
     const GIB: u64 = 1 << 30;
@@ -315,6 +338,10 @@ mod tests {
 
     /// `pg_num` that each pool should have, and whether it is far from that. Ten OSDs of 100 GiB.
     fn plans(pools: Vec<(PgPool, u64)>) -> Vec<(u32, bool)> {
+        plans_with(Layout::ONE_CORE, pools)
+    }
+
+    fn plans_with(layout: Layout, pools: Vec<(PgPool, u64)>) -> Vec<(u32, bool)> {
         let mut crush = crate::placement::initial(0).unwrap();
         let host = BTreeMap::from([("root".to_owned(), "default".to_owned())]);
         for osd in 0..10 {
@@ -327,7 +354,7 @@ mod tests {
             map.pools.insert(PoolId(id), pool);
         }
         let used = |id: PoolId| used[id.0 as usize];
-        let found = plan(&map, &crush, |_| 100 * GIB, used, 100);
+        let found = plan(&map, &crush, &Cores::new([layout; 10]), |_| 100 * GIB, used, 100);
         found.iter().map(|target| (target.pg_num_final, target.is_far)).collect()
     }
 
@@ -339,6 +366,15 @@ mod tests {
     fn powers_of_two_are_those_of_ceph() {
         let found = [0.0, 1.0, 2.9, 3.0, 5.0, 6.0, 95.0, 96.0, 333.0].map(power_of_two);
         assert_eq!(found, [0, 1, 2, 4, 4, 8, 64, 128, 256]);
+    }
+
+    #[test]
+    fn pools_with_data_get_enough_pgs_for_the_cores() {
+        let eight = Layout { shards: 8, cores: 8 };
+        let pools = |used| vec![(pool(32), used), (pool(32), GIB)];
+        assert_eq!(plans(pools(50 * GIB)), [(64, false), (32, false)]);
+        assert_eq!(plans_with(eight, pools(50 * GIB)), [(512, true), (32, false)]);
+        assert_eq!(plans_with(eight, pools(GIB)), [(32, false), (32, false)]);
     }
 
     #[test]

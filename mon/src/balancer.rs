@@ -1,26 +1,22 @@
-//! The balancer: evens out PGs over OSDs by itself, a few at a time, while the cluster is healthy. What moves is
+//! The balancer: evens out PGs over OSDs and their cores, a few at a time, while the cluster is healthy. What moves is
 //! decided in [`upmap`]; here is when, and what people are told of it. Soft state, but for the exceptions in the
 //! OSDMap and the options `mgr/balancer/*`.
 
 pub mod score;
 pub mod upmap;
 
+use crate::budget::Job;
 use crate::config_service::ConfigService;
 use crate::osd_service::OsdService;
+use crate::osd_service::cores::Cores;
 use crate::pg_stats::{PgStats, pg_state};
 use maps::{OsdMap, PgPool, map_flags};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use types::time::Now;
 use types::{Epoch, Instant, PgId, PoolId, UTime};
-use upmap::{Changes, Limits, Survey};
-
-/// The members of PGs that are surveyed in one tick. CRUSH takes up to ten milliseconds for them.
-const MEMBERS_PER_TICK: usize = 3000;
-/// The same for a step of `balancer optimize`, and the time for each without CRUSH.
-const MEMBERS_PER_STEP: usize = 300;
-const PER_MEMBER: Duration = Duration::from_nanos(600);
+use upmap::{Changes, Limits, Step};
 
 pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
@@ -71,11 +67,13 @@ pub struct Plan {
     pub changes: Changes,
 }
 
-/// A survey of several ticks.
+/// A step that is being planned, for one slice of each tick.
 struct Run {
     started: UTime,
     map: Rc<OsdMap>,
-    survey: Survey,
+    /// The pools that had no objects at the start.
+    empty: BTreeSet<PoolId>,
+    job: Job<Changes>,
 }
 
 #[derive(Default)]
@@ -112,25 +110,31 @@ impl Balancer {
             if self.settled.as_ref() == Some(&(osd.epoch(), settings.clone())) {
                 return self.note(now.wall, now.wall, NEEDLESS, true);
             }
-            let map = osd.map().clone();
-            let survey = Survey::new(
-                map.clone(),
-                osd.placements().clone(),
-                wanted_pools(&map, &settings.pools),
-            );
-            self.run = Some(Run { started: now.wall, map, survey });
+            let mut step = step(osd, &settings.pools, settings.limits);
+            step.empty.extend(step.pools.iter().filter(|pool| is_empty(osd.map(), stats, **pool)));
+            let (map, empty) = (step.map.clone(), step.empty.clone());
+            let job = Job::new(osd.placements().budget(), step.plan());
+            self.run = Some(Run { started: now.wall, map, empty, job });
         }
         let Some(mut run) = self.run.take() else { return };
-        if !run.survey.advance(MEMBERS_PER_TICK) {
+        let Some(mut changes) = run.job.advance() else {
             self.run = Some(run);
             return;
+        };
+        if let Err(why) = may_move(osd.map(), stats, &settings) {
+            return self.note(run.started, now.wall, why, false);
         }
-        let mut changes = run.survey.even_out(settings.limits);
         let is_needless = changes.is_empty();
-        changes.retain(|pg, _| is_as_before(&run.map, osd.map(), *pg));
+        let has_filled = |pool| run.empty.contains(&pool) && !is_empty(osd.map(), stats, pool);
+        changes.retain(|pg, _| is_as_before(&run.map, osd.map(), *pg) && !has_filled(pg.pool));
         self.settled = is_needless.then_some((run.map.epoch, settings));
         self.note(run.started, now.wall, if is_needless { NEEDLESS } else { CREATED }, is_needless);
         carry_out(osd, changes);
+    }
+
+    /// Whether the last step has found nothing to do in the map of this epoch.
+    pub fn rests_at(&self, epoch: Epoch) -> bool {
+        self.settled.as_ref().is_some_and(|(settled, _)| *settled == epoch)
     }
 
     fn note(&mut self, started: UTime, now: UTime, result: impl Into<String>, is_needless: bool) {
@@ -147,15 +151,9 @@ impl Balancer {
     ) -> Result<impl Future<Output = Changes> + use<>, String> {
         let (map, settings) = (osd.map(), Settings::of(config));
         may_move(map, stats, &settings).inspect_err(|why| self.note(now, now, why, false))?;
-        let pools = wanted_pools(map, if pools.is_empty() { &settings.pools } else { pools });
-        let mut survey = Survey::new(map.clone(), osd.placements().clone(), pools);
-        let budget = osd.placements().budget().clone();
-        Ok(async move {
-            while !survey.advance(MEMBERS_PER_STEP) {
-                budget.step(PER_MEMBER * MEMBERS_PER_STEP as u32).await;
-            }
-            survey.even_out(settings.limits)
-        })
+        let pools = if pools.is_empty() { &settings.pools } else { pools };
+        // No pool counts as empty, because the plan may be executed much later.
+        Ok(step(osd, pools, settings.limits).plan())
     }
 
     /// Keeps the result of [`Balancer::plan`] under a name. Returns false if it changes nothing.
@@ -165,6 +163,23 @@ impl Balancer {
         self.plans.extend((!is_needless).then_some((name, plan)));
         !is_needless
     }
+}
+
+fn step(osd: &OsdService, chosen: &[PoolId], limits: Limits) -> Step {
+    Step {
+        map: osd.map().clone(),
+        placements: osd.placements().clone(),
+        cores: Cores::reported(osd),
+        pools: wanted_pools(osd.map(), chosen),
+        empty: BTreeSet::new(),
+        limits,
+    }
+}
+
+/// A PG that has yet to count its objects still reports its log.
+fn is_empty(map: &OsdMap, stats: &PgStats, pool: PoolId) -> bool {
+    let sum = stats.sum(map, Some(pool));
+    sum.counts.num_objects == 0 && sum.log_entries == 0
 }
 
 /// Makes the exceptions part of the next map.

@@ -50,7 +50,7 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes does not manage SMB servers": "smb";
     "Kermes has no module for gateways: use radosgw-admin": "rgw";
     "Kermes has no manager daemon whose modules could be stopped": "mgr module force disable", "mgr set";
-    "Kermes does not map the primaries of single PGs: use `ceph osd primary-affinity`":
+    "Kermes's balancer evens out primaries, for clients of all releases: see `ceph osd cores`":
         "osd pg-upmap-primary", "osd rm-pg-upmap-primary", "osd rm-pg-upmap-primary-all", "osd rm-primary-temp";
     "Kermes keeps no availability scores: alert on the check PG_AVAILABILITY":
         "osd pool availability-status", "osd pool clear-availability-status";

@@ -10,6 +10,7 @@ mod balancer;
 mod blocklist;
 mod ciphers;
 mod config;
+mod cores;
 mod crash;
 mod crush;
 mod crush_edit;
@@ -88,8 +89,8 @@ pub type Handler = fn(&mut Cx<'_>, &Args) -> Outcome;
 /// Whether a command may leave a job in [`Services::listing`] that is worth several turns.
 pub fn is_listing(args: &Args) -> bool {
     #[rustfmt::skip]
-    const PREFIXES: [&str; 15] = [
-        "balancer eval", "balancer optimize", "config dump", "osd crush dump", "osd crush tree", "osd df", "osd dump",
+    const PREFIXES: [&str; 16] = [
+        "balancer eval", "balancer optimize", "config dump", "osd cores", "osd crush dump", "osd crush tree", "osd df", "osd dump",
         "osd info", "osd metadata", "osd ok-to-stop", "osd qos ls", "osd safe-to-destroy", "osd tree", "osd tree-from", "report",
     ];
     let (prefix, is_of_one_osd) = (args.prefix(), args.has("id"));

@@ -3,6 +3,7 @@
 use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::osd_service::swap::Swap;
 use crate::osd_service::upmaps::Rules;
 use crate::text;
 use maps::{AFFINITY_DEFAULT, Release, WEIGHT_IN, WEIGHT_OUT, osd_state};
@@ -334,18 +335,24 @@ pub fn need_pg(cx: &Cx<'_>, args: &Args) -> Result<PgId, Failure> {
 }
 
 fn osd_list(cx: &Cx<'_>, args: &Args) -> Result<Vec<i32>, Failure> {
-    let map = cx.services.osd.view();
-    args.list("id")
-        .iter()
-        .map(|text| {
-            let id = parse_osd(text)
-                .ok_or_else(|| Failure::invalid(format!("invalid osd id '{text}'")))?;
-            match map.exists(OsdId(id)) {
-                true => Ok(id as i32),
-                false => Err(Failure::not_found(format!("osd.{id} does not exist"))),
-            }
-        })
-        .collect()
+    let osds = osd_ids(args)?;
+    check_exist(cx, osds.iter().copied())?;
+    Ok(osds)
+}
+
+fn osd_ids(args: &Args) -> Result<Vec<i32>, Failure> {
+    let parse = |text: &String| match parse_osd(text) {
+        Some(id) => Ok(id as i32),
+        None => Err(Failure::invalid(format!("invalid osd id '{text}'"))),
+    };
+    args.list("id").iter().map(parse).collect()
+}
+
+fn check_exist(cx: &Cx<'_>, osds: impl Iterator<Item = i32>) -> Result<(), Failure> {
+    match osds.map(|osd| OsdId(osd as u32)).find(|osd| !cx.services.osd.view().exists(*osd)) {
+        Some(osd) => Err(Failure::not_found(format!("osd.{osd} does not exist"))),
+        None => Ok(()),
+    }
 }
 
 /// The items in order, each only once.
@@ -433,13 +440,17 @@ fn rm_pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn pg_upmap_items(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     check_upmap_allowed(cx)?;
     let pg = need_pg(cx, args)?;
-    let osds = osd_list(cx, args)?;
+    let osds = osd_ids(args)?;
     if osds.is_empty() || !osds.len().is_multiple_of(2) {
         return Err(Failure::invalid("you must specify pairs of OSDs"));
     }
     let pairs = distinct(osds.chunks(2).map(|p| (p[0], p[1])).filter(|(from, to)| from != to));
-    let (count, size) = (pairs.len(), cx.services.osd.view().pools[&pg.pool].size as usize);
-    if count == 0 {
+    // Tools send the balancer's items back with their own.
+    let (moves, swap) = Swap::split(&pairs);
+    check_exist(cx, moves.iter().flat_map(|(from, to)| [*from, *to]))?;
+    check_exist(cx, swap.iter().flat_map(|swap| [swap.from, swap.to]))?;
+    let (count, size) = (moves.len(), cx.services.osd.view().pools[&pg.pool].size as usize);
+    if pairs.is_empty() {
         return Err(Failure::invalid("no valid upmap items: each pair names one OSD twice"));
     }
     if count > size {

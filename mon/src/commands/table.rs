@@ -4,7 +4,7 @@
 
 use super::{
     Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, ciphers,
-    config, crash, crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat,
+    config, cores, crash, crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat,
     key_rotation, logs, mgr, mon, mute, nvmeof, of_manager, osd, osd_create, osd_flags, osd_groups,
     osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_erasure, pool_snaps, pool_vars, report,
     reweight, scrub, status, telemetry, xml,
@@ -101,6 +101,7 @@ const TABLES: &[&[Spec]] = &[
     mgr::task::COMMANDS,
     autoscale::COMMANDS,
     balancer::COMMANDS,
+    cores::COMMANDS,
     crash::COMMANDS,
     super::service::COMMANDS,
     devices::COMMANDS,

@@ -5,6 +5,7 @@
 //! up and down, `lent` and `holds` set `pg_temp`, [`upmaps`] drops invalid upmaps, [`pg_num`] and [`merges`] change PG counts,
 //! and [`snaps`] has snapshots.
 
+pub mod cores;
 mod diff;
 mod draft;
 pub mod erasure;
@@ -21,6 +22,7 @@ pub mod placements;
 pub mod release;
 pub mod snaps;
 mod subtree;
+pub mod swap;
 pub mod upmaps;
 
 use crate::budget::{Budget, Job};

@@ -218,6 +218,12 @@ fn commands_and_scrapes_take_turns_of_the_same_length_with_ten_times_the_osds() 
         });
         assert!(turns[1] >= turns[0] + 3, "{prefix}: {turns:?}");
     }
+    let cores = json!({"prefix": "osd cores", "pool": "p", "format": "json"});
+    let cores: Value = serde_json::from_str(&clusters[0].cost(cores).0).unwrap();
+    let rows = || cores["cores"].as_array().unwrap().iter();
+    let sums = ["primaries", "pgs"]
+        .map(|name| rows().map(|row| row[name].as_u64().unwrap() as u32).sum::<u32>());
+    assert_eq!(sums, [1, 3].map(|replicas| replicas * OSDS[0] * PGS_PER_OSD));
     let dump = clusters[0].cost(json!({"prefix": "osd dump", "format": "json-pretty"})).0;
     assert!(
         dump == maps::json::pretty(&clusters[0].w.monitor().services().osd.map().dump()) + "\n"

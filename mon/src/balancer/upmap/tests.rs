@@ -1,4 +1,8 @@
+use super::pool::items_between;
 use super::*;
+use crate::budget::{Budget, Job};
+use crate::osd_service::cores::Layout;
+use crate::osd_service::swap::Swap;
 use maps::{PgPool, osd_state};
 use types::{Epoch, Fsid, UTime};
 
@@ -31,28 +35,85 @@ fn add_pool(map: &mut OsdMap, id: i64, pg_num: u32, size: u8, rule: u8) {
     map.pools.insert(PoolId(id), pool);
 }
 
-/// Carries out steps until there is nothing to do, and returns how many.
-fn settle(map: &mut OsdMap, limits: Limits) -> usize {
-    for step in 0..200 {
-        let mut survey =
-            Survey::new(Rc::new(map.clone()), Default::default(), map.pools.keys().copied());
-        while !survey.advance(1000) {}
-        let changes = survey.even_out(limits);
-        if changes.is_empty() {
-            return step;
-        }
-        assert!(changes.len() <= limits.moves);
-        for (pg, items) in changes {
-            let items = (!items.is_empty()).then_some(items);
-            match items {
-                Some(items) => map.pg_upmap_items.insert(pg, items),
-                None => map.pg_upmap_items.remove(&pg),
-            };
-        }
-    }
-    panic!("it does not come to an end");
+/// Takes steps on a map whose hierarchy and pools stay as they are.
+struct Runner {
+    placements: Placements,
+    cores: Cores,
+    empty: BTreeSet<PoolId>,
+    /// The turns of the last step.
+    turns: usize,
+    /// The replicas that all steps have moved.
+    moved: usize,
 }
 
+impl Runner {
+    /// OSDs have eight store shards, and these core counts in turn.
+    fn new(map: &OsdMap, cores: &[u16]) -> Self {
+        let layouts = cores.iter().map(|cores| Layout { shards: 8, cores: *cores });
+        let cores = Cores::new(layouts.cycle().take(map.max_osd() as usize));
+        let placements = Placements::new(&Budget::default(), map);
+        Self { placements, cores, empty: BTreeSet::new(), turns: 0, moved: 0 }
+    }
+
+    /// Returns whether the step has changed anything.
+    fn step(&mut self, map: &mut OsdMap, limits: Limits) -> bool {
+        let step = Step {
+            map: Rc::new(map.clone()),
+            placements: self.placements.clone(),
+            cores: self.cores.clone(),
+            pools: map.pools.keys().copied().collect(),
+            empty: self.empty.clone(),
+            limits,
+        };
+        let mut job = Job::new(self.placements.budget(), step.plan());
+        let changes;
+        (self.turns, changes) = (1..10_000).find_map(|turn| Some((turn, job.advance()?))).unwrap();
+        let mut moved = 0;
+        for (pg, items) in &changes {
+            let before = self.placements.wanted(map, *pg);
+            map.pg_upmap_items.insert(*pg, items.clone());
+            moved +=
+                self.placements.wanted(map, *pg).iter().filter(|osd| !before.contains(osd)).count();
+        }
+        map.pg_upmap_items.retain(|_, items| !items.is_empty());
+        assert!(moved <= limits.moves || !self.empty.is_empty());
+        assert!(changes.len() <= limits.moves.saturating_mul(1 + PEERINGS_PER_MOVE));
+        self.moved += moved;
+        !changes.is_empty()
+    }
+
+    /// Takes steps until there is nothing to do, and returns how many.
+    fn settle(&mut self, map: &mut OsdMap, limits: Limits) -> usize {
+        (0..200).find(|_| !self.step(map, limits)).expect("the balancer comes to rest")
+    }
+
+    /// Counts on each core the first `positions` of all PGs: 1 for primaries.
+    fn loads(&self, map: &OsdMap, positions: usize) -> Vec<u32> {
+        let mut loads = vec![0; self.cores.count()];
+        for pg in map.pools.keys().flat_map(|id| map.pgs_of_pool(*id)) {
+            for osd in &self.placements.mapping(map, pg).up[..positions] {
+                loads[self.cores.serving(*osd, map.shard_root_of(pg)).unwrap()] += 1;
+            }
+        }
+        loads
+    }
+}
+
+fn settle(map: &mut OsdMap, limits: Limits) -> usize {
+    Runner::new(map, &[1]).settle(map, limits)
+}
+
+fn range(loads: &[u32]) -> [u32; 2] {
+    [*loads.iter().min().unwrap(), *loads.iter().max().unwrap()]
+}
+
+fn cluster(osds: u32, pg_num: u32) -> OsdMap {
+    let mut map = map((0..osds).map(|_| 1.0));
+    add_pool(&mut map, 1, pg_num, 3, 0);
+    map
+}
+
+const USUAL: Limits = Limits { moves: 10, deviation: 1.0 };
 const ALL: Limits = Limits { moves: usize::MAX, deviation: 1.0 };
 
 /// PGs on each OSD. Members of a PG have to be in different buckets of `per` OSDs.
@@ -152,4 +213,130 @@ fn members_change_in_an_order_in_which_all_count() {
     assert_eq!(items_between(&[1, 2, 3], &[2, 4, 3]), Some(vec![(2, 4), (1, 2)]));
     assert_eq!(items_between(&[1, 2], &[2, 1]), None);
     assert_eq!(items_between(&[1, 2], &[1, 2]), Some(vec![]));
+}
+
+#[test]
+fn cores_become_even_and_no_step_disturbs_the_space() {
+    let mut map = cluster(12, 512);
+    settle(&mut map, ALL);
+    let mut runner = Runner::new(&map, &[8]);
+    assert!(range(&runner.loads(&map, 1))[1] > 9);
+    while runner.step(&mut map, USUAL) {
+        assert!(runner.loads(&map, 3).chunks(8).all(|osd| osd.iter().sum::<u32>() == 128));
+        assert!(runner.moved < 3 * 512 / 8);
+    }
+    assert_eq!(spread(&counts(&map, None, 4)), 0);
+    assert_eq!([3, 1].map(|positions| range(&runner.loads(&map, positions))), [[16, 16], [5, 6]]);
+}
+
+#[test]
+fn an_empty_pool_is_balanced_in_a_few_steps() {
+    let mut map = cluster(24, 1024);
+    let mut runner = Runner::new(&map, &[8]);
+    runner.empty.insert(PoolId(1));
+    assert!(runner.settle(&mut map, USUAL) <= 3);
+    assert_eq!(range(&runner.loads(&map, 1)), [5, 6]);
+}
+
+#[test]
+fn osds_with_fewer_cores_keep_their_data_and_lead_less() {
+    let mut map = cluster(16, 512);
+    let mut runner = Runner::new(&map, &[8, 4, 3, 1]);
+    runner.settle(&mut map, ALL);
+    assert_eq!(spread(&counts(&map, None, 4)), 0);
+    let replicas = runner.loads(&map, 3);
+    for osd in 0..16 {
+        let [least, most] = range(&replicas[runner.cores.of_osd(osd)]);
+        assert!(most - least <= 2, "{replicas:?}");
+    }
+    assert_eq!(range(&runner.loads(&map, 1)), [8, 8]);
+}
+
+#[test]
+fn small_pools_are_even_on_the_cores_together() {
+    let mut map = cluster(16, 32);
+    (2..=16).for_each(|id| add_pool(&mut map, id, 32, 3, 0));
+    let mut runner = Runner::new(&map, &[8]);
+    runner.settle(&mut map, ALL);
+    let [replicas, primaries] = [3, 1].map(|positions| range(&runner.loads(&map, positions))[1]);
+    assert!(replicas <= 13 && primaries <= 5, "{replicas} {primaries}");
+}
+
+#[test]
+fn affinity_pinned_pgs_and_nearly_full_osds_are_respected() {
+    let mut map = cluster(16, 256);
+    map.primary_affinity = vec![maps::AFFINITY_DEFAULT; 16];
+    map.primary_affinity[..2].copy_from_slice(&[0, maps::AFFINITY_DEFAULT / 8]);
+    map.pg_upmap.extend((0..8).map(|seed| (PgId { pool: PoolId(1), seed }, vec![4, 8, 12])));
+    settle(&mut map, ALL);
+    map.state[5] |= osd_state::NEARFULL;
+    let mut runner = Runner::new(&map, &[4]);
+    let before = runner.loads(&map, 3);
+    runner.settle(&mut map, ALL);
+    assert_eq!(runner.loads(&map, 3)[20..24], before[20..24]);
+    assert!(map.pg_upmap.iter().all(|(pg, osds)| map.pg_to_up_acting(*pg).up == *osds));
+    let primaries = runner.loads(&map, 1);
+    assert!(primaries[..4] == [0; 4] && primaries[4..8].iter().sum::<u32>() < 8, "{primaries:?}");
+    assert_eq!(range(&primaries[8..]), [4, 5]);
+}
+
+#[test]
+fn a_rule_that_chooses_the_primary_keeps_it() {
+    use crush::{Op, Step};
+    let mut map = cluster(32, 128);
+    let part = |rack: &str, count: i32| {
+        let take = Step::new(Op::Take, map.crush.item_id(rack).unwrap(), 0);
+        [take, Step::new(Op::ChooseLeafFirstN, count, 1), Step::new(Op::Emit, 0, 0)]
+    };
+    let steps = [part("r0", 1), part("r1", 2)].concat();
+    map.crush.rules[0].as_mut().unwrap().steps = steps;
+    let mut runner = Runner::new(&map, &[2]);
+    runner.settle(&mut map, ALL);
+    assert_eq!(runner.loads(&map, 1)[32..], [0; 32]);
+}
+
+#[test]
+fn erasure_coded_pools_get_exchanges_and_no_swaps() {
+    let mut map = cluster(16, 128);
+    let rule = map.crush.create_erasure_rule("coded", "default", "host", None).unwrap();
+    add_pool(&mut map, 1, 128, 3, rule as u8);
+    map.pools.get_mut(&PoolId(1)).unwrap().make_erasure_coded(2, 1);
+    let mut runner = Runner::new(&map, &[4]);
+    runner.settle(&mut map, ALL);
+    assert!(range(&runner.loads(&map, 3))[1] <= 7);
+    assert!(map.pg_upmap_items.values().all(|items| Swap::split(items).1.is_none()));
+}
+
+#[test]
+fn primaries_stay_in_a_small_cluster_and_while_an_osd_is_down() {
+    let has_swaps = |cores: u16, pg_num: u32, state: u32| {
+        let mut map = map((0..3).map(|_| 1.0));
+        let rule = map.crush.create_replicated_rule("osds", "default", "osd", None).unwrap();
+        add_pool(&mut map, 1, pg_num, 3, rule as u8);
+        map.state[0] = osd_state::EXISTS | state;
+        Runner::new(&map, &[cores]).step(&mut map, ALL)
+    };
+    assert!(has_swaps(4, 32, osd_state::UP) && has_swaps(2, 64, osd_state::UP));
+    assert!(!has_swaps(2, 32, osd_state::UP) && !has_swaps(4, 64, 0));
+}
+
+/// `BALANCER_OSDS` sets the larger size, a power of two.
+#[test]
+fn the_cost_of_a_step_grows_no_faster_than_the_cluster() {
+    let large = std::env::var("BALANCER_OSDS").map_or(128, |text| text.parse().unwrap());
+    let [small, large] = [large / 4, large].map(|osds| {
+        let mut map = cluster(osds, 32 * osds);
+        let mut runner = Runner::new(&map, &[8]);
+        let before = [3, 1].map(|positions| range(&runner.loads(&map, positions)));
+        runner.step(&mut map, USUAL);
+        let first = runner.turns;
+        runner.settle(&mut map, ALL);
+        let after = [3, 1].map(|positions| range(&runner.loads(&map, positions)));
+        let (turns, moved) = ([first, runner.turns], runner.moved);
+        println!("{osds} OSDs: {before:?} to {after:?}, {moved} moves; turns of the first and last step: {turns:?}");
+        assert!(after[0][1] <= 13 && after[1][1] == 4);
+        assert_eq!(runner.placements.computed(), u64::from(32 * osds));
+        turns
+    });
+    assert!((0..2).all(|at| (small[at] + 1..=5 * small[at]).contains(&large[at])));
 }

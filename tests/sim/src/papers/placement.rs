@@ -3,7 +3,10 @@
 use crate::large::site::REPLICAS;
 use crate::plan::Racks;
 use maps::{OsdMap, PgPool, Scratch, WEIGHT_IN, osd_state};
-use mon::balancer::upmap::{Limits, Survey};
+use mon::balancer::upmap::{Limits, Step};
+use mon::budget::{Budget, finish};
+use mon::osd_service::cores::{Cores, Layout};
+use mon::osd_service::placements::Placements;
 use std::ops::Range;
 use std::rc::Rc;
 use types::{Epoch, Fsid, OsdId, PoolId, UTime};
@@ -35,10 +38,17 @@ pub struct Movement {
 pub fn spread(racks: Racks, replicas_per_osd: u32) -> [Spread; 2] {
     let mut map = Rc::new(map_of(racks, replicas_per_osd));
     let before = spread_of(&map);
+    let placements = Placements::new(&Budget::default(), &map);
     loop {
-        let mut survey = Survey::new(map.clone(), Default::default(), [POOL]);
-        survey.advance(usize::MAX);
-        let changes = survey.even_out(Limits { moves: usize::MAX, deviation: 1.0 });
+        let step = Step {
+            map: map.clone(),
+            placements: placements.clone(),
+            cores: Cores::new(map.osds().map(|_| Layout::ONE_CORE)),
+            pools: vec![POOL],
+            empty: Default::default(),
+            limits: Limits { moves: usize::MAX, deviation: 1.0 },
+        };
+        let changes = finish(placements.budget(), step.plan());
         if changes.is_empty() {
             return [before, spread_of(&map)];
         }
