@@ -6,6 +6,9 @@ use anyhow::{Context, bail};
 use cli::connect::{Cluster, ConnectArgs, block_on};
 use serde_json::{Value, json};
 
+/// In a balanced pool with enough PGs, no core leads more than this multiple of the mean.
+const BALANCED_PEAK: f64 = 1.25;
+
 /// A cluster with an empty pool.
 pub struct Target {
     pub fsid: String,
@@ -39,21 +42,24 @@ impl Target {
                 let (map, pool) = (map?, map?.pool(id)?);
                 let kind = if pool.is_replicated() { "a replicated" } else { "an erasure-coded" };
                 let words = format!("{kind} pool of size {} with {} PGs", pool.size, pool.pg_num);
-                Some((map.fsid.to_string(), Osds::find(map, None), words))
+                Some((map.fsid.to_string(), Osds::find(map, None), pool.pg_num, words))
             });
-            let (fsid, osds, pool) =
+            let (fsid, osds, pg_num, pool) =
                 facts.await?.with_context(|| format!("pool {name} has been removed"))?;
             let (health, versions) =
                 (query(&cluster, "health").await?, query(&cluster, "versions").await?);
             let status = health["status"].as_str().unwrap_or("unknown");
             let health = [vec![status], keys(&health["checks"])].concat().join(", ");
+            // Ceph and earlier releases do not have this command.
+            let cores = send(&cluster, json!({ "prefix": "osd cores", "pool": name })).await;
+            let balance = cores.ok().and_then(|cores| balance(&cores, pg_num)).unwrap_or_default();
             Ok(Self {
                 fsid,
                 pool: id,
                 capacity: capacity
                     .with_context(|| format!("`ceph df` reports no space for pool {name}"))?,
                 description: format!(
-                    "{} OSDs of {}, and {pool}. At the start its health was {health}.",
+                    "{} OSDs of {}, and {pool}. At the start its health was {health}.{balance}",
                     osds.up,
                     keys(&versions["osd"]).join(" and ")
                 ),
@@ -71,9 +77,29 @@ pub fn utilisation(connect: &ConnectArgs) -> anyhow::Result<Option<(f64, f64)>> 
     Ok(percents().reduce(f64::min).zip(percents().reduce(f64::max)))
 }
 
+/// Describes the output of `ceph osd cores`, with a warning if the pool cannot load all cores evenly.
+fn balance(cores: &Value, pg_num: u32) -> Option<String> {
+    let (count, needed) = (cores["cores"].as_array()?.len(), cores["pg_num_needed"].as_u64()?);
+    let peak = cores["max_primaries_ratio"].as_f64()?;
+    let warning = if u64::from(pg_num) < needed {
+        format!(" Warning: these cores need a pool of {needed} PGs.")
+    } else if peak > BALANCED_PEAK {
+        " Warning: that core limits the results; see `ceph balancer status`.".to_owned()
+    } else {
+        String::new()
+    };
+    Some(format!(
+        " The busiest of {count} cores led {peak:.2} times the mean number of PGs.{warning}"
+    ))
+}
+
 async fn query(cluster: &Cluster, prefix: &str) -> anyhow::Result<Value> {
-    let command = json!({ "prefix": prefix, "format": "json" }).to_string();
-    let reply = cluster.command(&command).await.with_context(|| format!("ceph {prefix}"))?;
+    send(cluster, json!({ "prefix": prefix })).await.with_context(|| format!("ceph {prefix}"))
+}
+
+async fn send(cluster: &Cluster, mut command: Value) -> anyhow::Result<Value> {
+    command["format"] = "json".into();
+    let reply = cluster.command(&command.to_string()).await?;
     Ok(serde_json::from_slice(&reply)?)
 }
 

@@ -91,6 +91,7 @@ def check_report(html):
     assert all(any(float(figure) > 0 for figure in column) for column in zip(*table, strict=True)), table
     assert (html.count("OSDs: 1; a client"), html.count("OSDs: 1; no load")) == (2, 1)
     assert html.count("<td>sleep states</td>") == 3
+    assert re.search(r"these cores need a pool of \d+ PGs", html)
     least, most = re.search(r"aged OSDs were (\d+) to (\d+)% full", html).groups()
     assert 70 <= int(least) <= int(most) < 95, (least, most)
     key = shell("ceph auth get-key client.rig")
