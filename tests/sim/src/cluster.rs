@@ -93,6 +93,7 @@ pub(crate) struct Cluster {
     pub(crate) refusals: Option<Chance>,
     cache_bytes: usize,
     cores_max: u16,
+    has_all_cores: bool,
     core_lag: Duration,
     has_cephs_clients: bool,
     /// Clients look for the cores of OSDs.
@@ -238,6 +239,7 @@ impl Cluster {
             refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
             cache_bytes: plan.cache_bytes,
             cores_max: plan.cores_max,
+            has_all_cores: plan.has_all_cores,
             core_lag: plan.core_lag,
             has_cephs_clients: plan.has_cephs_clients,
             to_cores: plan.to_cores,
@@ -304,6 +306,7 @@ impl Cluster {
         let msgr2 = |addr| EntityAddrVec::one(EntityAddr::msgr2(addr, self.nonce));
         let cores = match self.cores_max {
             1 => 1,
+            all if self.has_all_cores => all,
             most => self.world.chance.within(1..most as u64 + 1) as u16,
         };
         // Another start, another number of cores, on ports that were other cores'.
@@ -315,7 +318,7 @@ impl Cluster {
         let addrs = msgr2(addr);
         if self.cores_max > 1 {
             let mut open = ports.clone();
-            if self.world.chance.once_in(4) {
+            if !self.has_all_cores && self.world.chance.once_in(4) {
                 // Behind a firewall.
                 open.remove(self.world.chance.within(0..cores as u64) as usize);
             }
@@ -359,7 +362,7 @@ impl Cluster {
         };
         debug_assert_eq!(superblock.cluster, self.fsid);
         let chance = &mut self.world.chance;
-        if self.cores_max == 1 {
+        if self.cores_max == 1 && !self.has_all_cores {
             let seed = chance.seed();
             return self.world.start(host, node(0, seed));
         }

@@ -5,6 +5,7 @@
 //! Cores lag each other in virtual time: some hops are late, and a core may stand still while the others go on.
 
 use crate::chance::Chance;
+use crate::world::Cpu;
 use osd::{OsdHop, OsdNode};
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -39,6 +40,9 @@ struct Thread {
     backlog: VecDeque<Input<OsdHop>>,
     /// Its node has had an input since the end of its last turn.
     is_in_turn: bool,
+    /// If set, it stands still for the time of each turn, and the turn's effects wait in `held` until then.
+    cpu: Option<Cpu>,
+    held: Vec<Effect<OsdHop>>,
 }
 
 struct Hop {
@@ -87,6 +91,11 @@ impl Cores {
         Self { nodes, threads, lag, ports, accepted, hops, chance, counts, fx: Vec::new() }
     }
 
+    /// Gives each core a CPU of its own.
+    pub fn set_cpus(&mut self, cpu: &Cpu) {
+        self.threads.iter_mut().for_each(|thread| thread.cpu = Some(cpu.clone()));
+    }
+
     /// Has one core stand still, and returns its number.
     pub fn stall_one(&mut self, until: Instant) -> usize {
         let core = self.chance.within(0..self.nodes.len() as u64) as usize;
@@ -121,10 +130,16 @@ impl Cores {
     }
 
     fn run_backlog(&mut self, now: Now, core: usize, out: &mut Fx) {
+        let thread = &mut self.threads[core];
+        if thread.stalled_until <= now.mono && !thread.is_in_turn && !thread.held.is_empty() {
+            self.fx.append(&mut thread.held);
+            self.perform(now, core, out);
+        }
         while self.threads[core].stalled_until <= now.mono
             && let Some(input) = self.threads[core].backlog.pop_front()
         {
             self.threads[core].is_in_turn = true;
+            self.threads[core].cpu.iter_mut().for_each(|cpu| cpu.on_input(&input));
             self.nodes[core].handle(now, input, &mut self.fx);
             self.take_effects(now, core, out);
         }
@@ -138,6 +153,12 @@ impl Cores {
         if ends {
             self.nodes[core].end_of_turn(now, &mut self.fx);
             self.take_effects(now, core, out);
+            let thread = &mut self.threads[core];
+            if let Some(cpu) = &mut thread.cpu {
+                let takes = cpu.end_turn(&thread.held);
+                thread.stalled_until = now.mono + takes;
+                self.nodes[core].on_turn_measured(takes);
+            }
         }
         ends
     }
@@ -148,13 +169,20 @@ impl Cores {
 
     fn deadline_of(&self, core: usize) -> Instant {
         let thread = &self.threads[core];
-        match thread.is_in_turn || !thread.backlog.is_empty() {
+        match thread.is_in_turn || !thread.backlog.is_empty() || !thread.held.is_empty() {
             true => thread.stalled_until,
             false => thread.stalled_until.max(self.nodes[core].next_deadline()),
         }
     }
 
     fn take_effects(&mut self, now: Now, core: usize, out: &mut Fx) {
+        match self.threads[core].cpu {
+            Some(_) => self.threads[core].held.append(&mut self.fx),
+            None => self.perform(now, core, out),
+        }
+    }
+
+    fn perform(&mut self, now: Now, core: usize, out: &mut Fx) {
         let mut fx = std::mem::take(&mut self.fx);
         let io = |io: IoId| {
             assert!(io.0 < 1 << IO_BITS, "{io:?} has no room for a core");
@@ -318,7 +346,9 @@ impl Node for Cores {
     }
 
     fn on_turn_measured(&mut self, cpu: Duration) {
-        self.nodes.iter_mut().for_each(|node| node.on_turn_measured(cpu));
+        if self.threads[0].cpu.is_none() {
+            self.nodes.iter_mut().for_each(|node| node.on_turn_measured(cpu));
+        }
     }
 
     fn next_deadline(&self) -> Instant {

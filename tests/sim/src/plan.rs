@@ -130,6 +130,8 @@ pub struct Plan {
     pub cache_bytes: usize,
     /// Each start of an OSD draws its core count from one to this.
     pub cores_max: u16,
+    /// Every OSD has `cores_max` cores instead, and all can be reached.
+    pub has_all_cores: bool,
     /// The longest delay of a hop or of a core's turn, apart from [`Fault::CoreStalls`].
     pub core_lag: Duration,
     /// Clients look for the cores of OSDs, as ours do.
@@ -248,6 +250,7 @@ impl Plan {
             // So little that pages come and go, or all that there is.
             cache_bytes: if chance.once_in(2) { 128 << 10 } else { 64 << 20 },
             cores_max: 1,
+            has_all_cores: false,
             core_lag: Duration::ZERO,
             to_cores: true,
             only_restarts: false,

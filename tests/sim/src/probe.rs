@@ -13,11 +13,12 @@ use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
 
 const POLL: Duration = Duration::from_millis(100);
-/// The most requests in flight.
+/// The most requests in flight, unless a scenario sets another number.
 const DEPTH: usize = 64;
 
 #[derive(Default)]
 struct Mailbox {
+    depth: Option<usize>,
     queued: VecDeque<Request>,
     in_flight: BTreeMap<RequestId, usize>,
     /// The completion of each request, in the order of their submission.
@@ -67,6 +68,10 @@ impl Probe {
         *self.mailbox.borrow_mut() = Mailbox::default();
         self.submit(requests);
         self.wait(c)
+    }
+
+    pub fn set_depth(&self, depth: usize) {
+        self.mailbox.borrow_mut().depth = Some(depth);
     }
 
     /// Submits the requests without running the world.
@@ -140,7 +145,7 @@ impl Node for ProbeNode {
                 mailbox.completions[index] = Some(completion);
             }
         }
-        while mailbox.in_flight.len() < DEPTH
+        while mailbox.in_flight.len() < mailbox.depth.unwrap_or(DEPTH)
             && let Some(request) = mailbox.queued.pop_front()
         {
             let id = self.client.submit(now, request, fx);

@@ -2,6 +2,7 @@
 //! then, and now and then a core that no peer reaches.
 
 use sim::cluster::Outcome;
+use sim::papers::cores::{Rig, measure};
 use sim::plan::Plan;
 use sim::scenario::run_plan;
 use sim::world::Weather;
@@ -57,4 +58,34 @@ fn clients_and_osds_that_know_the_cores_spare_osds_their_hops() {
     // One core of sixteen is not reached.
     assert!(with < 0.2 && 2.0 * with < without, "{with} {without}");
     assert!(peers < 0.2, "{peers}");
+}
+
+/// `WHOLE_RIG=1` measures 24 OSDs of 8 cores.
+#[test]
+fn throughput_grows_with_the_cores() {
+    let rig = match std::env::var_os("WHOLE_RIG") {
+        Some(_) => Rig { osds: 24, cores: 8, pg_num: 1024, is_balanced: true },
+        None => Rig { osds: 6, cores: 4, pg_num: 128, is_balanced: true },
+    };
+    let one = measure(Rig { cores: 1, ..rig }, LogLevel::Error).unwrap();
+    let [balanced, plain] = [rig, Rig { is_balanced: false, ..rig }].map(|rig| {
+        let many = measure(rig, LogLevel::Error).unwrap();
+        let (reads, writes) = (100.0 * many.reads / one.reads, 100.0 * many.writes / one.writes);
+        println!("{rig:?}: {many:.0?}; reads {reads:.0}% and writes {writes:.0}% of linear");
+        reads.min(writes)
+    });
+    assert!(balanced >= 85.0 && plain < 85.0, "{balanced} {plain}");
+}
+
+#[test]
+fn the_balancer_moves_replicas_and_primaries_among_faults() {
+    for seed in 0..2 {
+        let outcome = run_plan(seed, LogLevel::Error, Duration::from_secs(15), |plan| {
+            several_cores(plan);
+            (plan.osds, plan.pg_num, plan.has_all_cores) = (4, 16, true);
+            plan.calm_ms_max = 6_000;
+            plan.options.push(("mgr/balancer/sleep_interval", "1"));
+        });
+        sound(seed, &outcome);
+    }
 }

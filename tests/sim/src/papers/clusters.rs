@@ -112,7 +112,7 @@ fn traffic(site: &Site, before: Traffic) -> Traffic {
 /// The time thus includes the backlog of the busiest OSD. A rate over a short run of random writes would leave it out.
 fn write(site: &mut Site, prefix: &str) -> Checked<f64> {
     let (_, leader) = site.leader().expect("each wait ends with a leader");
-    let names = even_names(leader.osd.map(), prefix);
+    let names = even_names(leader.osd.map(), prefix, OBJECTS_PER_PG);
     let first = site.cluster.world.hosts.len() as u32;
     let count = (site.cluster.osds.len() as u32).div_ceil(OSDS_PER_CLIENT);
     let clients: Vec<Probe> = (0..count).map(|_| Probe::connect(&mut site.cluster, POOL)).collect();
@@ -142,8 +142,8 @@ fn write(site: &mut Site, prefix: &str) -> Checked<f64> {
     }
 }
 
-/// Returns [`OBJECTS_PER_PG`] names for each PG, in rounds that visit every PG once.
-fn even_names(map: &maps::OsdMap, prefix: &str) -> Vec<String> {
+/// Returns `per_pg` names for each PG, in rounds that visit every PG once.
+pub(super) fn even_names(map: &maps::OsdMap, prefix: &str, per_pg: usize) -> Vec<String> {
     let (locator, pg_num) = (ObjectLocator::new(POOL, ""), map.pools[&POOL].pg_num as usize);
     let mut rounds = vec![0; pg_num];
     let numbered = (0..).filter_map(|number: u64| {
@@ -151,9 +151,9 @@ fn even_names(map: &maps::OsdMap, prefix: &str) -> Vec<String> {
         let seed = map.object_to_pg(&locator, &name).expect("the pool exists").seed;
         let round = &mut rounds[seed as usize];
         *round += 1;
-        (*round <= OBJECTS_PER_PG).then_some((*round, name))
+        (*round <= per_pg).then_some((*round, name))
     });
-    let mut names: Vec<_> = numbered.take(OBJECTS_PER_PG * pg_num).collect();
+    let mut names: Vec<_> = numbered.take(per_pg * pg_num).collect();
     names.sort_by_key(|(round, _)| *round);
     names.into_iter().map(|(_, name)| name).collect()
 }

@@ -1,6 +1,7 @@
 //! Repeats the experiments of the CRUSH, Ceph and RADOS papers, and writes their charts and tables into `docs/scale.md`.
 
 pub mod clusters;
+pub mod cores;
 mod page;
 mod placement;
 

@@ -37,7 +37,7 @@ impl Flash {
 #[derive(Debug, Clone, Default)]
 pub struct Cpu {
     turn: Duration,
-    /// For each receive, send, device request and completion.
+    /// For each receive, send, hop, device request and completion.
     event: Duration,
     /// For each KiB that is received or sent.
     kib: Duration,
@@ -66,16 +66,16 @@ impl Cpu {
         self.used += self.event + self.kib * bytes as u32 / 1024;
     }
 
-    pub(super) fn on_input(&mut self, input: &Input<()>) {
+    pub(crate) fn on_input<H>(&mut self, input: &Input<H>) {
         match input {
             Input::Received { buf, .. } => self.charge(buf.len()),
-            Input::ReadDone { .. } | Input::WriteDone { .. } => self.charge(0),
+            Input::ReadDone { .. } | Input::WriteDone { .. } | Input::Hop { .. } => self.charge(0),
             _ => {}
         }
     }
 
     /// Returns how long the turn with these effects has taken.
-    pub(super) fn end_turn(&mut self, effects: &[Effect<()>]) -> Duration {
+    pub(crate) fn end_turn<H>(&mut self, effects: &[Effect<H>]) -> Duration {
         for effect in effects {
             match effect {
                 Effect::Send { bufs, .. } => self.charge(bufs.iter().map(Bytes::len).sum()),
