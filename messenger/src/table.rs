@@ -105,6 +105,12 @@ impl Messenger {
         self.config.name = name;
     }
 
+    /// Lets each session queue at least `bytes`. The limit never shrinks, because a session may hold that much already.
+    pub fn widen_send_queues(&mut self, bytes: usize) {
+        let limit = &mut self.config.limits.send_queue_bytes;
+        *limit = bytes.min(usize::MAX / 4).max(*limit);
+    }
+
     /// What tells the address of a client from those of others on its host.
     pub fn nonce(&self) -> u32 {
         self.nonce

@@ -350,7 +350,9 @@ impl ClientNode {
     }
 
     fn follow_options(&mut self) {
-        let location = self.options().remove("crush_location").unwrap_or_default();
+        let mut options = self.options();
+        self.objecter.set_limits(&options, &mut self.messenger);
+        let location = options.remove("crush_location").unwrap_or_default();
         self.objecter.set_crush_location(&location);
     }
 

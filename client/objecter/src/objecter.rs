@@ -10,6 +10,7 @@
 //!   or room; paused; held back by the OSD).
 
 mod cores;
+mod in_flight;
 mod location;
 mod replicas;
 mod sessions;
@@ -20,6 +21,7 @@ use crate::notice::{Heard, Notified, WatchId};
 use crate::op::{OpFailure, OpReply, OpSpec};
 use crate::sockets::SocketBudget;
 use cores::CoreBook;
+use in_flight::InFlightLimits;
 use maps::{Incremental, Mapping, OsdMap, map_flags, pool_flags};
 use messenger::Message;
 use messenger::auth::ClientAuth;
@@ -33,7 +35,6 @@ use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use tokens::Tokens;
-use types::bound::Bound;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
@@ -43,11 +44,6 @@ use types::{
 };
 use watches::Standing;
 
-/// Bytes and operations under way; what is beyond waits here. Keeps the send queue of a session
-/// within the messenger's bound when everything is sent again.
-const IN_FLIGHT_BYTES_MAX: Bound =
-    Bound { name: "objecter.bytes_in_flight", value: 64 << 20, least: 32 << 10 };
-const IN_FLIGHT_OPS_MAX: Bound = Bound { name: "objecter.ops_in_flight", value: 1024, least: 8 };
 /// An operation under way; also its transaction id on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tid(pub u64);
@@ -200,6 +196,7 @@ pub struct Objecter {
     /// Whether it uses the tokens of limits, and reads and replies of replicas.
     has_extensions: bool,
     in_flight_bytes: usize,
+    limits: InFlightLimits,
     asked_newest: bool,
     /// Every send, in order.
     #[cfg(test)]
@@ -230,6 +227,7 @@ impl Objecter {
             replicas: Replicas::default(),
             has_extensions: true,
             in_flight_bytes: 0,
+            limits: InFlightLimits::DEFAULT,
             asked_newest: false,
             #[cfg(test)]
             sends: Vec::new(),
@@ -380,9 +378,7 @@ impl Objecter {
         let op = &self.ops[&tid];
         let (Some(osd), false) = (op.osd(), op.target.paused) else { return };
         let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
-        let room = !IN_FLIGHT_OPS_MAX.is_reached_by(in_flight)
-            && (in_flight == 0
-                || !IN_FLIGHT_BYTES_MAX.is_exceeded_by(self.in_flight_bytes + op.bytes));
+        let room = self.limits.admit(in_flight, self.in_flight_bytes + op.bytes);
         if !first || !room {
             self.throttled.insert(tid);
             return;
@@ -438,6 +434,12 @@ impl Objecter {
                 self.place(now, tid, true, m, out, fx);
             }
         }
+    }
+
+    /// Follows `objecter_inflight_ops` and `objecter_inflight_op_bytes`.
+    pub(crate) fn set_limits(&mut self, options: &BTreeMap<String, String>, m: &mut Messenger) {
+        self.limits = InFlightLimits::from_options(options);
+        m.widen_send_queues(self.limits.queue_bytes());
     }
 
     fn on_unknown_pool(&mut self, tid: Tid, out: &mut Vec<ObjecterEvent>) {

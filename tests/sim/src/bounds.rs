@@ -66,9 +66,10 @@ fn names_in(source: &str) -> impl Iterator<Item = Option<&str>> {
         !is_type && !before.ends_with(char::is_alphanumeric)
     };
     let starts = source.match_indices(START).filter(move |(at, _)| is_expression(&source[..*at]));
-    starts.map(|(at, _)| {
-        source[at + START.len()..].trim_start().strip_prefix("name: \"")?.split('"').next()
-    })
+    let bodies = starts.filter_map(|(at, _)| source[at + START.len()..].split('}').next());
+    // One that an option derives from another bound keeps that one's name.
+    let declarations = bodies.filter(|body| body.contains("name") || !body.contains(".."));
+    declarations.map(|body| body.trim_start().strip_prefix("name: \"")?.split('"').next())
 }
 
 #[cfg(test)]
@@ -78,7 +79,7 @@ mod tests {
     #[test]
     fn no_spelling_of_a_bound_is_passed_over() {
         let source = r#"const A: Bound = bound::Bound {
-            name: "a.b", .. }; fn f() -> Bound { Bound { value, name } } UpperBound { key }"#;
+            name: "a.b", .. }; fn f() -> Bound { Bound { value, name } } UpperBound { key } Bound { value, ..A }"#;
         assert_eq!(Vec::from_iter(names_in(source)), [Some("a.b"), None]);
     }
 

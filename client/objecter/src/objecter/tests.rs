@@ -228,12 +228,28 @@ fn a_hole_in_the_maps_is_reported() {
 #[test]
 fn room_is_bounded_and_given_in_order() {
     let mut w = World::with_map();
-    let tids: Vec<Tid> = (0..IN_FLIGHT_OPS_MAX.value + 2).map(|_| w.write()).collect();
-    let (first, late) = (tids[0], &tids[IN_FLIGHT_OPS_MAX.value..]);
+    let tids: Vec<Tid> = (0..1024 + 2).map(|_| w.write()).collect();
+    let (first, late) = (tids[0], &tids[1024..]);
     assert_eq!((w.sent(late[0]).1, w.sent(late[1]).1), (0, 0));
     let conn = w.sent(first).0.unwrap();
     w.reply(conn, first, 0);
     assert_eq!((w.sent(late[0]).1, w.sent(late[1]).1), (1, 0));
+}
+
+#[test]
+fn options_set_what_is_in_flight() {
+    let (ops, bytes) = ("objecter_inflight_ops", "objecter_inflight_op_bytes");
+    for (name, value, expected) in
+        [(ops, "3", 3), (ops, "1050", 1050), (ops, "0", 1100), (ops, "x", 1024), (bytes, "1", 1)]
+    {
+        let mut w = World::with_map();
+        w.o.set_limits(&[(name.into(), value.into())].into(), &mut w.m);
+        (0..1100).for_each(|_| _ = w.write());
+        assert_eq!(w.o.sends.len(), expected, "{name} = {value}");
+    }
+    let mut w = World::with_map();
+    w.o.set_limits(&[(bytes.into(), "1G".into())].into(), &mut w.m);
+    assert!(w.m.config().limits.send_queue_bytes > 1 << 30);
 }
 
 #[test]
