@@ -67,14 +67,10 @@ impl LocalCluster {
     ) -> io::Result<Self> {
         let own_log = log.clone();
         let mut network = Network::new(Box::new(move |level, text| own_log(level, text)))?;
-        if let Some(rdma) = rdma {
-            let device = rdma.device.clone();
-            if let Err(e) = network.use_rdma(rdma) {
-                log(
-                    LogLevel::Error,
-                    &format!("connections go over TCP: RDMA device {device}: {e}"),
-                );
-            }
+        if let Some(rdma) = rdma
+            && let Err(e) = network.use_rdma(rdma.clone())
+        {
+            log(LogLevel::Error, &rdma.describe(&e));
         }
         let mut state = State {
             node: ClientNode::new(config, runtime::clock::seed()?),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// The option that chooses the transport. A device alone does not, because OSDs read the same name from `[global]`.
+/// The option that overrides `ms_type`. A device alone chooses nothing, because OSDs read the same name from `[global]`.
 pub const TRANSPORT: &str = "kermes_transport";
 /// Less than the objecter waits for a core of an OSD, so that TCP is still tried there.
 const PATIENCE: Duration = Duration::from_millis(700);
@@ -19,26 +19,24 @@ pub(crate) static SOCKET_BUDGET: LazyLock<SocketBudget> =
 /// The RDMA settings of a client with these options, or `None` for TCP.
 ///
 /// # Errors
-/// An option has an invalid value, or RDMA is chosen without a device.
+/// An option has an invalid value.
 pub fn rdma_config(
     options: &BTreeMap<String, String>,
     client: &ClientConfig,
 ) -> Result<Option<RdmaConfig>, SetupError> {
+    let setting = |name: &str| options.get(name).cloned();
     match options.get(TRANSPORT).map(|text| text.trim()) {
+        None if Settings::is_chosen(setting, "ms_public_type") => {}
         None | Some("tcp") => return Ok(None),
         Some("rdma") => {}
         Some(other) => {
             return Err(SetupError::Other(format!("{TRANSPORT} = {other}: must be tcp or rdma")));
         }
     }
-    let setting = |name: &str| options.get(name).cloned();
-    let missing = "RDMA needs a device: set ms_async_rdma_device_name";
-    let device = Settings::device(setting).ok_or_else(|| SetupError::Other(missing.into()))?;
+    let device = Settings::device(setting).unwrap_or_default();
     let settings = Settings::read(setting).map_err(|e| SetupError::Other(e.to_string()))?;
     let monitors = client.monitors.iter().filter_map(|monitor| monitor.msgr2()?.sock);
     Ok(Some(RdmaConfig {
-        // The program's memory is nobody else's to read.
-        allows_remote_reads: false,
         patience: PATIENCE,
         except: monitors.collect(),
         ..settings.config(&device)

@@ -5,12 +5,22 @@
 //   iwarp     uses iWARP
 //   mtu512    has a port with an MTU of 512 bytes
 //   narrow    cannot receive full packets of the MTU that it announces, as behind a switch with a smaller one
+//   small     has a shared receive queue of eight buffers
+//   no-keys   announces memory windows, and has none left
+//   counting  has NVIDIA's ID, and reports its work requests and registrations when the program ends
+//
+// These read what was not offered to them, which the peer's card must refuse:
+//
+//   beyond    one byte behind an offer
+//   late      an offer that it has reported as read
+//   foreign   an offer that was made on another connection
 //
 // Kermes finds the functions of libibverbs with dlsym, so that is what this library replaces.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
 #include <infiniband/verbs.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,25 +31,67 @@ static struct ibv_srq *(*real_create_srq)(struct ibv_pd *, struct ibv_srq_init_a
 static struct ibv_qp *(*real_create_qp)(struct ibv_pd *, struct ibv_qp_init_attr *);
 static int (*real_modify_qp)(struct ibv_qp *, struct ibv_qp_attr *, int);
 static int (*real_post_send)(struct ibv_qp *, struct ibv_send_wr *, struct ibv_send_wr **);
+static struct ibv_mr *(*real_reg_mr_iova2)(struct ibv_pd *, void *, size_t, uint64_t, unsigned);
+static unsigned posts, requests, signals, exposed_regions, ordered_regions;
 
 static int is(const char *card) {
     const char *chosen = getenv("CARD");
     return chosen && !strcmp(chosen, card);
 }
 
-static int post_send_without_invalidate(struct ibv_qp *pair, struct ibv_send_wr *first, struct ibv_send_wr **bad) {
-    for (*bad = first; *bad; *bad = (*bad)->next)
-        if ((*bad)->opcode == IBV_WR_SEND_WITH_INV)
+// Redirects a READ. Returns 0 if it must be dropped, so that its offer stays open.
+static int misread(struct ibv_qp *pair, struct ibv_send_wr *read) {
+    static struct ibv_send_wr first;
+    static struct ibv_qp *first_pair;
+    static int count;
+    if (count++ == 0) {
+        first = *read;
+        first_pair = pair;
+    }
+    if (is("beyond"))
+        read->wr.rdma.remote_addr++;
+    if ((is("late") && count == 3) || is("foreign"))
+        read->wr.rdma = first.wr.rdma;
+    return !(is("foreign") && pair == first_pair);
+}
+
+static int post_send(struct ibv_qp *pair, struct ibv_send_wr *first, struct ibv_send_wr **bad) {
+    posts++;
+    for (*bad = first; *bad; *bad = (*bad)->next) {
+        requests++;
+        signals += !!((*bad)->send_flags & IBV_SEND_SIGNALED);
+        if (is("broadcom") && (*bad)->opcode >= IBV_WR_LOCAL_INV)
             return EINVAL;
+        if ((*bad)->opcode == IBV_WR_RDMA_READ && !misread(pair, *bad))
+            return 0;
+    }
     return real_post_send(pair, first, bad);
+}
+
+static struct ibv_mr *reg_mr_iova2(struct ibv_pd *domain, void *start, size_t length, uint64_t iova, unsigned access) {
+    exposed_regions += !!(access & (IBV_ACCESS_REMOTE_READ | IBV_ACCESS_REMOTE_WRITE));
+    ordered_regions += !(access & IBV_ACCESS_RELAXED_ORDERING);
+    return real_reg_mr_iova2(domain, start, length, iova, access);
+}
+
+__attribute__((destructor)) static void report(void) {
+    if (is("counting"))
+        fprintf(stderr, "counted %u %u %u %u %u\n", posts, requests, signals, exposed_regions, ordered_regions);
+}
+
+static struct ibv_mw *no_window(struct ibv_pd *domain, enum ibv_mw_type type) {
+    errno = ENOMEM;
+    return NULL;
 }
 
 static struct ibv_context *open_device(struct ibv_device *device) {
     struct ibv_context *context = real_open_device(device);
-    if (context && is("broadcom")) {
+    if (context) {
         real_post_send = context->ops.post_send;
-        context->ops.post_send = post_send_without_invalidate;
+        context->ops.post_send = post_send;
     }
+    if (context && is("no-keys"))
+        context->ops.alloc_mw = no_window;
     if (is("iwarp"))
         device->transport_type = IBV_TRANSPORT_IWARP;
     return context;
@@ -51,6 +103,10 @@ static int query_device(struct ibv_context *context, struct ibv_device_attr *att
         attributes->vendor_id = 0x8086;
         attributes->max_srq = attributes->max_srq_wr = attributes->max_srq_sge = 0;
     }
+    if (is("counting"))
+        attributes->vendor_id = 0x02c9;
+    if (is("small"))
+        attributes->max_srq_wr = 8;
     if (is("broadcom")) {
         attributes->vendor_id = 0x14e4;
         attributes->device_cap_flags |= IBV_DEVICE_MEM_MGT_EXTENSIONS;
@@ -99,5 +155,6 @@ void *dlsym(void *library, const char *name) {
     REPLACE(create_srq)
     REPLACE(create_qp)
     REPLACE(modify_qp)
+    REPLACE(reg_mr_iova2)
     return found;
 }

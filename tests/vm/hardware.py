@@ -4,6 +4,7 @@ Arguments name the checks to run; by default all do.
 """
 
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -17,7 +18,7 @@ ADDRESS = "10.0.2.15:21200"
 WAYS = ("cm", "tcp")
 # The guest does not see the host's temporary directory.
 CARDS = pathlib.Path(KERMES).with_name("cards.so")
-RELEASE = pathlib.Path(os.environ["KERMES_RELEASES"], "3076fe0", "kermes")
+RELEASES = [pathlib.Path(os.environ["KERMES_RELEASES"], commit, "kermes") for commit in ("3076fe0", "11dc4f2")]
 HUGE_PAGES = pathlib.Path("/sys/kernel/mm/hugepages")
 # Two NUMA nodes, and a drive with native multipath.
 MACHINE = (
@@ -52,15 +53,20 @@ def server(which, way):
             process.kill()
 
 
+def attempt(which, way, load):
+    seconds = [] if "--seconds" in load else ["--seconds", "2"]
+    words = ["client", ADDRESS, "--warm-up", "0", *seconds, "--verify", "--json", *load.split()]
+    return subprocess.run(command(which, words, way), capture_output=True, text=True, timeout=120, check=False)
+
+
 def client(which, way, load="--bs 10k --depth 8 --connections 2", is_rdma=True):
-    """Runs a client that verifies every byte, and returns what it has logged."""
-    words = ["client", ADDRESS, "--warm-up", "0", "--seconds", "2", "--verify", "--json", *load.split()]
-    done = subprocess.run(command(which, words, way), capture_output=True, text=True, timeout=120, check=False)
+    """Runs a client that verifies every byte, and returns its result, with what it has logged as "log"."""
+    done = attempt(which, way, load)
     assert done.returncode == 0, f"{which} by {way}: {done.stderr}"
     result = json.loads(done.stdout)
     assert result["messages"] > 0, result
     assert result["over_rdma"] == (result["connections"] if is_rdma else 0), f"{which} by {way}: {result} {done.stderr}"
-    return done.stderr
+    return {**result, "log": done.stderr}
 
 
 def held(kind):
@@ -87,7 +93,7 @@ def no_shared_receive_queue():
 
 def iwarp():
     with server(end(), "cm"):
-        assert "only RoCE and InfiniBand" in client(end("iwarp"), "cm", is_rdma=False)
+        assert "only RoCE and InfiniBand" in client(end("iwarp"), "cm", is_rdma=False)["log"]
 
 
 def two_mtus():
@@ -105,12 +111,58 @@ def narrow_path():
 
 
 def released_peers():
-    # That release would take the page of 1 GiB, and clearing it outlasts a connection's set-up.
+    # Release 0.3.0 would take the page of 1 GiB, and clearing it outlasts a connection's set-up.
     write(HUGE_PAGES / "hugepages-1048576kB/nr_hugepages", 0)
-    for way in WAYS:
-        for accepting, connecting in ((RELEASE, KERMES), (KERMES, RELEASE)):
+    for release, way in itertools.product(RELEASES, WAYS):
+        for accepting, connecting in ((release, KERMES), (KERMES, release)):
             with server(end(program=accepting), way):
                 client(end(program=connecting), way)
+                client(end(program=connecting), way, "--bs 600k --depth 2 --seconds 4")
+
+
+def large_data():
+    with server(end(), "cm"):
+        result = client(end("counting"), "cm", "--bs 4M --depth 1 --seconds 20")
+    assert result["rdma_direct_bytes"] > 100 * result["rdma_copied_bytes"], result
+    posts, requests, signals, exposed, ordered = map(int, result["log"].split("counted")[1].split())
+    # The data is echoed, so the client does the work of both ends once. The session itself takes some messages.
+    transfers, session = round(result["rdma_direct_bytes"] / (4 << 20)), 10
+    print(f"{transfers} transfers: {requests} work requests in {posts} posts")
+    assert requests - session <= 64 * transfers and posts - session <= 8 * transfers
+    assert (signals, exposed, ordered) == (posts, 0, 0), result["log"]
+
+
+def only_offers_can_be_read():
+    with server(end(), "cm"):
+        for card, connections in (("beyond", 1), ("late", 1), ("foreign", 2)):
+            done = attempt(end(card), "cm", f"--bs 64k --depth 1 --seconds 20 --connections {connections}")
+            # That is IBV_WC_REM_ACCESS_ERR.
+            assert "a completion has status 10" in done.stderr, f"{card}: {done.stderr}"
+        until("the queue pairs are gone", lambda: held("qp") == 0)
+        client(end(), "cm", "--bs 64k --depth 16")
+
+
+def no_windows():
+    for card in ("broadcom", "no-keys"):
+        with server(end(card), "cm"):
+            assert client(end(), "cm", "--bs 100k --depth 2")["rdma_direct_bytes"] == 0
+
+
+def overcommitted_receives():
+    for way in WAYS:
+        with server(end("small"), way):
+            client(end(), way, "--bs 10k --depth 8 --connections 4")
+            client(end("small"), way, "--bs 70k --depth 4 --connections 4 --seconds 4")
+
+
+def many_connections():
+    """One core has more connections than it has buffers for. They come in groups, because a set-up has a timeout."""
+    idle = ["client", ADDRESS, "--connections", "20", "--bs", "0", "--rate", "0.2", "--seconds", "900"]
+    with server(end(), "cm"), contextlib.ExitStack() as clients:
+        for group in range(1, 15):
+            clients.callback(clients.enter_context(subprocess.Popen(command(end(), idle, "cm"))).kill)
+            until("both ends have their queue pairs", lambda group=group: held("qp") == 40 * group, 60)
+        client(end(), "cm")
 
 
 def huge_pages():
@@ -156,7 +208,20 @@ def encrypted_volume():
         run(KERMES, "dev", "down", "--dir", "/tmp/d")
 
 
-CHECKS = [no_shared_receive_queue, iwarp, two_mtus, narrow_path, huge_pages, released_peers, encrypted_volume]
+CHECKS = [
+    large_data,
+    only_offers_can_be_read,
+    no_windows,
+    overcommitted_receives,
+    many_connections,
+    no_shared_receive_queue,
+    iwarp,
+    two_mtus,
+    narrow_path,
+    huge_pages,
+    released_peers,
+    encrypted_volume,
+]
 
 if __name__ == "__main__" and "KERMES_VM" in os.environ:
     here = pathlib.Path(__file__).resolve()

@@ -47,11 +47,11 @@ pub struct RdmaArgs {
     /// it for peers that respond late under load, as soft RoCE does [default: 14, 67 ms]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_timeout: Option<u8>,
-    /// Payloads of at least this size are fetched by RDMA READ, smaller ones use SEND [default: 16384]
+    /// Payloads of at least this size are fetched by RDMA READ, smaller ones use SEND [default: 65536]
     #[arg(long, value_name = "BYTES", requires = "rdma_device")]
     pub rdma_rendezvous: Option<usize>,
-    /// Let peers fetch large payloads by RDMA READ. That saves a copy, but any host that reaches the device can
-    /// read that memory: turn it on only in a network of OSDs [default: false for an OSD, true for `bench msgr`]
+    /// Let a peer fetch the large payloads that are sent to it by RDMA READ, which saves two copies. It needs a
+    /// card with memory windows [default: true]
     #[arg(long, value_name = "BOOL", requires = "rdma_device")]
     pub rdma_remote_reads: Option<bool>,
 }
@@ -59,14 +59,14 @@ pub struct RdmaArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Transport {
     Tcp,
-    /// Needs --rdma-device
+    /// With TCP as the fallback
     Rdma,
 }
 
 /// How a client reaches OSDs.
 #[derive(Debug, Clone, Args)]
 pub struct TransportArgs {
-    /// Transport to OSDs; by default kermes_transport in ceph.conf, or tcp. TCP is the fallback
+    /// Transport to OSDs; by default kermes_transport or ms_type in ceph.conf, or tcp. TCP is the fallback
     #[arg(long, value_enum)]
     pub transport: Option<Transport>,
     /// RDMA device, as `rdma link` names it; by default ms_async_rdma_device_name in ceph.conf
@@ -143,6 +143,9 @@ impl RdmaArgs {
     /// Settings that ceph.conf gives (`setting`, by Ceph's names) where no option does.
     pub fn or_settings(mut self, setting: impl Fn(&str) -> Option<String>) -> anyhow::Result<Self> {
         self.rdma_device = self.rdma_device.or_else(|| Settings::device(&setting));
+        if ["ms_cluster_type", "ms_public_type"].iter().any(|n| Settings::is_chosen(&setting, n)) {
+            self.rdma_device.get_or_insert_default();
+        }
         if self.rdma_device.is_none() {
             return Ok(self);
         }
@@ -220,6 +223,20 @@ mod tests {
         assert_eq!((&both.device[..], both.port, both.way), ("mlx5_0", 2, Way::Cm));
         assert_eq!(both.mtu, Some(1024));
         assert!(RdmaArgs::default().or_settings(|_| None).unwrap().config().unwrap().is_none());
+    }
+
+    #[test]
+    fn the_messengers_type_turns_rdma_on() {
+        let is_on = |set: &[(&str, &str)]| {
+            let setting = |name: &str| Some(set.iter().find(|(n, _)| *n == name)?.1.to_owned());
+            let osd = RdmaArgs::default().or_settings(setting).unwrap().rdma_device.is_some();
+            (osd, Settings::is_chosen(setting, "ms_public_type"))
+        };
+        let all = ("ms_type", "async+rdma");
+        assert_eq!(is_on(&[all]), (true, true));
+        assert_eq!(is_on(&[all, ("ms_public_type", "async+posix")]), (true, false));
+        assert_eq!(is_on(&[("ms_cluster_type", "async+rdma")]), (true, false));
+        assert_eq!(is_on(&[("ms_type", "async+posix")]), (false, false));
     }
 
     #[test]

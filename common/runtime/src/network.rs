@@ -37,6 +37,7 @@ struct Device {
     events: VecDeque<Event>,
     /// The next completion will not wake a thread that sleeps.
     must_poll: bool,
+    has_fallen_back: bool,
 }
 
 impl Network {
@@ -50,7 +51,8 @@ impl Network {
         let (core, except) = (CoreId(0), config.except.clone());
         let rdma = Rdma::new(config, core, &[], self.slabs.clone(), first_accepted(core))?;
         let (reach, events) = (Reach::new(false), VecDeque::new());
-        self.device = Some(Device { rdma, reach, except, events, must_poll: false });
+        self.device =
+            Some(Device { rdma, reach, except, events, must_poll: false, has_fallen_back: false });
         Ok(())
     }
 
@@ -142,7 +144,10 @@ impl Network {
             Some(Event::Sent { conn, bytes }) => return Some(Input::Sent { conn, bytes }),
             Some(Event::Closed { conn, reason }) => return Some(Input::Closed { conn, reason }),
             Some(Event::Fallback { conn, addr, tried }) => {
-                (self.log)(LogLevel::Warn, &format!("RDMA does not reach {addr}; trying TCP"));
+                // Programs print only errors by default, and their users must see one fallback.
+                let is_first = !std::mem::replace(&mut device.has_fallen_back, true);
+                let level = if is_first { LogLevel::Error } else { LogLevel::Warn };
+                (self.log)(level, &format!("RDMA does not reach {addr}; trying TCP"));
                 device.reach.opening(conn, addr, tried);
                 self.tcp.perform(Effect::<H>::Connect { conn, addr });
             }

@@ -349,6 +349,32 @@ impl Transport {
 pub trait Transports {
     /// Of one that is open.
     fn of(&self, conn: ConnId) -> Transport;
+    /// Returns the reasons that the driver knows for connections over TCP.
+    fn fallbacks(&self, now: Instant) -> Fallbacks;
+}
+
+/// A set of reasons why connections use TCP although RDMA is configured. OSDs send its bits to the monitors.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Fallbacks(pub u8);
+
+impl Fallbacks {
+    pub const NONE: Self = Self(0);
+    /// The device is missing, has failed, or its port is down.
+    pub const NO_DEVICE: Self = Self(1);
+    /// A session with another OSD uses TCP.
+    pub const PEERS: Self = Self(2);
+    /// A recent connection led through another card or port.
+    pub const OTHER_CARD: Self = Self(4);
+    /// A recent connection got no queue pair or no memory.
+    pub const EXHAUSTED: Self = Self(8);
+
+    pub fn with(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    pub fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
 }
 
 /// Memory of the allocator, for who is lent none.

@@ -133,7 +133,7 @@ pub struct UpArgs {
     /// How RDMA connections are set up.
     #[arg(long, value_enum, value_name = "WAY", default_value_t = Setup::Cm, requires = "rdma_device")]
     pub rdma_setup: Setup,
-    /// Let OSDs fetch large payloads from each other by RDMA READ, as `kermes osd --rdma-remote-reads true` does.
+    /// Let OSDs fetch large payloads from each other by RDMA READ, which is the default.
     #[arg(long, requires = "rdma_device")]
     pub rdma_remote_reads: bool,
 }

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Clients reach an OSD over RDMA, on a machine with the device DEVICE at ADDRESS: fio on libkermes_rbd.so, `kermes rbd serve`
-# and `kermes bench rados`. Every byte is verified, no memory is offered for remote reads, and TCP is the fallback.
+# and `kermes bench rados`. Every byte is verified, large data moves by RDMA READ, and TCP is the fallback.
 #   rdma.sh KERMES DEVICE ADDRESS
 set -euo pipefail
 kermes=$1 device=$2 address=$3
@@ -29,15 +29,16 @@ metric() {
     printf 'GET /metrics HTTP/1.1\r\nHost: osd\r\nConnection: close\r\n\r\n' >&3
     awk -v name="kermes_rdma_$1{" 'index($0, name) == 1 { print $2 }' <&3
 }
+received() { echo $(($(metric copied_bytes) + $(metric direct_bytes))); }
 # Runs a command, which must move at least BYTES to the OSD over RDMA. It gets three attempts, because a busy
 # emulator may set a connection up so slowly that the client falls back to TCP.
 over_rdma() {
     local bytes=$1 before
     shift
     for _ in 1 2 3; do
-        before=$(metric copied_bytes)
+        before=$(received)
         "$@"
-        [ "$(metric copied_bytes)" -lt $((before + bytes)) ] || return 0
+        [ "$(received)" -lt $((before + bytes)) ] || return 0
     done
     echo "not over RDMA: $*"
     exit 1
@@ -65,7 +66,8 @@ over_rdma $((1 << 20)) verified_by_nbd
 over_rdma $((1 << 16)) verified_by_bench
 printf '[client]\nkermes transport = rdma\nms async rdma device name = %s\n' "$device" >> "$CEPH_CONF"
 over_rdma $((2 << 20)) verified_by_fio
-[ "$(metric offered_direct_bytes) $(metric offered_copied_bytes) $(metric direct_bytes)" = "0 0 0" ]
+[ "$(metric offered_direct_bytes)" -gt 0 ]
+[ "$(metric direct_bytes)" -gt "$(metric copied_bytes)" ]
 sed -i "\$s/$device/absent0/" "$CEPH_CONF"
 verified_by_fio 2> errors
 grep -q 'connections go over TCP' errors

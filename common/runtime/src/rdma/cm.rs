@@ -5,7 +5,7 @@
 //! also takes them through their states.
 
 use super::sys::{self, Cm, mask};
-use super::verbs::{Context, QueuePair, RETRIES, RNR_RETRIES, RNR_TIMER, Route};
+use super::verbs::{Context, FOREVER, QueuePair, RETRIES, RNR_RETRIES, RNR_TIMER, Route};
 use libc::c_void;
 use std::ffi::CStr;
 use std::io;
@@ -14,10 +14,8 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 
 /// The most connection requests that wait at a listener.
-const BACKLOG: i32 = 128;
+const BACKLOG: i32 = 1024;
 const RESOLVE_MS: i32 = 1000;
-/// The number of RNR retries that means no limit.
-const FOREVER: u8 = 7;
 
 /// An event channel, with a descriptor that does not block. Each of its IDs keeps it alive.
 pub struct Channel {

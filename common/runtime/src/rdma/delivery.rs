@@ -5,27 +5,20 @@
 //! registered and large enough, and otherwise into a piece of a pool, from which they are copied. The connection's
 //! `Stream` decides the order.
 
+use super::capacity::READS_SHARED;
 use super::engine::{PIECES_SHARED, Rdma};
-use super::link::{InBuffer, Key, Landing, Link, State, Work, id};
+use super::link::{InBuffer, Key, Landing, Link, State};
+use super::loans::slab_region;
 use super::room::Room;
+use super::send_queue::Work;
 use super::stream::{Freed, Front, Target};
-use super::verbs::{Context, Registered};
-use super::{Event, counters, sys};
-use crate::slabs::Use;
+use super::verbs::Request;
+use super::{Event, sys};
 use bytes::BytesMut;
-use std::rc::Rc;
 use types::node::{CloseReason, ConnId};
 
 /// The largest buffer that is allocated for a node which has lent an empty one.
 const ROOM_MAX: usize = 128 << 10;
-
-/// Registers a slab of the node's memory as a target of RDMA READs.
-fn register(context: &Rc<Context>, start: *mut u8, len: usize) -> Option<Registered> {
-    // SAFETY: the slab stays allocated while any part of it is held. Everything that keeps the registration also holds
-    // a part, and drops the registration first: `Slabs`, `Room` and `InBuffer`. Peers have no access, so the device
-    // writes only where `fetch` directs it.
-    unsafe { context.register(start, len, sys::ACCESS_LOCAL_WRITE) }.ok()
-}
 
 impl Rdma {
     /// Takes the buffer that the node lends for its next receive.
@@ -41,28 +34,26 @@ impl Rdma {
         }
     }
 
-    /// Posts the RDMA READs that the connection's stream wants now.
+    /// Stages the RDMA READs that the connection's stream wants. Offers that arrive meanwhile form the next chain.
     pub(super) fn fetch(&mut self, key: Key) {
-        let Self { links, lands, starved, route, slabs, context, .. } = self;
-        let Some(Link {
-            stream: Some(stream), pair: Some(pair), recv, landed, works, reads, ..
-        }) = &mut links[key as usize]
+        let Self { links, lands, starved, reads: all_reads, slabs, context, .. } = self;
+        let Some(Link { stream: Some(stream), recv, landed, works, reads, reads_max, .. }) =
+            &mut links[key as usize]
         else {
             return;
         };
-        let mut failed = false;
+        if *reads > 0 {
+            return;
+        }
         let pieces = landed.values().filter(|landing| matches!(landing, Landing::Piece(_))).count();
-        while *reads as usize + pieces < route.reads as usize {
+        while *reads as usize + pieces < *reads_max as usize
+            && (*reads == 0 || *all_reads < READS_SHARED)
+        {
             let mut memory = None;
             let wanted = stream.wanted_read(|| {
                 let room = recv.as_mut()?;
                 let bytes = room.for_reads()?;
-                let known = room.memory(|range| {
-                    slabs.registered(Use::Received, range, |start, len| {
-                        register(context, start, len)
-                    })
-                });
-                memory = known.cloned();
+                memory = room.memory(|range| slab_region(slabs, context, range)).cloned();
                 Some(memory.as_ref().map_or(0, |_| bytes))
             });
             let (read, landing) = match wanted {
@@ -81,37 +72,20 @@ impl Rdma {
                 }
                 None => break,
             };
-            let (id, at, lkey) = match &landing {
-                Landing::Piece(piece) => {
-                    (id::pack(id::READ, key, *piece), lands.address(*piece), lands.lkey(*piece))
+            let (span, target) = match &landing {
+                Landing::Piece(piece) => (lands.span(*piece, read.bytes), Target::Piece),
+                Landing::InBuffer(InBuffer { memory, bytes }) => {
+                    let (addr, length) = (bytes.as_ptr() as u64, read.bytes as u32);
+                    (sys::ibv_sge { addr, length, lkey: memory.lkey }, Target::Buffer)
                 }
-                Landing::InBuffer(part) => (
-                    id::pack(id::DIRECT, key, read.id as u32),
-                    part.bytes.as_ptr() as u64,
-                    part.memory.lkey,
-                ),
             };
-            let from = (read.address, read.key);
-            // SAFETY: the target is registered with `lkey` for local writes, and holds the read: the stream refuses
-            // offers longer than a piece, and a part is cut to the read's length. `works` owns the target, untouched,
-            // until the completion or the end of the queue pair.
-            if unsafe { pair.read(id, at, read.bytes as u32, lkey, from) }.is_err() {
-                if let Landing::Piece(piece) = landing {
-                    lands.give(piece);
-                }
-                failed = true;
-                break;
-            }
-            let target = match landing {
-                Landing::Piece(_) => Target::Piece,
-                Landing::InBuffer(_) => Target::Buffer,
-            };
+            let request = Request::read(span, read.address, read.key);
+            // SAFETY: the work owns the target, which is registered for local writes and holds the read: the stream
+            // refuses offers longer than a piece, and a part is cut to the read's length.
+            unsafe { works.stage(request, Work::Read { id: read.id, landing }) };
             stream.read_begun(read.id, target);
             *reads += 1;
-            works.insert(id, Work::Read { id: read.id, landing });
-        }
-        if failed {
-            self.broke(key, libc::ECONNABORTED);
+            *all_reads += 1;
         }
     }
 
@@ -119,6 +93,7 @@ impl Rdma {
     pub(super) fn read_ended(&mut self, key: Key, id: u64, mut landing: Landing, status: i32) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         link.reads -= 1;
+        self.reads -= 1;
         if status != sys::WC_SUCCESS {
             if let Landing::Piece(piece) = landing {
                 self.lands.give(piece);
@@ -180,8 +155,8 @@ impl Rdma {
             copied += n;
             freed.extend(stream.consume(n));
         }
-        counters::DIRECT_BYTES.add(direct as i64);
-        counters::COPIED_BYTES.add(copied as i64);
+        self.direct_bytes.add(direct);
+        self.copied_bytes.add(copied);
         let conn = *conn;
         if room.is_ready() {
             let buf = recv.take().expect("lent").into_buf();

@@ -6,7 +6,8 @@
 
 use super::Event;
 use super::engine::Rdma;
-use super::link::{HELD, Key, Landing, State, Wire, Work};
+use super::link::{Key, Landing, State, Wire};
+use super::send_queue::Work;
 use super::stream::Freed;
 use std::time::Duration;
 use types::node::{CloseReason, ConnId};
@@ -124,7 +125,7 @@ impl Rdma {
         if let Some(link) = self.links[key as usize].as_ref()
             && link.state == State::Draining
             && self.receives.is_drained(link)
-            && link.works.is_empty()
+            && link.works.is_idle()
         {
             self.remove(key);
         }
@@ -141,6 +142,8 @@ impl Rdma {
         if let Some(number) = link.number() {
             self.by_pair.remove(&number);
         }
+        self.lender.cancel(link.loans.drain(..));
+        self.reads -= link.reads;
         // After this the device no longer accesses the connection's memory.
         drop(link.pair.take());
         link.wire.shut();
@@ -154,27 +157,24 @@ impl Rdma {
             self.parked.push(id);
         }
         let ended = std::mem::take(&mut link.landed).into_values();
-        let landings =
-            std::mem::take(&mut link.works).into_values().filter_map(|work| match work {
-                Work::Send { piece, .. } => {
-                    self.sends.give(piece);
-                    None
-                }
-                Work::Read { landing, .. } => Some(landing),
-            });
+        let landings = std::mem::take(&mut link.works).into_works().filter_map(|work| match work {
+            Work::Send { piece, .. } => {
+                self.sends.give(piece);
+                None
+            }
+            Work::Read { landing, .. } => Some(landing),
+            Work::Bind | Work::Revoke => None,
+        });
         for landing in landings.chain(ended) {
             // A part of the node's buffer needs only to be dropped.
             if let Landing::Piece(piece) = landing {
                 self.lands.give(piece);
             }
         }
-        let (mut freed, mut offered) = (Vec::new(), Vec::new());
+        let mut freed = Vec::new();
         if let Some(stream) = &mut link.stream {
-            stream.dismantle(&mut freed, &mut offered);
+            stream.dismantle(&mut freed);
         }
-        // Data that was offered in place is dropped with the link.
-        let pieces = offered.iter().filter(|offered| offered.token & HELD == 0);
-        pieces.for_each(|offered| self.lends.give(offered.token));
         for freed in freed {
             if let Freed::Buffer(piece) = freed {
                 self.repost(None, piece);

@@ -7,18 +7,24 @@
 //! The driver calls [`Rdma::turn`] in each turn of its loop and [`Rdma::on_ready`] for each [`Watch`], and takes the
 //! resulting [`Event`]s.
 
+use super::capacity::{Capacity, SENDS_SHARED};
 use super::cm::{Channel, CmId};
+use super::counters::Share;
 use super::gid::Gid;
 use super::handout::Seat;
-use super::link::{HELD, Held, Key, Link, Opening, State, Wire, Work, id};
+use super::link::{Key, Link, Opening, State, Wire, id};
+use super::loans::Lender;
 use super::memory::Pool;
-use super::receives::{self, Receives};
-use super::stream::{Kept, Lent, Offered};
+use super::receives::Receives;
+use super::refusals::Refusals;
+use super::send_queue::Work;
+use super::stream::{Kept, Offered, Refusal};
 use super::sys;
-use super::verbs::{AsyncEvent, Context, OpenError, PortState, Queues, Registered, Route};
+use super::verbs::{
+    AsyncEvent, Context, OpenError, PortState, Queues, RNR_RETRIES, Request, Route,
+};
 use super::{Event, Fault, RdmaConfig, Watch, Way, counters};
 use crate::rdma::Slabs;
-use crate::slabs::Use;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -33,10 +39,11 @@ use types::time::Instant;
 
 /// The most completions that one poll takes.
 const BATCH: usize = 32;
-/// The pieces of a pool that a core's connections compete for. Each connection may also take one more, so that a peer
+/// The targets of reads that a core's connections compete for. Each connection may also take one more, so that one
 /// which stops reading cannot block the others.
-const SENDS_SHARED: usize = 256;
-pub(super) const PIECES_SHARED: usize = 64;
+pub(super) const PIECES_SHARED: usize = 16;
+/// The loans of a connection for each read that its peer may have in flight: one is offered while one is revoked.
+pub(super) const LOANS_PER_READ: u32 = 2;
 
 /// The tokens of [`Watch`]es. Those of TCP sockets count up from `SOCKETS`.
 pub(super) const COMPLETIONS: u64 = 0;
@@ -44,16 +51,6 @@ pub(super) const DEVICE: u64 = 1;
 pub(super) const MANAGER: u64 = 2;
 pub(super) const HANDED: u64 = 3;
 pub(super) const SOCKETS: u64 = 16;
-
-/// Returns the registration through which a peer can read `bytes` in place, if they are in a slab of this core.
-fn readable(slabs: &Slabs, context: &Rc<Context>, bytes: &Bytes) -> Option<Rc<Registered>> {
-    let start = bytes.as_ptr() as usize;
-    slabs.registered(Use::Offered, start..start + bytes.len(), |start, len| {
-        // SAFETY: the slab stays allocated while any part of it is held. `Slabs` and `Held`, which keep the
-        // registration, also hold a part and drop the registration first. The device cannot write through it.
-        unsafe { context.register(start, len, sys::ACCESS_REMOTE_READ) }.ok()
-    })
-}
 
 /// Returns the first ID for the connections that a core accepts over RDMA. Those over TCP have a different range.
 pub fn first_accepted(core: CoreId) -> ConnId {
@@ -79,10 +76,14 @@ pub struct Rdma {
     pub(super) receives: Receives,
     /// The buffers of outgoing messages.
     pub(super) sends: Pool,
-    /// The copies of offered data, which peers may read.
-    pub(super) lends: Pool,
+    pub(super) lender: Lender,
     /// The targets of RDMA READs that cannot go directly to the node's buffer.
     pub(super) lands: Pool,
+    /// The RDMA READs in flight.
+    pub(super) reads: u32,
+    pub(super) direct_bytes: Share,
+    pub(super) copied_bytes: Share,
+    pub(super) refusals: Refusals,
     pub(super) channel: Option<Arc<Channel>>,
     /// The memory of the node's large buffers. Its registrations keep the device open, so the driver drops them when
     /// the device has failed.
@@ -128,7 +129,11 @@ impl Rdma {
         slabs: Rc<Slabs>,
         accepted_first: ConnId,
     ) -> Result<Self, OpenError> {
-        let context = Context::open(&config.device, config.port)?;
+        let context = match config.device.as_str() {
+            // An OSD's last address is that of its cluster network.
+            "" => Context::choose(listen.last().map(SocketAddr::ip), config.port)?,
+            name => Context::open(name, config.port)?,
+        };
         let port = context.port_state().ok_or(OpenError::NoPort(config.port))?;
         let gids = context.gids();
         if let Some(index) = config.gid_index
@@ -144,25 +149,21 @@ impl Rdma {
             reads: config.reads.clamp(1, limits.reads_served.min(limits.reads_begun)),
             timeout: config.timeout,
             shares_receives: limits.shared_receives.is_some(),
+            rnr_retries: RNR_RETRIES,
         };
         let credits = config.buffers as u32;
-        // The completion queue has room for all receives, sends and reads of each connection.
-        let entries = 2 * credits + 2 + route.reads as u32;
-        let receives_max = limits.shared_receives.unwrap_or(u32::MAX);
-        let connections_max = config
-            .connections_max
-            .min(receives_max.saturating_sub(receives::SPARE) / credits)
-            .min(limits.completions.saturating_sub(receives::SPARE) / entries);
-        let completions = connections_max * entries + receives::SPARE;
-        let queues =
-            Queues::new(&context, completions, Receives::capacity(connections_max, credits))?;
-        let mut receives =
-            Receives::new(&context, &queues, config.buffer_bytes, credits, connections_max);
+        let capacity = Capacity::new(&limits, credits);
+        let queues = Queues::new(&context, capacity.completions, capacity.receives)?;
+        let mut receives = Receives::new(&context, &queues, config.buffer_bytes, credits, capacity);
         receives.withholds = config.fault == Some(Fault::NoReceives);
         let local = sys::ACCESS_LOCAL_WRITE;
         let (bytes, piece) = (config.buffer_bytes as usize, config.piece_bytes as usize);
-        let each = connections_max as usize;
-        let pool = |access, bytes, max| Pool::new(&context, access, bytes, max);
+        let each = capacity.connections as usize;
+        // With its first region a pool always makes progress, even if slabs take all the memory that may be locked.
+        let pool = |access, bytes, max| {
+            let mut pool = Pool::new(&context, access, bytes, max);
+            pool.grow().map(|()| pool).map_err(|e| OpenError::Refused("cannot lock memory", e))
+        };
         let mut rdma = Self {
             links: Vec::new(),
             unused: Vec::new(),
@@ -172,9 +173,13 @@ impl Rdma {
             parked: Vec::new(),
             seat: None,
             receives,
-            sends: pool(0, bytes, SENDS_SHARED + each),
-            lends: pool(sys::ACCESS_REMOTE_READ, piece, PIECES_SHARED + each),
-            lands: pool(local, piece, PIECES_SHARED + each),
+            sends: pool(0, bytes, SENDS_SHARED as usize + each)?,
+            lender: Lender::new(&context, &slabs, piece),
+            lands: pool(local, piece, PIECES_SHARED + each)?,
+            reads: 0,
+            direct_bytes: counters::DIRECT_BYTES.share(),
+            copied_bytes: counters::COPIED_BYTES.share(),
+            refusals: Refusals::default(),
             queues,
             slabs,
             channel: None,
@@ -208,6 +213,19 @@ impl Rdma {
             rdma.begin_manager(core, listen);
         }
         Ok(rdma)
+    }
+
+    pub fn device(&self) -> &str {
+        self.context.name()
+    }
+
+    /// Whether large data is offered for RDMA READ. Otherwise it is copied into messages.
+    pub fn lends(&self) -> bool {
+        self.config.allows_remote_reads && self.context.limits.has_windows
+    }
+
+    pub fn refusals(&self) -> Refusals {
+        self.refusals
     }
 
     pub(super) fn watch(&mut self, fd: i32, events: i16, token: u64) {
@@ -411,34 +429,42 @@ impl Rdma {
     }
 
     fn completed(&mut self, wc: &sys::ibv_wc) {
-        let (kind, key, piece) = id::unpack(wc.wr_id);
+        let (kind, key, number) = id::unpack(wc.wr_id);
         if kind == id::RECEIVE {
-            return self.received(wc, piece);
+            return self.received(wc, number);
         }
         let Some(link) = self.links.get_mut(key as usize).and_then(Option::as_mut) else { return };
         if link.number() != Some(wc.qp_num) {
             // The completion belongs to an earlier link with this key, whose memory is free already.
             return;
         }
-        let Some(work) = link.works.remove(&wc.wr_id) else { return };
-        match work {
-            Work::Send { piece, carried } => {
-                link.sends -= 1;
-                let (conn, is_open) = (link.conn, link.state == State::Open);
-                let probes =
-                    matches!(link.state, State::Opening(Opening::CmProbe | Opening::TcpProbe));
-                self.sends.give(piece);
-                if probes && wc.status == sys::WC_SUCCESS {
-                    self.probed(key);
+        // After a failure, earlier requests count as failed too. The connection ends either way.
+        let is_success = wc.status == sys::WC_SUCCESS;
+        let (conn, is_open) = (link.conn, link.state == State::Open);
+        let probes = matches!(link.state, State::Opening(Opening::CmProbe | Opening::TcpProbe));
+        let mut bytes = 0;
+        while let Some(link) = self.links[key as usize].as_mut()
+            && let Some(work) = link.works.complete(number)
+        {
+            match work {
+                Work::Send { piece, carried } => {
+                    link.sends -= 1;
+                    self.sends.give(piece);
+                    bytes += carried;
                 }
-                if wc.status == sys::WC_SUCCESS && carried > 0 && is_open {
-                    self.events.push_back(Event::Sent { conn, bytes: carried });
+                Work::Read { id, landing } => self.read_ended(key, id, landing, wc.status),
+                Work::Revoke if is_success && link.state != State::Draining => {
+                    self.lender.revoked(link.loans.pop_front().expect("each offer has a loan"));
                 }
+                Work::Bind | Work::Revoke => {}
             }
-            Work::Read { id, landing } => self.read_ended(key, id, landing, wc.status),
         }
-        if wc.status != sys::WC_SUCCESS {
+        if !is_success {
             self.failed(key, wc.status);
+        } else if probes {
+            self.probed(key);
+        } else if is_open && bytes > 0 {
+            self.events.push_back(Event::Sent { conn, bytes });
         }
         self.feed();
         self.touch(key);
@@ -485,18 +511,17 @@ impl Rdma {
         let Some(stream) = &mut link.stream else { return self.repost(Some(key), piece) };
         // SAFETY: this is the completion of the receive, and the buffer is posted again only after the last use of
         // `message`.
-        let message = unsafe { self.receives.bytes(piece) };
+        let (piece, message) = unsafe {
+            let piece = self.receives.keep(piece, wc.byte_len as usize);
+            (piece, self.receives.bytes(piece))
+        };
         let mut finished = Vec::new();
         let kept = stream.on_message(piece, &message[..wc.byte_len as usize], &mut finished);
         let (conn, is_open) = (link.conn, link.state == State::Open);
         let peer = link.peer.or(link.target);
-        for Offered { token, bytes } in finished {
-            if let Some(link) = self.links[key as usize].as_mut()
-                && link.held.remove(&token).is_none()
-            {
-                link.lent -= 1;
-                self.lends.give(token);
-            }
+        for Offered { key, bytes } in finished {
+            // SAFETY: a revocation uses no memory.
+            unsafe { link.works.stage(Request::revoke(key), Work::Revoke) };
             if is_open {
                 self.events.push_back(Event::Sent { conn, bytes });
             }
@@ -521,13 +546,26 @@ impl Rdma {
     /// Posts a receive buffer again, after the connection `key` has consumed its message.
     pub(super) fn repost(&mut self, key: Option<Key>, piece: u32) {
         let link = key.and_then(|key| self.links[key as usize].as_mut());
-        if self.receives.repost(link, piece).is_ok() {
-            return;
-        }
         // A queue has room for all of its buffers, so only one that has failed refuses.
-        match key {
-            Some(key) if !self.queues.shares_receives() => self.broke(key, libc::ECONNABORTED),
-            _ => self.on_device(AsyncEvent::Fatal { event: sys::event::SRQ_ERR }),
+        if let (Err(_), Some(key)) = (self.receives.repost(link, piece), key) {
+            self.broke(key, libc::ECONNABORTED);
+        }
+    }
+
+    fn post_receives(&mut self) {
+        if self.receives.post().is_err() {
+            self.on_device(AsyncEvent::Fatal { event: sys::event::SRQ_ERR });
+        }
+    }
+
+    /// Posts the requests that a connection has staged.
+    fn post(&mut self, key: Key) {
+        self.post_receives();
+        if let Some(Link { pair: Some(pair), works, state, .. }) = &mut self.links[key as usize]
+            && *state != State::Draining
+            && works.post(pair, key).is_err()
+        {
+            self.broke(key, libc::ECONNABORTED);
         }
     }
 
@@ -558,10 +596,12 @@ impl Rdma {
                     self.fetch(key);
                     self.deliver(key);
                     self.transmit(key);
+                    self.post(key);
                 }
                 State::Lingering => {
                     self.discard(key);
                     self.transmit(key);
+                    self.post(key);
                     let link = self.links[key as usize].as_ref();
                     let is_done = |l: &Link| {
                         l.sends == 0 && l.stream.as_ref().is_some_and(|s| s.is_finished())
@@ -573,6 +613,7 @@ impl Rdma {
                 State::Opening(_) | State::Draining => {}
             }
         }
+        self.post_receives();
     }
 
     /// Posts the first message of a connection, with `padding` bytes. The connection opens when the peer's device
@@ -588,82 +629,44 @@ impl Rdma {
         let piece = sends.take().ok_or(io::Error::from_raw_os_error(libc::ENOBUFS))?;
         // SAFETY: the piece has just been taken from the pool, so no work request uses it.
         let message = stream.probe(unsafe { sends.bytes_mut(piece) }, padding);
-        let id = id::pack(id::SEND, key, piece);
-        let (at, lkey) = (sends.address(piece), sends.lkey(piece));
-        // SAFETY: the piece is registered with `lkey`. `works` keeps it, unchanged, until the completion or the end of
-        // the queue pair.
-        if let Err(e) = unsafe { pair.send(id, at, message.bytes as u32, lkey) } {
-            sends.give(piece);
-            return Err(e);
-        }
+        let request = Request::send(sends.span(piece, message.bytes));
+        // SAFETY: the work owns the piece.
+        unsafe { works.stage(request, Work::Send { piece, carried: 0 }) };
         *under_way += 1;
-        works.insert(id, Work::Send { piece, carried: 0 });
-        Ok(())
+        works.post(pair, key)
     }
 
-    /// Posts as many messages as credits and memory allow.
+    /// Stages as many messages as credits and memory allow. A connection with sends in flight goes on when they complete.
     fn transmit(&mut self, key: Key) {
         if self.config.fault == Some(Fault::Absent) {
             return;
         }
-        let Self { links, sends, lends, starved, slabs, context, .. } = self;
+        let Self { links, sends, lender, starved, context, .. } = self;
         let Some(link) = &mut links[key as usize] else { return };
-        let (Some(stream), Some(pair)) = (&mut link.stream, &link.pair) else { return };
-        let mut failed = false;
-        while link.sends < link.sends_max {
-            let may = link.sends == 0 || sends.in_use < SENDS_SHARED;
-            let Some(piece) = may.then(|| sends.take()).flatten() else {
-                starved.push(key);
-                break;
-            };
-            let mut wants_memory = false;
-            let (lent, held, count) = (&mut link.lent, &mut link.held, &mut link.held_count);
+        let Some(stream) = &mut link.stream else { return };
+        // Soft RoCE would repeat a bind, and fail, if it retransmitted an earlier request.
+        let may_bind = link.works.is_idle() || !context.limits.is_soft_roce;
+        while link.sends == 0
+            || (link.sends < link.sends_max && sends.in_use < SENDS_SHARED as usize)
+        {
+            let Some(piece) = sends.take() else { return starved.push(key) };
             let mut lend = |bytes: &Bytes| {
-                if let Some(memory) = readable(slabs, context, bytes) {
-                    let own = Held { memory, bytes: bytes.clone() };
-                    let (address, key) = (own.bytes.as_ptr() as u64, own.memory.rkey);
-                    let token = HELD | *count;
-                    *count = (*count + 1) % HELD;
-                    held.insert(token, own);
-                    counters::OFFERED_DIRECT_BYTES.add(bytes.len() as i64);
-                    return Some(Lent { address, key, token });
+                if !may_bind || link.loans.len() as u32 >= LOANS_PER_READ * link.reads_max {
+                    return Err(Refusal::Wait);
                 }
-                let may = *lent == 0 || lends.in_use < PIECES_SHARED;
-                let Some(token) = may.then(|| lends.take()).flatten() else {
-                    wants_memory = true;
-                    return None;
-                };
-                *lent += 1;
-                counters::OFFERED_COPIED_BYTES.add(bytes.len() as i64);
-                // SAFETY: the piece has just been taken from the pool, so no offer refers to it, and this pool's
-                // registration allows the device no writes.
-                let piece = unsafe { lends.bytes_mut(token) };
-                piece[..bytes.len()].copy_from_slice(bytes);
-                Some(Lent { address: lends.address(token), key: lends.rkey(token), token })
+                let (loan, lent, bind) = lender.lend(bytes, !link.loans.is_empty())?;
+                link.loans.push_back(loan);
+                // SAFETY: the loan owns the window and its memory.
+                unsafe { link.works.stage(bind, Work::Bind) };
+                Ok(lent)
             };
             // SAFETY: the piece has just been taken from the pool, so no work request uses it.
             let message = stream.next_message(unsafe { sends.bytes_mut(piece) }, &mut lend);
-            if wants_memory {
-                starved.push(key);
-            }
-            let Some(message) = message else {
-                sends.give(piece);
-                break;
-            };
-            let id = id::pack(id::SEND, key, piece);
-            let (at, lkey) = (sends.address(piece), sends.lkey(piece));
-            // SAFETY: the piece is registered with `lkey`. `works` keeps it, unchanged, until the completion or the end
-            // of the queue pair.
-            if unsafe { pair.send(id, at, message.bytes as u32, lkey) }.is_err() {
-                sends.give(piece);
-                failed = true;
-                break;
-            }
+            let Some(message) = message else { return sends.give(piece) };
+            let request = Request::send(sends.span(piece, message.bytes));
+            // SAFETY: the work owns the piece.
+            unsafe { link.works.stage(request, Work::Send { piece, carried: message.carried }) };
             link.sends += 1;
-            link.works.insert(id, Work::Send { piece, carried: message.carried });
-        }
-        if failed {
-            self.broke(key, libc::ECONNABORTED);
         }
     }
 

@@ -16,11 +16,11 @@
 //! |         |  32 |   16 | GID                                                     |
 //! |         |  48 |    2 | LID                                                     |
 //! |      24 |  50 |    1 | largest path MTU: 1 is 256 bytes, 5 is 4096; 0: unknown |
-//! |      25 |  51 |    1 | flags: 1 if a padded probe is accepted                  |
+//! |      25 |  51 |    1 | flags: 1 accepts a padded probe, 2 overcommits buffers  |
 //! ```
 //!
 //! Release 0.3.0 ignores the flags and sends 0 there. With rdma_cm it also has no MTU, and the kernel pads its private data
-//! with zeros.
+//! with zeros. Release 0.4.0 knows only flag 1.
 
 use super::stream::{CREDITS_MAX, CREDITS_MIN, HEADER_BYTES, OFFER_BYTES, Terms};
 
@@ -39,6 +39,7 @@ const PIECE_BYTES: std::ops::RangeInclusive<u32> = 4096..=16 << 20;
 const READS_MAX: u32 = 255;
 const MTU_MAX: u8 = 5;
 const TAKES_PADDING: u8 = 1;
+const OVERCOMMITS: u8 = 2;
 const _: () = assert!(*MESSAGE_BYTES.start() as usize >= HEADER_BYTES + OFFER_BYTES);
 
 /// The limits of one end. The table above explains the fields.
@@ -52,6 +53,8 @@ pub struct Hello {
     pub mtu: Option<u8>,
     /// Whether this end accepts a probe with a body.
     pub takes_padding: bool,
+    /// Whether this end may grant more credits than it has buffers. The peer then retries until one is free.
+    pub overcommits: bool,
 }
 
 /// The address of a queue pair, and the sequence number of its first packet.
@@ -74,6 +77,7 @@ impl Hello {
         out[20..24].copy_from_slice(&self.reads.to_le_bytes());
         out[24] = self.mtu.unwrap_or(0);
         out[25] = if self.takes_padding { TAKES_PADDING } else { 0 };
+        out[25] |= if self.overcommits { OVERCOMMITS } else { 0 };
         out
     }
 
@@ -90,6 +94,7 @@ impl Hello {
             reads: word(20),
             mtu: tail.first().copied().filter(|mtu| *mtu != 0),
             takes_padding: tail.get(1).is_some_and(|flags| flags & TAKES_PADDING != 0),
+            overcommits: tail.get(1).is_some_and(|flags| flags & OVERCOMMITS != 0),
         };
         let sound = bytes[..8] == MAGIC
             && half(8) == VERSION
@@ -134,7 +139,7 @@ impl Hello {
             piece_bytes_in: self.piece_bytes as usize,
             piece_bytes_out: self.piece_bytes.min(peer.piece_bytes) as usize,
             rendezvous_bytes,
-            offers_max: peer.reads as usize,
+            offers_max: self.reads.min(peer.reads) as usize,
         }
     }
 }
@@ -150,6 +155,7 @@ mod tests {
         reads: 4,
         mtu: Some(3),
         takes_padding: true,
+        overcommits: true,
     };
 
     #[test]
@@ -165,7 +171,7 @@ mod tests {
     fn the_hellos_of_release_0_3_are_understood() {
         let head = b"\xF5krmsRC\n\x02\0\x10\0\0\x20\0\0\0\0\x01\0\x04\0\0\0";
         assert_eq!(HELLO.encode()[..HEAD_BYTES], head[..]);
-        let old = Hello { mtu: None, takes_padding: false, ..HELLO };
+        let old = Hello { mtu: None, takes_padding: false, overcommits: false, ..HELLO };
         assert_eq!(Hello::decode(&[&head[..], &[0; 32]].concat()), Some(old));
         let placed = [&head[..], &[0; 26], &[3, 0]].concat().try_into().unwrap();
         assert_eq!(Hello::decode_placed(&placed).unwrap().0, Hello { mtu: Some(3), ..old });

@@ -3,11 +3,13 @@
 //! These are only data. `Rdma` in `engine.rs` owns the links and acts on them.
 
 use super::cm::CmId;
+use super::loans::Loan;
 use super::room::Room;
+use super::send_queue::SendQueue;
 use super::stream::Stream;
 use super::verbs::{QueuePair, Registered};
-use bytes::{Bytes, BytesMut};
-use std::collections::{BTreeMap, BTreeSet};
+use bytes::BytesMut;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::rc::Rc;
 use types::node::ConnId;
@@ -62,12 +64,6 @@ impl Wire {
     }
 }
 
-/// A work request in flight, with the memory that the device uses for it.
-pub enum Work {
-    Send { piece: u32, carried: usize },
-    Read { id: u64, landing: Landing },
-}
-
 /// The target of an RDMA READ: a piece of a pool, or a part of the node's buffer.
 pub enum Landing {
     Piece(u32),
@@ -81,18 +77,8 @@ pub struct InBuffer {
     pub bytes: BytesMut,
 }
 
-/// Data of the node that the peer may read in place. The fields are dropped in this order, so that the registration
-/// ends before the memory can be freed.
-pub struct Held {
-    pub memory: Rc<Registered>,
-    pub bytes: Bytes,
-}
-
-/// The bit that marks the token of an offer as a key of [`Link::held`]. Other tokens are numbers of pieces.
-pub const HELD: u32 = 1 << 31;
-
-/// One connection. The fields are dropped in this order, so that the queue pair ends before the memory of its work
-/// requests.
+/// One connection. The fields are dropped in this order, so that the queue pair ends after its windows, and before the
+/// memory of its work requests.
 pub struct Link {
     pub conn: ConnId,
     /// The address that this end has dialled. An accepted connection has none.
@@ -102,6 +88,8 @@ pub struct Link {
     /// The peer's address, once the connection is open.
     pub peer: Option<SocketAddr>,
     pub state: State,
+    /// The data that the peer may read, oldest first.
+    pub loans: VecDeque<Loan>,
     pub pair: Option<QueuePair>,
     pub wire: Wire,
     /// The token of the latest poll of the TCP socket.
@@ -110,19 +98,14 @@ pub struct Link {
     pub stream: Option<Stream>,
     /// The buffer that the node has lent for its next receive.
     pub recv: Option<Room>,
-    /// The sends and reads in flight, by the IDs of their work requests.
-    pub works: BTreeMap<u64, Work>,
+    pub works: SendQueue,
     pub sends: u32,
     pub sends_max: u32,
     /// The number of RDMA READs in flight.
     pub reads: u32,
+    pub reads_max: u32,
     /// The completed reads that the node has not consumed, by the stream's IDs.
     pub landed: BTreeMap<u64, Landing>,
-    /// The number of pieces that hold copies of offered data.
-    pub lent: u32,
-    /// The data that is offered in place, by token. `held_count` numbers the tokens.
-    pub held: BTreeMap<u32, Held>,
-    pub held_count: u32,
     pub deadline: Option<Instant>,
     /// The device has reported that the queue pair takes no more buffers from the shared receive queue.
     pub is_drained: bool,
@@ -151,14 +134,13 @@ impl Link {
             token: 0,
             stream: None,
             recv: None,
-            works: BTreeMap::new(),
+            works: SendQueue::default(),
             sends: 0,
             sends_max: 0,
             reads: 0,
             landed: BTreeMap::new(),
-            lent: 0,
-            held: BTreeMap::new(),
-            held_count: 0,
+            loans: VecDeque::new(),
+            reads_max: 0,
             deadline: None,
             is_drained: false,
             is_dirty: false,
@@ -179,11 +161,8 @@ impl Link {
 pub mod id {
     use super::Key;
     pub const RECEIVE: u8 = 1;
-    pub const SEND: u8 = 2;
-    /// An RDMA READ into a piece.
-    pub const READ: u8 = 3;
-    /// An RDMA READ into the node's buffer. The stream's ID of the read stands in for the piece.
-    pub const DIRECT: u8 = 4;
+    /// A request of the send queue. Its number stands in for the piece.
+    pub const WORK: u8 = 2;
 
     pub fn pack(kind: u8, key: Key, piece: u32) -> u64 {
         debug_assert!(key < 1 << 24);

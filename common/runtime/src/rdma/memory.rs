@@ -3,6 +3,7 @@
 //! A device can access only memory that is registered with it, and registering is slow. So a pool grows in regions of 2
 //! MiB, up to a bound, and never shrinks.
 
+use super::sys::ibv_sge;
 use super::verbs::{Context, Registered};
 use bytes::Bytes;
 use std::io;
@@ -143,7 +144,8 @@ impl Pool {
         Some(piece)
     }
 
-    fn grow(&mut self) -> io::Result<()> {
+    /// Registers one more region, unless the pool is at its bound.
+    pub fn grow(&mut self) -> io::Result<()> {
         let have = self.regions.len() * self.per_region;
         if have >= self.pieces_max {
             return Ok(());
@@ -180,8 +182,18 @@ impl Pool {
     pub fn lkey(&self, piece: u32) -> u32 {
         self.place(piece).0.registered.lkey
     }
-    pub fn rkey(&self, piece: u32) -> u32 {
-        self.place(piece).0.registered.rkey
+    pub fn region(&self, piece: u32) -> &Registered {
+        &self.place(piece).0.registered
+    }
+
+    /// Describes the first `len` bytes of a piece for a work request.
+    pub fn span(&self, piece: u32, len: usize) -> ibv_sge {
+        ibv_sge { addr: self.address(piece), length: len as u32, lkey: self.lkey(piece) }
+    }
+
+    /// Whether a piece can be taken without growing.
+    pub fn has_free(&self) -> bool {
+        !self.free.is_empty()
     }
 
     /// Returns the contents of a piece.

@@ -8,9 +8,11 @@
 //!   peers to try. They do no I/O.
 //! * `sys` declares libibverbs and librdmacm, and `verbs` and `cm` wrap their objects. `gid` chooses a source address.
 //! * `memory` has pools of registered memory, `receives` the receive buffers, and `room` the buffer that a node lends.
+//! * `loans` opens windows on large data, `send_queue` chains work requests, and `capacity` sizes the queues.
 //! * `engine` sends and handles completions, `delivery` receives, `setup` opens connections and `ending` closes them.
 //! * [`server`] uses the same wrappers for protocols that are not byte streams, such as NVMe/RDMA.
 
+mod capacity;
 mod cm;
 pub mod counters;
 mod delivery;
@@ -20,10 +22,13 @@ mod gid;
 mod handout;
 pub mod hello;
 mod link;
+mod loans;
 mod memory;
 pub mod reach;
 mod receives;
+mod refusals;
 mod room;
+mod send_queue;
 pub mod server;
 mod settings;
 mod setup;
@@ -33,6 +38,7 @@ mod verbs;
 
 pub use engine::{Rdma, first_accepted};
 pub use handout::Handout;
+pub use refusals::Refusals;
 pub use settings::{InvalidSetting, Settings};
 pub use verbs::{OpenError, Registered};
 
@@ -67,7 +73,7 @@ pub enum Fault {
 /// The settings of a core's connections. Cores with clones of one value share the requests of rdma_cm.
 #[derive(Debug, Clone)]
 pub struct RdmaConfig {
-    /// The device's name, as `rdma link` shows it.
+    /// The device's name, as `rdma link` shows it. If it is empty, a device is chosen.
     pub device: String,
     pub port: u8,
     /// The source GID for [`Way::Tcp`]. By default it is that of the TCP connection's address.
@@ -82,12 +88,10 @@ pub struct RdmaConfig {
     /// Payloads of at least this length are offered for RDMA READ, in parts of `piece_bytes`.
     pub rendezvous_bytes: usize,
     pub piece_bytes: u32,
-    /// Without this, everything travels by SEND, and no memory is registered for any remote access.
+    /// Without this, or on a device without memory windows, this end sends everything by SEND.
     pub allows_remote_reads: bool,
     /// The most RDMA READs in flight on a connection.
     pub reads: u8,
-    /// The most connections of a core. Further ones use TCP.
-    pub connections_max: u32,
     /// How long the set-up of a connection may take before it falls back to TCP.
     pub patience: Duration,
     /// The retransmission timeout, which is 4.096 us * 2^timeout.
@@ -105,6 +109,14 @@ pub struct RdmaConfig {
 }
 
 impl RdmaConfig {
+    /// Returns the message for a device that cannot be opened.
+    pub fn describe(&self, error: &OpenError) -> String {
+        match self.device.as_str() {
+            "" => format!("connections go over TCP, not RDMA: {error}"),
+            name => format!("connections go over TCP: RDMA device {name}: {error}"),
+        }
+    }
+
     pub fn new(device: &str) -> Self {
         Self {
             device: device.to_owned(),
@@ -115,11 +127,10 @@ impl RdmaConfig {
             way: Way::Cm,
             buffers: 16,
             buffer_bytes: 8 << 10,
-            rendezvous_bytes: 16 << 10,
-            piece_bytes: 64 << 10,
+            rendezvous_bytes: crate::slabs::LEN_MIN,
+            piece_bytes: 512 << 10,
             allows_remote_reads: true,
-            reads: 4,
-            connections_max: 256,
+            reads: 8,
             patience: Duration::from_secs(3),
             timeout: 14,
             spin: Duration::from_micros(20),

@@ -3,7 +3,12 @@
 //! A peer may send as many messages as it has credits, so that many buffers are posted for each connection. Most devices
 //! have one receive queue for all queue pairs of a core. Intel's E810 has none, and there each queue pair has its own. A
 //! buffer is a piece of a [`Pool`], and is named by that piece's number.
+//!
+//! A shared queue stops growing at its [`Capacity`], and is then *overcommitted*: a message that finds it empty is sent
+//! again by the peer's card. Connections whose node does not read must not keep it empty, so once half of the buffers are
+//! held, further messages are *spilled* to the heap.
 
+use super::capacity::{Capacity, SPARE_RECEIVES};
 use super::link::{Link, State, id};
 use super::memory::Pool;
 use super::sys;
@@ -11,8 +16,8 @@ use super::verbs::{Context, Queues};
 use std::io;
 use std::rc::Rc;
 
-/// The buffers in a shared queue beyond the peers' credits. A connection that has just ended may still hold some.
-pub const SPARE: u32 = 64;
+/// The bit that marks the number of a spilled message.
+const SPILLED: u32 = 1 << 31;
 
 /// The queues are dropped before the pool, so that the device has let go of the buffers when they are freed.
 pub struct Receives {
@@ -22,34 +27,43 @@ pub struct Receives {
     /// The buffers of each connection.
     credits: u32,
     connections: u32,
-    connections_max: u32,
+    capacity: Capacity,
     /// The buffers that belong to the shared queue. They stay there when their connections end.
     shared: u32,
+    /// Those of them that hold a message, and those that wait for [`Receives::post`].
+    held: u32,
+    staged: Vec<(u64, sys::ibv_sge)>,
+    /// The spilled messages, and the free indices among them.
+    spilled: Vec<Box<[u8]>>,
+    unused: Vec<u32>,
     /// For tests of the peer: no buffer is ever posted.
     pub withholds: bool,
 }
 
 impl Receives {
-    /// Returns how many buffers a core needs at most.
-    pub fn capacity(connections_max: u32, credits: u32) -> u32 {
-        connections_max * credits + SPARE
-    }
-
     pub fn new(
         context: &Rc<Context>,
         queues: &Rc<Queues>,
         buffer_bytes: u32,
         credits: u32,
-        connections_max: u32,
+        capacity: Capacity,
     ) -> Self {
-        let capacity = Self::capacity(connections_max, credits) as usize;
         Self {
             queues: queues.clone(),
-            pool: Pool::new(context, sys::ACCESS_LOCAL_WRITE, buffer_bytes as usize, capacity),
+            pool: Pool::new(
+                context,
+                sys::ACCESS_LOCAL_WRITE,
+                buffer_bytes as usize,
+                capacity.receives as usize,
+            ),
             buffer_bytes,
             credits,
             connections: 0,
-            connections_max,
+            capacity,
+            held: 0,
+            staged: Vec::new(),
+            spilled: Vec::new(),
+            unused: Vec::new(),
             shared: 0,
             withholds: false,
         }
@@ -57,7 +71,7 @@ impl Receives {
 
     /// Whether the core may have another connection.
     pub fn has_room(&self) -> bool {
-        self.connections < self.connections_max
+        self.connections < self.capacity.connections
     }
 
     /// Posts the buffers of a new connection, whose queue pair is in the state INIT. Even after an error,
@@ -68,20 +82,63 @@ impl Receives {
         let is_shared = self.queues.shares_receives();
         let missing = match is_shared {
             _ if self.withholds => 0,
-            true => Self::capacity(self.connections, self.credits).saturating_sub(self.shared),
+            true => self.promised().min(self.capacity.receives).saturating_sub(self.shared),
             false => self.credits,
         };
         for _ in 0..missing {
             let piece = self.pool.take().ok_or(io::Error::from_raw_os_error(libc::ENOBUFS))?;
-            self.repost(Some(link), piece)?;
+            self.add(Some(link), piece)?;
             self.shared += u32::from(is_shared);
         }
-        Ok(())
+        self.post()
+    }
+
+    /// Returns the buffers that a shared queue needs for the credits of all peers.
+    fn promised(&self) -> u32 {
+        self.connections * self.credits + SPARE_RECEIVES
+    }
+
+    /// Whether peers must expect to find no buffer at times.
+    pub fn overcommits(&self) -> bool {
+        self.queues.shares_receives() && !self.withholds
+    }
+
+    /// Returns the number under which a message of `len` bytes stays until it is consumed.
+    ///
+    /// # Safety
+    /// As for [`Receives::bytes`].
+    pub unsafe fn keep(&mut self, piece: u32, len: usize) -> u32 {
+        if self.held <= self.capacity.receives / 2 {
+            return piece;
+        }
+        let index = self.unused.pop().unwrap_or_else(|| {
+            self.spilled.push(Box::default());
+            self.spilled.len() as u32 - 1
+        });
+        // SAFETY: the caller guarantees that the device has finished with the buffer.
+        self.spilled[index as usize] = unsafe { self.pool.bytes(piece) }[..len].into();
+        self.held -= 1;
+        self.staged.push(self.request(piece));
+        SPILLED | index
+    }
+
+    fn request(&self, piece: u32) -> (u64, sys::ibv_sge) {
+        (id::pack(id::RECEIVE, 0, piece), self.pool.span(piece, self.buffer_bytes as usize))
+    }
+
+    /// Posts the buffers that wait for the shared queue. This must precede the messages that return their credits.
+    pub fn post(&mut self) -> io::Result<()> {
+        // SAFETY: each piece is taken and registered for local writes, and is read only after its completion. The
+        // shared queue is destroyed before the pool.
+        let result = unsafe { self.queues.post_receives(&mut self.staged) };
+        self.staged.clear();
+        result
     }
 
     /// Records the completion of a receive on the queue pair of `link`. Returns false for a late completion of a destroyed
     /// queue pair, whose buffer is back in the pool and must not be touched.
     pub fn complete(&mut self, link: Option<&mut Link>, piece: u32) -> bool {
+        self.held += u32::from(self.queues.shares_receives());
         self.queues.shares_receives() || link.is_some_and(|link| link.posted.remove(&piece))
     }
 
@@ -90,20 +147,32 @@ impl Receives {
     /// # Safety
     /// The receive into `piece` has completed, and it has not been posted again.
     pub unsafe fn bytes(&self, piece: u32) -> &[u8] {
+        if piece & SPILLED != 0 {
+            return &self.spilled[(piece & !SPILLED) as usize];
+        }
         // SAFETY: the device writes only to posted buffers, and posting needs `&mut self`, which the result excludes.
         unsafe { self.pool.bytes(piece) }
     }
 
-    /// Posts a buffer whose message has been consumed. It returns to the pool instead if it came from the own queue of a
+    /// Recycles a buffer whose message has been consumed. It returns to the pool instead if it came from the own queue of a
     /// connection that has ended, or if the device refuses it.
     pub fn repost(&mut self, link: Option<&mut Link>, piece: u32) -> io::Result<()> {
-        let (addr, lkey) = (self.pool.address(piece), self.pool.lkey(piece));
-        let span = sys::ibv_sge { addr, length: self.buffer_bytes, lkey };
-        let id = id::pack(id::RECEIVE, 0, piece);
+        if piece & SPILLED != 0 {
+            self.spilled[(piece & !SPILLED) as usize] = Box::default();
+            self.unused.push(piece & !SPILLED);
+            return Ok(());
+        }
+        self.held -= u32::from(self.queues.shares_receives());
+        self.add(link, piece)
+    }
+
+    fn add(&mut self, link: Option<&mut Link>, piece: u32) -> io::Result<()> {
+        let (id, span) = self.request(piece);
+        if self.queues.shares_receives() {
+            self.staged.push((id, span));
+            return Ok(());
+        }
         let result = match link.filter(|link| link.state != State::Draining) {
-            // SAFETY: the piece is taken and registered for local writes, and is read only after its completion. The
-            // shared queue is destroyed before the pool.
-            _ if self.queues.shares_receives() => unsafe { self.queues.post_receive(id, span) },
             Some(Link { pair: Some(pair), posted, .. }) => {
                 // SAFETY: the piece is taken and registered for local writes. `posted` keeps it out of the pool until
                 // its completion, or until `release`, which follows the end of the queue pair.

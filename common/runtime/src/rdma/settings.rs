@@ -32,6 +32,12 @@ impl Settings {
         Some(name.trim().to_owned()).filter(|name| !name.is_empty())
     }
 
+    /// Whether the messenger of a network is `async+rdma`. `network` is `ms_public_type` or `ms_cluster_type`.
+    pub fn is_chosen(setting: impl Fn(&str) -> Option<String>, network: &str) -> bool {
+        let own = setting(network).filter(|text| !text.trim().is_empty());
+        own.or_else(|| setting("ms_type")).is_some_and(|text| text.contains("rdma"))
+    }
+
     pub fn read(setting: impl Fn(&str) -> Option<String>) -> Result<Self, InvalidSetting> {
         let number = |name, max: u8, expected| {
             let parse = |text: &str| text.parse().ok().filter(|number| *number <= max);

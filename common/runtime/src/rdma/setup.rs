@@ -4,23 +4,23 @@
 //! over RDMA, and confirms the connection only when that has arrived. After any failure it falls back to TCP.
 
 use super::cm::{Channel, CmEvent, CmId};
-use super::engine::{HANDED, MANAGER, Rdma};
+use super::engine::{HANDED, LOANS_PER_READ, MANAGER, Rdma};
 use super::handout::Request;
 use super::hello::{HELLO_BYTES, Hello, MAGIC, PLACED_BYTES, Place, READY};
 use super::link::{Key, Link, Opening, State, Wire};
 use super::reach::Tried;
 use super::sys::{self, cm_event};
-use super::verbs::{AsyncEvent, QueuePair, Route, mtu_bytes};
-use super::{Event, Fault, RdmaConfig, Way, counters, gid};
+use super::verbs::{AsyncEvent, FOREVER, QueuePair, Route, mtu_bytes};
+use super::{Event, Fault, Way, counters, gid};
 use crate::socket::{self, SHARED_LISTENER};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
-use types::node::{CloseReason, ConnId, CoreId, LogLevel};
+use types::node::{CloseReason, ConnId, CoreId, Fallbacks, LogLevel};
 use types::time::Instant;
 
-/// With this many links, accepted TCP connections go to the node without being inspected.
+/// With this many links that have no queue pair, accepted TCP connections go to the node without being inspected.
 const OPENING_MAX: usize = 4096;
 /// How long an accepted TCP connection may stay silent before it goes to the node, which has its own timeout.
 const PEEK: Duration = Duration::from_secs(5);
@@ -110,12 +110,31 @@ impl Rdma {
             reads: self.route.reads as u32,
             mtu: Some(self.route.mtu),
             takes_padding: true,
+            overcommits: self.receives.overcommits(),
         }
     }
 
     /// Returns the route to a peer. Both ends must use the same path MTU, or a message of several packets is an error.
     fn route_to(&self, peer: &Hello) -> Route {
-        Route { mtu: self.route.mtu.min(peer.mtu.unwrap_or(u8::MAX)), ..self.route }
+        Route {
+            mtu: self.route.mtu.min(peer.mtu.unwrap_or(u8::MAX)),
+            reads: self.route.reads.min(peer.reads as u8),
+            rnr_retries: if peer.overcommits { FOREVER } else { self.route.rnr_retries },
+            ..self.route
+        }
+    }
+
+    /// Records why a connection cannot use RDMA, and logs it unless the reason is known.
+    fn refuse(&mut self, reason: Fallbacks, why: &str) {
+        if self.refusals.note(reason, self.now) {
+            self.say(LogLevel::Warn, format!("connections go over TCP: {why}"));
+        }
+    }
+
+    fn refuse_other_card(&mut self) {
+        let (name, port) = (self.context.name(), self.context.port);
+        let why = format!("their network is not on {name} port {port}");
+        self.refuse(Fallbacks::OTHER_CARD, &why);
     }
 
     /// Whether the driver must pass accepted TCP connections to [`Rdma::accepted`].
@@ -218,14 +237,22 @@ impl Rdma {
 
     /// Creates a connection's queue pair, takes it to the state INIT, and posts its receive buffers.
     fn make_pair(&mut self, key: Key) -> io::Result<()> {
+        self.try_make_pair(key).inspect_err(|e| {
+            let why = format!("no queue pair or locked memory beyond {}: {e}", self.by_pair.len());
+            self.refuse(Fallbacks::EXHAUSTED, &why);
+        })
+    }
+
+    fn try_make_pair(&mut self, key: Key) -> io::Result<()> {
         if !self.receives.has_room() {
             return Err(io::Error::from_raw_os_error(libc::ENOBUFS));
         }
         let link = self.links[key as usize].as_mut().expect("the caller's");
-        // The send queue has entries for the messages and, beyond those, for the RDMA READs.
+        // The send queue has entries for the messages, the reads, and the bind and revocation of each loan.
         let credits = u32::from(self.config.buffers);
         let sends = credits + 2;
-        let pair = QueuePair::new(&self.queues, sends + self.route.reads as u32, credits)?;
+        let entries = sends + u32::from(self.route.reads) * (1 + 2 * LOANS_PER_READ);
+        let pair = QueuePair::new(&self.queues, entries, credits)?;
         match &link.wire {
             Wire::Cm(id) => id.init(&pair, self.route)?,
             Wire::Tcp(_) | Wire::None => pair.init()?,
@@ -239,10 +266,10 @@ impl Rdma {
 
     /// Creates the connection's stream, on the terms of both hellos.
     fn agree(&mut self, key: Key, peer: &Hello) {
-        let RdmaConfig { allows_remote_reads, rendezvous_bytes, .. } = self.config;
-        let rendezvous_bytes = if allows_remote_reads { rendezvous_bytes } else { usize::MAX };
+        let rendezvous_bytes = if self.lends() { self.config.rendezvous_bytes } else { usize::MAX };
         let terms = self.hello().terms(peer, rendezvous_bytes);
         if let Some(link) = self.links[key as usize].as_mut() {
+            link.reads_max = terms.offers_max as u32;
             link.stream = Some(super::stream::Stream::new(terms));
         }
     }
@@ -279,9 +306,13 @@ impl Rdma {
     /// Accepts a peer's request, or rejects it if its hello is invalid or it came through another device.
     fn on_cm_request(&mut self, Request { id, private_data, .. }: Request) {
         let hello = Hello::decode(&private_data);
-        let Some(hello) = hello.filter(|_| id.is_on(&self.context) && self.is_usable()) else {
+        let Some(hello) = hello.filter(|_| self.is_usable()) else {
             return id.reject();
         };
+        if !id.is_on(&self.context) {
+            self.refuse_other_card();
+            return id.reject();
+        }
         let conn = self.next_accepted();
         let key = self.add(Link::new(conn, None, Opening::CmConfirm, Wire::Cm(id)));
         self.by_conn.insert(conn, key);
@@ -302,7 +333,7 @@ impl Rdma {
         let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { unreachable!("made so") };
         id.set_tag(key as u64 + 1);
         id.ready(pair, self.route_to(hello))?;
-        id.accept(told(pair.number, self.config.fault), &data, self.route)
+        id.accept(told(pair.number, self.config.fault), &data, self.route_to(hello))
     }
 
     fn on_cm(&mut self, key: Key, event: &CmEvent) -> io::Result<()> {
@@ -311,6 +342,7 @@ impl Rdma {
         match (event.kind, &link.state) {
             (cm_event::ADDR_RESOLVED, State::Opening(Opening::CmAddress)) => {
                 if !id.is_on(&self.context) {
+                    self.refuse_other_card();
                     return Err(io::Error::from_raw_os_error(libc::ENODEV));
                 }
                 id.resolve_route()?;
@@ -408,7 +440,8 @@ impl Rdma {
     /// Takes an accepted TCP connection, to find out whether it sets up RDMA. If not, it returns as [`Event::Plain`].
     pub fn accepted(&mut self, stream: TcpStream, now: Instant) {
         self.now = now;
-        if self.links.len() >= OPENING_MAX || stream.set_nonblocking(true).is_err() {
+        let opening = self.links.len() - self.unused.len() - self.by_pair.len();
+        if opening >= OPENING_MAX || stream.set_nonblocking(true).is_err() {
             self.events.push_back(Event::Plain { stream });
             return;
         }
@@ -534,7 +567,10 @@ impl Rdma {
             Some(index) => gids.iter().find(|gid| gid.index == index).copied(),
             None => gid::choose(gids, port.is_ethernet, stream.local_addr()?.ip()),
         };
-        let gid = gid.ok_or(io::Error::from_raw_os_error(libc::EADDRNOTAVAIL))?;
+        let Some(gid) = gid else {
+            self.refuse_other_card();
+            return Err(io::Error::from_raw_os_error(libc::EADDRNOTAVAIL));
+        };
         link.gid = gid.index;
         let place = Place {
             queue_pair: told(pair.number, self.config.fault),

@@ -17,7 +17,7 @@
 //! The body of a data message is part of the stream. An *offer* stands for a part that is still in the sender's memory,
 //! and has its address (8 bytes), remote key (4) and length (4). The receiver fetches it by RDMA READ.
 //!
-//! **Reads** start in the order of the offers. An offer of the largest size belongs to a large payload, for which the
+//! **Reads** start in the order of the offers. An offer of 64 KiB or more belongs to a large payload, for which the
 //! node will lend a buffer. Its read waits until all earlier bytes are in that buffer or being read into it, and then
 //! goes there too. Other reads go at once to a *piece*, which is memory of the driver.
 //!
@@ -110,14 +110,20 @@ impl fmt::Display for Broke {
 pub struct Lent {
     pub address: u64,
     pub key: u32,
-    /// The caller's name for the memory. It comes back in an [`Offered`] when the memory can be freed.
-    pub token: u32,
+}
+
+/// What to do with bytes that cannot be lent now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refusal {
+    Wait,
+    /// Send them in a data message.
+    Send,
 }
 
 /// A part of the stream that has been offered to the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offered {
-    pub token: u32,
+    pub key: u32,
     pub bytes: usize,
 }
 
@@ -284,11 +290,11 @@ impl Stream {
     }
 
     /// Writes the next message into `slot`, if one can be sent now. `lend` makes bytes readable for the peer, in place
-    /// or as a copy, and returns `None` if it has no memory.
+    /// or as a copy.
     pub fn next_message(
         &mut self,
         slot: &mut [u8],
-        lend: &mut dyn FnMut(&Bytes) -> Option<Lent>,
+        lend: &mut dyn FnMut(&Bytes) -> Result<Lent, Refusal>,
     ) -> Option<Message> {
         if self.credits == 0 || (self.credits == 1 && self.owed < 2) {
             return None;
@@ -341,7 +347,7 @@ impl Stream {
         let mut at = 0;
         while at < body.len()
             && let Some(head) = self.queue.front_mut()
-            && head.len() < self.terms.rendezvous_bytes
+            && (at == 0 || head.len() < self.terms.rendezvous_bytes)
         {
             let n = head.len().min(body.len() - at);
             body[at..at + n].copy_from_slice(&head[..n]);
@@ -357,19 +363,23 @@ impl Stream {
     fn offer(
         &mut self,
         body: &mut [u8],
-        lend: &mut dyn FnMut(&Bytes) -> Option<Lent>,
+        lend: &mut dyn FnMut(&Bytes) -> Result<Lent, Refusal>,
     ) -> (u8, usize, usize) {
         let head = self.queue.front_mut().expect("the caller has seen it");
         let bytes = head.len().min(self.terms.piece_bytes_out);
         if self.offered.len() >= self.terms.offers_max {
             return (CONTROL, 0, 0);
         }
-        let Some(lent) = lend(&head.slice(..bytes)) else { return (CONTROL, 0, 0) };
+        let lent = match lend(&head.slice(..bytes)) {
+            Ok(lent) => lent,
+            Err(Refusal::Wait) => return (CONTROL, 0, 0),
+            Err(Refusal::Send) => return self.pack(body),
+        };
         head.advance(bytes);
         if head.is_empty() {
             self.queue.pop_front();
         }
-        self.offered.push_back(Offered { token: lent.token, bytes });
+        self.offered.push_back(Offered { key: lent.key, bytes });
         body[..8].copy_from_slice(&lent.address.to_le_bytes());
         body[8..12].copy_from_slice(&lent.key.to_le_bytes());
         body[12..16].copy_from_slice(&(bytes as u32).to_le_bytes());
@@ -443,13 +453,13 @@ impl Stream {
         }
     }
 
-    /// Whether a new offer belongs to a large payload: it has the largest size, or follows one that does.
+    /// Whether a new offer belongs to a large payload: it is large itself, or follows one that is.
     fn is_large(&self, bytes: usize) -> bool {
         let follows = self.inbound.back().is_some_and(|last| match last {
             Inbound::Read { state: ReadState::Wanted { is_large }, .. } => *is_large,
             last => last.is_placed(),
         });
-        bytes >= self.terms.piece_bytes_out || follows
+        bytes >= self.terms.piece_bytes_out.min(crate::slabs::LEN_MIN) || follows
     }
 
     /// Returns the read that should start now, and its target. The caller posts it and calls [`Stream::read_begun`].
@@ -560,8 +570,8 @@ impl Stream {
         }
     }
 
-    /// Gives up all receive buffers, read targets and offers of a connection that has ended.
-    pub fn dismantle(&mut self, freed: &mut Vec<Freed>, offered: &mut Vec<Offered>) {
+    /// Gives up all receive buffers and read targets of a connection that has ended.
+    pub fn dismantle(&mut self, freed: &mut Vec<Freed>) {
         for inbound in self.inbound.drain(..) {
             match inbound {
                 Inbound::Data { buffer, .. } => freed.push(Freed::Buffer(buffer)),
@@ -569,7 +579,6 @@ impl Stream {
                 Inbound::Read { read, .. } => freed.push(Freed::Read(read.id)),
             }
         }
-        offered.extend(self.offered.drain(..));
         self.queue.clear();
     }
 }

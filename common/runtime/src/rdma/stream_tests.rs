@@ -94,11 +94,11 @@ impl Peer {
         let (lent, next, max) = (&mut self.lent, &mut self.lent_next, self.lent_max);
         let mut lend = |bytes: &Bytes| {
             if lent.len() >= max {
-                return None;
+                return Err(if next.is_multiple_of(17) { Refusal::Send } else { Refusal::Wait });
             }
             *next += 1;
             lent.insert(*next, bytes.to_vec());
-            Some(Lent { address: *next as u64 * 4096, key: *next, token: *next })
+            Ok(Lent { address: *next as u64 * 4096, key: *next })
         };
         let message = self.stream.next_message(&mut slot, &mut lend)?;
         slot.truncate(message.bytes);
@@ -115,7 +115,7 @@ impl Peer {
             Kept::Free => self.free.push(buffer),
         }
         for offered in finished {
-            assert_eq!(self.lent.remove(&offered.token).expect("lent").len(), offered.bytes);
+            assert_eq!(self.lent.remove(&offered.key).expect("lent").len(), offered.bytes);
         }
     }
 
@@ -208,15 +208,16 @@ impl Peer {
 
     /// The connection is gone: everything that is held is given back, once.
     fn dismantle(mut self) {
-        let (mut freed, mut offered) = (Vec::new(), Vec::new());
-        self.stream.dismantle(&mut freed, &mut offered);
+        let mut freed = Vec::new();
+        self.stream.dismantle(&mut freed);
+        let offered = &self.stream.offered;
         let under_way = self.reads.iter().map(|(read, _)| Freed::Read(read.id));
         let held = self.buffers.keys().map(|buffer| Freed::Buffer(*buffer)).chain(under_way);
         let held: Vec<_> = held.chain(self.landed.keys().map(|id| Freed::Read(*id))).collect();
         assert_eq!(freed.len(), held.len());
         assert!(held.iter().all(|held| freed.contains(held)));
-        let tokens: BTreeSet<u32> = offered.iter().map(|offered| offered.token).collect();
-        assert!(tokens.iter().eq(self.lent.keys()) && tokens.len() == offered.len());
+        let keys: BTreeSet<u32> = offered.iter().map(|offered| offered.key).collect();
+        assert!(keys.iter().eq(self.lent.keys()) && keys.len() == offered.len());
     }
 }
 
@@ -421,7 +422,7 @@ fn a_message_that_is_not_the_next_whole_one_is_found_out() {
     let mut sent = |bytes: &'static [u8]| {
         let mut slot = [0; MESSAGE];
         sender.push([Bytes::from_static(bytes)]);
-        let message = sender.next_message(&mut slot, &mut |_| None).unwrap();
+        let message = sender.next_message(&mut slot, &mut |_| Err(Refusal::Wait)).unwrap();
         slot[..message.bytes].to_vec()
     };
     let (first, second, third) = (sent(b"first"), sent(b"second"), sent(b"third"));
@@ -449,11 +450,11 @@ fn numbers_begin_again_after_65_536_messages() {
     let mut slot = [0; MESSAGE];
     for n in 0..70_000 {
         ours.push([Bytes::from_static(b"x")]);
-        let message = ours.next_message(&mut slot, &mut |_| None).unwrap();
+        let message = ours.next_message(&mut slot, &mut |_| Err(Refusal::Wait)).unwrap();
         let kept = peer.on_message(1, &slot[..message.bytes], &mut Vec::new());
         assert_eq!(kept, Ok(Kept::Held), "message {n}");
         assert_eq!(peer.consume(1), Some(Freed::Buffer(1)));
-        if let Some(message) = peer.next_message(&mut slot, &mut |_| None) {
+        if let Some(message) = peer.next_message(&mut slot, &mut |_| Err(Refusal::Wait)) {
             assert_eq!(ours.on_message(2, &slot[..message.bytes], &mut Vec::new()), Ok(Kept::Free));
         }
     }
@@ -481,7 +482,7 @@ fn any_bytes_at_all_are_no_panic() {
         while let Some((read, target)) = s.wanted_read(|| Some(150)) {
             s.read_begun(read.id, target);
         }
-        s.dismantle(&mut Vec::new(), &mut Vec::new());
+        s.dismantle(&mut Vec::new());
     }
 }
 
@@ -504,14 +505,22 @@ fn small_buffers_share_a_message_and_large_ones_are_offered() {
 }
 
 #[test]
+fn data_that_cannot_be_lent_is_sent() {
+    let mut s = stream();
+    s.push([Bytes::from(vec![3; 250])]);
+    let message = s.next_message(&mut [0; MESSAGE], &mut |_| Err(Refusal::Send));
+    assert_eq!(message, Some(Message { bytes: MESSAGE, carried: MESSAGE - HEADER_BYTES }));
+}
+
+#[test]
 fn an_idle_connection_says_nothing() {
     let mut s = stream();
-    assert_eq!(s.next_message(&mut [0; MESSAGE], &mut |_| None), None);
+    assert_eq!(s.next_message(&mut [0; MESSAGE], &mut |_| Err(Refusal::Wait)), None);
     // One message that was taken is not worth an answer; two of four are.
     for (buffer, answers) in [(0, false), (1, true)] {
         s.on_message(buffer, &numbered(buffer as u16, DATA, 0, 0, b"x"), &mut Vec::new()).unwrap();
         s.consume(1).unwrap();
-        let message = s.next_message(&mut [0; MESSAGE], &mut |_| None);
+        let message = s.next_message(&mut [0; MESSAGE], &mut |_| Err(Refusal::Wait));
         assert_eq!(message.is_some(), answers);
     }
 }
@@ -537,7 +546,7 @@ fn a_first_message_costs_a_credit_that_comes_back() {
     assert_eq!(kept, Ok(Kept::Free));
     assert!(peer.front().is_none() && ours.credits + 1 == peer.granted + peer.owed);
     peer.push([Bytes::from_static(b"answer")]);
-    let answer = peer.next_message(&mut slot, &mut |_| None).unwrap();
+    let answer = peer.next_message(&mut slot, &mut |_| Err(Refusal::Wait)).unwrap();
     assert_eq!(ours.on_message(2, &slot[..answer.bytes], &mut Vec::new()), Ok(Kept::Held));
     assert_eq!(ours.credits, ours.terms.credits_out);
 }
@@ -603,6 +612,6 @@ fn what_nobody_wants_any_more_is_dropped_and_accounted_for() {
     s.discard(&mut freed);
     assert_eq!(freed, [Freed::Buffer(7), Freed::Read(read.id)]);
     let mut slot = [0; MESSAGE];
-    s.next_message(&mut slot, &mut |_| None).unwrap();
+    s.next_message(&mut slot, &mut |_| Err(Refusal::Wait)).unwrap();
     assert_eq!((slot[0], slot[2], slot[4]), (CONTROL, 3, 2));
 }

@@ -2,7 +2,7 @@
 //! that one program runs on hosts with and without them.
 //!
 //! The layouts are those of `infiniband/verbs.h` and `rdma/rdma_cma.h` on 64-bit Linux, for the symbol versions
-//! IBVERBS_1.1 and RDMACM_1.0. Fields that begin with `_` stand for members that are not used, and a structure that
+//! IBVERBS_1.8 and RDMACM_1.0. Fields that begin with `_` stand for members that are not used, and a structure that
 //! only the library allocates may end early. The offsets are checked at compile time.
 
 #![allow(non_camel_case_types)]
@@ -36,10 +36,14 @@ pub type PostSend =
     unsafe extern "C" fn(*mut ibv_qp, *mut ibv_send_wr, *mut *mut ibv_send_wr) -> c_int;
 
 /// The provider's functions for the data path, which the header's inline functions call. libibverbs fills in a failing
-/// function for each that a provider lacks, so none is null.
+/// function for each that a provider lacks, so only those of memory windows may be null.
 #[repr(C)]
 pub struct ibv_context_ops {
-    _before_poll: [*mut c_void; 11],
+    _before_windows: [*mut c_void; 7],
+    pub alloc_mw: Option<unsafe extern "C" fn(*mut ibv_pd, c_int) -> *mut ibv_mw>,
+    _bind_mw: *mut c_void,
+    pub dealloc_mw: Option<unsafe extern "C" fn(*mut ibv_mw) -> c_int>,
+    _before_poll: *mut c_void,
     pub poll_cq: PollCq,
     pub req_notify_cq: ReqNotifyCq,
     _before_srq: [*mut c_void; 7],
@@ -102,6 +106,24 @@ pub struct ibv_mr {
 }
 
 #[repr(C)]
+pub struct ibv_mw {
+    pub context: *mut ibv_context,
+    pub pd: *mut ibv_pd,
+    pub rkey: u32,
+}
+
+/// The member `bind_mw` of a work request.
+#[repr(C)]
+pub struct ibv_bind_mw {
+    pub mw: *mut ibv_mw,
+    pub rkey: u32,
+    pub mr: *mut ibv_mr,
+    pub addr: u64,
+    pub length: u64,
+    pub access: c_int,
+}
+
+#[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ibv_wc {
     pub wr_id: u64,
@@ -127,8 +149,8 @@ pub struct ibv_sge {
     pub lkey: u32,
 }
 
-/// A work request of the send queue. Of its unions only the members for RDMA READ, WRITE and invalidation are declared,
-/// and the rest stays zero.
+/// A work request of the send queue. Of its unions only the members for RDMA READ, WRITE, binding and invalidation
+/// are declared, and the rest stays zero.
 #[repr(C)]
 pub struct ibv_send_wr {
     pub wr_id: u64,
@@ -140,7 +162,8 @@ pub struct ibv_send_wr {
     pub invalidate_rkey: u32,
     pub remote_addr: u64,
     pub rkey: u32,
-    pub _rest: [u64; 9],
+    pub _rest: [u64; 3],
+    pub bind_mw: ibv_bind_mw,
 }
 
 #[repr(C)]
@@ -328,6 +351,7 @@ const _: () = {
     assert!(offset_of!(ibv_context, cmd_fd) == 264 && offset_of!(ibv_context, async_fd) == 268);
     assert!(size_of::<ibv_wc>() == 48 && offset_of!(ibv_wc, qp_num) == 28);
     assert!(size_of::<ibv_send_wr>() == 128 && offset_of!(ibv_send_wr, remote_addr) == 40);
+    assert!(offset_of!(ibv_send_wr, bind_mw) == 80 && offset_of!(ibv_context_ops, alloc_mw) == 56);
     assert!(size_of::<ibv_recv_wr>() == 32 && size_of::<ibv_sge>() == 16);
     assert!(size_of::<ibv_qp_init_attr>() == 64 && offset_of!(ibv_qp_init_attr, qp_type) == 52);
     assert!(size_of::<ibv_ah_attr>() == 32 && size_of::<ibv_global_route>() == 24);
@@ -358,14 +382,20 @@ pub const WC_RNR_RETRY_EXCEEDED: c_int = 13;
 pub const WR_WRITE: c_int = 0;
 pub const WR_SEND: c_int = 2;
 pub const WR_READ: c_int = 4;
+pub const WR_LOCAL_INV: c_int = 7;
+pub const WR_BIND_MW: c_int = 8;
 pub const WR_SEND_WITH_INV: c_int = 9;
 pub const SEND_SIGNALED: u32 = 2;
 pub const SEND_INLINE: u32 = 8;
 
 pub const ACCESS_LOCAL_WRITE: c_int = 1;
 pub const ACCESS_REMOTE_READ: c_int = 4;
+pub const ACCESS_MW_BIND: c_int = 16;
+pub const ACCESS_RELAXED_ORDERING: c_int = 1 << 20;
+pub const MW_TYPE_2: c_int = 2;
 
 pub const DEVICE_MEM_MGT_EXTENSIONS: u32 = 1 << 21;
+pub const DEVICE_MEM_WINDOW_TYPE_2B: u32 = 1 << 24;
 pub const VENDOR_MELLANOX: u32 = 0x02c9;
 pub const VENDOR_SOFT_ROCE: u32 = 0xff_ffff;
 pub const TRANSPORT_IWARP: c_int = 1;
@@ -445,7 +475,7 @@ library!(Verbs, "libibverbs.so.1", {
     ibv_query_gid: fn(*mut ibv_context, u8, c_int, *mut [u8; 16]) -> c_int;
     ibv_alloc_pd: fn(*mut ibv_context) -> *mut ibv_pd;
     ibv_dealloc_pd: fn(*mut ibv_pd) -> c_int;
-    ibv_reg_mr: fn(*mut ibv_pd, *mut c_void, usize, c_int) -> *mut ibv_mr;
+    ibv_reg_mr_iova2: fn(*mut ibv_pd, *mut c_void, usize, u64, c_int) -> *mut ibv_mr;
     ibv_dereg_mr: fn(*mut ibv_mr) -> c_int;
     ibv_create_comp_channel: fn(*mut ibv_context) -> *mut ibv_comp_channel;
     ibv_destroy_comp_channel: fn(*mut ibv_comp_channel) -> c_int;

@@ -4,6 +4,10 @@
 //! are destroyed in the right order. The functions that give memory to the device are `unsafe`, because the device uses
 //! it after they have returned.
 
+mod chain;
+
+pub use chain::{Request, Window};
+
 use super::counters;
 use super::gid::Gid;
 use super::hello::Place;
@@ -11,10 +15,11 @@ use super::sys::{self, Verbs, event, mask};
 use libc::{c_int, c_void};
 use std::ffi::CStr;
 use std::io;
+use std::net::IpAddr;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 
-/// The vendors whose providers are known to post a SEND with invalidate. The device's capability flag is not enough,
+/// The vendors whose providers are known to bind and invalidate keys. The device's capability flag is not enough,
 /// because it describes the kernel's driver: Broadcom's sets it, and its provider refuses the opcode.
 const INVALIDATING_VENDORS: [u32; 2] = [sys::VENDOR_MELLANOX, sys::VENDOR_SOFT_ROCE];
 
@@ -65,6 +70,7 @@ fn set_nonblocking(fd: RawFd) -> Result<(), OpenError> {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Limits {
     pub completions: u32,
+    pub queue_pairs: u32,
     /// The capacity of a shared receive queue. It is `None` for a device without any, such as Intel's E810.
     pub shared_receives: Option<u32>,
     /// The RDMA READs in flight on a queue pair that the device serves. `reads_begun` are those that it starts.
@@ -72,6 +78,10 @@ pub struct Limits {
     pub reads_begun: u8,
     /// Whether a SEND can revoke a key of the peer.
     pub can_invalidate: bool,
+    /// Whether it has memory windows that belong to one queue pair (type 2B).
+    pub has_windows: bool,
+    /// The windows of soft RoCE have faults that need workarounds (docs/design/0004-rdma.md).
+    pub is_soft_roce: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -150,6 +160,10 @@ impl Context {
         }
         context.limits = Limits {
             completions: attr.max_cqe.max(1) as u32,
+            queue_pairs: attr.max_qp.max(1) as u32,
+            has_windows: attr.device_cap_flags & sys::DEVICE_MEM_WINDOW_TYPE_2B != 0
+                && INVALIDATING_VENDORS.contains(&attr.vendor_id),
+            is_soft_roce: attr.vendor_id == sys::VENDOR_SOFT_ROCE,
             shared_receives: (attr.max_srq > 0).then_some(attr.max_srq_wr.max(1) as u32),
             reads_served: attr.max_qp_rd_atom.clamp(1, 255) as u8,
             reads_begun: attr.max_qp_init_rd_atom.clamp(1, 255) as u8,
@@ -163,6 +177,26 @@ impl Context {
         context.port_state().ok_or(OpenError::NoPort(port))?;
         set_nonblocking(context.async_fd())?;
         Ok(Rc::new(context))
+    }
+
+    /// Opens the first device that has `address`, or else the first whose port is active, or else any.
+    pub fn choose(address: Option<IpAddr>, port: u8) -> Result<Rc<Self>, OpenError> {
+        let names = match Self::open("", port) {
+            Err(OpenError::NoDevice(names)) => names,
+            other => return other,
+        };
+        let address = address.map(|address| match address {
+            IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
+            IpAddr::V6(address) => address.octets(),
+        });
+        let rank = |opened: &Result<Rc<Self>, OpenError>| match opened {
+            Ok(device) if device.gids().iter().any(|gid| Some(gid.bytes) == address) => 0,
+            Ok(device) if device.port_state().is_some_and(|port| port.is_active) => 1,
+            Ok(_) => 2,
+            Err(_) => 3,
+        };
+        let best = names.iter().map(|name| Self::open(name, port)).min_by_key(rank);
+        best.unwrap_or(Err(OpenError::NoDevice(names)))
     }
 
     pub fn name(&self) -> &str {
@@ -263,23 +297,27 @@ impl Context {
     /// Registers memory with the device. `access` has `ACCESS_*` flags.
     ///
     /// # Safety
-    /// The `len` bytes from `start` stay allocated until the result is dropped. Otherwise the device, or with remote
-    /// access a peer, could reach memory that has another owner.
+    /// The `len` bytes from `start` stay allocated until the result is dropped. Otherwise the device, or through a
+    /// window a peer, could reach memory that has another owner.
     pub unsafe fn register(
         self: &Rc<Self>,
         start: *mut u8,
         len: usize,
         access: c_int,
     ) -> io::Result<Registered> {
+        // Data is used only after its completion, so the order of PCIe writes does not matter. A card may ignore the flag.
+        let access = access | sys::ACCESS_RELAXED_ORDERING;
         // SAFETY: `self` keeps the protection domain alive, and the caller guarantees the memory.
-        let raw = unsafe { (self.lib.ibv_reg_mr)(self.pd, start.cast::<c_void>(), len, access) };
+        let raw = unsafe {
+            (self.lib.ibv_reg_mr_iova2)(self.pd, start.cast::<c_void>(), len, start as u64, access)
+        };
         if raw.is_null() {
             return Err(io::Error::last_os_error());
         }
         counters::REGISTERED_BYTES.add(len as i64);
         // SAFETY: `raw` is the region that has just been created, and is not null.
-        let (lkey, rkey) = unsafe { ((*raw).lkey, (*raw).rkey) };
-        Ok(Registered { context: self.clone(), raw, len, lkey, rkey })
+        let lkey = unsafe { (*raw).lkey };
+        Ok(Registered { context: self.clone(), raw, len, lkey })
     }
 }
 
@@ -326,13 +364,12 @@ fn open_device(lib: &'static Verbs, name: &str) -> Result<*mut sys::ibv_context,
     }
 }
 
-/// A memory region. Work requests name it by `lkey`, and peers by `rkey`.
+/// A memory region. Work requests name it by `lkey`. Peers reach it only through a [`Window`].
 pub struct Registered {
     context: Rc<Context>,
     raw: *mut sys::ibv_mr,
     len: usize,
     pub lkey: u32,
-    pub rkey: u32,
 }
 
 impl Registered {
@@ -496,6 +533,8 @@ pub struct Route {
     pub timeout: u8,
     /// Whether this end receives from a shared queue, which rdma_cm reports to the peer.
     pub shares_receives: bool,
+    /// How often a message that finds no receive buffer is sent again.
+    pub rnr_retries: u8,
 }
 
 /// Converts an MTU from the numbering of verbs, 1 to 5, to bytes.
@@ -509,6 +548,7 @@ pub const RETRIES: u8 = 6;
 /// The pause after a message has found no receive buffer (RNR), in the numbering of verbs: 0.64 ms.
 pub const RNR_TIMER: u8 = 12;
 pub const RNR_RETRIES: u8 = 6;
+pub const FOREVER: u8 = 7;
 
 /// A reliable connected (RC) queue pair.
 pub struct QueuePair {
@@ -617,7 +657,7 @@ impl QueuePair {
             sq_psn: packet,
             timeout: route.timeout,
             retry_cnt: RETRIES,
-            rnr_retry: RNR_RETRIES,
+            rnr_retry: route.rnr_retries,
             max_rd_atomic: route.reads,
             ..Default::default()
         };
@@ -636,7 +676,7 @@ impl QueuePair {
         attr.max_rd_atomic = route.reads;
         attr.min_rnr_timer = RNR_TIMER;
         attr.path_mtu = attr.path_mtu.min(route.mtu as c_int);
-        attr.rnr_retry = RNR_RETRIES;
+        attr.rnr_retry = route.rnr_retries;
         attr.retry_cnt = RETRIES;
         attr.timeout = route.timeout;
     }
@@ -666,16 +706,6 @@ impl QueuePair {
     /// Whether a message of `len` bytes is copied when it is posted, and so needs no registered memory.
     pub fn is_inline(&self, len: u32) -> bool {
         len <= self.inline_bytes
-    }
-
-    /// Posts a SEND of the `len` bytes at `at`.
-    ///
-    /// # Safety
-    /// The memory is registered with `lkey`. It is neither changed nor freed until the completion, or until the queue
-    /// pair is dropped.
-    pub unsafe fn send(&self, id: u64, at: u64, len: u32, lkey: u32) -> io::Result<()> {
-        // SAFETY: there is no write, and the caller guarantees the memory of the message.
-        unsafe { self.write_and_send(id, None, sys::ibv_sge { addr: at, length: len, lkey }, None) }
     }
 
     /// Posts an RDMA WRITE to the peer's address and key, if there is one, and then a SEND that revokes the peer's key
@@ -753,7 +783,9 @@ fn request(
         invalidate_rkey: 0,
         remote_addr,
         rkey,
-        _rest: [0; 9],
+        _rest: [0; 3],
+        // SAFETY: it consists of integers and raw pointers, for which zero is valid.
+        bind_mw: unsafe { std::mem::zeroed() },
     }
 }
 

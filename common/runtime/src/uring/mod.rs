@@ -21,6 +21,7 @@ mod wait;
 
 pub use companion::Companion;
 pub use polling::Polling;
+pub use rdma::Carried;
 pub use setup::{Refused, Ring};
 
 use crate::allocator::{GiveBack, reuse_blocks};

@@ -6,26 +6,35 @@
 use super::Core;
 use super::ops::Op;
 use crate::rdma::reach::{Reach, Tried};
-use crate::rdma::{Event, Rdma, RdmaConfig, Way, first_accepted};
+use crate::rdma::{Event, Rdma, RdmaConfig, Refusals, Way, first_accepted};
 use io_uring::{opcode, types as ring};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::rc::Rc;
 use std::time::Duration;
-use types::node::{ConnId, Effect, Input, LogLevel, Node, Transport, Transports};
+use types::node::{ConnId, Effect, Fallbacks, Input, LogLevel, Node, Transport, Transports};
 use types::time::Instant;
 
 /// The pause before a device that has failed, or was missing, is opened again.
 const OPEN_AGAIN: Duration = Duration::from_secs(5);
 
-/// The node's connections that use RDMA. The node reads this set to report the transport of a session.
+/// What the node reads to report the transports of its sessions. The default is that of a core without a device.
 #[derive(Debug, Default)]
-pub struct Carried(RefCell<BTreeSet<ConnId>>);
+pub struct Carried {
+    /// The connections that use RDMA.
+    conns: RefCell<BTreeSet<ConnId>>,
+    /// `None` while the device cannot be used.
+    refusals: Cell<Option<Refusals>>,
+}
 
 impl Transports for Carried {
     fn of(&self, conn: ConnId) -> Transport {
-        if self.0.borrow().contains(&conn) { Transport::Rdma } else { Transport::Tcp }
+        if self.conns.borrow().contains(&conn) { Transport::Rdma } else { Transport::Tcp }
+    }
+
+    fn fallbacks(&self, now: Instant) -> Fallbacks {
+        self.refusals.get().map_or(Fallbacks::NO_DEVICE, |refusals| refusals.at(now))
     }
 }
 
@@ -67,24 +76,24 @@ impl<H> Core<H> {
     fn open_rdma(&mut self) {
         let Some(device) = &mut self.device_of_rdma else { return };
         let now = self.clock.now();
-        let (name, way) = (&device.config.device, device.config.way);
         let (config, slabs) = (device.config.clone(), self.slabs.clone());
         match Rdma::new(config, self.port.core(), &device.listen, slabs, device.accepted_next) {
             Ok(rdma) => {
-                self.rdma = Some(rdma);
+                let rdma = self.rdma.insert(rdma);
                 device.opened += 1;
                 device.open_at = Instant::NEVER;
                 device.why.clear();
-                let way = if way == Way::Cm { "rdma_cm" } else { "TCP" };
-                let text = format!("RDMA device {name}, connections by {way}");
+                let way = if device.config.way == Way::Cm { "rdma_cm" } else { "TCP" };
+                let (name, large) = (rdma.device(), if rdma.lends() { "READ" } else { "SEND" });
+                let text =
+                    format!("RDMA device {name}, connections by {way}, large data by {large}");
                 (self.log)(now, LogLevel::Info, &text);
             }
             Err(e) => {
                 device.open_at = now.mono + OPEN_AGAIN;
-                let why = e.to_string();
+                let why = device.config.describe(&e);
                 if why != device.why {
-                    let text = format!("connections go over TCP: RDMA device {name}: {why}");
-                    (self.log)(now, LogLevel::Warn, &text);
+                    (self.log)(now, LogLevel::Warn, &why);
                     device.why = why;
                 }
             }
@@ -231,13 +240,13 @@ impl<H> Core<H> {
 
     fn carried(&self, conn: ConnId) {
         if let Some(device) = &self.device_of_rdma {
-            device.carried.0.borrow_mut().insert(conn);
+            device.carried.conns.borrow_mut().insert(conn);
         }
     }
 
     fn not_carried(&self, conn: ConnId) {
         if let Some(device) = &self.device_of_rdma {
-            device.carried.0.borrow_mut().remove(&conn);
+            device.carried.conns.borrow_mut().remove(&conn);
         }
     }
 
@@ -263,6 +272,10 @@ impl<H> Core<H> {
         }
         self.test_peers(now.mono);
         self.tend_device(now.mono);
+        if let Some(device) = &self.device_of_rdma {
+            let usable = self.rdma.as_ref().filter(|rdma| rdma.is_usable());
+            device.carried.refusals.set(usable.map(Rdma::refusals));
+        }
         self.watch_rdma();
         events
     }

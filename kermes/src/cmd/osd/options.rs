@@ -28,10 +28,10 @@ pub fn rdma_config(
 ) -> anyhow::Result<Option<RdmaConfig>> {
     let rdma = args.rdma.clone().or_settings(|name| conf.get(entity, name))?;
     let Some(mut config) = rdma.config()? else { return Ok(None) };
-    ensure!(matches!(args.reactor, Reactor::Auto | Reactor::Uring), "RDMA needs --reactor uring");
+    // With only the type of the messenger set, the OSD starts, and health reports the fallback.
+    let has_ring = matches!(args.reactor, Reactor::Auto | Reactor::Uring);
+    ensure!(has_ring || config.device.is_empty(), "RDMA needs --reactor uring");
     config.returns = true;
-    // An OSD's memory holds the data of all clients, so exposing it is the operator's decision.
-    config.allows_remote_reads = rdma.rdma_remote_reads.unwrap_or(false);
     config.except = monitors.iter().filter_map(|m| m.msgr2().and_then(|a| a.sock)).collect();
     Ok(Some(config))
 }

@@ -12,9 +12,9 @@ use runtime::cpu_latency::CpuLatency;
 use runtime::device::Device;
 use runtime::outside::Outside;
 use runtime::rdma::RdmaConfig;
-use runtime::uring::{Polling, Resources, Ring};
+use runtime::uring::{Carried, Polling, Resources, Ring};
 use std::collections::BTreeMap;
-use types::node::{CoreId, LogLevel};
+use types::node::{CoreId, LogLevel, Node};
 
 /// Asks the cores what clients of the admin socket want to know, one question at a time. `rdma`: what
 /// the OSD is named in metrics of RDMA, if it uses it.
@@ -151,6 +151,9 @@ pub fn run_cores(
             let mut node = OsdNode::new(config);
             node.describe_host(metadata);
             node.use_defaults(&defaults);
+            if ring.is_none() && resources.rdma.is_some() {
+                node.use_transports(std::rc::Rc::new(Carried::default()));
+            }
             let result = match (ring, reactor) {
                 #[cfg(feature = "glommio")]
                 (None, Reactor::Glommio) => cores::run_osd_on_glommio(node, resources),

@@ -7,7 +7,7 @@ use super::Error;
 use crate::rdma::memory::Pool;
 use crate::rdma::sys::{self, ibv_sge};
 use crate::rdma::verbs::{Context, Registered};
-use crate::slabs::{LEN_MIN, Slabs, Use};
+use crate::slabs::{LEN_MIN, Slabs};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -135,7 +135,7 @@ impl Buffers {
     fn key_of_slab(&self, start: *const u8, len: usize) -> Option<Rc<Registered>> {
         let range = start as usize..start as usize + len;
         let new = |start, len| Some(Keys { start, len, all: RefCell::default() });
-        let keys = self.slabs.registered(Use::Received, range, new)?;
+        let keys = self.slabs.registered(range, new)?;
         let mut all = keys.all.borrow_mut();
         if let Some(key) = all.iter().find(|key| key.is_at(&self.context)) {
             return Some(key.clone());
