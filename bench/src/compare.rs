@@ -75,7 +75,8 @@ pub fn run(args: &CompareArgs) -> anyhow::Result<i32> {
         a["bench"],
         b["bench"]
     );
-    let different = |name: &&&str| a[**name] != b[**name];
+    // The results of earlier releases lack some settings.
+    let different = |name: &&&str| a.get(**name).zip(b.get(**name)).is_some_and(|(a, b)| a != b);
     let different: Vec<String> = SETTINGS
         .iter()
         .filter(different)

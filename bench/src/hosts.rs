@@ -6,6 +6,7 @@
 
 use crate::machine::Machine;
 use crate::tally::{Interval, Measured, histogram};
+use crate::transport::Connections;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use hdrhistogram::Histogram;
@@ -62,6 +63,8 @@ struct Counted {
     latency_ns: Vec<(u64, u32)>,
     read_latency_ns: Vec<(u64, u32)>,
     series: Vec<Interval>,
+    #[serde(default)]
+    connections: Connections,
 }
 
 impl Counted {
@@ -84,6 +87,7 @@ impl Counted {
             latency_ns: list(&measured.latency_ns),
             read_latency_ns: list(&measured.read_latency_ns),
             series: measured.series.clone(),
+            connections: measured.connections,
         }
     }
 
@@ -94,10 +98,10 @@ impl Counted {
                 .for_each(|(value, count)| all.saturating_record_n(value, count.into()));
             all
         });
-        let Self { elapsed, cpu, series, .. } = self;
+        let Self { elapsed, cpu, series, connections, .. } = self;
         let reads = read_latency_ns.len();
         let writes = latency_ns.len().saturating_sub(reads);
-        Measured { reads, writes, elapsed, cpu, latency_ns, read_latency_ns, series }
+        Measured { reads, writes, elapsed, cpu, latency_ns, read_latency_ns, series, connections }
     }
 }
 

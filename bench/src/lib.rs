@@ -29,6 +29,7 @@ mod runner;
 mod store;
 mod sweep;
 mod tally;
+mod transport;
 
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};

@@ -5,6 +5,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use cli::connect::parse_bytes;
 use runtime::cpu_latency::{CpuLatency, Wanted};
+use runtime::uring::Polling;
 use std::path::PathBuf;
 use std::time::Duration;
 use types::Instant;
@@ -91,6 +92,20 @@ impl CoresArgs {
     }
     pub fn count(&self) -> usize {
         self.cores as usize
+    }
+}
+
+/// What a benchmark's cores poll, as those of an OSD can.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct BusyPollArgs {
+    /// Poll for up to this many microseconds after an event before sleeping; try 200. See `kermes osd --help`
+    #[arg(long, value_name = "US", default_value_t = 0)]
+    pub busy_poll: u32,
+}
+
+impl BusyPollArgs {
+    pub fn polling(self) -> Polling {
+        Polling { busy: Duration::from_micros(self.busy_poll.into()), ..Polling::default() }
     }
 }
 

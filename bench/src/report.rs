@@ -93,6 +93,10 @@ impl Report<'_> {
         columns.extend(figures.map(|(heading, value)| (heading.to_owned(), cell(value))));
         columns
             .extend(self.cpu.iter().map(|cpu| (format!("{} us", cpu.name), cell(cpu.us_per_op))));
+        let connections = self.measured.connections;
+        columns.extend(
+            (connections.all > 0).then(|| ("transport".into(), connections.transport().into())),
+        );
         columns
     }
 
@@ -300,7 +304,16 @@ mod tests {
         let part = Interval { seconds: 1.0, iops: 400.0, p50_us: 3.0, ..Interval::default() };
         let cpu = Duration::from_millis(5);
         let (read_latency_ns, series) = (histogram(), vec![part]);
-        Measured { reads: 0, writes: 1000, elapsed, cpu, latency_ns, read_latency_ns, series }
+        Measured {
+            reads: 0,
+            writes: 1000,
+            elapsed,
+            cpu,
+            latency_ns,
+            read_latency_ns,
+            series,
+            connections: Default::default(),
+        }
     }
 
     fn load() -> LoadArgs {

@@ -25,10 +25,10 @@ pub trait Benchmark: Clone {
     fn common(&self) -> Common<'_>;
     fn load_mut(&mut self) -> &mut LoadArgs;
     fn set_cores(&mut self, _cores: u64) -> anyhow::Result<()> {
-        bail!("--sweep cores: this benchmark runs one job on one core")
+        bail!("--sweep cores: this benchmark has no such option")
     }
     fn set_jobs(&mut self, _jobs: u64) -> anyhow::Result<()> {
-        bail!("--sweep jobs: this benchmark runs one job on one core")
+        bail!("--sweep jobs: this benchmark has no such option")
     }
     /// Drops the options that apply only to the first or the last run of a sweep.
     fn place_in_sweep(&mut self, _is_first: bool, _is_last: bool) {}

@@ -1,6 +1,7 @@
 //! What a bench counts while it measures: operations, their latencies, the same by interval, and the
 //! CPU of this process.
 
+use crate::transport::Connections;
 use hdrhistogram::Histogram;
 use runtime::process::cpu_time;
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,7 @@ pub struct Measured {
     /// The part of `latency_ns` that reads have contributed.
     pub read_latency_ns: Histogram<u64>,
     pub series: Vec<Interval>,
+    pub connections: Connections,
 }
 
 impl Measured {
@@ -44,6 +46,7 @@ impl Measured {
     pub fn add(&mut self, other: &Self) {
         self.reads += other.reads;
         self.writes += other.writes;
+        self.connections.add(other.connections);
         self.elapsed = self.elapsed.max(other.elapsed);
         self.cpu = self.cpu.max(other.cpu);
         self.latency_ns.add(&other.latency_ns).expect("the same bounds");
@@ -55,6 +58,10 @@ impl Measured {
             (a.p99_us, a.p999_us) = (mix(a.p99_us, b.p99_us), mix(a.p999_us, b.p999_us));
             a.max_us = a.max_us.max(b.max_us);
             a.stall_us = a.stall_us.min(b.stall_us);
+            a.write_amplification = match (a.write_amplification, b.write_amplification) {
+                (Some(x), Some(y)) => Some(mix(x, y)),
+                (x, y) => x.or(y),
+            };
             a.overwrites += b.overwrites;
             a.iops += b.iops;
         }
@@ -104,6 +111,7 @@ impl Tally {
     pub fn new(interval: Duration) -> Self {
         Self {
             measured: Measured {
+                connections: Connections::default(),
                 reads: 0,
                 writes: 0,
                 elapsed: Duration::ZERO,

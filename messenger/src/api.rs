@@ -189,6 +189,25 @@ pub enum CloseCause {
     Replaced,
 }
 
+impl std::fmt::Display for CloseCause {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let os = |errno: &i32| std::io::Error::from_raw_os_error(errno.saturating_abs());
+        match self {
+            Self::Transport(CloseReason::Eof) => write!(f, "the peer has closed the connection"),
+            Self::Transport(CloseReason::Os(errno)) => write!(f, "{}", os(errno)),
+            Self::Protocol(rule) => write!(f, "the peer breaks the protocol: {rule}"),
+            Self::Timeout(what) => write!(f, "timed out: {what}"),
+            Self::WrongPeer => write!(f, "another daemon has that address"),
+            Self::MissingFeatures(bits) => write!(f, "the features {bits:#x} are missing"),
+            Self::AuthRefused { errno } => write!(f, "authentication is refused: {}", os(errno)),
+            Self::Reset => write!(f, "the peer has reset the session"),
+            Self::SendQueueFull => write!(f, "the peer reads too slowly"),
+            Self::TooMany => write!(f, "there are too many connections"),
+            Self::Replaced => write!(f, "a newer connection has replaced it"),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub enum Event {
     /// The session can be used. For lossless sessions also after each reconnect with a peer that

@@ -321,7 +321,7 @@ impl MonClient {
             Event::Closed { conn, why } if self.dialling.contains(&conn) => {
                 self.dialling.retain(|c| *c != conn);
                 if let CloseCause::AuthRefused { .. } | CloseCause::Protocol(_) = why {
-                    let text = format!("monitor refused the session: {why:?}");
+                    let text = format!("monitor refused the session: {why}");
                     fx.push(Effect::Log { level: LogLevel::Warn, text });
                 }
                 if self.dialling.is_empty() {

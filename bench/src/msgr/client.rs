@@ -1,25 +1,25 @@
 //! The asking end of a bench of the messenger: keeps a fixed number of messages under way on each connection,
 //! or sends at a fixed rate.
 //!
-//! Phases of a core: connect, warm up, measure, drain. Answers come in order on each connection, and
-//! each must be the one that is due.
+//! Phases of a core: connect, warm up, measure, drain.
 
 use super::wire::{self, BareHeader, HEADER_BYTES, Stats};
 use crate::options::{LoadArgs, Pace};
 use crate::tally::{Measured, Tally};
+use crate::transport::Census;
 use bytes::{Bytes, BytesMut};
 use messenger::auth::{AuthName, ClientAuth, Mode, NoServer};
 use messenger::message::{Data, Message};
 use messenger::messages::TypedMessage;
 use messenger::messages::command::{Command, CommandReply};
 use messenger::messages::osd_op::OsdOpReply;
-use messenger::table::{Event, Messenger, MessengerConfig, Policy};
+use messenger::table::{CloseCause, Event, Messenger, MessengerConfig, Policy};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use types::node::{ConnId, Effect, Input, Node, ReceiveMemory};
+use types::node::{ConnId, Effect, Input, Node, ReceiveMemory, Transports};
 use types::time::{Instant, Now};
 use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, Fsid};
 
@@ -63,6 +63,9 @@ pub struct Outcome {
     pub one_way: bool,
     /// Of the server, all its connections counted; `None` if it was not asked.
     pub server: Option<Stats>,
+    /// The bytes that this process has received over RDMA during the run, without and with a copy.
+    pub direct_bytes: i64,
+    pub copied_bytes: i64,
 }
 
 pub type Verdict = Rc<RefCell<Option<Result<Outcome, String>>>>;
@@ -108,6 +111,10 @@ pub struct Client {
     heard: Instant,
     server_begun: Option<Stats>,
     tally: Tally,
+    census: Census,
+    has_connected: bool,
+    /// The server has ignored a command, as Ceph's does, so its CPU time is unknown.
+    is_foreign: bool,
     verdict: Verdict,
     events: Vec<Event>,
 }
@@ -128,6 +135,9 @@ impl Client {
         request.resize(head.request as usize, 0x5a);
         Self {
             pace: Pace::new(plan.load.rate),
+            census: Census::default(),
+            has_connected: false,
+            is_foreign: false,
             tally: Tally::new(plan.load.interval()),
             plan,
             messenger: Messenger::new(config, seed),
@@ -235,6 +245,7 @@ impl Client {
                 }
                 Err(e) => self.fail(format!("process {pid}: {e}"), fx),
             },
+            None if self.is_foreign => self.on_stats(now, Stats::default(), fx),
             None => self.ask(now, 0, wire::STATS, fx),
         }
     }
@@ -251,6 +262,7 @@ impl Client {
                 let begun = self.server_begun.expect("asked before");
                 let server = stats.since(&begun);
                 let mut measured = self.tally.measured().clone();
+                measured.connections = self.census.connections;
                 if self.plan.one_way {
                     measured.writes = server.messages;
                     measured.elapsed = Duration::from_nanos(server.now_ns);
@@ -258,12 +270,25 @@ impl Client {
                 }
                 self.phase = Phase::Over;
                 let one_way = self.plan.one_way;
-                *self.verdict.borrow_mut() =
-                    Some(Ok(Outcome { measured, one_way, server: Some(server) }));
+                *self.verdict.borrow_mut() = Some(Ok(Outcome {
+                    measured,
+                    one_way,
+                    server: Some(server),
+                    direct_bytes: 0,
+                    copied_bytes: 0,
+                }));
                 fx.push(Effect::Exit { code: 0 });
             }
             _ => {}
         }
+    }
+
+    fn on_closed(&mut self, what: &str, why: &CloseCause, fx: &mut Fx) {
+        let text = match why {
+            CloseCause::Transport(_) if !self.has_connected => format!("cannot connect: {why}"),
+            _ => format!("the {what} is lost: {why}"),
+        };
+        self.fail(text, fx);
     }
 
     fn fail(&mut self, why: String, fx: &mut Fx) {
@@ -347,20 +372,25 @@ impl Client {
         }
     }
 
-    /// The oldest operation of a connection is answered.
+    /// An operation is answered.
     fn on_answer(&mut self, now: Now, index: usize, tid: Option<u64>, fx: &mut Fx) {
         self.heard = now.mono;
         let conn = &mut self.conns[index];
+        // Our server replies in order, so a reply to a later operation shows that the command was ignored.
+        let is_ignored = conn.asked.take_if(|ahead| *ahead == 0).is_some();
         conn.asked = conn.asked.map(|ahead| ahead.saturating_sub(1));
-        let Some((expected, due)) = conn.due.pop_front() else {
-            return self.fail("received a reply without a request".into(), fx);
+        // Ceph's server reorders replies if it has several threads. Only --verify insists on the order.
+        let place = conn.due.iter().position(|(due, _)| tid.is_none_or(|tid| tid == *due));
+        let place = place.filter(|place| *place == 0 || !self.plan.verify);
+        let Some((_, due)) = place.and_then(|place| conn.due.remove(place)) else {
+            return self.fail(format!("reply {} is not due", tid.unwrap_or_default()), fx);
         };
-        if tid.is_some_and(|tid| tid != expected) {
-            let tid = tid.unwrap_or_default();
-            return self.fail(format!("received reply {tid}, expected {expected}"), fx);
-        }
         self.under_way -= 1;
         self.tally.record(now.mono, due, false);
+        if is_ignored {
+            self.is_foreign = true;
+            self.on_stats(now, Stats::default(), fx);
+        }
     }
 
     fn on_message(&mut self, now: Now, conn: ConnId, msg: &Message, fx: &mut Fx) {
@@ -462,11 +492,17 @@ impl Client {
 impl Node for Client {
     type Hop = ();
 
+    fn use_transports(&mut self, transports: Rc<dyn Transports>) {
+        self.census.transports = Some(transports);
+    }
+
     fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
         self.messenger.use_receive_memory(memory);
     }
 
     fn handle(&mut self, now: Now, input: Input<()>, fx: &mut Fx) {
+        self.census.note(&input);
+        self.has_connected |= matches!(input, Input::Connected { .. });
         if let Input::Start = input {
             return self.connect(now, fx);
         }
@@ -480,7 +516,7 @@ impl Node for Client {
                 }
                 Input::Received { conn, buf } => self.on_bare(now, conn, buf, fx),
                 Input::Closed { reason, .. } => {
-                    self.fail(format!("the connection is lost: {reason:?}"), fx)
+                    self.on_closed("connection", &CloseCause::Transport(reason), fx)
                 }
                 Input::Tick => self.on_tick(now, fx),
                 Input::Stop => fx.push(Effect::Exit { code: 130 }),
@@ -505,9 +541,10 @@ impl Node for Client {
                     self.on_message(now, conn, &msg, fx);
                     self.messenger.release(conn, charge, fx);
                 }
-                Event::Closed { why, .. } => self.fail(format!("the session is lost: {why:?}"), fx),
+                Event::Closed { why, .. } => self.on_closed("session", &why, fx),
                 Event::AuthFailed { errno, .. } => {
-                    self.fail(format!("the server refuses: errno {errno}"), fx)
+                    let why = CloseCause::AuthRefused { errno };
+                    self.fail(format!("{why}; --mode and --key must match the server's"), fx)
                 }
                 Event::Reset { .. } => {}
             }

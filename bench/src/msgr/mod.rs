@@ -6,7 +6,7 @@ mod server;
 mod wire;
 
 use super::hosts::{Hosts, HostsArgs};
-use super::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
+use super::options::{BusyPollArgs, CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, object};
 use super::runner::{Benchmark, Common};
 use super::tally::{Measured, Unit};
@@ -20,7 +20,7 @@ use messenger::auth::{Mode as SessionMode, crypto::CryptoKey};
 use runtime::cpu_latency::CpuLatency;
 use runtime::hop::{Port, Stopper};
 use runtime::rdma::{RdmaConfig, counters};
-use runtime::uring::Resources;
+use runtime::uring::{Polling, Resources, Ring};
 use serde_json::json;
 use server::{Bare, Server, Tally};
 use std::io::Write;
@@ -111,6 +111,8 @@ struct ServerArgs {
     #[command(flatten)]
     cores: CoresArgs,
     #[command(flatten)]
+    poll: BusyPollArgs,
+    #[command(flatten)]
     cpu_latency: CpuLatencyArgs,
     #[arg(long, value_enum, default_value_t = Transport::Tcp)]
     transport: Transport,
@@ -135,6 +137,8 @@ pub struct ClientArgs {
     connections: usize,
     #[command(flatten)]
     cores: CoresArgs,
+    #[command(flatten)]
+    poll: BusyPollArgs,
     /// Request no replies
     #[arg(long, conflicts_with = "rate")]
     one_way: bool,
@@ -204,11 +208,12 @@ fn resources(
 
 fn run_on<N: Node<Hop = ()> + 'static>(
     reactor: Reactor,
+    polling: Polling,
     node: N,
     resources: Resources<()>,
 ) -> std::io::Result<i32> {
     match reactor {
-        Reactor::Uring => runtime::uring::run(node, resources),
+        Reactor::Uring => Ring::open()?.with_polling(polling).run(node, resources),
         #[cfg(feature = "glommio")]
         Reactor::Glommio => runtime::glommio_driver::run(node, resources),
         Reactor::Epoll => epoll::run(node, resources),
@@ -226,6 +231,8 @@ fn start(args: &ServerArgs) -> anyhow::Result<(SocketAddr, Stopper, Threads, End
     let cpu_latency = args.cpu_latency.open()?;
     let on_uring = args.reactor == Reactor::Uring;
     ensure!(on_uring || rdma.is_none(), "--transport rdma is for --reactor uring");
+    let polling = args.poll.polling();
+    ensure!(on_uring || polling == Polling::default(), "--busy-poll is for --reactor uring");
     let on_epoll = args.reactor == Reactor::Epoll;
     ensure!(!on_epoll || cpu_latency.is_none(), "--cpu-latency is not for --reactor epoll");
     // Port 0 is any that is free, not one of an OSD's.
@@ -248,14 +255,17 @@ fn start(args: &ServerArgs) -> anyhow::Result<(SocketAddr, Stopper, Threads, End
         let body = move || {
             let resources = resources(port, vec![listener], cpu_first, rdma, cpu_latency);
             let result = match mode {
-                Mode::Bare | Mode::Summed => {
-                    run_on(reactor, Bare::new(core, tally, mode == Mode::Summed), resources)
-                }
+                Mode::Bare | Mode::Summed => run_on(
+                    reactor,
+                    polling,
+                    Bare::new(core, tally, mode == Mode::Summed),
+                    resources,
+                ),
                 Mode::Crc | Mode::Secure => {
                     // Clients know no nonce of ours, and perf_msgr's take it for 0.
                     let addrs = EntityAddrVec::one(EntityAddr::msgr2(addr, 0));
                     let node = Server::new(addrs, key, core, tally, seed);
-                    run_on(reactor, node, resources)
+                    run_on(reactor, polling, node, resources)
                 }
             };
             let _ = ended.send(());
@@ -327,13 +337,8 @@ impl Benchmark for ClientArgs {
 fn report<'a>(args: &'a ClientArgs, outcome: &'a Outcome) -> Report<'a> {
     let measured = &outcome.measured;
     let mode = args.mode.to_possible_value().expect("no mode is hidden").get_name().to_owned();
-    let transport = args.transport.to_possible_value().expect("none is hidden");
-    let transport = transport.get_name().to_owned();
-    let over_rdma = counters::CONNECTIONS.get();
-    let mut after = Vec::new();
-    if args.transport == Transport::Rdma {
-        after.push(format!("over RDMA: {over_rdma} of {} connections", args.connections));
-    }
+    let transport = measured.connections.transport();
+    let mut after = Vec::from_iter(measured.connections.line());
     if args.verify {
         after.push("every byte came back as it was sent".to_owned());
     }
@@ -364,14 +369,15 @@ fn report<'a>(args: &'a ClientArgs, outcome: &'a Outcome) -> Report<'a> {
             "mode": mode,
             "connections": args.connections,
             "cores": args.cores.count(),
+            "busy_poll_us": args.poll.busy_poll,
             "one_way": args.one_way,
         })),
         before: Vec::new(),
         after,
         more: object(json!({
-            "over_rdma": over_rdma,
-            "rdma_direct_bytes": counters::DIRECT_BYTES.get(),
-            "rdma_copied_bytes": counters::COPIED_BYTES.get(),
+            "over_rdma": measured.connections.rdma,
+            "rdma_direct_bytes": outcome.direct_bytes,
+            "rdma_copied_bytes": outcome.copied_bytes,
         })),
     }
 }
@@ -419,6 +425,8 @@ fn plan(args: &ClientArgs) -> anyhow::Result<Plan> {
 /// Runs a client on each core; what they counted together.
 fn run_clients(args: &ClientArgs) -> anyhow::Result<Outcome> {
     let plan = plan(args)?;
+    let polling = args.poll.polling();
+    let (direct, copied) = (counters::DIRECT_BYTES.get(), counters::COPIED_BYTES.get());
     let rdma = rdma_config(args.transport, &args.rdma)?;
     let cpu_latency = args.load.cpu_latency.open()?;
     let (ports, stopper) = runtime::hop::mesh::<()>(args.cores.count())?;
@@ -431,7 +439,9 @@ fn run_clients(args: &ClientArgs) -> anyhow::Result<Outcome> {
         let body = move || -> anyhow::Result<Option<Outcome>> {
             let verdict = Verdict::default();
             let node = Client::new(plan, seed, verdict.clone());
-            let result = runtime::uring::run(
+            let result = run_on(
+                Reactor::Uring,
+                polling,
                 node,
                 resources(port, Vec::new(), cpu_first, rdma, cpu_latency),
             );
@@ -444,7 +454,12 @@ fn run_clients(args: &ClientArgs) -> anyhow::Result<Outcome> {
         };
         threads.push(std::thread::Builder::new().spawn(body)?);
     }
-    super::join_cores(threads, Outcome::add).with_context(|| args.server.clone())
+    let outcome = super::join_cores(threads, Outcome::add).with_context(|| args.server.clone())?;
+    Ok(Outcome {
+        direct_bytes: counters::DIRECT_BYTES.get() - direct,
+        copied_bytes: counters::COPIED_BYTES.get() - copied,
+        ..outcome
+    })
 }
 
 #[cfg(test)]

@@ -41,6 +41,9 @@ impl AuthServer for OneKey {
         let key = CryptoKey::new(types::UTime::default(), [0; 16]);
         self.key.is_none().then_some(EntityAuth { key, caps: BTreeMap::new() })
     }
+    fn anonymous(&self) -> Option<AuthName> {
+        Some(AuthName::new(EntityKind::Client, "bench"))
+    }
     fn service_secret(&mut self, _: EntityKind, id: u64) -> Option<CryptoKey> {
         self.key.filter(|_| id == wire::SECRET_ID)
     }

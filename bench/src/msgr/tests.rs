@@ -115,7 +115,10 @@ fn without_a_device_everything_goes_over_tcp() {
     let server = Running::start("crc", 1);
     let more = "--transport rdma --rdma-device none-such --bs 20k";
     for way in ["cm", "tcp"] {
-        let (_, outcome) = server.run(&format!("{more} --rdma-setup {way}")).unwrap();
+        let (args, outcome) = server.run(&format!("{more} --rdma-setup {way}")).unwrap();
+        let report = report(&args, &outcome);
+        assert_eq!(report.json()["transport"], "tcp");
+        assert!(report.text().contains("over RDMA: 0 of 1 connections"), "{}", report.text());
         assert!(outcome.measured.ops() > 0, "{way}: {}", outcome.measured.ops());
     }
 }
@@ -134,8 +137,8 @@ fn every_reactor_answers() {
 #[test]
 fn cores_share_connections_and_one_way_is_counted_by_the_server() {
     runtime::skip_without_io_uring!();
-    let server = Running::start("crc", 2);
-    let (_, outcome) = server.run("--cores 2 --connections 4 --depth 4").unwrap();
+    let server = Running::start("crc --busy-poll 50", 2);
+    let (_, outcome) = server.run("--cores 2 --connections 4 --depth 4 --busy-poll 50").unwrap();
     assert!(
         outcome.measured.ops() > 0 && outcome.measured.latency_ns.len() == outcome.measured.ops()
     );
@@ -173,5 +176,5 @@ fn what_cannot_be_is_said() {
     let deaf = Running { addr: "127.0.0.1:1".parse().unwrap(), stopper: None, threads: vec![] };
     let why = said(deaf.run(""));
     std::mem::forget(deaf);
-    assert!(why.contains("lost"), "{why}");
+    assert!(why.contains("cannot connect: Connection refused"), "{why}");
 }

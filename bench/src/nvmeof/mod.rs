@@ -288,6 +288,7 @@ impl Benchmark for NvmeofArgs {
                 cpu("client CPU", "client_cpu_us_per_op", Some(measured.cpu)),
             ],
             settings: object(json!({
+                "transport": "tcp",
                 "workload": workload,
                 "nqn": nqn,
                 "nsid": nsid,

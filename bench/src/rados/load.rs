@@ -14,6 +14,7 @@ use crate::gate::{GATE_EVERY, Gate};
 use crate::options::{LoadArgs, Pace};
 use crate::report::progress;
 use crate::tally::{Measured, Tally, Unit};
+use crate::transport::Census;
 use bytes::Bytes;
 use client::{ClientNode, Completion, Failure, OpReply, OpSpec, Request, RequestId};
 use messenger::messages::Op;
@@ -25,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::PoolId;
 use types::errno::ENOENT;
-use types::node::{Effect, Input, LogLevel, Node, ReceiveMemory};
+use types::node::{Effect, Input, LogLevel, Node, ReceiveMemory, Transports};
 use types::time::{Instant, Now};
 
 type Fx = Vec<Effect<Infallible>>;
@@ -152,6 +153,7 @@ struct UnderWay {
 }
 
 pub struct Load {
+    pub census: Census,
     plan: Plan,
     client: ClientNode,
     content: Content,
@@ -198,6 +200,7 @@ impl Load {
             chooser: Chooser::new(plan.access, plan.seed),
             preconditioning: Preconditioning::new(&plan.age, plan.objects, plan.seed),
             pace: Pace::new(plan.load.rate),
+            census: Census::default(),
             tally: Tally::new(plan.load.interval()),
             plan,
             client,
@@ -566,6 +569,7 @@ impl Load {
 
     fn end(&mut self, fx: &mut Fx) {
         let Some(mut outcome) = self.outcome.take() else { return };
+        outcome.measured.connections = self.census.connections;
         outcome.verified_bytes = self.verified_bytes;
         self.phase = Phase::Over;
         self.verdict.borrow_mut().get_or_insert(Ok(outcome));
@@ -658,11 +662,16 @@ impl Load {
 impl Node for Load {
     type Hop = Infallible;
 
+    fn use_transports(&mut self, transports: Rc<dyn Transports>) {
+        self.census.transports = Some(transports);
+    }
+
     fn use_receive_memory(&mut self, memory: Rc<dyn ReceiveMemory>) {
         self.client.use_receive_memory(memory);
     }
 
     fn handle(&mut self, now: Now, input: Input<Infallible>, fx: &mut Fx) {
+        self.census.note(&input);
         match input {
             Input::Stop => fx.push(Effect::Exit { code: 130 }),
             Input::Start => {

@@ -201,7 +201,8 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
     let processes = outcome.osds.pids.len();
     let in_jobs =
         if args.jobs > 1 { format!(" in each of {} jobs", args.jobs) } else { String::new() };
-    let mut after = Vec::new();
+    let transport = measured.connections.transport();
+    let mut after = Vec::from_iter(measured.connections.line());
     if outcome.osd_cpu.is_none() && processes < outcome.osds.up {
         let up = outcome.osds.up;
         after
@@ -214,7 +215,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         bench: "rados",
         unit: Unit::Operations,
         headline: format!(
-            "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}{}",
+            "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}{}, over {transport}",
             human_bytes(args.load.bs),
             args.load.depth,
             args.load.at_rate() + &in_jobs,
@@ -242,6 +243,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         ],
         settings: args.age.add_to(object(json!({
             "workload": workload,
+            "transport": transport,
             "pool": args.pool,
             "pool_size": outcome.pool_size,
             "osds": outcome.osds.up,
@@ -254,6 +256,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         before: Vec::new(),
         after,
         more: object(json!({
+            "over_rdma": measured.connections.rdma,
             "objects_prepared": outcome.prepared,
             "verified_bytes": outcome.verified_bytes,
         })),
@@ -308,6 +311,8 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         let (stopper, verbose) = (stopper.clone(), args.connect.verbose);
         let cpu_latency = cpu_latency.clone();
         let rdma = args.transport.config(&args.connect, &config)?;
+        let monitors = rdma.as_ref().map(|rdma| rdma.except.clone()).unwrap_or_default();
+        let options = args.connect.local_options()?;
         // `None`: another core has failed, a signal came, or this one is not reported.
         let body = move || -> anyhow::Result<Option<Outcome>> {
             let verdict = Verdict::default();
@@ -325,7 +330,10 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
                 cpu_latency,
                 log,
             };
-            let node = Load::new(plan, ClientNode::new(config, seed), verdict.clone());
+            let mut client = ClientNode::new(config, seed);
+            client.set_local_options(options);
+            let mut node = Load::new(plan, client, verdict.clone());
+            node.census.except = monitors;
             let result = runtime::uring::run(node, resources);
             let outcome = verdict.borrow_mut().take();
             if !matches!(outcome, Some(Ok(_))) {

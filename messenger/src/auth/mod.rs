@@ -177,6 +177,10 @@ pub trait AuthServer {
     fn allows(&self, _cipher: Cipher) -> bool {
         true
     }
+    /// The name of a peer that uses method none and gives no name, as Ceph's benchmarks do. `None` refuses it.
+    fn anonymous(&self) -> Option<AuthName> {
+        None
+    }
     /// Whether clients of the legacy protocol must sign their messages.
     fn requires_signatures(&self) -> bool {
         true

@@ -45,6 +45,9 @@ impl AuthServer for Called<'_> {
     fn allows(&self, cipher: Cipher) -> bool {
         self.auth.allows(cipher)
     }
+    fn anonymous(&self) -> Option<AuthName> {
+        self.auth.anonymous()
+    }
     fn requires_signatures(&self) -> bool {
         self.auth.requires_signatures()
     }

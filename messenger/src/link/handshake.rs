@@ -230,9 +230,11 @@ impl Link {
         let secret_len = secret_len(mode);
         match method {
             AuthMethod::None => {
-                let Ok(shown) = NoneRequest::from_slice(request.payload) else {
-                    return Err(broken("auth none payload"));
+                let shown = match request.payload {
+                    [] => cx.auth.anonymous().map(|name| NoneRequest { name, global_id: 0 }),
+                    payload => NoneRequest::from_slice(payload).ok(),
                 };
+                let shown = shown.ok_or_else(|| broken("auth none payload"))?;
                 let global_id = match shown.global_id {
                     0 => cx.auth.new_global_id().unwrap_or(0),
                     id => id,

@@ -34,6 +34,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     }),
     ("ceph-model-long", |_| scripts::run_alone("tests/scripts/ceph/model.py", &[])),
     ("ceph-suites", |_| {
+        scripts::run_alone("tests/scripts/ceph/perf_msgr.py", &[])?;
         scripts::run_alone("tests/scripts/ceph/suites.py", &["--release=18", "--short"])
     }),
     ("ceph-suites-long", |_| scripts::run_alone("tests/scripts/ceph/suites.py", &[])),
