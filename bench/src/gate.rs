@@ -24,6 +24,11 @@ impl Gate {
         self.missing.fetch_sub(1, Ordering::SeqCst);
     }
 
+    /// Whether all threads have arrived.
+    pub fn is_complete(&self) -> bool {
+        self.missing.load(Ordering::SeqCst) == 0
+    }
+
     pub fn is_open(&self) -> bool {
         self.is_open.load(Ordering::SeqCst)
     }
@@ -36,7 +41,7 @@ impl Gate {
         stopper: &Stopper,
     ) -> anyhow::Result<()> {
         let has_failed = || threads.iter().any(JoinHandle::is_finished);
-        while self.missing.load(Ordering::SeqCst) > 0 && !has_failed() {
+        while !self.is_complete() && !has_failed() {
             std::thread::sleep(GATE_EVERY);
         }
         if !has_failed() {

@@ -64,6 +64,13 @@ pub struct Traffic {
     pub read: u64,
 }
 
+impl Traffic {
+    pub fn add(&mut self, other: Self) {
+        self.written += other.written;
+        self.read += other.read;
+    }
+}
+
 /// The size of the metadata cache beside that of the metadata, in bytes, of all shards.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Cache {
@@ -86,16 +93,24 @@ pub fn object_name(index: u64) -> ObjectName {
     HObject::head(POOL, "", "", &format!("bench.{index}")).into()
 }
 
+/// Adds the segments of `one` to `all`.
+pub fn add_space(all: &mut SpaceReport, one: &SpaceReport) {
+    all.segments += one.segments;
+    all.segments_free += one.segments_free;
+    all.utilisation.iter_mut().zip(one.utilisation).for_each(|(all, one)| *all += one);
+}
+
 impl Engine {
-    /// `nonces`: one random number for each shard that is used, from shard 0.
-    pub fn new(superblock: Superblock, nonces: &[u64], discard: bool) -> Self {
-        let shards_on_core = nonces.len() as u16;
-        let open = |(shard, nonce): (usize, &u64)| {
-            let defaults = StoreConfig::new(superblock, shard as u16, *nonce);
+    /// Opens the shards of one core. `nonce` is a random number.
+    pub fn new(superblock: Superblock, shards: &[u16], nonce: u64, discard: bool) -> Self {
+        let shards_on_core = shards.len() as u16;
+        let open = |shard: &u16| {
+            let defaults =
+                StoreConfig::new(superblock, *shard, nonce.wrapping_add((*shard).into()));
             Store::open(StoreConfig { discard, shards_on_core, ..defaults })
         };
         Self {
-            stores: nonces.iter().enumerate().map(open).collect(),
+            stores: shards.iter().map(open).collect(),
             mounted: 0,
             mounts: MountReport::default(),
             fx: Vec::new(),
@@ -249,9 +264,7 @@ impl Engine {
     pub fn room(&self) -> SpaceReport {
         let mut all = SpaceReport::default();
         for one in self.stores.iter().map(Store::space_report) {
-            all.segments += one.segments;
-            all.segments_free += one.segments_free;
-            all.utilisation.iter_mut().zip(one.utilisation).for_each(|(all, one)| *all += one);
+            add_space(&mut all, &one);
         }
         all
     }

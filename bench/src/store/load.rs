@@ -4,10 +4,13 @@
 //! like a core of an OSD, so what is measured is the path that an OSD's I/O takes.
 
 use super::Workload;
-use super::engine::{Cache, Engine, Missed, News, Refused, Request, Traffic, object_name};
+use super::engine::{
+    Cache, Engine, Missed, News, Refused, Request, Traffic, add_space, object_name,
+};
 use crate::access::Chooser;
 use crate::age::{self, AgeArgs, Preconditioning};
 use crate::content::{Content, OBJECT_BYTES, UNIT};
+use crate::gate::{GATE_EVERY, Gate};
 use crate::options::{LoadArgs, Pace};
 use crate::report::progress;
 use crate::tally::{Measured, Tally, Unit};
@@ -17,6 +20,7 @@ use seastore::{ObjectName, ReadData, SpaceReport};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use types::Xorshift;
 use types::node::{Effect, Input, LogLevel, Node, WriteMemory};
@@ -45,12 +49,22 @@ pub struct Plan {
     /// Go on where data lie.
     pub force: bool,
     pub seed: u64,
+    /// This core, and the number of cores. Objects and shards are both dealt to the cores round robin.
+    pub core: u64,
+    pub cores: u64,
+    pub checked: Arc<Gate>,
+    pub prepared: Arc<Gate>,
 }
 impl Plan {
     pub const FILL_DEFAULT: f64 = 0.7;
     /// Keys and values are metadata, of which a store holds less, and keeps some in memory.
     const OMAP_FILL_DEFAULT: f64 = 0.2;
     const OMAP_BYTES_DEFAULT: u64 = 64 << 20;
+
+    /// Returns the number in the whole store of one of this core's objects.
+    fn number(&self, object: u64) -> u64 {
+        object * self.cores + self.core
+    }
 
     /// Returns whether the objects are written before the measurement.
     fn needs_objects(&self) -> bool {
@@ -77,6 +91,33 @@ pub struct Outcome {
     pub mount: Mounting,
 }
 
+impl Outcome {
+    /// Adds what another core has counted. Ratios are summed, so [`Outcome::average`] must follow.
+    pub fn add(&mut self, other: &Self) {
+        self.measured.add(&other.measured);
+        self.traffic.add(other.traffic);
+        self.traffic_before.add(other.traffic_before);
+        if let (Some(cache), Some(other)) = (&mut self.cache, other.cache) {
+            cache.limit += other.limit;
+            cache.metadata += other.metadata;
+        }
+        self.objects += other.objects;
+        self.utilisation += other.utilisation;
+        add_space(&mut self.room, &other.room);
+        self.mount.elapsed = self.mount.elapsed.max(other.mount.elapsed);
+        self.mount.cpu = self.mount.cpu.max(other.mount.cpu);
+        self.mount.records += other.mount.records;
+        self.mount.journal_bytes += other.mount.journal_bytes;
+        self.mount.read_bytes += other.mount.read_bytes;
+    }
+
+    pub fn average(mut self, cores: u16) -> Self {
+        self.utilisation /= f64::from(cores);
+        self.measured.series.iter_mut().for_each(|part| part.overwrites /= f64::from(cores));
+        self
+    }
+}
+
 /// What the mount before the run took, all shards together.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Mounting {
@@ -96,8 +137,12 @@ pub type Verdict = Rc<RefCell<Option<Result<Outcome, String>>>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Mount,
+    /// Waits until no core has found data of others.
+    Checked,
     Prepare,
     Precondition,
+    /// Waits for the other cores.
+    Prepared,
     WarmUp,
     Measure,
     Drain,
@@ -218,7 +263,7 @@ impl Load {
             let why = format!("the store holds {what}, which no bench wrote; --force ignores it");
             return self.fail(why, fx);
         }
-        let capacity = self.engine.capacity_bytes();
+        let capacity = self.engine.capacity_bytes() * self.plan.cores;
         let part = |fill: f64| (capacity as f64 * fill) as u64;
         let size = self.plan.size.or(self.plan.age.size(capacity)).unwrap_or_else(|| {
             match self.plan.workload {
@@ -234,12 +279,35 @@ impl Load {
             Workload::Omap => OMAP_KEYS * self.plan.load.bs,
             _ => OBJECT_BYTES,
         };
-        let count = (size / per_object).max(self.engine.shards() as u64);
-        self.objects = (0..count).map(object_name).collect();
+        let count = (size / per_object).saturating_sub(self.plan.core).div_ceil(self.plan.cores);
+        let count = count.max(self.engine.shards() as u64);
+        self.objects = (0..count).map(|object| object_name(self.plan.number(object))).collect();
         self.objects_used = count;
         self.preconditioning = Preconditioning::new(&self.plan.age, count, self.plan.seed);
-        self.phase = Phase::Prepare;
-        self.start(now, PREPARE_DEPTH, fx);
+        self.phase = Phase::Checked;
+        self.plan.checked.arrive();
+        self.pass_gate(now, fx);
+    }
+
+    /// Begins the next phase if all cores are ready for it.
+    fn pass_gate(&mut self, now: Now, fx: &mut Vec<Effect<()>>) {
+        match self.phase {
+            Phase::Checked if self.plan.checked.is_complete() => {
+                self.phase = Phase::Prepare;
+                self.until = Instant::NEVER;
+                self.start(now, PREPARE_DEPTH, fx);
+            }
+            Phase::Prepared if self.plan.prepared.is_complete() => {
+                self.phase = Phase::WarmUp;
+                self.until = now.mono + self.plan.load.warm_up();
+                self.pace.begin(now.mono);
+                if self.plan.load.warm_up == 0 {
+                    self.on_warm(now);
+                }
+                self.start(now, self.plan.load.depth, fx);
+            }
+            _ => self.until = now.mono + GATE_EVERY,
+        }
     }
 
     /// Begins a phase with `depth` operations under way.
@@ -280,7 +348,7 @@ impl Load {
                 }
                 None => return self.idle.push(slot),
             },
-            Phase::Mount | Phase::Drain => None,
+            Phase::Mount | Phase::Checked | Phase::Prepared | Phase::Drain => None,
         };
         match op {
             Some(op) => {
@@ -297,7 +365,7 @@ impl Load {
         let token = slot as u64;
         let (object, request) = match self.slots[slot].op {
             Op::Write { object, offset, len } => {
-                let data = self.content.make(object, offset, 0, len as usize);
+                let data = self.content.make(self.plan.number(object), offset, 0, len as usize);
                 (object, Request::Write { offset, data })
             }
             Op::OmapSet { object, key } => {
@@ -312,7 +380,7 @@ impl Load {
         let shard = self.shard(object);
         let name = match self.objects.get(object as usize) {
             Some(name) => name.clone(),
-            None => object_name(object),
+            None => object_name(self.plan.number(object)),
         };
         match self.engine.submit(shard, &name, request, token) {
             Ok(()) => {}
@@ -354,7 +422,11 @@ impl Load {
                 continue;
             }
             if object >= count {
-                if self.engine.size(self.shard(object), &object_name(object))?.is_none() {
+                if self
+                    .engine
+                    .size(self.shard(object), &object_name(self.plan.number(object)))?
+                    .is_none()
+                {
                     return Ok(None);
                 }
                 self.prepare.object += 1;
@@ -413,7 +485,8 @@ impl Load {
     }
 
     fn is_as_written(&self, object: u64, offset: u64, data: ReadData) -> bool {
-        self.content.generations(object, offset, &data.into_bytes()) == Some((0, 0))
+        self.content.generations(self.plan.number(object), offset, &data.into_bytes())
+            == Some((0, 0))
     }
 
     /// The operation in `slot` is done.
@@ -452,13 +525,9 @@ impl Load {
                 self.start(now, age::DEPTH, fx);
             }
             Phase::Precondition => {
-                self.phase = Phase::WarmUp;
-                self.until = now.mono + self.plan.load.warm_up();
-                self.pace.begin(now.mono);
-                if self.plan.load.warm_up == 0 {
-                    self.on_warm(now);
-                }
-                self.start(now, self.plan.load.depth, fx);
+                self.phase = Phase::Prepared;
+                self.plan.prepared.arrive();
+                self.pass_gate(now, fx);
             }
             Phase::Drain => {
                 let outcome = Outcome {
@@ -474,7 +543,7 @@ impl Load {
                 self.verdict.borrow_mut().get_or_insert(Ok(outcome));
                 fx.push(Effect::Exit { code: 0 });
             }
-            Phase::Mount | Phase::WarmUp | Phase::Measure => {}
+            Phase::Mount | Phase::Checked | Phase::Prepared | Phase::WarmUp | Phase::Measure => {}
         }
     }
 
@@ -546,6 +615,7 @@ impl Load {
         self.end_part(now);
         if now.mono >= self.until {
             match self.phase {
+                Phase::Checked | Phase::Prepared => self.pass_gate(now, fx),
                 Phase::WarmUp => self.on_warm(now),
                 Phase::Measure => self.on_measured(now),
                 Phase::Mount | Phase::Prepare | Phase::Precondition | Phase::Drain => {}
@@ -564,6 +634,7 @@ impl Load {
         let rate = self.progress_ops as f64 / since.as_secs_f64();
         match self.phase {
             Phase::Mount => "mounting".to_owned(),
+            Phase::Checked | Phase::Prepared => "waiting for the other cores".to_owned(),
             Phase::Prepare => format!(
                 "preparing: object {} of {}, {:.0} MB/s",
                 self.prepare.object,
@@ -596,6 +667,7 @@ impl Node for Load {
                 (self.begun, self.cpu_begun) = (now.mono, cpu_time());
                 self.engine.mount(fx);
             }
+            Input::Stop => fx.push(Effect::Exit { code: 130 }),
             Input::Tick => self.on_tick(now, fx),
             input => {
                 let mut news = std::mem::take(&mut self.news);

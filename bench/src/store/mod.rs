@@ -1,4 +1,4 @@
-//! `kermes bench store`: what one shard of a store does on a device, without a cluster.
+//! `kermes bench store`: what a store does on a device, without a cluster.
 
 mod engine;
 mod load;
@@ -6,8 +6,9 @@ mod load;
 use super::access::Access;
 use super::age::AgeArgs;
 use super::content;
+use super::gate::Gate;
 use super::hosts::Hosts;
-use super::options::{LoadArgs, OutputArgs};
+use super::options::{BusyPollArgs, LoadArgs, OutputArgs};
 use super::report::{Cpu, Report, object};
 use super::runner::{Benchmark, Common};
 use super::tally::{Measured, Unit};
@@ -17,14 +18,16 @@ use cli::connect::{human_bytes, parse_bytes};
 use cli::daemon;
 use engine::Engine;
 use load::{Load, Outcome, Plan, Verdict};
-use runtime::uring::Resources;
+use runtime::uring::{Polling, Resources, Ring};
 use serde_json::json;
 use std::path::PathBuf;
+use std::sync::Arc;
 use storetool::MkfsArgs;
+use types::node::LogLevel;
 
 /// Benchmark the object store on a device
 ///
-/// Runs the store as one core of an OSD does, on one io_uring and one CPU, without a cluster or a
+/// Runs the store as an OSD does, with an io_uring and a CPU for each core, without a cluster or a
 /// network. Each write is its own transaction and completes when it is durable.
 ///
 /// The objects (4 MiB each) are written first, unless an earlier run left them. Then --depth operations
@@ -63,16 +66,24 @@ pub struct StoreArgs {
     /// Verify the data that is read
     #[arg(long)]
     verify: bool,
-    /// Number of store shards to use, all on one core; with --mkfs, also the number to create
+    /// Number of store shards to use; with --mkfs, also the number to create [default: one for each core]
+    #[arg(long, value_name = "N")]
+    shards: Option<u16>,
+    /// Number of cores; the shards, --depth and --rate are divided among them
     #[arg(long, value_name = "N", default_value_t = 1)]
-    shards: u16,
+    cores: u16,
+    #[command(flatten)]
+    poll: BusyPollArgs,
+    /// Complete reads by polling the device (IOPOLL). NVMe needs the kernel parameter nvme.poll_queues=N
+    #[arg(long)]
+    polled_reads: bool,
     /// Create an empty store first
     #[arg(long)]
     mkfs: bool,
     /// Continue even if the device holds data; --mkfs overwrites it
     #[arg(long)]
     force: bool,
-    /// CPU to run on; the last one by default
+    /// First CPU to run on; the last ones by default
     #[arg(long, value_name = "CPU")]
     cpu: Option<usize>,
     /// Declare that the block device's write cache survives a power cut, and issue no flushes
@@ -84,6 +95,12 @@ pub struct StoreArgs {
     discard: Option<bool>,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+impl StoreArgs {
+    fn shards(&self) -> u16 {
+        self.shards.unwrap_or(self.cores)
+    }
 }
 
 /// What is done, by name.
@@ -135,6 +152,15 @@ impl Benchmark for StoreArgs {
         &mut self.load
     }
 
+    fn set_cores(&mut self, cores: u64) -> anyhow::Result<()> {
+        ensure!(
+            self.shards.is_some(),
+            "a sweep of cores needs --shards, so that all runs use the same objects"
+        );
+        self.cores = cores.try_into()?;
+        Ok(())
+    }
+
     fn place_in_sweep(&mut self, is_first: bool, _is_last: bool) {
         self.mkfs &= is_first;
         self.age.precondition = self.age.precondition.filter(|_| is_first);
@@ -143,6 +169,11 @@ impl Benchmark for StoreArgs {
     fn check(&self) -> anyhow::Result<()> {
         self.load.check()?;
         self.age.check()?;
+        let cores = self.cores;
+        ensure!(
+            (1..=self.load.depth).contains(&cores.into()) && self.shards().is_multiple_of(cores),
+            "--cores {cores}: must divide --shards, and not exceed --depth"
+        );
         ensure!(
             self.workload.access().is_some()
                 || (self.age.precondition.is_none() && self.cache.is_none()),
@@ -215,7 +246,10 @@ fn report<'a>(args: &'a StoreArgs, outcome: &'a Outcome) -> Report<'a> {
         settings: args.age.add_to(object(json!({
             "workload": workload,
             "device": args.device,
-            "shards": args.shards,
+            "shards": args.shards(),
+            "cores": args.cores,
+            "busy_poll_us": args.poll.busy_poll,
+            "polled_reads": args.polled_reads,
             "verify": args.verify,
             "cache_percent": args.cache,
         }))),
@@ -257,16 +291,16 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
             id: 0,
             fsid: daemon::new_uuid()?,
             osd_uuid: None,
-            shards: Some(args.shards),
+            shards: Some(args.shards()),
             force: args.force,
         })?;
     }
     let (mut device, superblock) =
         storetool::open_store(&args.device, None).context("--mkfs creates a store")?;
     ensure!(
-        (1..=superblock.shards).contains(&args.shards),
+        (1..=superblock.shards).contains(&args.shards()),
         "--shards {}: the store has {}",
-        args.shards,
+        args.shards(),
         superblock.shards
     );
     if args.power_loss_protected && !device.set_power_loss_protected() {
@@ -274,41 +308,88 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
     }
     if !args.output.json && !args.output.fio_json && args.load.sweep.is_empty() {
         println!("{}: {}", describe(&args.device), device.describe());
-        let part = superblock.device_bytes / superblock.shards as u64 * args.shards as u64;
-        let (used, all) = (args.shards, superblock.shards);
-        println!("{used} of {all} shards of the store, {}, on one core", human_bytes(part));
+        let part = superblock.device_bytes / superblock.shards as u64 * args.shards() as u64;
+        let (used, all) = (args.shards(), superblock.shards);
+        let cores =
+            if args.cores == 1 { "one core".into() } else { format!("{} cores", args.cores) };
+        println!("{used} of {all} shards of the store, {}, on {cores}", human_bytes(part));
     }
-    let random = runtime::clock::seed()?;
-    let word = |at: usize| u64::from_le_bytes(random[at..at + 8].try_into().expect("8 bytes"));
-    let nonces: Vec<u64> = (0..args.shards).map(|s| word(0).wrapping_add(s as u64)).collect();
-    let plan = Plan {
-        workload: args.workload,
-        load: args.load.clone(),
-        size: args.size,
-        age: args.age,
-        cache_percent: args.cache,
-        verify: args.verify,
-        force: args.force,
-        seed: word(8),
-    };
-    let discard = args.discard.unwrap_or(device.is_worth_discarding());
-    let verdict = Verdict::default();
-    let (mut ports, _) = runtime::hop::mesh(1)?;
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-    let resources = Resources {
-        listeners: Vec::new(),
-        device: Some(device),
-        port: ports.remove(0),
-        cpu: Some(args.cpu.unwrap_or(cpus - 1)),
-        rdma: None,
-        cpu_latency: args.load.cpu_latency.open()?,
-        log: Box::new(|_, level, text| super::say(level, text)),
-    };
-    let load = Load::new(plan, Engine::new(superblock, &nonces, discard), verdict.clone());
-    runtime::uring::run(load, resources).context("io_uring")?;
+    let outcome = run_cores(args, &device, superblock);
     super::clear_line();
-    let outcome = verdict.borrow_mut().take().context("the bench ended without a result")?;
-    outcome.map_err(|why| anyhow!("{}: {why}", describe(&args.device)))
+    outcome.map_err(|why| anyhow!("{}: {why:#}", describe(&args.device)))
+}
+
+/// Runs a load on each core, and returns what they have counted together.
+fn run_cores(
+    args: &StoreArgs,
+    device: &runtime::device::Device,
+    superblock: seastore::Superblock,
+) -> anyhow::Result<Outcome> {
+    let cores = usize::from(args.cores);
+    let discard = args.discard.unwrap_or(device.is_worth_discarding());
+    let polling = Polling { reads: args.polled_reads, ..args.poll.polling() };
+    let cpu_latency = args.load.cpu_latency.open()?;
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    let [checked, prepared] = [(); 2].map(|()| Arc::new(Gate::new(cores)));
+    let (ports, stopper) = runtime::hop::mesh(cores)?;
+    let mut threads = Vec::new();
+    for (core, port) in ports.into_iter().enumerate() {
+        let random = runtime::clock::seed()?;
+        let [nonce, seed] =
+            [0, 8].map(|at| u64::from_le_bytes(random[at..at + 8].try_into().expect("8 bytes")));
+        let plan = Plan {
+            workload: args.workload,
+            load: LoadArgs {
+                depth: (args.load.depth - core).div_ceil(cores),
+                rate: args.load.rate.map(|rate| rate / cores as f64),
+                ..args.load.clone()
+            },
+            size: args.size,
+            age: args.age,
+            cache_percent: args.cache,
+            verify: args.verify,
+            force: args.force,
+            seed,
+            core: core as u64,
+            cores: cores as u64,
+            checked: checked.clone(),
+            prepared: prepared.clone(),
+        };
+        let shards: Vec<u16> = (0..args.shards()).skip(core).step_by(cores).collect();
+        let cpu = Some(args.cpu.map_or(cpus - 1 - core % cpus, |first| first + core));
+        let device = Some(device.try_clone()?);
+        let (stopper, cpu_latency) = (stopper.clone(), cpu_latency.clone());
+        // `None`: another core has failed.
+        let body = move || -> anyhow::Result<Option<Outcome>> {
+            let log = Box::new(move |_, level, text: &str| match core {
+                _ if cores == 1 || level < LogLevel::Info => super::say(level, text),
+                0 => super::say(level, &format!("core 0: {text}")),
+                _ => {}
+            });
+            let resources = Resources {
+                listeners: Vec::new(),
+                device,
+                port,
+                cpu,
+                rdma: None,
+                cpu_latency,
+                log,
+            };
+            let verdict = Verdict::default();
+            let engine = Engine::new(superblock, &shards, nonce, discard);
+            let load = Load::new(plan, engine, verdict.clone());
+            let ring = Ring::open().map_err(std::io::Error::from);
+            let result = ring.and_then(|ring| ring.with_polling(polling).run(load, resources));
+            let outcome = verdict.borrow_mut().take();
+            if !matches!(outcome, Some(Ok(_))) {
+                stopper.stop();
+            }
+            result.context("io_uring")?;
+            outcome.transpose().map_err(|why| anyhow!(why))
+        };
+        threads.push(std::thread::Builder::new().name(format!("core-{core}")).spawn(body)?);
+    }
+    Ok(super::join_cores(threads, Outcome::add)?.average(args.cores))
 }
 
 fn describe(path: &std::path::Path) -> String {
@@ -377,6 +458,23 @@ mod tests {
         assert!(mixed.utilisation < written.utilisation / 2.0, "{}", mixed.utilisation);
         let omap = file.run("--shards 2 --workload omap --bs 512").unwrap();
         assert!(omap.measured.writes > 0 && omap.measured.reads == 0, "{omap:?}");
+    }
+
+    #[test]
+    fn two_cores_write_the_objects_that_one_core_reads() {
+        runtime::skip_without_io_uring!();
+        let file = Scratch::new("cores");
+        let two = file.run("--mkfs --cores 2 --busy-poll 50 --workload mixed --size 12M").unwrap();
+        let one = file.run("--shards 2 --workload randread --verify --size 12M").unwrap();
+        assert_eq!((two.objects, two.room.segments), (3, one.room.segments));
+        assert!((two.utilisation - one.utilisation).abs() < 0.05, "{two:?} {one:?}");
+        assert!(one.traffic_before.written < OBJECT_BYTES, "{one:?}");
+        let pg = types::PgId { pool: types::PoolId(3), seed: 0 };
+        submit(&file.0, TxnOp::CreateCollection { pg, bits: 3 });
+        for (more, why) in [("--cores 2", "placement group"), ("--cores 2 --shards 3", "divide")] {
+            let refused = file.run(&format!("--workload mixed {more}")).unwrap_err().to_string();
+            assert!(refused.contains(why), "{refused}");
+        }
     }
 
     #[test]
