@@ -3,6 +3,7 @@
 
 mod hierarchy;
 mod pools;
+mod rdma;
 
 use crate::autoscaler;
 use crate::disk_room;
@@ -29,6 +30,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     disks(s, &mut out);
     osds(s, map, &mut out);
     slow_ops(s, map, &mut out);
+    rdma::check(s, &mut out);
     crate::sick::health::checks(&s.sick, map, &mut out);
     crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);

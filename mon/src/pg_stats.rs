@@ -46,6 +46,7 @@ pub struct OsdStat {
     pub commit_latency_us: u32,
     pub apply_latency_us: u32,
     pub slow: SlowOps,
+    pub fallbacks: types::node::Fallbacks,
     /// What it has answered since it started.
     pub done: OpsDone,
 }

@@ -4,6 +4,7 @@ use crate::observe::Average;
 use maps::fullness::FullRatios;
 use messenger::messages::internal::{SlowOps, Space};
 use messenger::messages::op_totals::OpsDone;
+use types::node::Fallbacks;
 
 const MILLION: u64 = 1_000_000;
 
@@ -20,6 +21,7 @@ pub struct CoreStats {
     /// Millionths of its space that are not available to the fullest shard.
     pub fullest_ppm: u64,
     pub slow: SlowOps,
+    pub fallbacks: Fallbacks,
     /// Writes that became durable since the core's last report, and for how long the device had them.
     pub commits: Average,
     /// Since the core's start.
@@ -33,6 +35,7 @@ impl CoreStats {
         self.space.available += other.space.available;
         self.fullest_ppm = self.fullest_ppm.max(other.fullest_ppm);
         self.slow.merge(other.slow);
+        self.fallbacks = self.fallbacks.with(other.fallbacks);
         self.commits.merge(&other.commits);
         self.done = self.done.plus(other.done);
     }
@@ -76,6 +79,7 @@ mod tests {
             space,
             fullest_ppm: 0,
             slow: SlowOps { count: 2, oldest: Duration::from_secs(31) },
+            fallbacks: Fallbacks::PEERS,
             commits: Average { count: 3, sum_ns: 300_000 },
             done: OpsDone::default(),
         };
@@ -85,12 +89,14 @@ mod tests {
         let other = SlowOps { count: 1, oldest: Duration::from_secs(40) };
         sum.merge(&CoreStats {
             slow: other,
+            fallbacks: Fallbacks::NONE,
             commits: Average { count: 1, sum_ns: 500_000 },
             ..one
         });
         assert_eq!(sum.space, Space { total: 20, used: 8, available: 12 });
         assert_eq!(sum.slow, SlowOps { count: 3, oldest: Duration::from_secs(40) });
         assert_eq!(sum.commit_latency_us(), 200);
+        assert_eq!(sum.fallbacks, Fallbacks::PEERS);
     }
 
     #[test]

@@ -2312,6 +2312,8 @@ mod root {
             pub read_writes: ::core::option::Option<::planus::alloc::boxed::Box<self::OpTotals>>,
             /// The field `images` in the table `OsdStats`
             pub images: ::core::option::Option<::planus::alloc::boxed::Box<self::ImageStats>>,
+            /// The field `rdma_fallbacks` in the table `OsdStats`
+            pub rdma_fallbacks: u8,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -2334,6 +2336,7 @@ mod root {
                     writes: ::core::default::Default::default(),
                     read_writes: ::core::default::Default::default(),
                     images: ::core::default::Default::default(),
+                    rdma_fallbacks: 0,
                 }
             }
         }
@@ -2366,6 +2369,7 @@ mod root {
                 field_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
                 field_read_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
                 field_images: impl ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
+                field_rdma_fallbacks: impl ::planus::WriteAsDefault<u8, u8>,
             ) -> ::planus::Offset<Self> {
                 let prepared_osd = field_osd.prepare(builder, &0);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -2383,8 +2387,9 @@ mod root {
                 let prepared_writes = field_writes.prepare(builder);
                 let prepared_read_writes = field_read_writes.prepare(builder);
                 let prepared_images = field_images.prepare(builder);
+                let prepared_rdma_fallbacks = field_rdma_fallbacks.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<36> =
+                let mut table_writer: ::planus::table_writer::TableWriter<38> =
                     ::core::default::Default::default();
                 if prepared_sequence.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -2434,6 +2439,9 @@ mod root {
                 }
                 if prepared_images.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::ImageStats>>(15);
+                }
+                if prepared_rdma_fallbacks.is_some() {
+                    table_writer.write_entry::<u8>(16);
                 }
 
                 unsafe {
@@ -2500,6 +2508,11 @@ mod root {
                         if let ::core::option::Option::Some(prepared_images) = prepared_images {
                             object_writer.write::<_, _, 4>(&prepared_images);
                         }
+                        if let ::core::option::Option::Some(prepared_rdma_fallbacks) =
+                            prepared_rdma_fallbacks
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_rdma_fallbacks);
+                        }
                     });
                 }
                 builder.current_offset()
@@ -2548,6 +2561,7 @@ mod root {
                     &self.writes,
                     &self.read_writes,
                     &self.images,
+                    self.rdma_fallbacks,
                 )
             }
         }
@@ -3001,6 +3015,89 @@ mod root {
         impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15>
             OsdStatsBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15)>
         {
+            /// Setter for the [`rdma_fallbacks` field](OsdStats#structfield.rdma_fallbacks).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn rdma_fallbacks<T16>(
+                self,
+                value: T16,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+            )>
+            where
+                T16: ::planus::WriteAsDefault<u8, u8>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15) = self.0;
+                OsdStatsBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, value,
+                ))
+            }
+
+            /// Sets the [`rdma_fallbacks` field](OsdStats#structfield.rdma_fallbacks) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn rdma_fallbacks_as_default(
+                self,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                ::planus::DefaultValue,
+            )> {
+                self.rdma_fallbacks(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16>
+            OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdStats].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats>
@@ -3028,6 +3125,7 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
+            T16: ::planus::WriteAsDefault<u8, u8>,
         > ::planus::WriteAs<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3046,6 +3144,7 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3073,6 +3172,7 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
+            T16: ::planus::WriteAsDefault<u8, u8>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3091,6 +3191,7 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3121,6 +3222,7 @@ mod root {
             T13: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
+            T16: ::planus::WriteAsDefault<u8, u8>,
         > ::planus::WriteAsOffset<OsdStats>
             for OsdStatsBuilder<(
                 T0,
@@ -3139,14 +3241,16 @@ mod root {
                 T13,
                 T14,
                 T15,
+                T16,
             )>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15) =
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16) =
                     &self.0;
                 OsdStats::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
+                    v16,
                 )
             }
         }
@@ -3271,6 +3375,14 @@ mod root {
             ) -> ::planus::Result<::core::option::Option<self::ImageStatsRef<'a>>> {
                 self.0.access(15, "OsdStats", "images")
             }
+
+            /// Getter for the [`rdma_fallbacks` field](OsdStats#structfield.rdma_fallbacks).
+            #[inline]
+            pub fn rdma_fallbacks(&self) -> ::planus::Result<u8> {
+                ::core::result::Result::Ok(
+                    self.0.access(16, "OsdStats", "rdma_fallbacks")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdStatsRef<'a> {
@@ -3304,6 +3416,7 @@ mod root {
                 if let ::core::option::Option::Some(field_images) = self.images().transpose() {
                     f.field("images", &field_images);
                 }
+                f.field("rdma_fallbacks", &self.rdma_fallbacks());
                 f.finish()
             }
         }
@@ -3366,6 +3479,7 @@ mod root {
                     } else {
                         ::core::option::Option::None
                     },
+                    rdma_fallbacks: ::core::convert::TryInto::try_into(value.rdma_fallbacks()?)?,
                 })
             }
         }
@@ -3439,7 +3553,7 @@ mod root {
         /// The table `ImageStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:76`
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:78`
         #[derive(
             Clone,
             Debug,
@@ -3871,7 +3985,7 @@ mod root {
         /// The table `ImageUse` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:83`
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:85`
         #[derive(
             Clone,
             Debug,
@@ -4333,7 +4447,7 @@ mod root {
         /// The table `ImageDirectory` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:91`
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:93`
         #[derive(
             Clone,
             Debug,
@@ -4755,7 +4869,7 @@ mod root {
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:98`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:100`
         #[derive(
             Clone,
             Debug,
@@ -5190,7 +5304,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:106`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:108`
         #[derive(
             Clone,
             Debug,
@@ -12668,7 +12782,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:163`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:165`
         #[derive(
             Clone,
             Debug,
@@ -13050,7 +13164,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:170`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:172`
         #[derive(
             Clone,
             Debug,
@@ -13348,7 +13462,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:171`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:173`
         #[derive(
             Clone,
             Debug,
@@ -13697,7 +13811,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:173`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:175`
         #[derive(
             Clone,
             Debug,
@@ -14054,7 +14168,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:174`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -14407,7 +14521,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:177`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:179`
         #[derive(
             Clone,
             Debug,
@@ -14769,7 +14883,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:178`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:180`
         #[derive(
             Clone,
             Debug,
@@ -15062,7 +15176,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:181`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Clone,
             Debug,
@@ -15426,7 +15540,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:183`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:185`
         #[derive(
             Clone,
             Debug,
@@ -15708,7 +15822,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:184`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:186`
         #[derive(
             Clone,
             Debug,
@@ -16047,7 +16161,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:185`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:187`
         #[derive(
             Clone,
             Debug,
@@ -16506,7 +16620,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:198`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:200`
         #[derive(
             Clone,
             Debug,
@@ -17215,7 +17329,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:217`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:219`
         #[derive(
             Clone,
             Debug,
@@ -17485,7 +17599,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:218`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:220`
         #[derive(
             Clone,
             Debug,
@@ -17923,7 +18037,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:228`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:230`
         #[derive(
             Clone,
             Debug,
@@ -18239,7 +18353,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:235`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:237`
         #[derive(
             Copy,
             Clone,
@@ -18462,7 +18576,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:241`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:243`
         #[derive(
             Copy,
             Clone,
@@ -18667,7 +18781,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:244`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:246`
         #[derive(
             Copy,
             Clone,
@@ -18840,7 +18954,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:246`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:248`
         #[derive(
             Clone,
             Debug,
@@ -19327,7 +19441,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:256`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:258`
         #[derive(
             Clone,
             Debug,
@@ -19788,7 +19902,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:259`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:261`
         #[derive(
             Clone,
             Debug,
@@ -20043,7 +20157,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:260`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:262`
         #[derive(
             Clone,
             Debug,
@@ -20349,7 +20463,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:263`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:265`
         #[derive(
             Clone,
             Debug,
@@ -20597,7 +20711,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:265`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:267`
         #[derive(
             Clone,
             Debug,
@@ -20879,7 +20993,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:267`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:269`
         #[derive(
             Clone,
             Debug,
@@ -21308,7 +21422,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:278`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:280`
         #[derive(
             Clone,
             Debug,
@@ -21607,7 +21721,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:279`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:281`
         #[derive(
             Clone,
             Debug,
@@ -21997,7 +22111,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:286`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:288`
         #[derive(
             Clone,
             Debug,
@@ -22389,7 +22503,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:288`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:290`
         #[derive(
             Clone,
             Debug,
@@ -23743,7 +23857,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:319`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:321`
         #[derive(
             Clone,
             Debug,
@@ -24102,7 +24216,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:320`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:322`
         #[derive(
             Clone,
             Debug,
@@ -24492,7 +24606,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:321`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:323`
         #[derive(
             Clone,
             Debug,
@@ -24875,7 +24989,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:325`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:327`
         #[derive(
             Clone,
             Debug,
@@ -25442,7 +25556,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:337`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:339`
         #[derive(
             Clone,
             Debug,
@@ -25884,7 +25998,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:338`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:340`
         #[derive(
             Clone,
             Debug,
@@ -26430,7 +26544,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:350`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:352`
         #[derive(
             Clone,
             Debug,
@@ -26727,7 +26841,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:359`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:361`
         #[derive(
             Clone,
             Debug,
@@ -27072,7 +27186,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:362`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:364`
         #[derive(
             Clone,
             Debug,
@@ -28186,7 +28300,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:385`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:387`
         #[derive(
             Clone,
             Debug,
@@ -28949,7 +29063,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:387`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:389`
         #[derive(
             Clone,
             Debug,
@@ -29226,7 +29340,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:389`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:391`
         #[derive(
             Clone,
             Debug,
@@ -29665,7 +29779,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:391`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:393`
         #[derive(
             Clone,
             Debug,
@@ -30064,7 +30178,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:394`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:396`
         #[derive(
             Clone,
             Debug,
@@ -31012,7 +31126,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:411`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:413`
         #[derive(
             Clone,
             Debug,
@@ -31690,7 +31804,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:426`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:428`
         #[derive(
             Clone,
             Debug,

@@ -470,6 +470,7 @@ pub struct OsdStats {
     pub apply_latency_us: u32,
     pub pgs: Vec<PgStat>,
     pub slow: SlowOps,
+    pub fallbacks: types::node::Fallbacks,
     pub done: OpsDone,
     pub images: Option<ImageStats>,
 }
@@ -646,6 +647,7 @@ impl TypedMessage for OsdStats {
             commit_latency_us: self.commit_latency_us,
             apply_latency_us: self.apply_latency_us,
             pgs: Some(self.pgs.iter().map(pg_stat_to_table).collect()),
+            rdma_fallbacks: self.fallbacks.0,
             slow_ops: self.slow.count,
             slow_op_oldest_ms: self.slow.oldest.as_millis() as u64,
             reads: self.done.reads.to_table(),
@@ -666,6 +668,7 @@ impl TypedMessage for OsdStats {
             commit_latency_us: t.commit_latency_us,
             apply_latency_us: t.apply_latency_us,
             pgs: t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table).collect(),
+            fallbacks: types::node::Fallbacks(t.rdma_fallbacks),
             slow: SlowOps { count: t.slow_ops, oldest: Duration::from_millis(t.slow_op_oldest_ms) },
             images: t.images.map(|images| ImageStats::of_table(*images)),
             done: OpsDone {

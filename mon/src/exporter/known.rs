@@ -137,6 +137,8 @@ pub const KNOWN: &[Known] = &[
         "Weights, limits or latency targets are set, and some OSDs run a release that ignores them. Upgrade those OSDs. Ceph has no such check."),
     known("OSD_RACK_DOWN", Warn,
         "Every OSD in a rack is down. Check its power and its switch."),
+    known("OSD_RDMA_FALLBACK", Warn,
+        "An OSD is configured for RDMA, but some of its connections use TCP. `ceph health detail` and its log give the reason. A refused connection counts for ten minutes. Ceph has no such check."),
     known("OSD_REGION_DOWN", Warn,
         "Every OSD in a region is down. Check the network to it."),
     known("OSD_ROOM_DOWN", Warn,

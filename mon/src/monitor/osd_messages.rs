@@ -276,6 +276,7 @@ fn on_stats(cx: &mut Context, publisher: &Publisher, conn: ConnId, stats: intern
         commit_latency_us: stats.commit_latency_us,
         apply_latency_us: stats.apply_latency_us,
         slow: stats.slow,
+        fallbacks: stats.fallbacks,
         done: stats.done,
     };
     if let Some(images) = stats.images {

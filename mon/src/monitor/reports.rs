@@ -125,6 +125,7 @@ mod tests {
             apply_latency_us: 0,
             pgs: seeds.map(active).collect(),
             slow: Default::default(),
+            fallbacks: Default::default(),
             done: Default::default(),
             images: None,
         }

@@ -137,6 +137,7 @@ impl Kept {
                     .map(|pg| PgStat { purged: Default::default(), ..pg })
                     .collect(),
                 slow: Default::default(),
+                fallbacks: Default::default(),
                 done: Default::default(),
             };
             out.push(kv::put(SECTION, &osd.to_string(), stats.into_message(0).front.to_vec()));

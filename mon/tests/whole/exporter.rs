@@ -71,6 +71,7 @@ pub fn world() -> World {
             images: None,
             pgs: Vec::new(),
             slow: SlowOps { count: 3, oldest: Duration::from_secs(31) },
+            fallbacks: Default::default(),
             done: OpsDone {
                 reads: totals(sequence),
                 writes: totals(100 * sequence),

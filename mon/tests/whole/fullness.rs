@@ -82,6 +82,7 @@ impl Cluster {
             images: None,
             pgs: vec![pg],
             slow: Default::default(),
+            fallbacks: Default::default(),
             done: Default::default(),
         };
         self.w.send(self.osd, stats.into_message(0));

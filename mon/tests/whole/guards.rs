@@ -100,6 +100,7 @@ pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) 
         apply_latency_us: 0,
         pgs: vec![stat],
         slow: Default::default(),
+        fallbacks: Default::default(),
         done: Default::default(),
         images: None,
     };

@@ -80,6 +80,7 @@ impl Cluster {
             apply_latency_us: 0,
             pgs,
             slow: Default::default(),
+            fallbacks: Default::default(),
             done: Default::default(),
             images,
         };

@@ -58,6 +58,7 @@ fn cluster() -> (World, usize) {
         images: Some(ImageStats { core: 0, span, used, directories }),
         pgs: Vec::new(),
         slow: Default::default(),
+        fallbacks: Default::default(),
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

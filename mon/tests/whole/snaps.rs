@@ -94,6 +94,7 @@ pub fn report_state(
         images: None,
         pgs: trimmed.into_iter().enumerate().map(stat).collect(),
         slow: Default::default(),
+        fallbacks: Default::default(),
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

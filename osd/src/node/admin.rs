@@ -282,7 +282,10 @@ impl OsdNode {
         let mut slow = self.clients.slow_parked(&self.core, now.mono);
         let complaint = config::tracking(&self.core.settings).complaint;
         slow.merge(SlowOps::among(self.scheduler.share_waits(now.mono), complaint));
-        let core = self.stats.collect(now.mono, &mut self.shards, slow);
+        let mut core = self.stats.collect(now.mono, &mut self.shards, slow);
+        if let Some(all) = &self.transports {
+            core.fallbacks = transports::fallbacks(&**all, &self.peers, now.mono);
+        }
         let images = self.image_stats(now, all, fx).map(Box::new);
         match self.core.is_leader() {
             true => self.on_core_stats(now, CoreId(0), pgs, core, images, fx),

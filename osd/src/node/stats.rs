@@ -97,7 +97,14 @@ impl Reporter {
         let commits = core_stats::since(commits, before);
         let usages = shards.iter().filter(|s| s.is_mounted()).map(|s| s.store().device_usage());
         let fullest_ppm = usages.map(core_stats::fullness_ppm).max().unwrap_or(0);
-        CoreStats { space: space_of(shards), fullest_ppm, slow, commits, done }
+        CoreStats {
+            space: space_of(shards),
+            fullest_ppm,
+            slow,
+            commits,
+            done,
+            ..CoreStats::default()
+        }
     }
 }
 

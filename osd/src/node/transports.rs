@@ -4,8 +4,8 @@
 use super::{Fx, Peers, log};
 use messenger::table::PeerInfo;
 use std::collections::BTreeMap;
-use types::OsdId;
-use types::node::{ConnId, LogLevel, Transport, Transports};
+use types::node::{ConnId, Fallbacks, LogLevel, Transport, Transports};
+use types::{Instant, OsdId};
 
 /// A session that this OSD has made is ready.
 pub(super) fn log_transport(
@@ -38,4 +38,10 @@ pub(super) fn sessions_by_transport(
         *found.entry((osd, transports.of(conn))).or_default() += 1;
     }
     found
+}
+
+/// Returns why connections of this core use TCP, for the monitors' health check.
+pub(super) fn fallbacks(transports: &dyn Transports, peers: &Peers, now: Instant) -> Fallbacks {
+    let has_tcp = peers.ready().any(|(_, conn)| transports.of(conn) == Transport::Tcp);
+    transports.fallbacks(now).with(if has_tcp { Fallbacks::PEERS } else { Fallbacks::NONE })
 }

@@ -71,6 +71,7 @@ impl Leader {
             apply_latency_us: latency_us,
             pgs,
             slow: all.slow,
+            fallbacks: all.fallbacks,
             done: all.done,
             images,
         };

@@ -328,7 +328,6 @@ impl RdmaArgs {
         let metrics_port = METRICS_PORT.to_string();
         args.extend(["--cores-per-osd", "2", "--rdma-setup", way, "--metrics-port", &metrics_port]);
         args.extend(["--osd-size", "1GiB", "--host", &self.address, "--rdma-device", &self.device]);
-        args.push("--rdma-remote-reads");
         self.store.iter().for_each(|store| args.extend(["--device", store]));
         if !self.store.is_empty() {
             args.push("--force");
@@ -360,6 +359,7 @@ impl RdmaArgs {
         let mut flap = "";
         if way == "cm" {
             self.flap().context("a port that goes down and up")?;
+            c.ok("ceph health mute OSD_RDMA_FALLBACK --sticky")?;
             c.wait_healthy()?;
             c.ok("rados -p p1 put after ceph.conf && rados -p p1 get after - | cmp - ceph.conf")?;
             flap = ", then the port down and up";

@@ -258,6 +258,7 @@ impl Member {
             images: None,
             pgs,
             slow: Default::default(),
+            fallbacks: Default::default(),
             done: Default::default(),
         };
         self.send(now, stats, fx);
