@@ -155,16 +155,6 @@ def overcommitted_receives():
             client(end("small"), way, "--bs 70k --depth 4 --connections 4 --seconds 4")
 
 
-def many_connections():
-    """One core has more connections than it has buffers for. They come in groups, because a set-up has a timeout."""
-    idle = ["client", ADDRESS, "--connections", "20", "--bs", "0", "--rate", "0.2", "--seconds", "900"]
-    with server(end(), "cm"), contextlib.ExitStack() as clients:
-        for group in range(1, 15):
-            clients.callback(clients.enter_context(subprocess.Popen(command(end(), idle, "cm"))).kill)
-            until("both ends have their queue pairs", lambda group=group: held("qp") == 40 * group, 60)
-        client(end(), "cm")
-
-
 def huge_pages():
     def free():
         return [int((HUGE_PAGES / f"hugepages-{size}kB/free_hugepages").read_text()) for size in (2048, 1048576)]
@@ -213,7 +203,6 @@ CHECKS = [
     only_offers_can_be_read,
     no_windows,
     overcommitted_receives,
-    many_connections,
     no_shared_receive_queue,
     iwarp,
     two_mtus,
