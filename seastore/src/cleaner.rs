@@ -142,8 +142,10 @@ impl Cleaner {
 
     /// Returns whether there is more to do without waiting.
     fn run_round(&mut self, core: &mut Core) -> bool {
+        if self.victims.is_empty() && !self.cold.has_records() && self.cold.pooled_blocks() == 0 {
+            return core.needs_cleaning() && self.choose_victim(core);
+        }
         let mut has_progressed = self.apply_moves(core);
-
         has_progressed |= self.step_victims(core);
         for stream in 0..2 {
             has_progressed |= self.cold.write_record(core, stream, false);

@@ -61,6 +61,8 @@ pub(crate) struct Core {
     pub counters: StoreCounters,
     /// The blocks that callers have read or written, at least one per operation. Background work measures the load by it.
     pub client_blocks: u64,
+    /// Something has happened since the last step of the store's parts.
+    pub has_changed: bool,
     status: Status,
     format_upgrade: FormatUpgrade,
 }
@@ -92,6 +94,7 @@ impl Core {
             events: Vec::new(),
             counters: StoreCounters::default(),
             client_blocks: 0,
+            has_changed: true,
             status: Status::Unmounted,
             format_upgrade: FormatUpgrade::default(),
         }

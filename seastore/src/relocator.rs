@@ -49,6 +49,11 @@ impl Relocator {
         self.sweeper.on_time(core, now);
     }
 
+    /// When [`Self::on_time`] next measures the load.
+    pub fn period_end(&self) -> Instant {
+        self.sweeper.period_end()
+    }
+
     /// When a step is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
         self.sweeper.wake_at()

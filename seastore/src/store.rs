@@ -65,12 +65,15 @@ impl Phase {
         }
     }
 
+    /// Any change may give a part work, so this makes the next end of a turn take a step.
     #[inline]
     fn core_mut(&mut self) -> &mut Core {
-        match self {
+        let core = match self {
             Self::Mounting(mount) => mount.core_mut(),
             Self::Running(core) => core,
-        }
+        };
+        core.has_changed = true;
+        core
     }
 }
 
@@ -137,6 +140,7 @@ impl Store {
     /// Changes when small overwrites are rewritten in place. On a zoned device they never are.
     pub fn set_rewrite_in_place(&mut self, policy: RewriteInPlace) {
         self.relocator.set_policy(policy);
+        self.phase.core_mut().has_changed = true;
     }
 
     /// Makes the store assemble its writes in `memory`.
@@ -145,8 +149,11 @@ impl Store {
     }
 
     /// Passes the time, before [`Store::end_of_turn`]. Without it the store never considers itself idle.
+    #[inline]
     pub fn on_time(&mut self, now: Instant) {
-        self.relocator.on_time(self.phase.core(), now);
+        if now >= self.relocator.period_end() {
+            self.relocator.on_time(self.phase.core_mut(), now);
+        }
     }
 
     /// When [`Store::end_of_turn`] is due even if nothing else happens.
@@ -233,6 +240,7 @@ impl Store {
         request: ReadRequest,
         fx: &mut Vec<StoreEffect>,
     ) -> Result<ReadStart, ReadError> {
+        let had_changed = self.core().has_changed;
         let core = self.phase.core_mut();
         match core.status() {
             Status::Ready => {}
@@ -244,6 +252,8 @@ impl Store {
             self.queue.push_read(core, read);
             None
         } else {
+            // No part waits for a read to begin.
+            core.has_changed = had_changed;
             self.reads.start(core, request)
         };
         core.device.take_effects(fx);
@@ -322,9 +332,21 @@ impl Store {
     /// Writes everything submitted since the last call as one journal record, and gives all background work one step.
     /// Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
+        if !self.needs_step() {
+            return;
+        }
         self.edge_reads.submit(self.phase.core_mut());
         while self.core().is_ready() && !self.core().config.salvage && self.step_parts() {}
-        self.phase.core_mut().device.take_effects(fx);
+        let core = self.phase.core_mut();
+        core.device.take_effects(fx);
+        // Eviction is bounded in each step, and no completion announces the rest.
+        core.has_changed = core.meta.pager.is_over_budget();
+    }
+
+    /// Whether [`Store::end_of_turn`] can have anything to do: the store has had an input since, or a caller waits for space.
+    #[inline]
+    pub fn needs_step(&self) -> bool {
+        self.core().has_changed || self.core().claims.free_bytes_wanted.get() > 0
     }
 
     /// Returns whether the parts need another step, because what they wait for has changed. There may be no request in
@@ -471,11 +493,14 @@ impl Store {
     }
 
     /// Takes the events of calls that have no parameter for them, such as `fetch` and `end_of_turn`.
+    #[inline]
     pub fn take_events(&mut self, events: &mut Vec<StoreEvent>) {
         if let Some(error) = self.failure() {
             self.abort_waiters(ReadError::Failed(error));
         }
-        events.append(&mut self.phase.core_mut().events);
+        if !self.core().events.is_empty() {
+            events.append(&mut self.phase.core_mut().events);
+        }
     }
 
     /// Ends all reads and fetches of a shard that has failed.
@@ -497,7 +522,11 @@ impl Store {
     /// The next message for the broker. Call it last in a loop iteration, after the transactions that waited for
     /// [`StoreEvent::Room`] have been submitted again.
     pub fn take_broker_message(&mut self) -> Option<ToBroker> {
-        self.exchange.take_message(self.phase.core_mut())
+        let had_changed = self.core().has_changed;
+        let core = self.phase.core_mut();
+        let message = self.exchange.take_message(core);
+        core.has_changed = had_changed || message.is_some();
+        message
     }
 
     /// Whether the broker has answered, which it does once the shards of the group agree on their

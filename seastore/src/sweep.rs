@@ -129,6 +129,10 @@ impl Sweeper {
         self.policy.on_time(now, core.client_blocks);
     }
 
+    pub fn period_end(&self) -> Instant {
+        self.policy.period_end()
+    }
+
     /// When the load has to be measured again.
     pub fn wake_at(&self) -> Instant {
         let has_work =

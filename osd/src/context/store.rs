@@ -105,9 +105,14 @@ impl LocalStore {
         self.store.take_events(events);
     }
 
+    #[inline]
     fn flush(&mut self, out: &mut Vec<Out>) {
-        out.extend(self.effects.drain(..).map(Out::Store));
-        out.extend(self.alarms.drain(..).map(Out::Alarm));
+        if !self.effects.is_empty() {
+            out.extend(self.effects.drain(..).map(Out::Store));
+        }
+        if !self.alarms.is_empty() {
+            out.extend(self.alarms.drain(..).map(Out::Alarm));
+        }
     }
 
     /// A number that this shard has not used since it started.

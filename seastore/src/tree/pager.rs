@@ -473,11 +473,15 @@ impl Pager {
     pub fn set_budget(&mut self, budget: usize) {
         self.budget = budget;
     }
+    pub fn is_over_budget(&self) -> bool {
+        self.cache.bytes() > self.budget.max(self.dirty_bytes)
+    }
+
     /// Gives up clean pages until the rest is within the budget or there are no more, but at most [`EVICTIONS_MAX`].
     pub fn evict(&mut self) {
         self.settle();
         for _ in 0..EVICTIONS_MAX {
-            if self.cache.bytes() <= self.budget.max(self.dirty_bytes) {
+            if !self.is_over_budget() {
                 return;
             }
             let slots = &self.slots;

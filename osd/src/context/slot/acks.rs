@@ -11,7 +11,9 @@ impl Context<'_> {
         if self.pending.touched.is_empty() {
             return;
         }
-        self.report_space(false);
+        if self.store.needs_step() {
+            self.report_space(false);
+        }
         let mut touched = std::mem::take(&mut self.pending.touched);
         touched.sort_unstable();
         touched.dedup();
