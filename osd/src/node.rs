@@ -249,6 +249,14 @@ pub enum OsdHop {
     },
 }
 
+/// What a turn has brought so far.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Inputs {
+    None,
+    OnlySent,
+    Other,
+}
+
 pub struct OsdNode {
     core: Core,
     leader: Option<Box<Leader>>,
@@ -279,6 +287,7 @@ pub struct OsdNode {
     transports: Option<Rc<dyn Transports>>,
 
     /// Of this turn.
+    inputs: Inputs,
     map_requests: MapRequests,
     outs: Vec<Out>,
     events: Vec<Event>,
@@ -347,6 +356,7 @@ impl OsdNode {
             peers: Peers::default(),
             lifelines: Default::default(),
             transports: None,
+            inputs: Inputs::None,
             map_requests: MapRequests::default(),
             outs: Vec::new(),
             events: Vec::new(),
@@ -417,7 +427,14 @@ impl OsdNode {
     }
 
     /// Performs what shard `slot` asked for.
+    #[inline]
     pub(super) fn perform(&mut self, now: Now, slot: usize, fx: &mut Fx) {
+        if !self.outs.is_empty() {
+            self.perform_outs(now, slot, fx);
+        }
+    }
+
+    fn perform_outs(&mut self, now: Now, slot: usize, fx: &mut Fx) {
         let mut outs = std::mem::take(&mut self.outs);
         for out in outs.drain(..) {
             if self.core.device_failed {
@@ -691,6 +708,13 @@ impl OsdNode {
         }
     }
 
+    /// Whether something waits for a shorter send queue, or has come up after its place in the last end of a turn.
+    fn has_work_left(&self) -> bool {
+        self.clients.has_work()
+            || self.peers.has_backlogs()
+            || self.shards.iter().any(Shard::has_work_left)
+    }
+
     /// When a shard wants to go on with what it does beside clients.
     fn shards_wake_at(&self) -> Instant {
         let at = self.shards.iter().map(Shard::wake_at).fold(Instant::NEVER, Instant::min);
@@ -821,12 +845,17 @@ impl Node for OsdNode {
             }
             _ => {}
         }
-        let mut events = std::mem::take(&mut self.events);
-        let input = self.core.messenger.handle(now, input, &mut self.core.auth, &mut events, fx);
-        for event in events.drain(..) {
-            self.on_event(now, event, fx);
+        let kind =
+            if matches!(input, Input::Sent { .. }) { Inputs::OnlySent } else { Inputs::Other };
+        self.inputs = self.inputs.max(kind);
+        let input =
+            self.core.messenger.handle(now, input, &mut self.core.auth, &mut self.events, fx);
+        if !self.events.is_empty() {
+            self.inputs = Inputs::Other;
+            let mut events = std::mem::take(&mut self.events);
+            events.drain(..).for_each(|event| self.on_event(now, event, fx));
+            self.events = events;
         }
-        self.events = events;
         let Some(input) = input else { return };
         let input = match IoCompletion::from_input(input) {
             Ok((slot, done)) => return self.on_io(now, slot, done, fx),
@@ -842,14 +871,21 @@ impl Node for OsdNode {
     }
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
+        // Each message of a lone request has a turn in which its send completes. That only shortens a send queue.
+        let inputs = std::mem::replace(&mut self.inputs, Inputs::None);
+        if inputs == Inputs::OnlySent && !self.has_work_left() {
+            return;
+        }
         self.intake.end_of_turn();
         self.log_queue.end_of_turn();
         if self.core.device_failed {
             return;
         }
         self.pass_leases(now, fx);
-        self.run_stalled(now, fx);
-        self.send_closed(now, fx);
+        if self.clients.has_work() {
+            self.run_stalled(now, fx);
+            self.send_closed(now, fx);
+        }
         self.run_scheduled(now, fx);
         if let Some(leader) = &mut self.leader {
             let (device, shard) = (&mut self.device, &mut self.shards[0]);

@@ -124,6 +124,11 @@ struct Pending {
 }
 
 impl Shared {
+    /// Whether a PG may have an acknowledgement to send.
+    pub fn has_touched_pgs(&self) -> bool {
+        !self.pending.touched.is_empty()
+    }
+
     pub fn new(me: OsdId, config: StoreConfig) -> Self {
         let mut recorder = Recorder::default();
         recorder.shard = config.shard;
@@ -245,6 +250,10 @@ impl Context<'_> {
         let action = actions.pop();
         *fresh_from = actions.len();
         action
+    }
+
+    pub fn has_actions(&self) -> bool {
+        !self.pending.actions.is_empty()
     }
 }
 

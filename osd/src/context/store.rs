@@ -260,6 +260,10 @@ impl LocalStore {
         self.submitted.binary_search_by_key(&token, |(token, _)| *token).ok()
     }
 
+    pub fn has_dropped(&self) -> bool {
+        !self.dropped.is_empty()
+    }
+
     pub fn take_dropped(&mut self) -> Option<OnDurable> {
         self.dropped.pop_front()
     }

@@ -115,6 +115,11 @@ impl Clients {
         (!self.closed.all.is_empty()).then(|| std::mem::take(&mut self.closed))
     }
 
+    /// Whether connections have stalled or closed.
+    pub fn has_work(&self) -> bool {
+        !self.stalled.is_empty() || !self.closed.all.is_empty()
+    }
+
     /// Takes the stalled connections. Each that stalls again is noted again.
     pub fn take_stalled(&mut self) -> BTreeSet<ConnId> {
         std::mem::take(&mut self.stalled)

@@ -338,6 +338,10 @@ impl Peers {
         (core.messenger.send_room(conn) >= needed).then_some(conn)
     }
 
+    pub fn has_backlogs(&self) -> bool {
+        !self.backlogs.is_empty()
+    }
+
     /// Sends the messages that have waited, as far as their sessions have room now.
     pub fn send_backlogs(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
         if self.backlogs.is_empty() {

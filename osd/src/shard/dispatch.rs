@@ -41,7 +41,14 @@ pub struct Parts {
 
 impl Parts {
     /// Runs the deferred actions, and those that they defer, until none is left.
+    #[inline]
     pub fn settle(&mut self, cx: &mut Context<'_>) {
+        if cx.has_actions() || cx.store.has_dropped() {
+            self.run_actions(cx);
+        }
+    }
+
+    fn run_actions(&mut self, cx: &mut Context<'_>) {
         loop {
             while let Some(dropped) = cx.store.take_dropped() {
                 match dropped {

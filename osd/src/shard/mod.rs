@@ -363,6 +363,11 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.scrubber.start_next(cx));
     }
 
+    /// Whether another end of a turn would step the store or send acknowledgements.
+    pub fn has_work_left(&self) -> bool {
+        self.shared.store.needs_step() || self.shared.has_touched_pgs()
+    }
+
     pub fn end_of_turn(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {
         self.shared.recorder.now = now;
         match view {
