@@ -1,36 +1,62 @@
 //! The only reader of clocks and of the system's random source.
 
 use std::sync::OnceLock;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use types::time::{Instant, Now, UTime};
 
-/// When the first clock of this process was made.
-static START: OnceLock<std::time::Instant> = OnceLock::new();
+/// When the first clock of this process was made, in nanoseconds.
+static START: OnceLock<u64> = OnceLock::new();
 
 /// Clocks of one driver. The monotonic ones of all drivers of a process start at zero together: what
 /// one core says of a time means the same on another.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
-    start: std::time::Instant,
+    start: u64,
 }
 
 impl Clock {
     #[allow(clippy::new_without_default)]
     pub fn new() -> Self {
-        Self { start: *START.get_or_init(std::time::Instant::now) }
+        Self { start: *START.get_or_init(|| nanoseconds(libc::CLOCK_MONOTONIC)) }
     }
+    #[inline]
     pub fn now(&self) -> Now {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-        Now { mono: self.mono(), wall: UTime::from_duration(wall) }
+        let wall = read(libc::CLOCK_REALTIME);
+        Now {
+            mono: self.mono(),
+            wall: UTime { sec: wall.tv_sec as u32, nsec: wall.tv_nsec as u32 },
+        }
     }
     /// The monotonic clock alone, for half the cost.
+    #[inline]
     pub fn mono(&self) -> Instant {
-        Instant(self.start.elapsed().as_nanos() as u64)
+        Instant(nanoseconds(libc::CLOCK_MONOTONIC).saturating_sub(self.start))
     }
     /// How long from now until `deadline`; `None` for never.
     pub fn until(&self, deadline: Instant) -> Option<Duration> {
-        (deadline != Instant::NEVER)
-            .then(|| Duration::from_nanos(deadline.0).saturating_sub(self.start.elapsed()))
+        (deadline != Instant::NEVER).then(|| deadline.since(self.mono()))
+    }
+}
+
+/// The CPU time that the calling thread has used. Reading it is a system call.
+pub(crate) fn thread_cpu_time() -> Duration {
+    Duration::from_nanos(nanoseconds(libc::CLOCK_THREAD_CPUTIME_ID))
+}
+
+#[inline]
+fn nanoseconds(clock: libc::clockid_t) -> u64 {
+    let time = read(clock);
+    time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
+}
+
+/// Reads a clock. The standard library's checked arithmetic takes more instructions than the reading itself.
+#[inline]
+fn read(clock: libc::clockid_t) -> libc::timespec {
+    // SAFETY: a timespec consists of integers, for which zero is valid, and the kernel writes only that one.
+    unsafe {
+        let mut time: libc::timespec = std::mem::zeroed();
+        libc::clock_gettime(clock, &mut time);
+        time
     }
 }
 

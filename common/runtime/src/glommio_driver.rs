@@ -200,7 +200,7 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
     node.use_receive_memory(slabs.clone());
     node.use_probes(Rc::new(crate::probes::Usdt));
     let mut turns = TurnMeter::new();
-    turns.begin::<N>();
+    turns.begin::<N>(driver.clock.mono());
     node.handle(driver.clock.now(), Input::Start, &mut effects);
     loop {
         node.end_of_turn(driver.clock.now(), &mut effects);
@@ -213,9 +213,9 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
             return Ok(code);
         }
         let deadline = node.next_deadline().min(slabs.deadline()).min(cpu_latency.deadline());
-        turns.end(&mut node);
+        turns.end(driver.clock.mono(), &mut node);
         driver.wait(deadline).await;
-        turns.begin::<N>();
+        turns.begin::<N>(driver.clock.mono());
         let mut events = 0;
         for _ in 0..INPUTS_PER_TURN_MAX {
             let Some(report) = driver.reports.borrow_mut().reports.pop_front() else { break };

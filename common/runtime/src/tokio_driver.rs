@@ -265,10 +265,10 @@ async fn drive<N: Node>(
     let mut calls_open = true;
     let mut effects = Vec::new();
     let mut turns = TurnMeter::new();
-    turns.begin::<N>();
+    turns.begin::<N>(driver.clock.mono());
     node.handle(driver.clock.now(), Input::Start, &mut effects);
     loop {
-        turns.begin::<N>();
+        turns.begin::<N>(driver.clock.mono());
         // One turn: what is at hand, then the batch boundary, then the effects, until the node asks
         // for nothing more.
         for _ in 0..INPUTS_PER_TURN_MAX {
@@ -288,7 +288,7 @@ async fn drive<N: Node>(
         for effect in effects.drain(..) {
             driver.perform(effect);
         }
-        turns.end(&mut node);
+        turns.end(driver.clock.mono(), &mut node);
         if let Some(port) = &mut driver.port {
             port.flush();
             if port.is_blocked() {
@@ -308,12 +308,12 @@ async fn drive<N: Node>(
             _ = wait(&mut interrupt) => node.handle(driver.clock.now(), Input::Stop, &mut effects),
             report = inbox.recv() => {
                 let report = report.expect("the driver holds a sender");
-                turns.begin::<N>();
+                turns.begin::<N>(driver.clock.mono());
                 driver.deliver(&mut node, report, &mut effects);
             }
             command = calls.0.recv(), if calls_open => match command {
                 Some(Command::Call(call)) => {
-                    turns.begin::<N>();
+                    turns.begin::<N>(driver.clock.mono());
                     call(&mut node, driver.clock.now(), &mut effects);
                 }
                 Some(Command::Listen(listener, closed)) => {

@@ -4,8 +4,10 @@
 //! than its wall time nor more than the thread since the reading before, and the node gets the smaller of the two. That
 //! exceeds the true value only for a preempted turn, and by no more than the CPU time of the short turns before it.
 
+use crate::clock::thread_cpu_time;
 use std::time::Duration;
 use types::node::Node;
+use types::time::Instant;
 
 /// The CPU clock is read when the turns since the last reading have taken this long, or have become this many. The number
 /// bounds what the thread uses between turns.
@@ -15,7 +17,7 @@ const UNREAD_TURNS_MAX: u32 = 32;
 /// Belongs to the thread that makes it.
 #[derive(Debug, Default)]
 pub(crate) struct TurnMeter {
-    began: Option<std::time::Instant>,
+    began: Option<Instant>,
     /// The latest reading of the CPU clock, and the turns that it does not cover.
     reading: Duration,
     unread_time: Duration,
@@ -28,16 +30,16 @@ impl TurnMeter {
     }
 
     /// Begins a turn of a node of type `N`, unless one has begun.
-    pub fn begin<N: Node>(&mut self) {
+    pub fn begin<N: Node>(&mut self, now: Instant) {
         if N::MEASURES_TURNS {
-            self.began.get_or_insert_with(std::time::Instant::now);
+            self.began.get_or_insert(now);
         }
     }
 
     /// Ends the turn, and reports it to the node.
-    pub fn end(&mut self, node: &mut impl Node) {
+    pub fn end(&mut self, now: Instant, node: &mut impl Node) {
         if let Some(began) = self.began.take() {
-            node.on_turn_measured(self.measure(began.elapsed(), thread_cpu_time));
+            node.on_turn_measured(self.measure(now.since(began), thread_cpu_time));
         }
     }
 
@@ -52,22 +54,12 @@ impl TurnMeter {
     }
 }
 
-fn thread_cpu_time() -> Duration {
-    // SAFETY: a timespec consists of integers, for which zero is valid, and the kernel writes only that one.
-    let time = unsafe {
-        let mut time: libc::timespec = std::mem::zeroed();
-        libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &mut time);
-        time
-    };
-    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{tokio_driver, uring};
     use types::node::{Effect, Input};
-    use types::time::{Instant, Now};
+    use types::time::Now;
 
     const US: Duration = Duration::from_micros(1);
     const WORK: Duration = Duration::from_millis(20);

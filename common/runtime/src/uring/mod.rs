@@ -50,7 +50,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use timer::Timer;
 use types::node::{Effect, Input, IoError, IoId, LogLevel, Node};
-use types::time::Instant;
+use types::time::{Instant, Now};
 
 /// The most messages from other cores that one turn handles.
 const HOPS_PER_TURN_MAX: usize = 256;
@@ -111,8 +111,8 @@ fn run_on<N: Node>(
         node.use_transports(transports);
     }
     let mut turns = TurnMeter::new();
-    turns.begin::<N>();
     let mut now = core.clock.now();
+    turns.begin::<N>(now.mono);
     node.handle(now, Input::Start, &mut effects);
     loop {
         core.net.hang_ups.report(&mut node);
@@ -136,10 +136,13 @@ fn run_on<N: Node>(
             );
         }
         let deadline = node.next_deadline().min(companion_deadline);
-        turns.end(&mut node);
-        core.enter(deadline)?;
-        turns.begin::<N>();
-        let mut events = core.reap(&mut node, &mut effects);
+        let ended = core.clock.mono();
+        turns.end(ended, &mut node);
+        core.enter(ended, deadline)?;
+        // One reading of the clock serves all completions, because they have arrived by now.
+        now = core.clock.now();
+        turns.begin::<N>(now.mono);
+        let mut events = core.reap(now, &mut node, &mut effects);
         events += core.turn_rdma(&mut node, &mut effects);
         for _ in 0..HOPS_PER_TURN_MAX {
             let Some((from, msg)) = core.port.pop() else { break };
@@ -156,7 +159,8 @@ fn run_on<N: Node>(
         if core.port.take_stop() {
             node.handle(now, Input::Stop, &mut effects);
         }
-        if node.next_deadline() <= now.mono {
+        // If this turn has made something due, the next one follows without a sleep.
+        if deadline <= now.mono && node.next_deadline() <= now.mono {
             node.handle(now, Input::Tick, &mut effects);
         }
         core.cpu_latency.turn(now.mono, events);
@@ -422,7 +426,7 @@ impl<H> Core<H> {
     }
 
     /// Enters the kernel to submit. Unless work is pending, it then sleeps until a completion, a message or `deadline`.
-    fn enter(&mut self, deadline: Instant) -> io::Result<()> {
+    fn enter(&mut self, now: Instant, deadline: Instant) -> io::Result<()> {
         self.lent.fill_up();
         if let Some(polled) = &mut self.polled_reads {
             polled.poll()?;
@@ -439,7 +443,6 @@ impl<H> Core<H> {
             .min(self.slabs.deadline())
             .min(self.cpu_latency.deadline())
             .min(self.rdma_deadline());
-        let now = self.clock.mono();
         let awake = self.rdma.as_mut().is_some_and(|rdma| rdma.keeps_awake(now));
         let busy = awake
             || self.busy_poll.polls(now)
@@ -465,7 +468,12 @@ impl<H> Core<H> {
     }
 
     /// Passes the completions to the node, and returns their number.
-    fn reap<N: Node<Hop = H>>(&mut self, node: &mut N, effects: &mut Vec<Effect<H>>) -> usize {
+    fn reap<N: Node<Hop = H>>(
+        &mut self,
+        now: Now,
+        node: &mut N,
+        effects: &mut Vec<Effect<H>>,
+    ) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
         completions.extend(
             self.uring
@@ -476,8 +484,7 @@ impl<H> Core<H> {
         if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, &mut completions)) {
             self.warn("the device has no polled queues, so reads use interrupts");
         }
-        // One reading of the clock serves the batch, because all of it has arrived by now.
-        let (now, mut events) = (self.clock.now(), 0);
+        let mut events = 0;
         completions.iter().for_each(|(key, ..)| self.slab.prefetch(*key));
         for (key, result, flags) in completions.drain(..) {
             let more = cqueue::more(flags);
@@ -607,7 +614,7 @@ impl<H> Core<H> {
             |core: &Self| core.net.is_drained() && core.rdma.as_ref().is_none_or(Rdma::is_empty);
         while !is_done(self) && self.clock.now().mono < end {
             self.turn_rdma_alone();
-            self.enter(end)?;
+            self.enter(self.clock.mono(), end)?;
             let done: Vec<_> =
                 self.uring.completion().map(|c| (c.user_data(), c.result(), c.flags())).collect();
             for (key, result, flags) in done {
