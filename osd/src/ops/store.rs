@@ -30,12 +30,15 @@ impl ObjectReader for StoreReader<'_> {
         self.object
     }
     fn state(&self) -> Result<Option<ObjectState>, Miss> {
+        if let Some(info) = own_xattrs::read(self.store, self.object)? {
+            return Ok(Some(ObjectState { info }));
+        }
         let Some(stored) = self.store.stat(self.object)? else { return Ok(None) };
-        let info = own_xattrs::read(self.store, self.object)?.unwrap_or_else(|| ObjectInfo {
+        let info = ObjectInfo {
             size: stored.size,
             has_omap: stored.omap_count > 0 || stored.omap_header_bytes > 0,
             ..ObjectInfo::default()
-        });
+        };
         Ok(Some(ObjectState { info }))
     }
     fn xattr(&self, stored_name: &[u8]) -> Result<Option<Bytes>, Miss> {
