@@ -33,8 +33,7 @@ pub const QUERIES: &[&str] = &[
 pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
     let args = ["--reactor", reactor, "--osd-size", "10GiB"];
     let (mut c, up) = Cluster::up(&directory(reactor), &args)?;
-    // The monitor is the same with either reactor, so only the default one gets the queries. The other runs only with
-    // `--long`, which has the time for a larger object.
+    // The monitor is the same with either reactor, so only the default one gets the slowest checks.
     let is_default = reactor == "uring";
     cluster_commands(&c)?;
     if is_default {
@@ -42,7 +41,7 @@ pub fn run(reactor: &str) -> anyhow::Result<Outcome> {
     }
     objects(&c)?;
     capabilities(&c)?;
-    large(&c, if is_default { 160 } else { 1024 })?;
+    large(&c, if is_default { 1024 } else { 160 })?;
     bench(&c)?;
     listing(&c)?;
     let down = c.stop()?;

@@ -64,7 +64,7 @@ pub struct TestArgs {
     /// Steps with clusters that run at once [default: twice the number of CPUs, at most 8].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     clusters: Option<u16>,
-    /// Worlds to simulate [default: 8; 4 with --quick, 40 with --long].
+    /// Worlds to simulate [default: 16; 4 with --quick, 40 with --long].
     #[arg(long, value_name = "N")]
     seeds: Option<u32>,
     /// Rounds of killing daemons under load.
@@ -87,7 +87,7 @@ impl TestArgs {
     fn seeds(&self) -> u32 {
         self.seeds.unwrap_or(match self.suite() {
             Suite::Quick => 4,
-            Suite::Full => 8,
+            Suite::Full => 16,
             Suite::Long => 40,
         })
     }

@@ -179,7 +179,7 @@ pub const STEPS: &[Step] = &[
         Python("prometheus_client"),
     ]),
     Step::cluster("quorum", "monitors die, lose their stores, join and leave"),
-    Step::cluster("hostile", "garbage, wrong keys and wrong devices").long(),
+    Step::cluster("hostile", "garbage, wrong keys and wrong devices"),
     Step::cluster("crash", "kill -9 under load loses no acknowledged write"),
     Step::cluster("cores", "one store of 4 shards on 1, 2 and 4 cores").long(),
     Step::cluster("page", "the web page in Chromium, and the metrics for Ceph's dashboards")

@@ -1,4 +1,4 @@
-"""The differential test of images against librbd: see ../images/_differential.py.
+"""The long form of the differential test of images against librbd: see ../images/_differential.py.
 
 SEEDS=FIRST-LAST and STEPS=COUNT choose what runs. A seed that fails prints its operations."""
 import os
