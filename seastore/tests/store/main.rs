@@ -31,5 +31,6 @@ mod rot;
 mod scattered;
 mod sharing;
 mod torn;
+mod turns;
 mod world;
 mod zoned;
