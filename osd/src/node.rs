@@ -434,6 +434,7 @@ impl OsdNode {
         }
     }
 
+    #[inline(never)]
     fn perform_outs(&mut self, now: Now, slot: usize, fx: &mut Fx) {
         let mut outs = std::mem::take(&mut self.outs);
         for out in outs.drain(..) {

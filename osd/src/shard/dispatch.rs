@@ -48,6 +48,7 @@ impl Parts {
         }
     }
 
+    #[inline(never)]
     fn run_actions(&mut self, cx: &mut Context<'_>) {
         loop {
             while let Some(dropped) = cx.store.take_dropped() {
