@@ -92,6 +92,8 @@ impl MapHistory {
     /// If the epoch does not apply, a full map is needed, and the error is the unchanged map.
     pub fn advance(&mut self, next: Next) -> Result<Step, Rc<OsdMap>> {
         let before = self.epoch();
+        // The PGs of a new pool serve without a search for other copies. An incremental alone does not tell it from a renamed one.
+        let known_pools = Vec::from_iter(self.map.iter().flat_map(|map| map.pools.keys().copied()));
         let (map, incremental) = match next {
             Next::Beside { map, incremental } => (map, incremental),
             Next::InPlace(incremental) => {
@@ -114,10 +116,7 @@ impl MapHistory {
         if HISTORY_MAX.is_exceeded_by(self.incrementals.len()) {
             self.incrementals.pop_first();
         }
-        let is_new = |id: &PoolId| {
-            map.pools.get(id).is_some_and(|pool| pool.last_change == before.next())
-                && inc.new_pool_names.contains_key(id)
-        };
+        let is_new = |id: &PoolId| known_pools.binary_search(id).is_err();
         let new_pools = inc.new_pools.keys().copied().filter(is_new).collect();
         Ok(Step { map, gap: false, new_pools, new_pg_temp: inc.new_pg_temp.into_keys().collect() })
     }
@@ -304,5 +303,32 @@ impl MapView for View {
         self.map.is_down(osd)
             && extra.down_stamp < pool.create_time
             && self.down_at(osd) <= pool.last_change
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_that_is_renamed_and_changed_in_one_epoch_is_not_new() {
+        let (fsid, wall, id) = (Default::default(), Default::default(), PoolId(1));
+        let mut history = MapHistory::default();
+        history.set(OsdMap::new(fsid, wall));
+        let new_pools = [("first", 2), ("second", 3)].map(|(name, size)| {
+            let epoch = history.epoch().next();
+            let mut inc = Incremental::new(fsid, epoch, wall);
+            inc.new_pools.insert(id, maps::PgPool::new_replicated(size, 1, 0, epoch, wall));
+            inc.new_pool_names.insert(id, name.into());
+            let update = OsdMapUpdate {
+                fsid,
+                incrementals: [(epoch, inc.encode().into())].into(),
+                fulls: BTreeMap::new(),
+                oldest: epoch,
+                newest: epoch,
+            };
+            history.step(&update).unwrap().unwrap().new_pools
+        });
+        assert_eq!(new_pools, [vec![id], vec![]]);
     }
 }
