@@ -676,7 +676,9 @@ impl Pg {
             let old = std::mem::replace(&mut self.local.info.mapping, mapping);
             // A primary that the monitor did not see alive in an interval never served in it.
             let began = |primary| view.up_thru(primary) >= self.local.info.since;
-            if !old.announced || old.primary.is_some_and(began) {
+            // The removal of an OSD erases that record.
+            let is_erased = |primary| view.is_lost(primary) && view.up_thru(primary) == Epoch(0);
+            if !old.announced || old.primary.is_some_and(|osd| began(osd) || is_erased(osd)) {
                 self.local.info.past.add(self.local.info.since, last, &old);
             }
             self.local.info.past.unknown |= gap;

@@ -555,3 +555,15 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, Body::Drop)]);
     assert_eq!(primary.told(Body::Info { info: None }), []);
 }
+
+#[test]
+fn an_interval_counts_if_its_primary_is_purged_in_the_epoch_that_ends_it() {
+    let mut w = World::with_features(&[1, 0], 0, types::features::JOINS);
+    let map = Rc::make_mut(&mut w.view.map);
+    map.info[1].up_thru = map.epoch;
+    let mut purge = maps::Incremental::new(map.fsid, map.epoch.next(), NOW.wall);
+    purge.new_state.insert(PRIMARY, osd_state::EXISTS | osd_state::UP);
+    map.apply(&purge).unwrap();
+    w.map();
+    assert_eq!(w.shard.shared.pgs[&PG].local.copy_info().past.intervals.len(), 1);
+}
