@@ -51,7 +51,9 @@ impl FullWaits {
         self.lines.is_empty()
     }
 
-    pub fn add(&mut self, op: Box<ClientOp>, claim: Claim, bytes: u64) {
+    pub fn add(&mut self, mut op: Box<ClientOp>, claim: Claim, bytes: u64) {
+        // Other requests may change the object meanwhile.
+        op.fetched.clear();
         if let Some(first) = self.pass(op) {
             self.lines.insert(key(&first), Line { claim, bytes, first, behind: Vec::new() });
         }

@@ -307,3 +307,19 @@ fn a_copy_whose_source_was_missing_does_not_run_when_it_is_resent() {
     assert!(w.fetches.is_empty());
     assert_eq!(w.results().pop(), Some((1, types::errno::ENOENT)));
 }
+
+#[test]
+fn a_write_that_has_waited_for_space_reads_its_object_again() {
+    let mut w = World::with_replica(AMPLE);
+    w.send(1, "x", Op::write_full(vec![b'a'; 64 << 10].into()));
+    w.settle();
+    let mut w = w.restarted();
+    w.replica_reports(FULL);
+    w.send_ops(7, 2, "x", vec![Op::cmpext(0, "a".into()), append("b")]);
+    // The store is busy when the data for the comparison arrive.
+    w.shard.shared.store.delay(Transaction::new());
+    while w.one() {}
+    assert_eq!(w.attempt(flag::FULL_TRY, "x", Op::write(0, "z".into())), Some(0));
+    w.replica_reports(AMPLE);
+    assert_eq!(w.results().pop(), Some((2, errno::MAX_ERRNO)), "the first byte differs");
+}
