@@ -13,6 +13,7 @@ use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
 use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
+use crate::ops::{Change, sources_of};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
@@ -437,6 +438,18 @@ impl LocalCopy {
         meta.push(self.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));
         self.pull(object, from, fx);
+    }
+
+    /// Marks `object` as dirty if `changes` make it a copy of one whose repair has not ended.
+    pub(super) fn inherit_dirt(
+        &mut self,
+        object: &HObject,
+        changes: &[Change],
+        fx: &mut Vec<Effect>,
+    ) {
+        if let Some(dirt) = sources_of(object, changes).find_map(|source| self.dirt(&source)) {
+            fx.push(Effect::meta(vec![self.dirty.set(object, dirt)], Token::Nothing));
+        }
     }
 
     /// Notes that a replaced object is intact again.

@@ -792,6 +792,9 @@ impl Pg {
             Body::Prepare { wipe, objects, keep } if !self.is_primary() => {
                 self.on_prepare(wipe, objects, keep, fx)
             }
+            // A repair that has failed leaves an object with the right version and without its data.
+            Body::Pull { object, .. }
+                if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) => {}
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries, executed } => {
                 self.on_activate(keep, reset, entries, &executed, fx)

@@ -248,6 +248,8 @@ impl Pg {
             // The write must not build on the kept copy of an earlier object of that name. The scan for
             // surplus objects may have missed that, because a listing can overtake a write that is resent.
             changes.insert(0, Change::Remove);
+        } else if self.is_being_copied() && self.is_replica() {
+            self.local.inherit_dirt(&object, &changes, fx);
         }
         self.apply(entry, object, changes, complete, fx);
         true

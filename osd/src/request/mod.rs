@@ -158,9 +158,12 @@ impl Requests {
         } else if !has_lease(cx) {
             return cx.pg.await_lease(op);
         }
-        if let Some(op) = snaps::resolve(cx, op)
-            && let Some(op) = backend.load(cx, op)
-        {
+        let Some(op) = snaps::resolve(cx, op) else { return };
+        // The request may name a clone now.
+        if cx.pg.replaced().contains(&op.request.object) {
+            return cx.pass_on(op, Next::Pull);
+        }
+        if let Some(op) = backend.load(cx, op) {
             self.execute(cx, backend, op);
         }
     }
@@ -195,6 +198,10 @@ impl Requests {
             }
         };
         if let Disposition::Write(mutation) = &execution.disposition {
+            let is_torn = |source| cx.pg.replaced().contains(&source);
+            if ops::sources_of(&op.request.object, mutation.changes()).any(is_torn) {
+                return cx.refuse_write(op, errno::EIO);
+            }
             match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
                 Ok(None) => {}
                 Ok(Some(result)) => return cx.refuse_write(op, result),
@@ -203,6 +210,10 @@ impl Requests {
         }
         op.fetched.clear();
         match execution.disposition {
+            // The read has found its object before, so ENOENT would be the result of a later removal.
+            Disposition::Refused if matches!(op.damage, Damage::Repaired(Some(_))) => {
+                cx.reply(op, errno::EIO)
+            }
             // ENOENT may be the result of a removal that is not durable yet.
             Disposition::Refused if follows_writes(cx, &op) => {
                 cx.pg.queues().put_first(op.hash, op, false)

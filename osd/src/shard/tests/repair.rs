@@ -1,14 +1,18 @@
 //! A primary whose device has lost a block, and a replica that has it.
 
 use super::{NOW, PRIMARY as REPLICA, World};
+use crate::pg::log::{Entry, EntryFields, EntryKind};
+use crate::scrub::{Finding, Findings, Shown};
 use bytes::Bytes;
-use messenger::messages::op::Op;
-use messenger::messages::peer::{Body, Chunk, RepAck};
+use messenger::messages::op::{Op, OpCode};
+use messenger::messages::peer::{Body, Change, Chunk, RepAck, RepOp};
 use std::time::Duration;
-use types::HObject;
+use types::errno::EIO;
 use types::time::Now;
+use types::{EVersion, HObject, OsdId, SnapContext, SnapId};
 
 const BYTES: usize = 20_000;
+const SNAP: SnapId = SnapId(4);
 
 impl World {
     /// Object `x` has seven in each byte, and one block of it rots.
@@ -27,7 +31,7 @@ impl World {
         w
     }
 
-    fn chunk(&mut self, seq: u32, chunk: Chunk) -> Vec<(types::OsdId, Body)> {
+    fn chunk(&mut self, seq: u32, chunk: Chunk) -> Vec<(OsdId, Body)> {
         let object = HObject::head(super::PG.pool, "", "", "x");
         self.told(Body::Push { object, seq, chunk })
     }
@@ -123,4 +127,120 @@ fn a_block_that_a_write_could_not_read_is_remembered_across_a_restart() {
     let w = w.restarted();
     let suspects: Vec<&str> = w.shard.shared.hints.suspects().map(|object| &*object.name).collect();
     assert_eq!(suspects, ["x"]);
+}
+
+fn x_at(snap: SnapId) -> HObject {
+    HObject { snap, ..HObject::head(super::PG.pool, "", "", "x") }
+}
+
+impl World {
+    fn read_snapshot(&mut self, tid: u64) {
+        let mut read = self.request(8, tid, "x", vec![Op::read(0, 0)]);
+        read.request.snap = SNAP;
+        self.submit(read);
+    }
+
+    /// Deletes `x`, which its snapshot keeps.
+    fn delete_after_snapshot(&mut self, tid: u64) {
+        self.snap_context = SnapContext { seq: SNAP.0, snaps: vec![SNAP.0] };
+        self.send(tid, "x", Op::delete());
+        self.acknowledge_all();
+    }
+
+    fn acknowledge_all(&mut self) {
+        self.settle();
+        let version = self.shard.shared.pgs[&super::PG].log().head().version;
+        self.told(Body::RepAck(RepAck { version, space: crate::space::AMPLE }));
+    }
+
+    fn time_pulls_out(&mut self) {
+        for seconds in [3, 6] {
+            let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
+            self.with(now, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
+            self.settle();
+        }
+    }
+
+    /// The repair of this primary's clone has ended after the first chunk, which has no data.
+    fn with_torn_clone() -> Self {
+        let mut w = Self::damaged();
+        w.delete_after_snapshot(2);
+        let shown = [OsdId(0), REPLICA].map(|osd| (osd, Shown { errors: 0, seen: None })).into();
+        let mut findings = Findings::default();
+        findings.add(x_at(SNAP), Finding { errors: 0, shown, right: vec![REPLICA] });
+        w.with(NOW, |parts, cx| {
+            cx.with_pg(super::PG, |cx| parts.repairs.plan(cx, &findings, true))
+        });
+        let info = w.shard.store().xattr(&x_at(SNAP), super::INFO_XATTR).unwrap().unwrap();
+        let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
+        let chunk = Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() };
+        w.told(Body::Push { object: x_at(SNAP), seq: 1 << 16, chunk });
+        w.time_pulls_out();
+        assert!(w.shard.parts.repairs.is_idle());
+        w.sent.clear();
+        w
+    }
+
+    /// The same for the head on a replica.
+    fn replica_with_torn_head() -> Self {
+        let mut w = Self::with_acting(&[1, 0]);
+        w.told(super::activate(&[]));
+        w.told(super::rep_op(&super::entry(3, 1)));
+        w.told(Body::Repair { object: x_at(SnapId::HEAD), number: 1 });
+        w.chunk(1 << 16, Chunk { first: true, size: BYTES as u64, as_of: 1, ..Chunk::default() });
+        w
+    }
+}
+
+#[test]
+fn a_clone_whose_repair_has_failed_is_pulled_again_and_not_read() {
+    let mut w = World::with_torn_clone();
+    w.read_snapshot(3);
+    w.settle();
+    w.time_pulls_out();
+    assert_eq!((w.pulls(), w.results().pop()), (2, Some((3, EIO))));
+}
+
+#[test]
+fn no_head_is_rolled_back_to_a_clone_whose_repair_has_failed() {
+    let mut w = World::with_torn_clone();
+    let mut rollback = Op::new(OpCode::ROLLBACK);
+    rollback.args[..8].copy_from_slice(&SNAP.0.to_le_bytes());
+    w.send(3, "x", rollback);
+    w.acknowledge_all();
+    assert_eq!(w.results().pop(), Some((3, EIO)));
+}
+
+#[test]
+fn a_replica_does_not_send_an_object_whose_repair_has_failed() {
+    let mut w = World::replica_with_torn_head();
+    assert_eq!(w.told(Body::Pull { object: x_at(SnapId::HEAD), base: None }), []);
+}
+
+#[test]
+fn a_clone_of_a_head_whose_repair_has_failed_is_missing_too() {
+    let mut w = World::replica_with_torn_head();
+    let entry = Entry::new(&EntryFields {
+        kind: EntryKind::Modify,
+        version: EVersion { epoch: 3, version: 2 },
+        prior: EVersion::default(),
+        user_version: 0,
+        result: 0,
+        reqid: Default::default(),
+        object: &x_at(SNAP),
+        outcomes: Vec::new(),
+    });
+    let (entry, changes) = (entry.bytes().clone(), vec![Change::CopyOf { snap: SnapId::HEAD }]);
+    w.told(Body::RepOp(RepOp { entry, changes, complete: 1, tail_replies: false }));
+    assert!(w.restarted().shard.shared.pgs[&super::PG].local.is_dirty(&x_at(SNAP)));
+}
+
+#[test]
+fn a_read_that_has_met_a_rotten_block_does_not_report_a_later_removal() {
+    let mut w = World::damaged();
+    w.read_snapshot(2);
+    w.delete_after_snapshot(3);
+    let xattrs = vec![info_of(&w)];
+    w.chunk(1 << 16, Chunk { first: true, last: true, xattrs, ..Chunk::default() });
+    assert_eq!(w.results().pop(), Some((2, EIO)));
 }
