@@ -233,6 +233,8 @@ pub struct CopyFetch {
     bytes_max: u64,
     cursor: CopyCursor,
     object: CopiedObject,
+    /// The size and the mtime of the source, once a chunk has come.
+    stat: Option<(u64, UTime)>,
     data_bytes: u64,
     metadata_bytes: u64,
 }
@@ -247,6 +249,7 @@ impl CopyFetch {
             bytes_max,
             cursor: CopyCursor::default(),
             object,
+            stat: None,
             data_bytes: 0,
             metadata_bytes: 0,
         }
@@ -284,6 +287,12 @@ impl CopyFetch {
         let Ok(chunk) = CopyData::parse(output) else {
             return Some(Copied::Failed(errno::EIO));
         };
+        // A copy onto the source brings the version of another object, which may be the same number.
+        let stat = (chunk.size, chunk.mtime);
+        if *self.stat.get_or_insert(stat) != stat {
+            *self = Self::new(self.source.clone(), self.bytes_max);
+            return None;
+        }
         // A source that answers without moving its cursor would keep us asking for ever.
         if chunk.cursor == self.cursor && !chunk.cursor.is_complete() {
             return Some(Copied::Failed(errno::EIO));
@@ -558,5 +567,20 @@ mod tests {
         let mut fetch = CopyFetch::new(source, 100);
         let stuck = sample(CopyCursor::default(), b"").to_vec();
         assert_eq!(fetch.on_reply(0, &stuck.into(), 1), Some(Copied::Failed(errno::EIO)));
+    }
+
+    #[test]
+    fn a_copy_starts_again_if_its_source_is_replaced_by_an_object_of_the_same_version() {
+        let locator = ObjectLocator::new(types::PoolId(1), "");
+        let source =
+            CopySource { name: "s".into(), locator, snap: SnapId::HEAD, version: 0, fadvise: 0 };
+        let mut fetch = CopyFetch::new(source, 100);
+        let first_ops = fetch.next_ops();
+        for sec in [1, 2] {
+            let cursor = CopyCursor { data_offset: 3 * u64::from(sec), ..CopyCursor::default() };
+            let chunk = CopyData { mtime: UTime { sec, nsec: 0 }, ..sample(cursor, b"abc") };
+            assert_eq!(fetch.on_reply(0, &chunk.to_vec().into(), 1), None);
+        }
+        assert_eq!((fetch.object.data.len(), fetch.next_ops()), (0, first_ops));
     }
 }
