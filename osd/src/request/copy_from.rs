@@ -27,8 +27,10 @@ struct Copying {
     op: Box<ClientOp>,
     op_index: usize,
     fetch: CopyFetch,
-    /// The number of the fetch in flight, or `None` if one has to be sent.
+    /// The number of the fetch for the next chunk. Its repeats keep it, or a slow source would never be heard.
     request: Option<u64>,
+    /// That fetch is in flight, and need not be repeated yet.
+    is_sent: bool,
     sent_at: Instant,
     progress_at: Instant,
     /// A fetch has had a reply.
@@ -42,7 +44,7 @@ struct Copying {
 /// The copy-from operations of one shard.
 #[derive(Debug, Default)]
 pub struct Copies {
-    /// The first of them fetch data.
+    /// The first of them fetch data, and those that have some come first.
     copies: Vec<Copying>,
     last_request: u64,
 }
@@ -64,6 +66,7 @@ impl Copies {
             op_index,
             fetch: CopyFetch::new(source, bytes_max),
             request: None,
+            is_sent: false,
             sent_at: cx.now.mono,
             progress_at: cx.now.mono,
             has_data: false,
@@ -92,12 +95,11 @@ impl Copies {
     /// Sends the fetches that are due, oldest first.
     pub fn send_copies<A, O>(&mut self, cx: &mut Context<'_, A, O>) {
         for copying in self.copies.iter_mut().take(COPIES_MAX.get()) {
-            if copying.request.is_some() {
+            if std::mem::replace(&mut copying.is_sent, true) {
                 continue;
             }
             self.last_request += 1;
-            let request = self.last_request;
-            copying.request = Some(request);
+            let request = *copying.request.get_or_insert(self.last_request);
             copying.sent_at = cx.now.mono;
             cx.out.push(Out::Fetch {
                 request,
@@ -117,7 +119,13 @@ impl Copies {
         let Some(index) = self.copies.iter().position(|c| c.request == Some(request)) else {
             return;
         };
+        let with_data = self.copies.iter().take_while(|c| c.has_data).count();
         let copying = &mut self.copies[index];
+        copying.is_sent = false;
+        // A late reply must not raise the number of copies that keep data.
+        if !copying.has_data && COPIES_MAX.is_reached_by(with_data) {
+            return;
+        }
         (copying.request, copying.progress_at) = (None, cx.now.mono);
         (copying.has_data, copying.is_silent) = (true, false);
         let copied = match reply {
@@ -131,7 +139,10 @@ impl Copies {
             }
             Err(errno) => Some(Copied::Failed(errno)),
         };
-        let Some(copied) = copied else { return self.send_copies(cx) };
+        let Some(copied) = copied else {
+            self.copies[..=index].sort_by_key(|c| !c.has_data);
+            return self.send_copies(cx);
+        };
         let Copying { mut op, op_index, mut behind, .. } = self.copies.remove(index);
         op.copied.insert(op_index, copied);
         cx.drop_all(behind.take_shed());
@@ -141,7 +152,7 @@ impl Copies {
 
     /// Repeats all fetches after a new map, because their sources may have moved.
     pub fn resend(&mut self, cx: &mut Context<'_>) {
-        self.copies.iter_mut().for_each(|c| c.request = None);
+        self.copies.iter_mut().for_each(|c| c.is_sent = false);
         self.send_copies(cx);
     }
 
@@ -151,13 +162,13 @@ impl Copies {
             cx.drop_all(origins_of(copying));
         }
         // The PG of a silent source may be inactive, so other copies go first.
-        let is_silent =
-            |c: &mut Copying| !c.has_data && c.request.is_some() && now >= c.sent_at + RESEND;
+        let is_silent = |c: &mut Copying| !c.has_data && c.is_sent && now >= c.sent_at + RESEND;
         let silent: Vec<Copying> = self.copies.extract_if(.., is_silent).collect();
         self.copies.extend(silent);
         for (index, copying) in self.copies.iter_mut().enumerate() {
-            copying.is_silent |=
-                copying.request.take_if(|_| now >= copying.sent_at + RESEND).is_some();
+            if copying.is_sent && now >= copying.sent_at + RESEND {
+                (copying.is_sent, copying.is_silent) = (false, true);
+            }
             // The timeout of a copy runs only while it is active.
             if COPIES_MAX.is_reached_by(index) {
                 copying.progress_at = now;

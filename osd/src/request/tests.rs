@@ -306,7 +306,7 @@ fn an_unanswered_fetch_is_sent_again_and_then_given_up() {
         w.take(out);
     }
     assert_eq!(w.fetches.len(), 1);
-    assert_ne!(w.fetches[0].0, first);
+    assert_eq!(w.fetches[0].0, first);
     assert_eq!(w.dropped, [1, 2]);
 }
 
@@ -467,4 +467,32 @@ fn requests_behind_a_copy_return_their_budget_only_if_its_source_is_silent() {
     w.with(NOW, |parts, cx| parts.requests.copies.on_fetched(cx, request, Err(errno::ENOENT)));
     assert!(w.resets > 0);
     assert!(w.shard.shared.pgs[&PG].log().is_empty(), "the third must not overtake the second");
+}
+
+#[test]
+fn a_copy_takes_the_late_reply_to_a_fetch_that_it_has_repeated() {
+    let repeats: [fn(&mut World); 2] = [World::map, |w| tick_after(w, 5)];
+    for repeat in repeats {
+        let mut w = World::new();
+        (1..=8).for_each(|tid| w.copy(tid, "slow", &tid.to_string()));
+        repeat(&mut w);
+        w.answer_fetch();
+        assert_eq!(w.results(), [(1, errno::ENOENT)]);
+    }
+}
+
+#[test]
+fn late_replies_leave_only_four_copies_with_data() {
+    let mut w = World::new();
+    w.send(9, "slow", Op::write(9 << 20, "end".into()));
+    w.settle();
+    (1..=5).for_each(|tid| w.copy(tid, "slow", &tid.to_string()));
+    tick_after(&mut w, 5);
+    // The first chunks of all five copies, three repeats of those, and the last chunks of four.
+    (0..12).for_each(|_| w.answer_fetch());
+    assert_eq!(w.results()[1..], [(1, 0), (2, 0), (3, 0), (4, 0)]);
+    w.answer_fetch();
+    assert_eq!(w.results().len(), 5, "the fifth has not kept its first chunk");
+    w.answer_fetch();
+    assert_eq!(w.results().pop(), Some((5, 0)));
 }
