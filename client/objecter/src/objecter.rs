@@ -397,8 +397,8 @@ impl Objecter {
         self.ops.get_mut(&tid).expect("looked up above").waits_at = door;
         let Some(door) = door else { return };
         let Some((conn, opened)) = self.session(now, door, m, fx) else { return };
-        if alone && opened && self.homeless.first() < Some(&tid) {
-            // Earlier ones have waited for the same session.
+        if alone && opened && self.homeless.len() > 1 {
+            // Others may have waited for the same session, and nothing else would send them.
             return self.place_homeless(now, m, out, fx);
         }
         if !self.is_held_back(door, tid) {

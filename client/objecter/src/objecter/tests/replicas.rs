@@ -95,3 +95,22 @@ fn late_replicas_lose_their_reads_to_the_primary_for_a_while() {
     tick_after(&mut w, 30);
     assert_eq!(balanced(&mut w), all.into());
 }
+
+#[test]
+fn a_declined_read_that_opens_a_session_takes_the_writes_along_that_wait_for_it() {
+    let (mut w, _) = with_two_replicas(Scheme::Chain);
+    let read = w.submit(w.pool, Op::read(0, 1));
+    // Another object of the same PG.
+    let mut spec = OpSpec::new(w.pool, "", "other", vec![Op::write_full("x".into())]);
+    spec.locator.key = "object".into();
+    let write = |w: &mut World| w.o.submit(w.now, spec.clone(), &mut w.m, &mut w.out, &mut w.fx);
+    let first = write(&mut w);
+    w.event(Event::Closed { conn: w.sent(first).0.unwrap(), why: CloseCause::Reset });
+    w.o.sends.clear();
+    w.now.mono = w.o.next_deadline();
+    let declined = OsdOpReply { result: types::errno::EAGAIN, ..w.reply_to(read, 0) };
+    w.deliver(w.sent(read).0.unwrap(), read, declined);
+    w.o.on_tick(w.now, &mut w.m, &mut w.out, &mut w.fx);
+    let second = write(&mut w);
+    assert_eq!(w.o.sends, [read, first, second]);
+}
