@@ -370,20 +370,19 @@ impl Objecter {
         let (Some(map), Some(op)) = (&self.map, self.ops.get_mut(&tid)) else { return };
         debug_assert!(op.sent.is_none());
         op.waits_at = None;
+        // It may have to wait for a map now, and then must not keep the room from later ones.
+        self.throttled.remove(&tid);
         op.target = Self::calculate(map, &mut self.placed, &op.spec, op.flags);
         if !op.target.pool_exists {
             return self.on_unknown_pool(tid, out);
         }
-        let in_flight = self.ops.len() - self.homeless.len();
         let op = &self.ops[&tid];
         let (Some(osd), false) = (op.osd(), op.target.paused) else { return };
         let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
-        let room = self.limits.admit(in_flight, self.in_flight_bytes + op.bytes);
-        if !first || !room {
+        if !first || !self.has_room_for(op) {
             self.throttled.insert(tid);
             return;
         }
-        self.throttled.remove(&tid);
         let pg = op.target.pg.expect("only operations with a target have a primary");
         let takes_tail_reply = op.flags & flag::TAIL_REPLIES != 0;
         let tail = takes_tail_reply.then(|| Replica::Tail.osd(&op.target.mapping)).flatten();
@@ -427,13 +426,19 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        let tids: Vec<Tid> = self.throttled.iter().copied().take(16).collect();
-        for tid in tids {
-            // It may have been sent along with another.
-            if self.homeless.contains(&tid) {
-                self.place(now, tid, true, m, out, fx);
-            }
+        while let Some(tid) = self.next_with_room() {
+            self.place(now, tid, true, m, out, fx);
         }
+    }
+
+    /// The first operation that waits for room, if there is enough for it now.
+    fn next_with_room(&self) -> Option<Tid> {
+        self.throttled.first().copied().filter(|tid| self.has_room_for(&self.ops[tid]))
+    }
+
+    fn has_room_for(&self, op: &OpState) -> bool {
+        let in_flight = self.ops.len() - self.homeless.len();
+        self.limits.admit(in_flight, self.in_flight_bytes + op.bytes)
     }
 
     /// Follows `objecter_inflight_ops` and `objecter_inflight_op_bytes`.
@@ -743,6 +748,10 @@ impl Objecter {
     // Time.
 
     pub fn next_deadline(&self) -> Instant {
+        // A cancellation frees room too, and cannot send.
+        if self.next_with_room().is_some() {
+            return Instant::ZERO;
+        }
         let op = self.deadlines.first().map_or(Instant::NEVER, |(at, _)| *at);
         op.min(self.replicas.next_deadline())
             .min(self.sessions_deadline())
@@ -766,6 +775,7 @@ impl Objecter {
             self.place_homeless(now, m, out, fx);
         }
         self.sessions_tick(now, m, out, fx);
+        self.use_room(now, m, out, fx);
         self.standing_tick(now, m, out, fx);
     }
 

@@ -358,3 +358,41 @@ fn a_write_keeps_its_request_id_when_the_client_gets_another_global_id() {
     let ids = [old, new].map(|tid| w.o.ops.get_mut(&tid).unwrap().reqid(tid, name));
     assert_eq!(ids, [ReqId { name: EntityName::client(1), tid: old.0, inc: 0 }, ReqId::default()]);
 }
+
+#[test]
+fn a_write_that_is_paused_while_it_waits_for_room_stops_no_other_operation() {
+    let mut w = World::with_map();
+    w.o.set_limits(&[("objecter_inflight_ops".into(), "2".into())].into(), &mut w.m);
+    let [first, second, paused] = [0; 3].map(|_| w.write());
+    let flags = w.o.map().unwrap().flags;
+    w.incremental(|inc| inc.new_flags = Some(flags | map_flags::FULL));
+    for tid in [first, second] {
+        w.reply(w.sent(tid).0.unwrap(), tid, 0);
+    }
+    let delete = w.submit(w.pool, Op::delete());
+    assert_eq!((w.sent(paused).1, w.sent(delete).1), (0, 1));
+}
+
+#[test]
+fn all_the_room_of_an_operation_is_used_however_it_ends() {
+    let ends: [fn(&mut World, Tid); 3] = [
+        |w, tid| w.reply(w.sent(tid).0.unwrap(), tid, 0),
+        |w, tid| w.o.cancel(tid),
+        |w, _| w.now.mono = w.o.next_deadline(),
+    ];
+    let sends = ends.map(|end| {
+        let mut w = World::with_map();
+        w.o.set_limits(&[("objecter_inflight_op_bytes".into(), "50".into())].into(), &mut w.m);
+        let mut spec = OpSpec::new(w.pool, "", "large", vec![Op::write_full(vec![1; 50].into())]);
+        spec.timeout = Some(Duration::from_secs(1));
+        let large = w.o.submit(w.now, spec, &mut w.m, &mut w.out, &mut w.fx);
+        (0..60).for_each(|_| _ = w.write());
+        end(&mut w, large);
+        if w.o.next_deadline() <= w.now.mono {
+            w.o.on_tick(w.now, &mut w.m, &mut w.out, &mut w.fx);
+        }
+        assert_eq!(w.o.next_deadline(), Instant::NEVER);
+        w.o.sends.len()
+    });
+    assert_eq!(sends, [1 + 50; 3]);
+}
