@@ -157,8 +157,14 @@ impl AuthService {
             service.tagged_from = all.map(|(kind, secrets)| (*kind, after(secrets))).collect();
         }
         // Those of the time before may have been given.
-        (service.own_ids, service.own_ids_wanted) = (0..0, true);
+        service.discard_ids();
         Ok(service)
+    }
+
+    /// Gives out no more IDs of this monitor's batch, and asks for a new one.
+    pub fn discard_ids(&mut self) {
+        self.own_ids = 0..0;
+        self.own_ids_wanted = true;
     }
 
     /// Keeps the ids and the issued tickets of the service that this one replaces in the same process.

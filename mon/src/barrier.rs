@@ -87,6 +87,11 @@ impl Barriers {
         barrier <= self.passed
     }
 
+    /// Whether the monitor has every entry that was committed before its process started.
+    pub fn has_passed_any(&self) -> bool {
+        self.passed > Serial::default()
+    }
+
     pub fn hold(&mut self, now: Instant, barrier: Serial, conn: ConnId, read: Read) {
         self.held.push(HeldRead { barrier, since: now, conn, read });
     }

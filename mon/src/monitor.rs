@@ -479,6 +479,10 @@ impl Monitor {
         if let Err(e) = self.cx.services.apply(&entry.changes) {
             return self.cx.fail(e.to_string());
         }
+        // The store lags behind the log, so the last process may have applied this entry too, and given out its IDs.
+        if !self.barriers.has_passed_any() {
+            self.cx.services.auth.discard_ids();
+        }
         if Gaps::is_recorded_in(&entry.changes) {
             self.reload_services(Maps::Load);
         }

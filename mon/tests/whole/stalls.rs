@@ -2,6 +2,7 @@
 //! of the turn happen at its end.
 
 mod lag;
+mod restarts;
 
 use crate::world::{apply, key};
 use bytes::BytesMut;
@@ -60,11 +61,18 @@ struct Host {
     busy_until: Instant,
     /// How long a write takes.
     disk_time: Duration,
-    /// The writes in flight, and when each was submitted.
-    writes: VecDeque<(u64, Instant)>,
+    /// The writes in flight.
+    writes: VecDeque<Write>,
+    store: KvMap,
     /// The bytes that it has sent in all, and the most in one effect.
     sent_bytes: usize,
     burst_bytes: usize,
+}
+
+struct Write {
+    id: u64,
+    changes: Vec<KvChange>,
+    submitted_at: Instant,
 }
 
 struct Socket {
@@ -93,6 +101,29 @@ fn addrs_of(node: usize) -> EntityAddrVec {
     EntityAddrVec::one(EntityAddr::msgr2(socket_of(node), 0))
 }
 
+fn monitor(at: usize, store: &KvMap, seed: u8) -> Monitor {
+    let (name, addrs) = (NAMES[at].into(), addrs_of(at));
+    let (auth, hostname, options) = Default::default();
+    let config = Config { name, addrs, auth, hostname, options };
+    Monitor::new(config, store.clone(), [seed; 32]).unwrap()
+}
+
+fn client(at: usize) -> Client {
+    let name = EntityName::new(EntityKind::Client, -1);
+    let mut config = MessengerConfig::new(name, EntityAddrVec::default());
+    config.modes_to_mon = vec![Mode::Crc];
+    let mon = MonClientConfig {
+        key: Some(key()),
+        name: AuthName::parse("client.admin").unwrap(),
+        monitors: vec![addrs_of(at)],
+        services: CLIENT_SERVICES,
+        hostname: "host".into(),
+    };
+    let seed = [0x80 | at as u8; 32];
+    let (messenger, mon) = (Messenger::new(config, seed), MonClient::new(mon, seed));
+    Client { messenger, mon, unanswered: 0, lost_sessions: 0 }
+}
+
 impl Quorum {
     fn new() -> Self {
         Self::with_map(|_| {})
@@ -117,30 +148,9 @@ impl Quorum {
         let mut map = OsdMap::decode(first).unwrap();
         prepare(&mut map);
         *first = map.encode();
-        let monitor = |at: usize| {
-            let (name, addrs) = (NAMES[at].into(), addrs_of(at));
-            let (auth, hostname, options) = Default::default();
-            let config = Config { name, addrs, auth, hostname, options };
-            Monitor::new(config, store.clone(), [at as u8; 32]).unwrap()
-        };
-        let client = |at: usize| {
-            let name = EntityName::new(EntityKind::Client, -1);
-            let mut config = MessengerConfig::new(name, EntityAddrVec::default());
-            config.modes_to_mon = vec![Mode::Crc];
-            let mon = MonClientConfig {
-                key: Some(key()),
-                name: AuthName::parse("client.admin").unwrap(),
-                monitors: vec![addrs_of(at)],
-                services: CLIENT_SERVICES,
-                hostname: "host".into(),
-            };
-            let seed = [0x80 | at as u8; 32];
-            let (messenger, mon) = (Messenger::new(config, seed), MonClient::new(mon, seed));
-            Client { messenger, mon, unanswered: 0, lost_sessions: 0 }
-        };
         let mut quorum = Self {
             now: Now { mono: Instant(1_000_000_000), wall: START },
-            monitors: (0..3).map(monitor).collect(),
+            monitors: (0..3).map(|at| monitor(at, &store, at as u8)).collect(),
             clients: (0..3).map(client).collect(),
             hosts: Default::default(),
             sockets: BTreeMap::new(),
@@ -148,7 +158,10 @@ impl Quorum {
             stalls: VecDeque::new(),
             commands: 0,
         };
-        quorum.hosts[..3].iter_mut().for_each(|host| host.inputs.push_back(Input::Start));
+        for host in &mut quorum.hosts[..3] {
+            host.store = store.clone();
+            host.inputs.push_back(Input::Start);
+        }
         quorum.run(Duration::from_secs(4));
         for (client, host) in quorum.clients.iter_mut().zip(&mut quorum.hosts[3..]) {
             client.mon.start(quorum.now, &mut client.messenger, &mut host.effects);
@@ -216,9 +229,10 @@ impl Quorum {
             self.perform(node, effect);
         }
         let (now, host) = (self.now, &mut self.hosts[node]);
-        while let Some((id, _)) =
-            host.writes.pop_front_if(|(_, at)| *at + host.disk_time <= now.mono)
+        while let Some(Write { id, changes, .. }) =
+            host.writes.pop_front_if(|write| write.submitted_at + host.disk_time <= now.mono)
         {
+            apply(&mut host.store, &changes);
             host.inputs.push_back(Input::Persisted { id, result: Ok(()) });
         }
         for (&(_, conn), socket) in self.sockets.iter_mut().filter(|((of, _), _)| *of == node) {
@@ -285,7 +299,10 @@ impl Quorum {
                     self.hosts[other.0].inputs.push_back(closed);
                 }
             }
-            Effect::Persist { id, .. } => self.hosts[node].writes.push_back((id, self.now.mono)),
+            Effect::Persist { id, changes } => {
+                let write = Write { id, changes, submitted_at: self.now.mono };
+                self.hosts[node].writes.push_back(write);
+            }
             Effect::Log { .. } => {}
             other => panic!("{other:?}"),
         }
