@@ -70,6 +70,8 @@ use types::time::Now;
 use types::{DecodeError, EntityKind, EntityName, Instant};
 
 const TICK: Duration = Duration::from_secs(1);
+/// A tick that has waited longer for an entry is dropped. Beacons have waited too, so their daemons would seem silent.
+const TICK_DELAY_MAX: Duration = Duration::from_secs(3);
 /// The pause before deferred work continues, unless an input arrives. The driver serves the sockets in it.
 const DEFERRED_PAUSE: Duration = Duration::from_millis(1);
 /// A monitor that was removed from the MonMap exits after this long, when its replies in flight have left.
@@ -95,6 +97,8 @@ pub struct Monitor {
     early: Vec<Input<()>>,
     /// The last turn has left work for the next one.
     has_deferred: bool,
+    /// The time of the first tick that has found the current entry in flight.
+    postponed_tick: Option<Instant>,
     /// This monitor has dropped requests of others. They repeat those, and it takes them again, only in a new term.
     needs_new_term: bool,
     has_started: bool,
@@ -129,6 +133,7 @@ impl Monitor {
             pool_ops: Default::default(),
             early: Vec::new(),
             has_deferred: false,
+            postponed_tick: None,
             needs_new_term: false,
             has_started: false,
             is_stopping: false,
@@ -392,9 +397,17 @@ impl Monitor {
                 self.proposer.queued().any(|request| stale_store::must_wait(cx, request));
             cx.services.catch_up.witnesses.is_awaited = is_awaited;
         }
-        if !cx.log.is_idle() || !cx.leads() {
-            return;
+        if cx.log.is_idle() && cx.leads() {
+            self.on_idle_tick();
+        } else if cx.leads() {
+            self.postponed_tick.get_or_insert(now.mono);
         }
+    }
+
+    /// The part of a tick that may edit state. This monitor leads, and the log is idle.
+    fn on_idle_tick(&mut self) {
+        let (now, cx) = (self.cx.now, &mut self.cx);
+        self.postponed_tick = None;
         cx.services.mon.review_term(now.wall, &cx.log.present(now.mono));
         // Deadlines that have moved are checked when the move is committed.
         if follow_clock(cx) {
@@ -651,6 +664,14 @@ impl Monitor {
 
     /// Makes the next entry. This monitor leads, and the log is idle.
     fn lead(&mut self) {
+        // Under a stream of commands, no tick ever finds the log idle.
+        if let Some(due) = self.postponed_tick.take()
+            && self.cx.now.mono < due + TICK_DELAY_MAX
+            && !self.is_stopping
+            && self.cx.services.mon.leads()
+        {
+            self.on_idle_tick();
+        }
         follow_clock(&mut self.cx);
         self.peers.record_moves(&mut self.cx);
         // A new leader begins when its term is committed, which proves that it has every earlier entry.

@@ -479,3 +479,42 @@ fn an_idle_quorum_notices_that_its_slow_disks_work_again() {
     quorum.run(Duration::from_secs(3));
     assert_eq!(quorum.health(), Vec::<String>::new());
 }
+
+#[test]
+fn deadlines_are_checked_while_commands_keep_the_log_busy() {
+    let mut quorum = Quorum::new();
+    let leader = quorum.leader();
+    quorum.hosts.iter_mut().for_each(|host| host.disk_time = Duration::from_millis(130));
+    for _ in 0..3 {
+        let add =
+            r#"{"prefix":"osd blocklist","blocklistop":"add","addr":"10.9.9.9:0/1","expire":1}"#;
+        quorum.send(leader, add.into());
+        let listed = [1, 2].map(|seconds| {
+            for _ in 0..10 * seconds {
+                quorum.ask(leader);
+                quorum.run(Duration::from_millis(100));
+            }
+            quorum.monitors[leader].services().osd.map().blocklist.len()
+        });
+        assert_eq!(listed, [1, 0]);
+    }
+}
+
+#[test]
+fn an_entry_that_takes_long_makes_no_osd_seem_silent() {
+    let mut quorum = Quorum::with_map(|map| {
+        map.set_max_osd(1);
+        map.state.fill(osd_state::EXISTS | osd_state::UP);
+    });
+    let leader = quorum.leader();
+    quorum.hosts.iter_mut().for_each(|host| host.disk_time = HUNG);
+    quorum.ask(leader);
+    quorum.run(Duration::from_millis(25_100));
+    quorum.hosts.iter_mut().for_each(|host| host.disk_time = Duration::ZERO);
+    // Its beacons would be taken now, before the next tick.
+    let is_up = [400, 2000].map(|milliseconds| {
+        quorum.run(Duration::from_millis(milliseconds));
+        quorum.monitors[leader].services().osd.map().is_up(types::OsdId(0))
+    });
+    assert_eq!(is_up, [true, false]);
+}
