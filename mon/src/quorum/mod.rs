@@ -323,6 +323,12 @@ impl Quorum {
     }
 
     fn take(&mut self, now: Instant, mut message: LogMessage) -> Result<(), DecodeError> {
+        // A lease may have been granted while the message waited for the disk.
+        if let LogBody::Prepare { ballot, .. } = message.body
+            && self.leases.forbids(now, ballot)
+        {
+            return Ok(());
+        }
         // Earlier releases do not pace their promises.
         if matches!(message.body, LogBody::Promise { ballot, .. } if ballot == self.promise())
             && !self.repeats.admit(now, message.from)

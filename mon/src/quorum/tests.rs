@@ -4,7 +4,7 @@
 use crate::kv::{self, KvMap};
 use crate::log::{Log, Proposal};
 use crate::quorum::Members;
-use messenger::messages::quorum::LogMessage;
+use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -611,4 +611,24 @@ fn the_log_is_bounded_in_bytes_by_the_size_of_the_state() {
         }
         assert_eq!(longest, expected, "{keys} MiB of state");
     }
+}
+
+#[test]
+fn a_prepare_that_has_waited_for_the_disk_respects_a_later_lease() {
+    let members = Members::load(&World::new(1, 3).members["a"].disk, "a").unwrap();
+    let now = Instant::ZERO;
+    let mut member = super::Quorum::new(&members, 1, &KvMap::new(), 0, now, false).unwrap();
+    member.take_changes();
+    member.durable(now).unwrap();
+    let [leader, rival] = [2, 3].map(|member| Ballot { number: 5, priority: 0, member });
+    let prepare =
+        |ballot| LogBody::Prepare { ballot, accepted: Ballot::default(), decided: 0, length: 0 };
+    let lease = LogBody::LeaseRequest { ballot: leader, time: 0 };
+    for (from, body) in [(2, prepare(leader)), (3, prepare(rival)), (2, lease)] {
+        member.handle(now, LogMessage { config: members.config, from, to: 1, body }).unwrap();
+    }
+    assert!(member.take_messages().iter().any(|m| matches!(m.body, LogBody::Lease { .. })));
+    member.take_changes();
+    member.durable(now).unwrap();
+    assert_eq!(member.promise(), leader);
 }
