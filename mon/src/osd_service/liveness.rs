@@ -74,6 +74,8 @@ pub struct Boot {
 pub enum BootRefused {
     /// No OSD with this id was created.
     NotCreated,
+    /// Its keys are gone, and peering would not wait for the writes that it took.
+    Destroyed,
     /// The id belongs to an OSD with another uuid.
     OtherUuid { expected: Fsid },
     /// The flag `noup` is set, for all or this one.
@@ -139,6 +141,9 @@ impl OsdService {
         let map = self.view();
         if !map.exists(id) {
             return Err(BootRefused::NotCreated);
+        }
+        if map.is_destroyed(id) {
+            return Err(BootRefused::Destroyed);
         }
         let expected = map.uuid[i];
         if expected != Fsid::default() && expected != boot.uuid {

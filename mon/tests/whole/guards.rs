@@ -208,3 +208,17 @@ fn a_replication_scheme_is_refused_until_every_osd_knows_it() {
         assert_eq!(Scheme::of(&w.monitor().services().osd.map().pools[&PoolId(1)]), scheme);
     }
 }
+
+#[test]
+fn a_destroyed_osd_boots_only_after_osd_new() {
+    let (mut w, admin, peers) = cluster(3, 3);
+    assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
+    let destroy = r#"{"prefix":"osd destroy","id":0,"force":true}"#;
+    let new = format!(r#"{{"prefix":"osd new","id":0,"uuid":"{}"}}"#, Fsid([1; 16]));
+    let is_up = [destroy, &new].map(|command| {
+        assert_eq!(w.command(admin, command).0, 0);
+        send_boot(&mut w, peers[0], 0);
+        w.monitor().services().osd.map().is_up(OsdId(0))
+    });
+    assert_eq!(is_up, [false, true]);
+}
