@@ -343,12 +343,18 @@ fn set_addrs(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("name")?;
     let mon = &mut cx.services.mon;
-    let Some(info) = mon.map.mons.get(&name) else {
+    let map = mon.view();
+    let Some(info) = map.mons.get(&name) else {
         return Ok(Reply::status(format!("mon.{name} does not exist or has already been removed")));
     };
-    let left = mon.map.mons.len() - 1;
+    let left = map.mons.len() - 1;
     if left == 0 {
         return Err(Failure::invalid(format!("error: refusing removal of last monitor {name}")));
+    }
+    // A monitor that has never joined has no vote, and perhaps no store.
+    if !mon.term.quorum.iter().any(|other| *other != name && map.mons.contains_key(other)) {
+        let text = format!("mon.{name} is the last monitor in the quorum: start another one first");
+        return Err(Failure::new(errno::EBUSY, text));
     }
     let text = format!(
         "removing mon.{name} at {}, there will be {left} monitors",

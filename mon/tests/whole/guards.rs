@@ -222,3 +222,12 @@ fn a_destroyed_osd_boots_only_after_osd_new() {
     });
     assert_eq!(is_up, [false, true]);
 }
+
+#[test]
+fn the_last_monitor_of_the_quorum_is_not_removed() {
+    let mut w = World::new(0);
+    let admin = w.add_client();
+    assert_eq!(w.command(admin, r#"{"prefix":"mon add","name":"b","addr":"10.0.0.9"}"#).0, 0);
+    assert_eq!(w.command(admin, r#"{"prefix":"mon rm","name":"a"}"#).0, EBUSY);
+    assert_eq!(w.command(admin, r#"{"prefix":"mon rm","name":"b"}"#).0, 0);
+}
