@@ -291,6 +291,8 @@ pub mod tests {
         let caps = r#"["mon","profile rbd","osd","profile rbd pool=p"]"#;
         assert!(allows("profile bootstrap-rbd", &rbd(caps)));
         assert!(!allows("profile bootstrap-rbd", &rbd(r#"["mon","allow *"]"#)));
+        let claims = r#"["mon","allow *"],"caps_mon":"profile rbd","caps_osd":"profile rbd""#;
+        assert!(!allows("profile bootstrap-rbd", &rbd(claims)));
         let block = |op: &str| {
             format!(r#"{{"prefix":"osd blocklist","blocklistop":"{op}","addr":"10.0.0.1:0/7"}}"#)
         };

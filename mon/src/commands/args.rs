@@ -62,7 +62,9 @@ impl Args {
     /// the prefix; the pairs of `caps` each as `caps_SERVICE`.
     pub fn for_caps(&self) -> BTreeMap<String, String> {
         let mut out = BTreeMap::new();
-        for name in self.values.keys().filter(|name| *name != "prefix") {
+        // No handler reads an argument `caps_SERVICE`, so it must not stand in for a pair.
+        let counts = |name: &&String| *name != "prefix" && !name.starts_with("caps_");
+        for name in self.values.keys().filter(counts) {
             if name == "caps" {
                 for pair in self.list(name).chunks_exact(2) {
                     out.insert(format!("caps_{}", pair[0]), pair[1].clone());
