@@ -231,3 +231,22 @@ fn the_last_monitor_of_the_quorum_is_not_removed() {
     assert_eq!(w.command(admin, r#"{"prefix":"mon rm","name":"a"}"#).0, EBUSY);
     assert_eq!(w.command(admin, r#"{"prefix":"mon rm","name":"b"}"#).0, 0);
 }
+
+#[test]
+fn a_pool_of_an_earlier_file_system_is_empty_only_if_its_pgs_know_that() {
+    let (mut w, admin, peers) = cluster(3, 3);
+    for command in [
+        r#"{"prefix":"osd pool create","pool":"data","pg_num":1}"#,
+        r#"{"prefix":"osd pool application enable","pool":"p","app":"cephfs"}"#,
+        r#"{"prefix":"osd pool application set","pool":"p","app":"cephfs","key":"metadata","value":"f"}"#,
+    ] {
+        assert_eq!(w.command(admin, command).0, 0);
+    }
+    let new = r#"{"prefix":"fs new","fs_name":"f","metadata":"p","data":"data"}"#;
+    report(&mut w, &peers, |stat| stat.state = pg_state::DOWN);
+    assert_eq!(w.command(admin, new).0, types::errno::EINVAL);
+    report(&mut w, &peers, |stat| stat.uncounted = true);
+    assert_eq!(w.command(admin, new).0, types::errno::EINVAL);
+    report_clean(&mut w, &peers);
+    assert_eq!(w.command(admin, new).0, 0);
+}

@@ -6,6 +6,7 @@ use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno, pool_options};
 use crate::log_service::priority;
 use crate::mon_service::level;
 use crate::osd_service::release;
+use crate::pg_stats::{PgStat, pg_state};
 use maps::fs::{FsId, MdsMap, fs_flags};
 use maps::pool_flags;
 use messenger::auth::AuthName;
@@ -97,10 +98,11 @@ fn was_used(pool: &maps::PgPool) -> bool {
     pool.applications.get(APPLICATION).is_some_and(|keys| !keys.is_empty())
 }
 
-/// Whether a pool has objects. One that has served a file system is assumed to, until all its PGs have reported.
+/// Whether a pool has objects. One that has served a file system is assumed to, until all its PGs are active and counted.
 fn has_objects(cx: &Cx<'_>, id: PoolId) -> bool {
     let (map, stats) = (cx.services.osd.view(), &cx.services.stats);
-    let is_unknown = || map.pgs_of_pool(id).any(|pg| stats.reported(pg).is_none());
+    let is_counted = |stat: &PgStat| stat.state & pg_state::ACTIVE != 0 && !stat.uncounted;
+    let is_unknown = || !map.pgs_of_pool(id).all(|pg| stats.reported(pg).is_some_and(is_counted));
     stats.sum(map, Some(id)).counts.num_objects > 0 || was_used(&map.pools[&id]) && is_unknown()
 }
 
