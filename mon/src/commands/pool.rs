@@ -457,7 +457,13 @@ pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<(), Failure> {
     if op.name.is_empty() {
         return Err(Failure::invalid(""));
     }
-    let pool = new_pool(s, now, &Args::default(), None)?;
+    let rule = s.osd.crush_view().rule_names.get(&op.crush_rule.into());
+    // A negative number asks for the default rule.
+    if rule.is_none() && op.crush_rule >= 0 {
+        return Err(Failure::not_found(""));
+    }
+    let args = Args::parse(&[json!({"rule": rule}).to_string()]).expect("it is an object");
+    let pool = new_pool(s, now, &args, None)?;
     add(s, pool, &op.name);
     Ok(())
 }

@@ -250,3 +250,29 @@ fn a_pool_of_an_earlier_file_system_is_empty_only_if_its_pgs_know_that() {
     report_clean(&mut w, &peers);
     assert_eq!(w.command(admin, new).0, 0);
 }
+
+#[test]
+fn a_pool_operation_creates_its_pool_only_with_the_rule_that_it_names() {
+    use messenger::messages::{PoolOp, pool::pool_op::CREATE};
+
+    let (mut w, admin, _) = cluster(3, 3);
+    let add = r#"{"prefix":"osd crush rule create-replicated","name":"r","root":"default","type":"host"}"#;
+    assert_eq!(w.command(admin, add).0, 0);
+    let rules = [-1, 1, 2].map(|crush_rule| {
+        let name = format!("p{crush_rule}");
+        let op = PoolOp {
+            version: 0,
+            fsid: Fsid([9; 16]),
+            pool: PoolId(0),
+            op: CREATE,
+            snap: 0,
+            name: name.clone(),
+            crush_rule,
+        };
+        w.send(admin, op.into_message(0));
+        w.run();
+        let map = w.monitor().services().osd.map();
+        map.pool_id(&name).map(|id| map.pools[&id].crush_rule)
+    });
+    assert_eq!(rules, [Some(0), Some(1), None]);
+}
