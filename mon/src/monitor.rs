@@ -178,6 +178,11 @@ impl Monitor {
         });
     }
 
+    /// Whether this monitor leads under a lease, and so has the newest state. Its stored term may have ended long ago.
+    pub fn leads(&self, now: Instant) -> bool {
+        self.cx.log.leads(now) && self.cx.services.mon.leads()
+    }
+
     /// Where the driver reports its work on the tasks of `ceph rbd task`.
     pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
         &mut self.cx.services.rbd_tasks

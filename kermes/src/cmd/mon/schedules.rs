@@ -15,6 +15,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 use types::UTime;
 use types::node::LogLevel;
+use types::time::Now;
 
 /// Schedules have a resolution of one minute.
 const POLL_EVERY: Duration = Duration::from_secs(10);
@@ -41,11 +42,12 @@ pub fn spawn(
         let mut since = clock.now().wall;
         loop {
             std::thread::sleep(POLL_EVERY);
-            let (now, (reply, replied)) = (clock.now().wall, mpsc::channel());
-            monitor
-                .call(move |monitor, _, _| drop(reply.send(Work::due(monitor, task, since, now))));
+            let (wall, (reply, replied)) = (clock.now().wall, mpsc::channel());
+            monitor.call(move |monitor, now, _| {
+                drop(reply.send(Work::due(monitor, task, since, Now { wall, ..now })))
+            });
             let Ok(work) = replied.recv() else { return };
-            since = now;
+            since = wall;
             for due in &work.due {
                 let errors = work.run(due);
                 for error in &errors {
@@ -65,12 +67,12 @@ pub fn spawn(
 }
 
 impl Work {
-    fn due(monitor: &Monitor, task: Task, since: UTime, now: UTime) -> Self {
+    fn due(monitor: &Monitor, task: Task, since: UTime, now: Now) -> Self {
         let s = monitor.services();
         Self {
             task,
-            due: if s.mon.leads() {
-                schedules::due(s.osd.map(), &s.config, task, since, now)
+            due: if monitor.leads(now.mono) {
+                schedules::due(s.osd.map(), &s.config, task, since, now.wall)
             } else {
                 Vec::new()
             },

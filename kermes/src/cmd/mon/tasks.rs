@@ -54,15 +54,15 @@ impl Worker {
     fn due(&self) -> Option<Vec<Task>> {
         self.ask(|monitor, now| {
             let s = monitor.services();
-            if s.mon.leads() { s.rbd_tasks.due(&s.config, now.mono) } else { Vec::new() }
+            if monitor.leads(now.mono) { s.rbd_tasks.due(&s.config, now.mono) } else { Vec::new() }
         })
     }
 
     /// Whether a task should begin or continue: this monitor still leads, and the task was not canceled.
     fn is_current(&self, task: &Task) -> bool {
         let task = task.clone();
-        let check = move |monitor: &mut Monitor, _| {
-            monitor.services().mon.leads() && task.is_queued(&monitor.services().config)
+        let check = move |monitor: &mut Monitor, now: Now| {
+            monitor.leads(now.mono) && task.is_queued(&monitor.services().config)
         };
         self.ask(check) == Some(true)
     }
