@@ -8,13 +8,17 @@ use client::LocalCluster;
 use rbd::io::{Disk, IoError};
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What is the same on every thread, and never changes.
+/// What is the same on every thread.
 #[derive(Debug, Clone)]
 pub struct Description {
     /// What clients and messages call the image.
     pub name: String,
     pub is_read_only: bool,
+    /// The server has begun to close the image, and will exit.
+    pub is_closing: Arc<AtomicBool>,
 }
 
 /// An open image. Clones are handles to the same one.
@@ -34,10 +38,15 @@ pub enum Access {
 impl Export {
     /// Returns the data of a read, and otherwise nothing. A change has to be awaited to its end.
     pub async fn run(&self, command: Command) -> Result<Bytes, IoError> {
-        match &self.access {
+        let result = match &self.access {
             Access::Owner(disk) => command.run_on(disk).await,
             Access::Borrower(borrower) => borrower.run(command).await,
+        };
+        if result.is_err() && self.description.is_closing.load(Ordering::Acquire) {
+            // A guest would drop its data after an error. A request without a reply goes to the next server.
+            return std::future::pending().await;
         }
+        result
     }
 
     /// See [`allocation::extents`].

@@ -26,6 +26,7 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use threads::Threads;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -130,6 +131,7 @@ async fn serve_and_close(
             ublk::serve(queues.unwrap_or(ublk::QUEUES), disk, threads, end).await
         }
     };
+    threads.description().is_closing.store(true, Ordering::Release);
     // Every acknowledged write is durable, so an unreachable cluster must not keep the process alive.
     let is_closed = tokio::time::timeout(CLOSE_LIMIT, disk.close()).await.is_ok();
     result?;

@@ -35,7 +35,11 @@ pub struct Threads {
 
 impl Threads {
     pub async fn new(name: &str, disk: &Disk<LocalCluster>, options: Options) -> Result<Self> {
-        let description = Description { name: name.to_owned(), is_read_only: disk.is_read_only() };
+        let description = Description {
+            name: name.to_owned(),
+            is_read_only: disk.is_read_only(),
+            is_closing: Default::default(),
+        };
         Ok(Self {
             first: Export {
                 description: Rc::new(description),
