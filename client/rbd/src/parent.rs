@@ -131,7 +131,7 @@ pub async fn inherited_metadata<C: Cluster>(
 pub async fn children<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Vec<Child>, Failure> {
     let listed = image.pool.ask(&image.header(), calls::list_children(id)).await;
     let mut children = found(listed)?.unwrap_or_default();
-    children.extend(old_children(image, id).await?);
+    children.extend(old_children(image, id).await?.found);
     Ok(children.into_iter().collect())
 }
 

@@ -121,12 +121,13 @@ pub async fn unprotect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), E
     }
     let id = snapshot.info.id;
     set_protection(image, id, Protection::Ending).await?;
-    let children = clones::old_children(image, id).await;
-    if matches!(&children, Ok(children) if children.is_empty()) {
-        return set_protection(image, id, Protection::None).await;
-    }
+    let refusal = match clones::old_children(image, id).await {
+        Ok(children) if !children.found.is_empty() => Error::HasClones,
+        Ok(clones::OldChildren { denial: Some(failure), .. }) | Err(failure) => failure.into(),
+        Ok(_) => return set_protection(image, id, Protection::None).await,
+    };
     set_protection(image, id, Protection::Protected).await?;
-    Err(children.err().map_or(Error::HasClones, Into::into))
+    Err(refusal)
 }
 
 /// Restores the data and the size that the image had at a snapshot.

@@ -93,7 +93,11 @@ impl<C: Cluster> Disk<C> {
 impl<C: Cluster> Run for Disk<C> {
     async fn run(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
         match operation {
-            Operation::Flatten => clones::flatten(self, progress, detach_child).await?,
+            Operation::Flatten => {
+                if let Some(parent) = clones::flatten(self, progress).await? {
+                    release_parent(&self.0.header.cached()[0].pool.cluster, &parent).await?;
+                }
+            }
             Operation::RebuildObjectMap => rebuild::run(self, progress).await?,
             _ => {
                 let work =
@@ -144,7 +148,16 @@ async fn run_paused<C: Cluster>(
 /// Takes a clone off the list of its parent's snapshot. A hidden snapshot is removed with its last clone, and so is an
 /// image that librbd has moved to the trash only because it had clones.
 pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) -> Result<(), Error> {
-    let Some(image) = clones::unregister(image, parent).await? else { return Ok(()) };
+    if clones::unregister(image, parent).await? {
+        release_parent(&image.pool.cluster, parent).await?;
+    }
+    Ok(())
+}
+
+/// Removes what was kept only for the clones of `parent`, if it has none left.
+async fn release_parent<C: Cluster>(cluster: &C, parent: &ParentImage) -> Result<(), Error> {
+    let pool = Pool::new(cluster.clone(), parent.pool, &parent.namespace);
+    let Some(image) = directory::open_if_present(&pool, &parent.id).await? else { return Ok(()) };
     let hidden = image.snapshot(parent.snapshot).filter(|s| snapshots::is_left_over(s));
     let Some(hidden) = hidden else { return Ok(notify::changed(&image).await?) };
     match remove_hidden(&image, hidden).await {
