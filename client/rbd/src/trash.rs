@@ -7,7 +7,7 @@ use crate::calls::directory::{self, DIRECTORY, Removed, Source, TRASH, trash_sta
 use crate::calls::features;
 use crate::error::means;
 use crate::header::{image::find, support};
-use crate::operations::directory::{check_name, get_trash, open_if_present};
+use crate::operations::directory::{check_name, get_trash, listed_name, open_if_present};
 use crate::operations::removal::{check_removable, check_unused};
 use crate::{Cluster, Error, IoError, OpenError, Pool, Progress, found};
 use messenger::messages::Op;
@@ -41,7 +41,11 @@ async fn find_listed<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<Option<St
         Err(OpenError::NoSuchImage) => {
             Ok(found(pool.ask(DIRECTORY, directory::id_of_name(name)).await)?)
         }
-        id => Ok(Some(id?)),
+        Ok(id) => {
+            let listed_as = listed_name(pool, &id).await?;
+            Ok(listed_as.is_none_or(|listed| listed == name).then_some(id))
+        }
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -105,7 +109,7 @@ pub async fn restore<C: Cluster>(
         return Err(Failure::Errno(EBUSY).into());
     }
     // An interrupted restore may have listed the image already, but only under this name.
-    let listed_as = found(pool.ask(DIRECTORY, directory::name_of_id(id)).await)?;
+    let listed_as = listed_name(pool, id).await?;
     if listed_as.is_some_and(|other| other != name)
         || find_listed(pool, name).await?.is_some_and(|other| other != id)
     {

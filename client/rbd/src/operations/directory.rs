@@ -4,7 +4,7 @@ use crate::calls::directory::{self, DIRECTORY, Removed, TRASH};
 use crate::error::means;
 use crate::header::{image::find, support};
 use crate::pool::list_all;
-use crate::{At, Cluster, Error, Image, ImageRef, OpenError, Pool, open};
+use crate::{At, Cluster, Error, Image, ImageRef, OpenError, Pool, found, open};
 use messenger::messages::Op;
 use objecter::Failure;
 
@@ -33,21 +33,29 @@ pub async fn open_if_present<C: Cluster>(
     }
 }
 
-/// Renames an image within its namespace.
+/// The name under which the directory lists the image `id`. After an interrupted rename, another name leads to it too.
+pub async fn listed_name<C: Cluster>(pool: &Pool<C>, id: &str) -> Result<Option<String>, Failure> {
+    found(pool.ask(DIRECTORY, directory::name_of_id(id)).await)
+}
+
+/// Renames an image within its namespace, or finishes a rename that was interrupted.
 pub async fn rename<C: Cluster>(pool: &Pool<C>, from: &str, to: &str) -> Result<(), Error> {
     check_name(to)?;
     let id = find(pool, from).await?;
     if let Some(image) = open_if_present(pool, &id).await? {
         support::check_header_change(&image).await?;
     }
-    if find(pool, to).await == Err(OpenError::OldFormat) {
-        return Err(Error::ImageExists);
-    }
     let object = directory::id_object(to);
-    let named = pool.write(&object, vec![Op::create(true), directory::set_id(&id)]).await;
-    means(named, &[(17, Error::ImageExists)])?;
+    match find(pool, to).await {
+        Ok(other) if other == id && from != to => {}
+        Ok(_) | Err(OpenError::OldFormat) => return Err(Error::ImageExists),
+        Err(_) => {
+            let named = pool.write(&object, vec![Op::create(true), directory::set_id(&id)]).await;
+            means(named, &[(17, Error::ImageExists)])?;
+        }
+    }
     let renamed = pool.write(DIRECTORY, vec![directory::rename(from, to, &id)]).await;
-    if renamed.is_err() {
+    if renamed.is_err() && listed_name(pool, &id).await?.as_deref() != Some(to) {
         let _ = pool.remove(&object).await;
         return means(renamed, &[(17, Error::ImageExists), (116, Error::ChangedMeanwhile)]);
     }
