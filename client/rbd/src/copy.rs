@@ -92,5 +92,5 @@ async fn advance<C: Cluster>(
             .into_iter()
             .collect::<Result<(), IoError>>()?;
     }
-    Ok(())
+    diff.check_present().await
 }

@@ -210,6 +210,14 @@ impl<C: Cluster> Diff<'_, C> {
             }
             progress(change.offset + change.len, image.size);
         }
+        Ok(self.check_present().await?)
+    }
+
+    /// [`Image::check_present`] for both states.
+    pub(crate) async fn check_present(&self) -> Result<(), IoError> {
+        for at in self.from.into_iter().chain([self.image.at]) {
+            self.image.check_present(at).await?;
+        }
         Ok(())
     }
 }

@@ -50,7 +50,11 @@ impl Source {
         }
         match self.under_way.pop_front() {
             Some(read) => Ok(Some(read.await??)),
-            None => Ok(None),
+            None => {
+                let image = self.disk.image().await?;
+                image.check_present(image.at).await?;
+                Ok(None)
+            }
         }
     }
 }
