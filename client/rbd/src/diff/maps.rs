@@ -27,7 +27,7 @@ impl Maps {
         Self { first, from: None, to: map.part(first..objects.end), changed: None }
     }
 
-    /// Returns `None` if the map of either state is missing or damaged.
+    /// Returns `None` if the map of either state, or of a snapshot between them, is missing or damaged.
     pub async fn load<C: Cluster>(
         image: &Image<C>,
         from: Option<SnapId>,
@@ -52,11 +52,7 @@ impl Maps {
         let ids = image.snapshots.iter().rev().map(|snapshot| snapshot.info.id);
         // The oldest comes first, because a snapshot that is removed meanwhile passes its changes to the next map.
         for id in ids.filter(|id| since < *id && *id < image.at).chain([image.at]) {
-            let map = match load(id).await? {
-                Some(map) => map,
-                None if id == image.at => return Ok(None),
-                None => continue,
-            };
+            let Some(map) = load(id).await? else { return Ok(None) };
             let in_either = |range: Range<u64>| !map.lacks(range.clone()) || !last.lacks(range);
             for index in crate::object_map::select(objects.start - first..count, in_either) {
                 if map.state(index) != Some(State::ExistsClean) || !exists(&last, index) {

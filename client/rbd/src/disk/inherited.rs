@@ -86,10 +86,12 @@ impl<C: Cluster> Inherited<'_, C> {
     pub async fn flatten(&self) -> Result<(), IoError> {
         let image = &self.layers[0];
         let plan = Plan { was_absent: self.disk.0.map.is_absent(self.object), ..Plan::default() };
-        // Diffs attribute the data to the oldest snapshot.
-        let is_clean = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
+        let has_diffs = image.has(features::FAST_DIFF) && !image.snapshots.is_empty();
         let work = async {
-            match self.copy().await? {
+            let has_history = has_diffs && self.has_history().await?;
+            // Diffs attribute the data to the oldest snapshot.
+            let is_clean = has_diffs && !has_history;
+            match self.copy(has_history).await? {
                 true => self.mark(if is_clean { State::ExistsClean } else { State::Exists }).await,
                 // An absent object reads as zeros too.
                 false => Ok(()),
@@ -99,7 +101,11 @@ impl<C: Cluster> Inherited<'_, C> {
     }
 
     async fn copy_for_changes(&self) -> Result<(), IoError> {
-        if self.copy().await? {
+        let image = &self.layers[0];
+        // Neither the image nor its oldest snapshot is marked as clean.
+        let marks_clean = image.has(features::FAST_DIFF) && image.snapshots.len() > 1;
+        let has_history = marks_clean && self.has_history().await?;
+        if self.copy(has_history).await? {
             return Ok(());
         }
         self.apply_after(vec![clones::copy_up_sparse(&Default::default(), &Default::default())])
@@ -107,22 +113,17 @@ impl<C: Cluster> Inherited<'_, C> {
     }
 
     /// Copies the parent's data and applies the plan's changes. Returns false, with neither done, if it has read only zeros.
-    async fn copy(&self) -> Result<bool, IoError> {
+    async fn copy(&self, has_history: bool) -> Result<bool, IoError> {
         let Self { disk, layers, object, .. } = *self;
         let copy_ups = &disk.0.copy_ups;
         let _reserved = copy_ups.reserve(layers[0].object_bytes() as usize).await;
         // A fence would take the OSD's copy for a write of the whole object, and refuse the other paths' writes.
         let may_fetch = self.fence.is_none() && !copy_ups.is_fetch_refused.get();
-        let mut source = layers.source_of(object).filter(|_| may_fetch);
-        if source.is_some() && self.may_differ_between_snapshots().await? {
-            source = None;
-        }
+        let source = layers.source_of(object).filter(|_| may_fetch);
         if let Some(source) = source {
             let locator = ObjectLocator::new(source.data.id, &source.data.namespace);
-            match self
-                .store(clones::copy_up_from(&source.data_object(object), &locator, source.at))
-                .await
-            {
+            let fetch = clones::copy_up_from(&source.data_object(object), &locator, source.at);
+            match self.store(fetch, has_history).await {
                 Err(IoError::Cluster(Failure::Errno(EINVAL | EOPNOTSUPP | EPERM | EACCES))) => {
                     copy_ups.is_fetch_refused.set(true)
                 }
@@ -142,23 +143,17 @@ impl<C: Cluster> Inherited<'_, C> {
         if data.is_empty() && source.is_none() {
             return Ok(false);
         }
-        self.store(vec![clones::copy_up_sparse(&extents, &data)]).await.map(|()| true)
+        self.store(vec![clones::copy_up_sparse(&extents, &data)], has_history).await.map(|()| true)
     }
 
-    /// Whether the object has versions in snapshots, as it has after a rollback removed it.
-    ///
-    /// The parent has only zeros then, which a client that reads them does not copy up for the snapshots. A fetch would
-    /// mark the object as clean in their maps, and so hide those versions from diffs.
-    async fn may_differ_between_snapshots(&self) -> Result<bool, Failure> {
-        let image = &self.layers[0];
-        if image.snapshots.len() < 2 || !image.has(features::FAST_DIFF) {
-            return Ok(false);
-        }
-        Ok(image.list_versions(self.object).await?.is_some())
+    /// Whether the object has versions in snapshots, as it has after a rollback or an interrupted shrink removed it. It must
+    /// not be marked as clean then, because that would hide their differences from diffs.
+    async fn has_history(&self) -> Result<bool, Failure> {
+        Ok(self.layers[0].list_versions(self.object).await?.is_some())
     }
 
     /// Sends `copy` and the plan's changes.
-    async fn store(&self, copy: Vec<Op>) -> Result<(), IoError> {
+    async fn store(&self, copy: Vec<Op>, has_history: bool) -> Result<(), IoError> {
         let (image, map) = (&self.layers[0], &self.disk.0.map);
         if image.context.snaps.is_empty() {
             match self.apply_after(copy).await {
@@ -175,7 +170,9 @@ impl<C: Cluster> Inherited<'_, C> {
                 Err(Failure::Errno(EEXIST)) => {}
                 result => result?,
             }
-            map.mark_in_snapshots(image, self.object, State::Exists).await?;
+            if !has_history {
+                map.mark_in_snapshots(image, self.object, State::Exists).await?;
+            }
         }
         self.apply_after(Vec::new()).await
     }

@@ -118,7 +118,7 @@ fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32
     OpSpec { name, flags: flag::READ | flags, snap: image.at, ..image.data.spec("", ops) }
 }
 
-/// A read on its way down through the layers.
+/// Reads from a layer, and falls back to its ancestors for objects that do not exist.
 struct Reader<'a, C> {
     disk: &'a Disk<C>,
     layers: &'a Layers<C>,
