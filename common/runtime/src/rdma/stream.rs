@@ -25,6 +25,9 @@
 //! receiving node has consumed that message. The last credit is spent only on a message that returns at least two.
 //! Otherwise both ends could run out, and neither could report its free buffers.
 //!
+//! **The directions are independent,** as in TCP, because a node may read nothing until its own bytes have left. So the
+//! last credit carries no data, which that node would keep, and it is returned at once.
+//!
 //! **Numbers and lengths** guard against soft RoCE (Linux 6.12), which may truncate, join or repeat messages when it
 //! retransmits (docs/design/0004-rdma.md). Anything but the next complete message ends the connection. The contents are
 //! not checked here, because frames have checksums.
@@ -302,6 +305,7 @@ impl Stream {
         let room = slot.len().min(self.terms.message_bytes) - HEADER_BYTES;
         let body = &mut slot[HEADER_BYTES..HEADER_BYTES + room];
         let (kind, bytes, carried) = match self.queue.front() {
+            Some(_) if self.credits == 1 => (CONTROL, 0, 0),
             Some(head) if head.len() >= self.terms.rendezvous_bytes => self.offer(body, lend),
             Some(_) => self.pack(body),
             None if self.end == End::Wanted && self.offered.is_empty() => {
@@ -312,7 +316,8 @@ impl Stream {
         };
         // A peer that has ended its stream needs credits only to return ours, and it may be gone already.
         let is_over = self.ended && self.queue.is_empty() && self.offered.is_empty();
-        let is_worth_it = self.reads_owed > 0 || self.owed >= self.terms.credits_in / 2;
+        let owed_min = if self.granted == 0 { 1 } else { self.terms.credits_in / 2 };
+        let is_worth_it = self.reads_owed > 0 || self.owed >= owed_min;
         if kind == CONTROL && (is_over || !is_worth_it) {
             return None;
         }
@@ -367,13 +372,14 @@ impl Stream {
     ) -> (u8, usize, usize) {
         let head = self.queue.front_mut().expect("the caller has seen it");
         let bytes = head.len().min(self.terms.piece_bytes_out);
-        if self.offered.len() >= self.terms.offers_max {
-            return (CONTROL, 0, 0);
-        }
-        let lent = match lend(&head.slice(..bytes)) {
+        let has_room = self.offered.len() < self.terms.offers_max;
+        let lent = if has_room { lend(&head.slice(..bytes)) } else { Err(Refusal::Wait) };
+        // A peer with only its last credit cannot report a single read.
+        let may_wait = self.offered.len() != 1 || self.granted > 1;
+        let lent = match lent {
             Ok(lent) => lent,
-            Err(Refusal::Wait) => return (CONTROL, 0, 0),
-            Err(Refusal::Send) => return self.pack(body),
+            Err(Refusal::Wait) if may_wait => return (CONTROL, 0, 0),
+            Err(Refusal::Wait | Refusal::Send) => return self.pack(body),
         };
         head.advance(bytes);
         if head.is_empty() {

@@ -34,6 +34,8 @@ struct Peer {
     direct: usize,
     /// The node has closed it.
     is_closed: bool,
+    /// The node lends no buffer, as when its budget is used up.
+    is_full: bool,
     lent: BTreeMap<u32, Vec<u8>>,
     lent_next: u32,
     lent_max: usize,
@@ -68,6 +70,7 @@ impl Peer {
             room: None,
             direct: 0,
             is_closed: false,
+            is_full: false,
             lent: BTreeMap::new(),
             lent_next: 0,
             lent_max,
@@ -121,7 +124,7 @@ impl Peer {
 
     /// The node lends a buffer: a new one, or one that holds something.
     fn lend(&mut self, dice: &mut Dice) {
-        if self.room.is_some() || self.is_closed {
+        if self.room.is_some() || self.is_closed || self.is_full {
             return;
         }
         let mut buf = BytesMut::with_capacity([0, dice.roll(90), dice.roll(700)][dice.roll(3)]);
@@ -331,6 +334,29 @@ fn bytes_arrive_in_order_whatever_the_schedule() {
     assert!(direct > 500_000, "{direct} bytes straight into the nodes' buffers");
 }
 
+/// An OSD reads no further requests until its replies have left.
+#[test]
+fn an_end_that_does_not_read_can_still_send() {
+    for seed in 0..200 {
+        let mut world = World::new(seed);
+        world.total = [6000, 6000];
+        for _ in 0..world.dice.roll(600) {
+            world.step(false);
+        }
+        world.ends[0].is_full = true;
+        let has_arrived = (0..200_000).any(|_| {
+            world.step(true);
+            world.ends[1].received.len() >= world.ends[0].sent.len().max(world.total[0])
+        });
+        assert!(has_arrived, "seed {seed}: the stream has come to a halt");
+        let mut messages_after = |steps| {
+            (0..steps).for_each(|_| world.step(true));
+            world.ends.each_ref().map(|end| end.stream.number_out)
+        };
+        assert_eq!(messages_after(2000), messages_after(300), "seed {seed}: credits circle");
+    }
+}
+
 #[test]
 fn an_end_may_close_at_every_moment() {
     for seed in 0..300 {
@@ -346,6 +372,7 @@ fn an_end_may_close_at_every_moment() {
                 break;
             }
         }
+        world.ends[who].discard();
         let (closed, other) = (&world.ends[who], &world.ends[1 - who]);
         assert!(world.is_over(), "seed {seed}: it does not end");
         assert!(other.received == closed.sent, "seed {seed}: what was sent before has not come");
