@@ -4,7 +4,7 @@
 
 pub use crate::autoscaler_state::Autoscaler;
 use crate::osd_service::cores::{Cores, pg_num_for};
-use crate::pg_count::set_pg_num;
+use crate::pg_count::{check_pg_count, set_pg_num};
 use crate::services::Services;
 use crush::{CrushMap, Op};
 use maps::pool::PoolOption;
@@ -169,6 +169,7 @@ fn plan(
     capacity_of: impl Fn(OsdId) -> u64,
     used: impl Fn(PoolId) -> u64,
     pgs_per_osd: u64,
+    may_grow_to: impl Fn(&Target, u32) -> bool,
 ) -> Vec<Target> {
     let mut trees = subtrees(map, crush, cores, capacity_of, pgs_per_osd);
     let mut found: Vec<Target> = Vec::new();
@@ -182,8 +183,12 @@ fn plan(
     for target in &mut found {
         let tree = &trees[&target.root];
         let share = claim_on_cores(target) / tree.claims.max(RATIO_FOR_ALL_CORES);
-        target.pg_num_for_cores =
-            pg_num_for(share * tree.cores as f64, target.size, share * tree.pgs_left);
+        let mut pg_num = pg_num_for(share * tree.cores as f64, target.size, share * tree.pgs_left);
+        // A refused number would keep the pool from growing at all.
+        while pg_num > target.pg_num && !may_grow_to(target, pg_num) {
+            pg_num /= 2;
+        }
+        target.pg_num_for_cores = pg_num;
     }
     // Small pools get PGs by what they have. Of the rest, each bulk pool gets an even share, or more if it has more.
     let (mut bulk, mut small): (Vec<_>, Vec<_>) = found.into_iter().partition(|t| t.is_bulk);
@@ -277,7 +282,12 @@ pub fn targets_now(s: &Services) -> Vec<Target> {
     let pgs_per_osd = s.config.number("mon_target_pg_per_osd");
     let capacity_of = |osd| s.stats.space_of(osd).map_or(0, |space| space.total);
     let used = |pool| s.stats.sum(s.osd.map(), Some(pool)).raw();
-    plan(s.osd.map(), s.osd.crush(), &Cores::reported(&s.osd), capacity_of, used, pgs_per_osd)
+    let may_grow_to = |target: &Target, pg_num: u32| {
+        u64::from(pg_num) <= s.config.number("mon_max_pool_pg_num")
+            && check_pg_count(s, Some(target.pool), pg_num.into(), target.size.into()).is_ok()
+    };
+    let cores = Cores::reported(&s.osd);
+    plan(s.osd.map(), s.osd.crush(), &cores, capacity_of, used, pgs_per_osd, may_grow_to)
 }
 
 /// Changes pools that are far from what they should have. Returns lines for the cluster log.
@@ -338,10 +348,10 @@ mod tests {
 
     /// `pg_num` that each pool should have, and whether it is far from that. Ten OSDs of 100 GiB.
     fn plans(pools: Vec<(PgPool, u64)>) -> Vec<(u32, bool)> {
-        plans_with(Layout::ONE_CORE, pools)
+        plans_with(Layout::ONE_CORE, u32::MAX, pools)
     }
 
-    fn plans_with(layout: Layout, pools: Vec<(PgPool, u64)>) -> Vec<(u32, bool)> {
+    fn plans_with(layout: Layout, limit: u32, pools: Vec<(PgPool, u64)>) -> Vec<(u32, bool)> {
         let mut crush = crate::placement::initial(0).unwrap();
         let host = BTreeMap::from([("root".to_owned(), "default".to_owned())]);
         for osd in 0..10 {
@@ -354,7 +364,8 @@ mod tests {
             map.pools.insert(PoolId(id), pool);
         }
         let used = |id: PoolId| used[id.0 as usize];
-        let found = plan(&map, &crush, &Cores::new([layout; 10]), |_| 100 * GIB, used, 100);
+        let cores = Cores::new([layout; 10]);
+        let found = plan(&map, &crush, &cores, |_| 100 * GIB, used, 100, |_, n| n <= limit);
         found.iter().map(|target| (target.pg_num_final, target.is_far)).collect()
     }
 
@@ -373,8 +384,9 @@ mod tests {
         let eight = Layout { shards: 8, cores: 8 };
         let pools = |used| vec![(pool(32), used), (pool(32), GIB)];
         assert_eq!(plans(pools(50 * GIB)), [(64, false), (32, false)]);
-        assert_eq!(plans_with(eight, pools(50 * GIB)), [(512, true), (32, false)]);
-        assert_eq!(plans_with(eight, pools(GIB)), [(32, false), (32, false)]);
+        assert_eq!(plans_with(eight, 512, pools(50 * GIB)), [(512, true), (32, false)]);
+        assert_eq!(plans_with(eight, 511, pools(50 * GIB)), [(256, true), (32, false)]);
+        assert_eq!(plans_with(eight, 512, pools(GIB)), [(32, false), (32, false)]);
     }
 
     #[test]
