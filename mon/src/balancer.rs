@@ -7,6 +7,7 @@ pub mod upmap;
 
 use crate::budget::Job;
 use crate::config_service::ConfigService;
+use crate::mon_service::MonService;
 use crate::osd_service::OsdService;
 use crate::osd_service::cores::Cores;
 use crate::pg_stats::{PgStats, pg_state};
@@ -16,10 +17,11 @@ use std::rc::Rc;
 use std::time::Duration;
 use types::time::Now;
 use types::{Epoch, Instant, PgId, PoolId, UTime};
-use upmap::{Changes, Limits, Step};
+use upmap::{Changes, Limits, Step, Usage};
 
 pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
+const UPGRADING: &str = "Daemons run different releases; try again after the upgrade";
 
 /// What the options say.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,15 +75,24 @@ struct Run {
     map: Rc<OsdMap>,
     /// The pools that had no objects at the start.
     empty: BTreeSet<PoolId>,
+    /// The free bytes of the cluster at the start.
+    available: u64,
     job: Job<Changes>,
+}
+
+/// The inputs with which a step has found nothing to do.
+struct Settled {
+    epoch: Epoch,
+    settings: Settings,
+    /// The free bytes of the cluster. More may allow further exchanges.
+    available: u64,
 }
 
 #[derive(Default)]
 pub struct Balancer {
     run: Option<Run>,
     next: Instant,
-    /// Map and options with which there was nothing to do.
-    settled: Option<(Epoch, Settings)>,
+    settled: Option<Settled>,
     pub last: Option<Attempt>,
     pub plans: BTreeMap<String, Plan>,
 }
@@ -91,6 +102,7 @@ impl Balancer {
         &mut self,
         now: Now,
         osd: &mut OsdService,
+        mon: &MonService,
         stats: &PgStats,
         config: &ConfigService,
     ) {
@@ -104,17 +116,26 @@ impl Balancer {
         }
         if self.run.is_none() {
             self.next = now.mono + settings.every;
+            if is_upgrading(osd, mon) {
+                return self.note(now.wall, now.wall, UPGRADING, false);
+            }
             if let Err(why) = may_move(osd.map(), stats, &settings) {
                 return self.note(now.wall, now.wall, why, false);
             }
-            if self.settled.as_ref() == Some(&(osd.epoch(), settings.clone())) {
+            let available = stats.space().available;
+            let still_holds = |then: &Settled| {
+                then.epoch == osd.epoch()
+                    && then.settings == settings
+                    && available <= then.available
+            };
+            if self.settled.as_ref().is_some_and(still_holds) {
                 return self.note(now.wall, now.wall, NEEDLESS, true);
             }
-            let mut step = step(osd, &settings.pools, settings.limits);
+            let mut step = step(osd, stats, &settings.pools, settings.limits);
             step.empty.extend(step.pools.iter().filter(|pool| is_empty(osd.map(), stats, **pool)));
             let (map, empty) = (step.map.clone(), step.empty.clone());
             let job = Job::new(osd.placements().budget(), step.plan());
-            self.run = Some(Run { started: now.wall, map, empty, job });
+            self.run = Some(Run { started: now.wall, map, empty, available, job });
         }
         let Some(mut run) = self.run.take() else { return };
         let Some(mut changes) = run.job.advance() else {
@@ -127,14 +148,18 @@ impl Balancer {
         let is_needless = changes.is_empty();
         let has_filled = |pool| run.empty.contains(&pool) && !is_empty(osd.map(), stats, pool);
         changes.retain(|pg, _| is_as_before(&run.map, osd.map(), *pg) && !has_filled(pg.pool));
-        self.settled = is_needless.then_some((run.map.epoch, settings));
+        self.settled = is_needless.then_some(Settled {
+            epoch: run.map.epoch,
+            settings,
+            available: run.available,
+        });
         self.note(run.started, now.wall, if is_needless { NEEDLESS } else { CREATED }, is_needless);
         carry_out(osd, changes);
     }
 
     /// Whether the last step has found nothing to do in the map of this epoch.
     pub fn rests_at(&self, epoch: Epoch) -> bool {
-        self.settled.as_ref().is_some_and(|(settled, _)| *settled == epoch)
+        self.settled.as_ref().is_some_and(|settled| settled.epoch == epoch)
     }
 
     fn note(&mut self, started: UTime, now: UTime, result: impl Into<String>, is_needless: bool) {
@@ -153,7 +178,7 @@ impl Balancer {
         may_move(map, stats, &settings).inspect_err(|why| self.note(now, now, why, false))?;
         let pools = if pools.is_empty() { &settings.pools } else { pools };
         // No pool counts as empty, because the plan may be executed much later.
-        Ok(step(osd, pools, settings.limits).plan())
+        Ok(step(osd, stats, pools, settings.limits).plan())
     }
 
     /// Keeps the result of [`Balancer::plan`] under a name. Returns false if it changes nothing.
@@ -165,15 +190,26 @@ impl Balancer {
     }
 }
 
-fn step(osd: &OsdService, chosen: &[PoolId], limits: Limits) -> Step {
+fn step(osd: &OsdService, stats: &PgStats, chosen: &[PoolId], limits: Limits) -> Step {
     Step {
         map: osd.map().clone(),
         placements: osd.placements().clone(),
         cores: Cores::reported(osd),
+        usage: Usage::reported(osd.map(), stats),
         pools: wanted_pools(osd.map(), chosen),
         empty: BTreeSet::new(),
         limits,
     }
+}
+
+/// Whether a running daemon has another release. Each turn of an upgrade waits until all PGs are clean, and a leader of 0.4.0
+/// removes all items of a PG that has a swap.
+fn is_upgrading(osd: &OsdService, mon: &MonService) -> bool {
+    let up = osd.map().osds().filter(|id| osd.map().is_up(*id));
+    let of_osds = up.filter_map(|id| osd.metadata(id.0)?["ceph_version"].as_str());
+    let of_monitors = mon.map.ranks.iter().map(|name| mon.version_of(name));
+    let mut known = of_osds.chain(of_monitors).filter(|version| version.contains("(kermes "));
+    known.any(|version| version != crate::VERSION)
 }
 
 /// A PG that has yet to count its objects still reports its log.
@@ -262,3 +298,6 @@ fn may_move(map: &OsdMap, stats: &PgStats, settings: &Settings) -> Result<(), St
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -785,7 +785,7 @@ fn tick_services(cx: &mut Context) {
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
     pg_num::follow_pg_targets(&mut s.osd, &s.stats);
     s.merges.on_tick(&mut s.osd, now.mono, &s.stats);
-    s.balancer.on_tick(now, &mut s.osd, &s.stats, &s.config);
+    s.balancer.on_tick(now, &mut s.osd, &s.mon, &s.stats, &s.config);
     lines.extend(autoscaler::on_tick(now, s));
     let warn_for = s.config.number("mgr/crash/warn_recent_interval");
     s.crashes.on_tick(now.wall, Duration::from_secs(warn_for));

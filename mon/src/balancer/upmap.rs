@@ -9,6 +9,7 @@
 //! Every change lowers the sum of squares of its stage, so the steps come to an end.
 
 mod exchanges;
+mod headroom;
 mod loads;
 mod pool;
 mod primaries;
@@ -16,6 +17,7 @@ mod space;
 
 use crate::osd_service::cores::Cores;
 use crate::osd_service::placements::Placements;
+pub use headroom::Usage;
 use maps::OsdMap;
 use maps::osd_map::UpmapItems;
 use pool::Pool;
@@ -46,6 +48,7 @@ pub struct Step {
     /// Those of `map`. The step is charged to their budget.
     pub placements: Placements,
     pub cores: Cores,
+    pub usage: Usage,
     pub pools: Vec<PoolId>,
     /// The pools without objects.
     pub empty: BTreeSet<PoolId>,

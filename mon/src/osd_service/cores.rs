@@ -61,6 +61,15 @@ impl Cores {
         *first..first + usize::from(layout.cores)
     }
 
+    pub fn shard_count(&self, osd: i32) -> usize {
+        self.osds[osd as usize].1.shards.into()
+    }
+
+    /// Returns the store shard of `osd` that has the PGs with this shard root.
+    pub fn shard(&self, osd: i32, root: PgId) -> usize {
+        shard_of(root, self.osds[osd as usize].1.shards).into()
+    }
+
     /// Returns the core of `osd` that serves the PGs with this [shard root](maps::OsdMap::shard_root_of).
     pub fn serving(&self, osd: i32, root: PgId) -> Option<usize> {
         let (first, layout) = self.osds.get(osd as usize)?;

@@ -3,6 +3,7 @@
 //! A PG's ID decides its core. So an OSD gives a PG of a busy core to a partner, and gets one for an idle core in return. Both
 //! keep their use of space.
 
+use super::headroom::Headroom;
 use super::loads::{Loads, tolerance};
 use super::pool::{Move, Pool};
 use super::{Allowance, Step};
@@ -19,18 +20,20 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
         step.examine(pool.places.len()).await;
         total.iter_mut().zip(&pool.on_core).for_each(|(sum, count)| *sum += count);
     }
+    let mut headroom = Headroom::survey(step, pools).await;
     for pool in pools.iter_mut().filter(|pool| pool.balances_cores) {
         step.examine(total.len()).await;
         let left = left.of(pool);
         let loads = Loads { pool: pool.on_core.clone(), total: &mut total };
-        Search { step, pool, loads }.run(left).await;
+        Search { step, pool, loads, headroom: &mut headroom }.run(left).await;
     }
 }
 
-struct Search<'a> {
+struct Search<'a, 's> {
     step: &'a Step,
     pool: &'a mut Pool,
     loads: Loads<'a>,
+    headroom: &'a mut Headroom<'s>,
 }
 
 struct Exchange {
@@ -38,7 +41,7 @@ struct Exchange {
     moves: [Move; 2],
 }
 
-impl Search<'_> {
+impl Search<'_, '_> {
     /// Gives the most uneven OSD its best exchange, until none has one.
     async fn run(&mut self, left: &mut usize) {
         let osds = self.osds();
@@ -59,6 +62,7 @@ impl Search<'_> {
             for moved in best.moves {
                 let (source, target) = self.pool.cores_of(&self.step.cores, moved);
                 self.loads.shift(source, target);
+                self.headroom.reserve(self.pool, moved);
                 self.pool.apply(&self.step.cores, moved);
                 *left -= 1;
             }
@@ -66,7 +70,7 @@ impl Search<'_> {
         }
     }
 
-    /// Returns the OSDs that take part, in the order of their failure domains. Each has to store both PGs for a while.
+    /// Returns the OSDs that take part, in the order of their failure domains.
     fn osds(&self) -> Vec<i32> {
         let (map, places) = (&self.step.map, &self.pool.places);
         let takes_part = |osd: &i32| {
@@ -115,7 +119,9 @@ impl Search<'_> {
         });
         let mut rated = Vec::from_iter(rated);
         rated.sort_by_key(|(gain, _)| Reverse(*gain));
-        rated.into_iter().find(|(_, moved)| self.pool.items_after(*moved).is_some())
+        rated.into_iter().find(|(_, moved)| {
+            self.headroom.allows(self.pool, *moved) && self.pool.items_after(*moved).is_some()
+        })
     }
 }
 

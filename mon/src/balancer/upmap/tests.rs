@@ -61,6 +61,7 @@ impl Runner {
             map: Rc::new(map.clone()),
             placements: self.placements.clone(),
             cores: self.cores.clone(),
+            usage: Usage::default(),
             pools: map.pools.keys().copied().collect(),
             empty: self.empty.clone(),
             limits,

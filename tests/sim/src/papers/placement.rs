@@ -44,6 +44,7 @@ pub fn spread(racks: Racks, replicas_per_osd: u32) -> [Spread; 2] {
             map: map.clone(),
             placements: placements.clone(),
             cores: Cores::new(map.osds().map(|_| Layout::ONE_CORE)),
+            usage: Default::default(),
             pools: vec![POOL],
             empty: Default::default(),
             limits: Limits { moves: usize::MAX, deviation: 1.0 },

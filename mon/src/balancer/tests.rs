@@ -1,0 +1,210 @@
+//! The balancer together with the service that commits its changes.
+
+use super::*;
+use crate::osd_service::swap::Swap;
+use crate::osd_service::tests::{World, at};
+use crate::pg_stats::tests::active;
+use crate::pg_stats::{OsdStat, PgStat};
+use crate::placement::{create_or_move, of_machine};
+use maps::{AFFINITY_DEFAULT, OSD_NONE, WEIGHT_IN, osd_state};
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
+use serde_json::json;
+use types::OsdId;
+
+const POOL: PoolId = PoolId(1);
+const SHARDS: u32 = 4;
+const PG_BYTES: u64 = 1000;
+
+struct Cluster {
+    w: World,
+    balancer: Balancer,
+    seconds: u64,
+    /// The bytes of each OSD.
+    capacity: u64,
+    /// The map by which the data lies.
+    backfilled: Rc<OsdMap>,
+}
+
+impl Cluster {
+    /// Each host has two OSDs of one core.
+    fn new(osds: u32, pg_num: u32) -> Self {
+        let mut w = World::up(osds);
+        let crush = w.osd.edit_crush();
+        for osd in 0..osds as i32 {
+            let host = of_machine(&format!("h{}", osd / 2));
+            create_or_move(crush, osd, 0.01, &format!("osd.{osd}"), &host).unwrap();
+        }
+        let rule = crush.create_replicated_rule("hosts", "default", "host", None).unwrap();
+        let pool = PgPool::new_replicated(3, pg_num, rule as u8, Epoch(1), UTime::default());
+        w.osd.edit().pools.insert(POOL, pool);
+        w.osd.edit().pool_names.insert(POOL, "p".into());
+        w.commit(at(1));
+        let backfilled = w.osd.map().clone();
+        Self { w, balancer: Balancer::default(), seconds: 1, capacity: 1 << 40, backfilled }
+    }
+
+    fn restart(&mut self, osd: u32, cores: u32, version: &str) {
+        let metadata = json!({
+            "kermes_store_shards": SHARDS.to_string(), "ceph_version": version,
+            "kermes_shard_addrs": vec!["a"; cores as usize].join(" "),
+        });
+        self.w.osd.set_metadata(osd, Some(metadata));
+        // A real boot makes a new epoch.
+        self.balancer.settled = None;
+        self.w.commit(at(self.seconds));
+    }
+
+    /// The OSDs on which a PG has data, and those that it is to have.
+    fn sets(&self, pg: PgId) -> [Vec<OsdId>; 2] {
+        let maps = [&self.backfilled, self.w.osd.map()];
+        maps.map(|map| self.w.osd.placements().mapping(map, pg).up_osds().collect())
+    }
+
+    fn stats(&self) -> PgStats {
+        let mut stats = PgStats::load(&Default::default());
+        let stat = |pgid: PgId| {
+            let [acting, up] = self.sets(pgid);
+            let (acting_primary, stored_bytes) = (acting.first().copied(), PG_BYTES);
+            PgStat { pgid, up, acting, acting_primary, stored_bytes, log_entries: 1, ..active(0) }
+        };
+        let pgs = Vec::from_iter(self.backfilled.pgs_of_pool(POOL).map(stat));
+        for osd in self.backfilled.osds() {
+            let used = PG_BYTES * pgs.iter().filter(|pg| pg.acting.contains(&osd)).count() as u64;
+            let (total, available) = (self.capacity, self.capacity - used);
+            let space = OsdStat { total, used, available, ..OsdStat::default() };
+            let led = pgs.iter().filter(|pg| pg.acting_primary == Some(osd));
+            stats.on_report(at(self.seconds), osd, space, led.cloned().collect());
+        }
+        stats
+    }
+
+    /// Lets a minute pass, in which no backfill ends. Returns the balancer's status.
+    fn step(&mut self) -> String {
+        self.seconds += 60;
+        let (now, stats) = (at(self.seconds), self.stats());
+        let mon = MonService::load(&self.w.store, "a", now.wall).unwrap().unwrap();
+        let config = ConfigService::load(&self.w.store, "a", &BTreeMap::new());
+        self.balancer.last = None;
+        while self.balancer.last.is_none() {
+            self.balancer.on_tick(now, &mut self.w.osd, &mon, &stats, &config);
+        }
+        let planned = self.w.osd.view().pg_upmap_items.clone();
+        self.w.commit(now);
+        assert_eq!(self.w.osd.map().pg_upmap_items, planned, "an invalid upmap was dropped");
+        self.balancer.last.take().unwrap().result
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..50 {
+            self.backfilled = self.w.osd.map().clone();
+            match &*self.step() {
+                NEEDLESS => return,
+                status => assert_eq!(status, CREATED),
+            }
+        }
+        panic!("the balancer does not come to rest");
+    }
+
+    /// For each OSD, the PGs that each shard has or is getting.
+    fn shards(&self) -> Vec<[u64; SHARDS as usize]> {
+        let mut all = vec![[0; SHARDS as usize]; self.backfilled.max_osd() as usize];
+        for pg in self.backfilled.pgs_of_pool(POOL) {
+            for osd in BTreeSet::from_iter(self.sets(pg).concat()) {
+                all[osd.0 as usize][(pg.seed % SHARDS) as usize] += 1;
+            }
+        }
+        all
+    }
+}
+
+#[test]
+fn exchanges_in_flight_fill_no_osd_or_shard_and_resume_with_more_space() {
+    let mut c = Cluster::new(8, 128);
+    c.settle();
+    (0..8).for_each(|osd| c.restart(osd, [4, 1, 3][osd as usize % 3], crate::VERSION));
+    // Each OSD has 48 PGs, and is nearly full with 50.
+    c.capacity = 58 * PG_BYTES;
+    let before = c.shards();
+    while c.step() == CREATED {}
+    let during = c.shards();
+    assert_eq!(during.iter().map(|osd| osd.iter().sum::<u64>()).max(), Some(49));
+    c.settle();
+    for (before, after) in before.concat().into_iter().zip(c.shards().concat()) {
+        assert!(after <= before.max(12), "a shard has grown from {before} to {after} PGs");
+    }
+    c.capacity *= 2;
+    assert_eq!(c.step(), CREATED);
+}
+
+#[test]
+fn nothing_moves_during_an_upgrade() {
+    let mut c = Cluster::new(8, 64);
+    c.restart(3, 4, "ceph version 20.2.4 (kermes 0.4.0) tentacle (stable)");
+    assert_eq!(c.step(), UPGRADING);
+    assert!(c.w.osd.map().pg_upmap_items.is_empty());
+    c.restart(3, 4, crate::VERSION);
+    assert_eq!(c.step(), CREATED);
+}
+
+/// Makes a random change that concerns `osd`.
+fn disturb(service: &mut OsdService, osd: usize, mut below: impl FnMut(u32) -> u32) {
+    let map = service.edit();
+    let pool = map.pools.get_mut(&POOL).unwrap();
+    match below(8) {
+        0 => map.weight[osd] = WEIGHT_IN / 2 * below(3),
+        1 => (map.state[osd], map.weight[osd]) = (osd_state::EXISTS, 0),
+        2 => (map.state[osd], map.weight[osd]) = (0, 0),
+        3 => pool.size = 2 + below(3) as u8,
+        4 => {
+            let n = 24 + below(48);
+            (pool.pg_num, pool.pg_num_target, pool.pg_num_pending) = (n, n, n);
+            (pool.pgp_num, pool.pgp_num_target) = (n, n);
+        }
+        5 => {
+            map.primary_affinity.resize(map.state.len(), AFFINITY_DEFAULT);
+            map.primary_affinity[osd] = AFFINITY_DEFAULT / 2 * below(2);
+        }
+        6 => service.edit_crush().set_item_weight(osd as i32, 500 * below(5)).unwrap(),
+        _ => {
+            let (name, host) = (format!("osd.{osd}"), of_machine(&format!("h{}", below(6))));
+            create_or_move(service.edit_crush(), osd as i32, 0.01, &name, &host).unwrap();
+        }
+    }
+}
+
+/// Every PG has as many hosts as CRUSH gives it, and its swap only reorders it.
+fn check_placement(service: &OsdService) {
+    let (map, placements) = (service.map(), service.placements());
+    let host_of = map.failure_domains(&map.pools[&POOL]);
+    let mut unswapped = OsdMap::clone(map);
+    unswapped.pg_upmap_items.values_mut().for_each(|items| *items = Swap::split(items).0.to_vec());
+    for pg in map.pgs_of_pool(POOL) {
+        let osds = BTreeSet::from_iter(placements.wanted(map, pg));
+        assert!(!osds.contains(&OSD_NONE), "{pg}");
+        assert_eq!(osds, BTreeSet::from_iter(placements.wanted(&unswapped, pg)), "{pg}");
+        let hosts = BTreeSet::from_iter(osds.into_iter().map(&host_of));
+        assert_eq!(hosts.len(), placements.raw(map, pg).len(), "{pg}");
+    }
+}
+
+/// `BALANCER_SEEDS` sets the number of clusters.
+#[test]
+fn rules_hold_and_the_balancer_rests_after_any_change() {
+    for seed in 0..std::env::var("BALANCER_SEEDS").map_or(3, |text| text.parse().unwrap()) {
+        println!("seed {seed}");
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |end: u32| random.next_u32() % end;
+        let osds = 8 + below(6);
+        let mut c = Cluster::new(osds, 64);
+        (0..osds).for_each(|osd| c.restart(osd, 1 + below(SHARDS), crate::VERSION));
+        c.settle();
+        for osd in 0..6 {
+            disturb(&mut c.w.osd, osd, &mut below);
+            c.w.commit(at(c.seconds));
+            check_placement(&c.w.osd);
+            c.settle();
+            check_placement(&c.w.osd);
+        }
+    }
+}
