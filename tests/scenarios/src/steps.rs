@@ -99,6 +99,11 @@ const SCENARIOS: &[(&str, Scenario)] = &[
 const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);
 
 pub fn run(args: &StepArgs) -> anyhow::Result<Outcome> {
+    // This step has a network of its own, so it takes no range of ports.
+    if args.name == "soak" {
+        program::choose(&program::target().join("release/kermes"))?;
+        return scripts::run_alone("tests/scripts/soak/soak.py", &[]);
+    }
     let found = SCENARIOS.iter().zip(1..).find(|((name, _), _)| *name == args.name);
     let ((_, scenario), range) =
         found.with_context(|| format!("no step is named {}", args.name))?;

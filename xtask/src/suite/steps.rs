@@ -260,11 +260,15 @@ pub const STEPS: &[Step] = &[
             DAEMONS_18,
             DAEMONS_20,
         ]),
-    Step::cpu("build-release", "the optimised program", |job| {
-        job.run("cargo", &["build", "--release", "--package", "kermes"])?;
+    Step::cpu("build-release", "the optimised program and its library", |job| {
+        job.run("cargo", &["build", "--release", "-p", "kermes", "-p", "kermes-librbd"])?;
         Ok(Outcome::Passed(String::new()))
     })
     .long(),
+    Step::cluster("soak", "an hour of faults after an upgrade, with a level use of resources")
+        .long()
+        .after(&["build", "build-release", "releases"])
+        .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter")]),
     Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),
