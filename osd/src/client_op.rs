@@ -458,6 +458,23 @@ impl ClientOp {
     }
 }
 
+/// The reply to any attempt of a request that cannot be decoded.
+pub fn invalid_reply(pg: PgId, epoch: Epoch) -> OsdOpReply {
+    OsdOpReply {
+        name: String::new(),
+        pg,
+        flags: flag::ONDISK.into(),
+        result: types::errno::EINVAL,
+        bad_replay_version: EVersion::default(),
+        epoch,
+        ops: Vec::new(),
+        outcomes: Vec::new(),
+        retry_attempt: -1,
+        replay_version: EVersion::default(),
+        user_version: 0,
+    }
+}
+
 /// The reply of a PG's tail to a write that has succeeded. It holds for every attempt, and names neither object nor ops.
 pub fn tail_reply(pg: PgId, epoch: Epoch, write: &TailReply) -> OsdOpReply {
     OsdOpReply {

@@ -2,7 +2,9 @@
 
 use super::access::Access;
 use super::{Core, Fx, OsdHop, log};
-use crate::client_op::{Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Sender};
+use crate::client_op::{
+    Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Sender, invalid_reply,
+};
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::perm;
@@ -256,8 +258,11 @@ impl Clients {
         let (input_bytes, input_crc) = (message.data.len(), message.data.known_crc());
         let decoded = match OsdOp::take_from(&mut message) {
             Ok(op) => op,
+            // It may only have a name that is not UTF-8. After a reset its client would resend it forever.
             Err(e) => {
-                self.refuse_unread(core, conn, client, charge, e, fx);
+                log(fx, LogLevel::Warn, format!("request of {client} is invalid: {e}"));
+                let origin = Origin { charge, ..Origin::new(core.config.core, conn, message.tid) };
+                self.reply(core, now, origin, invalid_reply(head.pgid.pg, epoch), fx);
                 return None;
             }
         };
