@@ -292,7 +292,10 @@ impl Segments {
     }
     /// Sets the use of one particular segment. In a mount, none is allocated before [`Segments::claimed`].
     pub fn claim(&mut self, segment: u32, usage: Use) {
-        self.get_mut(segment).usage = usage;
+        let s = self.get_mut(segment);
+        s.usage = usage;
+        // A root may list it as cold from an earlier use, and a cold segment is freed without waiting for a checkpoint.
+        s.cold &= usage != Use::Journal;
         self.index(segment);
     }
     /// Adds a segment to the sets that must include it.

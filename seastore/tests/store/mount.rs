@@ -270,3 +270,32 @@ fn a_corrupt_record_is_no_cut_if_its_successor_is_unreadable() {
     }));
     assert!(matches!(after.mount(), Err(StoreError::ReadFailed { .. })));
 }
+
+/// The segment in which a mount continues the journal may have been a cold one at the last checkpoint.
+#[test]
+fn the_journal_keeps_a_segment_that_was_cold_before_a_restart() {
+    let mut world = World::discarding(256 << 20, 64 << 20);
+    world.config.journal_bytes = 40 << 20;
+    let mut world = world.remounted();
+    let fill = |world: &mut World, object, offset, len, byte: u8| {
+        let data = vec![byte; len].into();
+        world.submit(vec![TxnOp::Write { o: name(object), offset, data }], 0).unwrap();
+        world.run();
+    };
+    // The sweep gathers object 1 into cold segments.
+    (0..128).rev().for_each(|part| fill(&mut world, 1, part << 15, 1 << 15, 1));
+    world.sweeps = true;
+    world.run();
+    world.sweeps = false;
+    assert!(world.store.counters().cleaner_bytes > 3 << 20);
+    fill(&mut world, 2, 0, 20 << 20, 2);
+    // This takes the last checkpoint, and leaves so few free segments that the journal soon comes to the cold ones.
+    world.store.add_ballast(16);
+    world.run();
+    world.submit([1, 2].map(|object| TxnOp::Remove { o: name(object) }).into(), 0).unwrap();
+    for run in 1..=12 {
+        (0..20).for_each(|write| fill(&mut world, 3, 0, 128 << 10, 20 * (run - 1) + write + 1));
+        world = world.remounted();
+        assert_eq!(world.read(&name(3), 0, 1), Ok(vec![20 * run].into()));
+    }
+}
