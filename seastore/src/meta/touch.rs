@@ -74,6 +74,8 @@ pub(crate) struct Toucher<'a> {
     omap_reset: bool,
     /// An earlier operation may take runs away, so that a removal no longer leaves the rest to the background.
     runs_shrink: bool,
+    /// The most omap keys that earlier operations remove, which may have the same effect.
+    removed_keys: u64,
     /// The stored size of the largest onode that was looked at.
     pub onode_bytes_max: usize,
     /// The most large values that one of those onodes has.
@@ -120,6 +122,7 @@ impl<'a> Toucher<'a> {
             addresses_change: false,
             omap_reset: false,
             runs_shrink: false,
+            removed_keys: 0,
             onode_bytes_max: 0,
             large_values_max: 0,
             leaf_blocks_max: 0,
@@ -271,7 +274,8 @@ impl<'a> Toucher<'a> {
     }
     fn omap_removal(&mut self, onode: OnodeRef<'a>) {
         self.omap_reset = true;
-        if onode.omap_id() != 0 && onode.omap_count() <= REMOVE_KEYS_MAX.get() as u64 {
+        let least_keys = onode.omap_count().saturating_sub(self.removed_keys);
+        if onode.omap_id() != 0 && least_keys <= REMOVE_KEYS_MAX.get() as u64 {
             let (first, last) = key::omap_range(onode.omap_id());
             self.omap_range(&first, &last);
         }
@@ -308,6 +312,7 @@ impl<'a> Toucher<'a> {
     }
     fn omap_remove(&mut self, o: &ObjectName, keys: &[Bytes]) {
         let Some(id) = self.omap(o) else { return };
+        self.removed_keys += keys.len() as u64;
         for key in keys {
             if let Some(leaf) = self.needs.note(self.meta.touch_omap_remove(id, key)).flatten() {
                 // A leaf of several blocks has no other key, so at most one block of it remains.
@@ -322,7 +327,8 @@ impl<'a> Toucher<'a> {
     }
     fn omap_part(&mut self, o: &ObjectName, first: &[u8], last: &[u8]) {
         if let Some(id) = self.object(o).map(|o| o.omap_id()).filter(|id| *id != 0) {
-            self.omap_range(&key::omap_key(id, first), &key::omap_key(id, last));
+            let size = self.omap_range(&key::omap_key(id, first), &key::omap_key(id, last));
+            self.removed_keys += size.items as u64;
         }
     }
     fn omap_clear(&mut self, o: &ObjectName) {

@@ -414,6 +414,9 @@ impl Applier<'_> {
 
     /// Zeroes a range within one block, unless that block is a hole.
     fn zero_part(&mut self, o: &ObjectName, start: u64, end: u64) {
+        if start == end {
+            return;
+        }
         let block = (start / BLOCK) as u32;
         let Some((old, is_intact)) = self.block_of(o, block) else { return };
         let mut new = BytesMut::from(&old[..]);

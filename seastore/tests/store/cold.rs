@@ -311,3 +311,33 @@ fn a_mount_is_linear_in_the_keys_that_it_replays() {
         assert!(lookups < keys / 100 * 25, "{keys} keys: {lookups} lookups");
     }
 }
+
+/// The omap is large enough to be left to the background when the transaction begins, and no longer when it is dropped.
+#[test]
+fn an_omap_may_shrink_in_the_transaction_that_drops_it() {
+    let mut world = cold(1000);
+    world.submit(vec![remove_range(1, 257, 1000), set(2, 0..2000), write(3, 0, 1)], 0).unwrap();
+    world.run();
+    let o = || name(1);
+    let clone = TxnOp::Clone { o: name(3), to: o() };
+    for first in [TxnOp::OmapRemove { o: o(), keys: vec![key(0)] }, remove_range(1, 0, 1)] {
+        for second in [TxnOp::OmapClear { o: o() }, TxnOp::Remove { o: o() }, clone.clone()] {
+            let mut world = copy_of(&world);
+            world.submit(vec![first.clone(), second], 0).unwrap();
+            world.run();
+            let mut world = world.remounted();
+            assert!(world.metadata(&o()).omap.is_empty());
+            world.assert_consistent("without the omap");
+        }
+    }
+}
+
+#[test]
+fn zeroing_no_bytes_needs_no_block() {
+    let mut world = World::new(32 << 20, 0);
+    world.submit(vec![write(1, 0, BLOCK)], 0).unwrap();
+    world.run();
+    let before = world.contents();
+    world.submit(vec![TxnOp::Zero { o: name(1), offset: 7, len: 0 }], 0).unwrap();
+    assert!(world.contents() == before);
+}
