@@ -215,7 +215,6 @@ impl Reads {
                 error.get_or_insert(ReadError::Io { object, device_offset, error: io_error });
             }
         }
-        core.segments.unpin(core.segments.of(place));
         *in_flight -= 1;
         if *in_flight > 0 {
             return;
@@ -226,6 +225,9 @@ impl Reads {
             unreachable!("read {id} was in flight a moment ago");
         };
         let result = error.map_or_else(|| plan.assemble(core, &request), Err);
+        for index in 0..plan.request_count() {
+            core.segments.unpin(core.segments.of(plan.place_of(index)));
+        }
         if result.is_ok() && request.purpose == Purpose::Gather {
             let (blocks, requests) = (plan.device_block_count(), plan.request_count());
             offer(&DeviceRead {
@@ -328,7 +330,8 @@ fn count_load(core: &mut Core, request: &ReadRequest) {
     core.count_operation(request.len.min(REQUEST_BLOCKS_MAX as u64 * BLOCK) / BLOCK);
 }
 
-/// Submits the requests of a plan from number `first` on. Each pins its segment until it has ended.
+/// Submits the requests of a plan from number `first` on. Each pins its segment until the whole read has ended,
+/// because only then are its blocks cached under their places.
 fn submit(core: &mut Core, read: u64, plan: &Plan, first: usize, is_bulk: bool) {
     for index in first..plan.request_count() {
         let place = plan.place_of(index);

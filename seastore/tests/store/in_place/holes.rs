@@ -178,6 +178,22 @@ fn cached_contents_of_a_hole_are_forgotten() {
     rig.verify();
 }
 
+/// A read caches its blocks only when its last request has ended, which here is for another segment.
+#[test]
+fn a_slow_read_does_not_cache_the_old_contents_of_a_filled_hole() {
+    let mut rig = Rig::without_holes(13);
+    rig.overwrite(HOLE);
+    rig.start_read(1, 0, HOLE + 1, 1);
+    let slow = rig.world.waiting.split_off(1);
+    assert_eq!(slow.len(), 1);
+    rig.remove(1);
+    rig.fill(4, 80);
+    rig.world.waiting = slow;
+    rig.run();
+    rig.start_read(4, 0, 80, 2);
+    rig.verify();
+}
+
 #[test]
 fn the_blocks_of_a_snapshot_are_no_hole() {
     let mut rig = Rig::without_holes(8);
