@@ -170,10 +170,12 @@ impl Device {
     fn perform<H>(&mut self, effect: Effect<H>, tcp: &Sockets, now: Instant) -> Option<Effect<H>> {
         match effect {
             Effect::Connect { conn, addr } if !self.except.contains(&addr) => {
-                let may_try = self.reach.may_try(now, addr, |conn| tcp.has(conn));
-                if !(may_try && self.rdma.connect(conn, addr, now)) {
+                if !self.reach.may_try(now, addr, |conn| tcp.has(conn)) {
                     self.reach.opening(conn, addr, Tried::Refused);
                     return Some(effect);
+                }
+                if !self.rdma.connect(conn, addr, now) {
+                    self.events.push_back(Event::Fallback { conn, addr, tried: Tried::Refused });
                 }
             }
             Effect::Recv { conn, buf } if self.rdma.has(conn) => self.rdma.recv(conn, buf),

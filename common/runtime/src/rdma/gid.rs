@@ -15,6 +15,11 @@ pub struct Gid {
 }
 
 impl Gid {
+    /// Whether it is a RoCE GID of this address.
+    pub fn is_of(&self, address: IpAddr) -> bool {
+        Ipv6Addr::from(self.bytes).to_canonical() == address.to_canonical()
+    }
+
     fn is_ipv4(&self) -> bool {
         Ipv6Addr::from(self.bytes).to_ipv4_mapped().is_some()
     }
@@ -29,15 +34,11 @@ pub fn choose(all: &[Gid], is_ethernet: bool, local: IpAddr) -> Option<Gid> {
     if !is_ethernet {
         return all.first().copied();
     }
-    let wanted = match local {
-        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
-        IpAddr::V6(ip) => ip,
-    };
     let find = |fits: &dyn Fn(&Gid) -> bool| all.iter().find(|gid| fits(gid));
-    find(&|gid| gid.is_v2 && gid.bytes == wanted.octets())
+    find(&|gid| gid.is_v2 && gid.is_of(local))
         .or_else(|| find(&|gid| gid.is_v2 && gid.is_ipv4()))
         .or_else(|| find(&|gid| gid.is_v2))
-        .or_else(|| find(&|gid| gid.bytes == wanted.octets()))
+        .or_else(|| find(&|gid| gid.is_of(local)))
         .or(all.first())
         .copied()
 }

@@ -219,6 +219,15 @@ impl Rdma {
             // The socket has been taken out of the link, so removing the link does not shut it down.
             return self.give_back(key, stream);
         }
+        // A set-up over another card's TCP is no fault, unless the probe then fails.
+        if let (State::Opening(Opening::TcpProbe | Opening::TcpReady), Wire::Tcp(stream)) =
+            (&link.state, &link.wire)
+            && let Ok(local) = stream.local_addr()
+            && self.port.is_ethernet
+            && !self.gids.iter().any(|gid| gid.is_of(local.ip()))
+        {
+            self.refuse_other_card();
+        }
         match target {
             Some(addr) if is_test => {
                 self.events.push_back(Event::Tested { addr, arrived: false });
