@@ -5,6 +5,7 @@
 //! it after they have returned.
 
 mod chain;
+mod release;
 
 pub use chain::{Request, Window};
 
@@ -162,7 +163,8 @@ impl Context {
             completions: attr.max_cqe.max(1) as u32,
             queue_pairs: attr.max_qp.max(1) as u32,
             has_windows: attr.device_cap_flags & sys::DEVICE_MEM_WINDOW_TYPE_2B != 0
-                && INVALIDATING_VENDORS.contains(&attr.vendor_id),
+                && INVALIDATING_VENDORS.contains(&attr.vendor_id)
+                && (attr.vendor_id != sys::VENDOR_MELLANOX || release::binds_safely()),
             is_soft_roce: attr.vendor_id == sys::VENDOR_SOFT_ROCE,
             shared_receives: (attr.max_srq > 0).then_some(attr.max_srq_wr.max(1) as u32),
             reads_served: attr.max_qp_rd_atom.clamp(1, 255) as u8,
@@ -185,12 +187,9 @@ impl Context {
             Err(OpenError::NoDevice(names)) => names,
             other => return other,
         };
-        let address = address.map(|address| match address {
-            IpAddr::V4(address) => address.to_ipv6_mapped().octets(),
-            IpAddr::V6(address) => address.octets(),
-        });
+        let has_address = |gid: &Gid| address.is_some_and(|address| gid.is_of(address));
         let rank = |opened: &Result<Rc<Self>, OpenError>| match opened {
-            Ok(device) if device.gids().iter().any(|gid| Some(gid.bytes) == address) => 0,
+            Ok(device) if device.gids().iter().any(has_address) => 0,
             Ok(device) if device.port_state().is_some_and(|port| port.is_active) => 1,
             Ok(_) => 2,
             Err(_) => 3,
