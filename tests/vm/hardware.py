@@ -9,10 +9,11 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 
-from harness import KERMES, run, until
+from harness import KERMES, Cluster, run, until
 
 ADDRESS = "10.0.2.15:21200"
 WAYS = ("cm", "tcp")
@@ -148,6 +149,43 @@ def no_windows():
             assert client(end(), "cm", "--bs 100k --depth 2")["rdma_direct_bytes"] == 0
 
 
+def old_library():
+    """ConnectX binds no windows with a release of rdma-core that would overflow its send queue."""
+    os.mkdir("/tmp/old")
+    shutil.copy(next(pathlib.Path("/usr/lib").glob("*/libibverbs.so.1")), "/tmp/old/libibverbs.so.1.14.40.0")
+    os.symlink("libibverbs.so.1.14.40.0", "/tmp/old/libibverbs.so.1")
+    prefix, options = end("counting")
+    with server((["env", "LD_LIBRARY_PATH=/tmp/old", *prefix], options), "cm"):
+        assert client(end(), "cm", "--bs 100k --depth 2")["rdma_direct_bytes"] == 0
+
+
+def two_cards():
+    """The cluster network has a card of its own. Clients on the other card use TCP, and both ends say so."""
+    run("ip", "link", "add", "back0", "up", "type", "dummy")
+    run("ip", "address", "add", "10.9.0.1/24", "dev", "back0")
+    run("rdma", "link", "add", "rxe1", "type", "rxe", "netdev", "back0")
+    shape = ["--host", "10.0.2.15", "--osds", 1, "--osd-size", "128MiB", "--pool", "rbd:1:1"]
+    with Cluster("/tmp/two", *shape) as cluster:
+
+        def falls_back(device):
+            serve = [KERMES, "rbd", "serve", "absent", "--nbd", "/tmp/nbd", "--conf", cluster.conf]
+            serve += ["--transport", "rdma", "--rdma-device", device]
+            return "trying TCP" in subprocess.run(serve, capture_output=True, text=True, check=False).stderr
+
+        def is_reported():
+            return falls_back("rxe0") and "on another card" in str(cluster.command("health", detail="detail"))
+
+        conf = pathlib.Path(cluster.conf).read_text() + "[osd]\nms_type = async+rdma\ncluster_addr = 10.9.0.1\n"
+        for is_cm in ("true", "false"):
+            cluster.stop("osd.0")
+            write(cluster.conf, f"{conf}[global]\nms_async_rdma_cm = {is_cm}")
+            cluster.up()
+            until("nothing has fallen back", lambda: "OSD_RDMA_FALLBACK" not in cluster.checks())
+            until(f"health names the other card, with rdma_cm {is_cm}", is_reported, pause=3)
+        run("ip", "link", "set", "back0", "down")
+        assert falls_back("rxe1"), "a client whose port is down says nothing"
+
+
 def overcommitted_receives():
     for way in WAYS:
         with server(end("small"), way):
@@ -202,6 +240,7 @@ CHECKS = [
     large_data,
     only_offers_can_be_read,
     no_windows,
+    old_library,
     overcommitted_receives,
     no_shared_receive_queue,
     iwarp,
@@ -210,6 +249,7 @@ CHECKS = [
     huge_pages,
     released_peers,
     encrypted_volume,
+    two_cards,
 ]
 
 if __name__ == "__main__" and "KERMES_VM" in os.environ:
