@@ -70,7 +70,10 @@ impl Rdma {
             State::Opening(_) => self.opening_failed(key, true),
             State::Lingering => self.drain(key),
             // Destroying the queue pair ends the work requests that have not completed.
-            State::Draining => self.remove(key),
+            State::Draining => {
+                self.reap_all();
+                self.remove(key);
+            }
             State::Open => {}
         }
     }

@@ -346,12 +346,13 @@ impl Rdma {
                 }
             }
             AsyncEvent::LastReceive { number } => {
+                // A completion may give the reason. ConnectX also drops those of a destroyed queue pair, and their
+                // buffers would never return to the shared queue.
+                self.reap_all();
                 if let Some(key) = self.by_pair.get(&number).copied()
                     && let Some(link) = self.links[key as usize].as_mut()
                 {
                     link.is_drained = true;
-                    // If the queue pair has failed by itself, a completion may give the reason.
-                    self.reap();
                     self.broke(key, libc::ECONNRESET);
                     self.end_drain(key);
                 }
