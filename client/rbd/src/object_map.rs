@@ -90,6 +90,10 @@ impl ObjectMap {
         self.loaded.change(|map| *map = None);
     }
 
+    pub fn is_loaded(&self) -> bool {
+        self.loaded.read(Option::is_some)
+    }
+
     /// Returns `None` unless the map is loaded.
     pub fn read<T>(&self, read: impl FnOnce(&Map) -> T) -> Option<T> {
         self.loaded.read(|map| map.as_ref().map(|map| read(&map.stored)))
@@ -161,7 +165,7 @@ impl ObjectMap {
 
     async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {
         // The batch before this one may have invalidated the map.
-        if self.loaded.read(Option::is_none) {
+        if !self.is_loaded() {
             return Ok(());
         }
         let is_valid = match self.store(image, batch).await {

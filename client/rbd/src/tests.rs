@@ -287,7 +287,7 @@ fn a_shrink_has_to_be_wanted() {
     assert_eq!(store.log, Vec::<String>::new());
     assert_eq!(store.run(shrink(true)), Ok(()));
     // Data go before the size does, so that none is left behind when this ends halfway.
-    let steps = ["set_size", "object_map_update", "object_map_resize"];
+    let steps = ["object_map_update", "set_size", "object_map_update", "object_map_resize"];
     assert_eq!(store.log, steps);
 }
 
@@ -309,6 +309,12 @@ fn an_id_that_is_not_used_is_given_back() {
     store.failing.insert("snapshot_add", (-122, 1));
     assert_eq!(store.run(take), Err(Error::SnapshotLimit));
     assert_eq!(store.log, ["make id 8", "remove id 8"]);
+
+    // After a timeout the snapshot may exist.
+    let mut store = Store::new();
+    store.failing.insert("snapshot_add", (-110, 1));
+    assert!(store.run(take).is_err());
+    assert_eq!(store.log, ["make id 8"]);
 
     let mut store = Store::new();
     store.failing.insert("lock", (-16, 9));

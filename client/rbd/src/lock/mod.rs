@@ -198,7 +198,12 @@ impl<C: Cluster> ExclusiveLock<C> {
             // Snapshots are protected and cloned without the lock.
             self.header.expire_image();
             let image = self.header.layers().await?[0].clone();
-            support::check_maintenance(&image).map(|()| image)
+            support::check_maintenance(&image)?;
+            // Another client may have flagged the loaded map as invalid, which needs no lock either.
+            if self.map.is_loaded() && !image.has_valid_map() {
+                self.map.open(&image, &self.signature).await?;
+            }
+            Ok(image)
         });
         let result = match self.unless_lost(drain).await {
             Ok(image) => work(&image).await,

@@ -34,6 +34,7 @@ pub async fn run<C: Cluster>(
         return Ok(image.pool.write(&image.header(), set_size).await?);
     }
     copy_up_for_snapshots(disk, image, size).await?;
+    announce_removals(disk, image, size).await?;
     trim::trim(image, disk.0.map.read(Clone::clone), size, progress).await?;
     image.pool.write_when_full(&image.header(), set_size).await?;
     Ok(resize_map(image, size).await?)
@@ -56,6 +57,20 @@ async fn copy_up_for_snapshots<C: Cluster>(
     let objects = select(0..count, |objects| layers.may_inherit(0, objects))
         .filter(|object| len(*object, size) < len(*object, overlap));
     Ok(trim::for_each(objects, count, &|_, _| (), |object| disk.copy_up_unclaimed(object)).await?)
+}
+
+/// Makes the objects beyond `size` pending. After an interruption, diffs would take a removed object that is clean for unchanged.
+async fn announce_removals<C: Cluster>(
+    disk: &Disk<C>,
+    image: &Image<C>,
+    size: u64,
+) -> Result<(), Failure> {
+    let objects = image.object_count(size)..image.object_count(image.size);
+    if disk.0.map.read(|map| map.lacks(objects.clone())).unwrap_or(true) {
+        return Ok(());
+    }
+    let op = object_map::update(objects.start, objects.end, State::Pending, Some(State::Exists));
+    image.pool.write_when_full(&object_map::object(&image.id, SnapId::HEAD), vec![op]).await
 }
 
 async fn resize_map<C: Cluster>(image: &Image<C>, size: u64) -> Result<(), Failure> {

@@ -16,7 +16,7 @@ use messenger::messages::{Op, OpCode};
 use objecter::{Completion, Failure, Request};
 use std::ops::Range;
 use types::SnapId;
-use types::errno::{ENOENT, ESTALE};
+use types::errno::{EDQUOT, EEXIST, ENOENT, ESTALE};
 
 pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
     if image.snapshot_named(name).is_some() {
@@ -40,8 +40,10 @@ async fn add<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> 
         if added.is_ok() {
             return Ok(id);
         }
-        // Removing the unused ID keeps the OSDs from preserving data for it.
-        let _ = cluster.request(Request::RemoveSnapId { pool, snap: id }).await;
+        // After any other error, such as a timeout, the header may have the snapshot, whose data would go with the ID.
+        if matches!(added, Err(Failure::Errno(ESTALE | EEXIST | EDQUOT))) {
+            let _ = cluster.request(Request::RemoveSnapId { pool, snap: id }).await;
+        }
         if added != Err(Failure::Errno(ESTALE)) {
             let meanings = [(17, Error::SnapshotExists), (122, Error::SnapshotLimit)];
             means(added, &meanings)?;
