@@ -2,6 +2,7 @@
 //!
 //! A change that arrives before the copy-up is sent *joins* it: its operations become part of the same request.
 
+use super::read::ParentData;
 use crate::IoError;
 use crate::shared::{OnDrop, Outcome};
 use messenger::messages::{Op, OpCode};
@@ -13,7 +14,7 @@ use std::task::{Poll, Waker};
 use types::FixedMap;
 use types::bound::Bound;
 
-/// No further copy starts while objects of this total size are being copied.
+/// No further copy starts while objects of this total size are being copied. As much may be kept for fenced changes.
 const BYTES_MAX: Bound = Bound { name: "rbd.copy_up_bytes", value: 64 << 20, least: 1 };
 /// No change joins a request that would then have more operations or more bytes of changes.
 const JOINED_OPS_MAX: Bound = Bound { name: "rbd.joined_ops", value: 128, least: 1 };
@@ -22,6 +23,9 @@ const JOINED_BYTES_MAX: Bound = Bound { name: "rbd.joined_bytes", value: 4 << 20
 pub struct CopyUps {
     objects: RefCell<FixedMap<u64, Entry>>,
     budget: RefCell<Budget>,
+    /// What fenced changes in flight have read, by object. A slow read outlasts their permit or lease, so if each attempt read
+    /// again, none would succeed.
+    kept: RefCell<FixedMap<u64, ParentData>>,
     /// An OSD has refused to fetch a parent's data itself.
     pub is_fetch_refused: Cell<bool>,
 }
@@ -52,8 +56,25 @@ struct Budget {
 
 impl CopyUps {
     pub fn new() -> Self {
-        let budget = RefCell::default();
-        Self { objects: RefCell::default(), budget, is_fetch_refused: Cell::new(false) }
+        let (objects, budget, kept, is_fetch_refused) = Default::default();
+        Self { objects, budget, kept, is_fetch_refused }
+    }
+
+    /// Keeps `data` until [`CopyUps::forget`]. At the bound it does not, so that the earlier changes complete first.
+    pub fn keep(&self, object: u64, object_bytes: usize, data: &ParentData) {
+        let mut kept = self.kept.borrow_mut();
+        kept.remove(&object);
+        if !BYTES_MAX.is_reached_by(kept.len() * object_bytes) {
+            kept.insert(object, data.clone());
+        }
+    }
+
+    pub fn kept(&self, object: u64) -> Option<ParentData> {
+        self.kept.borrow().get(&object).cloned()
+    }
+
+    pub fn forget(&self, object: u64) {
+        self.kept.borrow_mut().remove(&object);
     }
 
     pub fn in_flight(&self, object: u64) -> Option<Outcome> {

@@ -6,7 +6,7 @@
 use super::Disk;
 use super::copy_ups::Plan;
 use super::fence::{Fence, submit};
-use super::read::read_for_copy_up;
+use super::read::ParentData;
 use crate::calls::object_map::State;
 use crate::calls::{clones, features};
 use crate::header::Layers;
@@ -116,7 +116,11 @@ impl<C: Cluster> Inherited<'_, C> {
     async fn copy(&self, has_history: bool) -> Result<bool, IoError> {
         let Self { disk, layers, object, .. } = *self;
         let copy_ups = &disk.0.copy_ups;
-        let _reserved = copy_ups.reserve(layers[0].object_bytes() as usize).await;
+        let object_bytes = layers[0].object_bytes() as usize;
+        // The image may have shrunk since the last attempt.
+        let kept = copy_ups.kept(object).filter(|kept| kept.runs == layers.parent_runs(object));
+        let _reserved =
+            if kept.is_none() { Some(copy_ups.reserve(object_bytes).await) } else { None };
         // A fence would take the OSD's copy for a write of the whole object, and refuse the other paths' writes.
         let may_fetch = self.fence.is_none() && !copy_ups.is_fetch_refused.get();
         let source = layers.source_of(object).filter(|_| may_fetch);
@@ -138,7 +142,16 @@ impl<C: Cluster> Inherited<'_, C> {
         } else {
             Vec::new()
         };
-        let (extents, data) = read_for_copy_up(disk, layers, object, &unneeded).await?;
+        let (extents, data) = {
+            let read = match kept {
+                Some(kept) => kept,
+                None => ParentData::read(disk, layers, object).await?,
+            };
+            if self.fence.is_some() {
+                copy_ups.keep(object, object_bytes, &read);
+            }
+            read.sparse(&unneeded)
+        };
         // After an attempt to fetch, the object is pending in the maps and has to be created.
         if data.is_empty() && source.is_none() {
             return Ok(false);

@@ -246,30 +246,43 @@ impl<'a, C: Cluster> Reader<'a, C> {
     }
 }
 
-/// Reads what the parent shows of an object. Returns the extents of the object that are neither zeros nor `unneeded`, and their data.
-pub(super) async fn read_for_copy_up<C: Cluster>(
-    disk: &Disk<C>,
-    layers: &Layers<C>,
-    object: u64,
-    unneeded: &[Range<u64>],
-) -> Result<(BTreeMap<u64, u64>, Bytes), Failure> {
-    let runs = layers.parent_runs(object);
-    let read = |run: &Run| Reader::new(disk, layers).read(1, run.offset, run.len);
-    let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
-    for (run, part) in runs.iter().zip(try_join_all(runs.iter().map(read)).await?) {
-        let blocks = (run.at..).step_by(SPARSE_BYTES).zip(part.chunks(SPARSE_BYTES));
-        for (at, block) in blocks.filter(|(_, block)| !types::is_zero(block)) {
-            if unneeded
-                .iter()
-                .any(|range| range.start <= at && at + block.len() as u64 <= range.end)
-            {
-                continue;
-            }
-            let last = extents.last_key_value().filter(|(start, len)| *start + *len == at);
-            *extents.entry(last.map_or(at, |(start, _)| *start)).or_insert(0u64) +=
-                block.len() as u64;
-            data.extend_from_slice(block);
-        }
+/// What the parent shows of one object.
+#[derive(Clone)]
+pub(super) struct ParentData {
+    pub runs: Vec<Run>,
+    parts: Vec<Bytes>,
+}
+
+impl ParentData {
+    pub async fn read<C: Cluster>(
+        disk: &Disk<C>,
+        layers: &Layers<C>,
+        object: u64,
+    ) -> Result<Self, Failure> {
+        let runs = layers.parent_runs(object);
+        let read = |run: &Run| Reader::new(disk, layers).read(1, run.offset, run.len);
+        let parts = try_join_all(runs.iter().map(read)).await?;
+        Ok(Self { runs, parts })
     }
-    Ok((extents, data.into()))
+
+    /// Returns the extents of the object that are neither zeros nor `unneeded`, and their data.
+    pub fn sparse(&self, unneeded: &[Range<u64>]) -> (BTreeMap<u64, u64>, Bytes) {
+        let (mut extents, mut data) = (BTreeMap::new(), Vec::new());
+        for (run, part) in self.runs.iter().zip(&self.parts) {
+            let blocks = (run.at..).step_by(SPARSE_BYTES).zip(part.chunks(SPARSE_BYTES));
+            for (at, block) in blocks.filter(|(_, block)| !types::is_zero(block)) {
+                if unneeded
+                    .iter()
+                    .any(|range| range.start <= at && at + block.len() as u64 <= range.end)
+                {
+                    continue;
+                }
+                let last = extents.last_key_value().filter(|(start, len)| *start + *len == at);
+                *extents.entry(last.map_or(at, |(start, _)| *start)).or_insert(0u64) +=
+                    block.len() as u64;
+                data.extend_from_slice(block);
+            }
+        }
+        (extents, data.into())
+    }
 }

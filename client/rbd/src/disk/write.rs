@@ -10,6 +10,7 @@ use crate::error::CompareError;
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
+use crate::shared::OnDrop;
 use crate::{Cluster, Image, IoError, found};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -163,21 +164,27 @@ impl<C: Cluster> Disk<C> {
     ) -> Result<(), IoError> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
-        let change_object = async |object: u64, runs: &[Run]| loop {
-            if !poll_fn(|context| permit.poll_permit(context)).await {
-                return Err(IoError::Abandoned);
-            }
-            let (layers, until) = self.0.lease.begin().await?;
-            let fence = Some(Fence { permit, until });
-            let result = match check_range(&layers, offset, len) {
-                Ok(()) => self.change_object(&layers, object, runs, change, fence).await,
-                Err(error) => Err(error),
-            };
-            self.0.lease.end();
-            match result {
-                Err(IoError::Cluster(Failure::Errno(REFUSED))) => {}
-                Err(IoError::Cluster(Failure::Errno(EOPNOTSUPP))) => return Err(IoError::NoFence),
-                result => return result,
+        let is_clone = layers.len() > 1;
+        let change_object = async |object: u64, runs: &[Run]| {
+            let _end = is_clone.then(|| OnDrop(move || self.0.copy_ups.forget(object)));
+            loop {
+                if !poll_fn(|context| permit.poll_permit(context)).await {
+                    return Err(IoError::Abandoned);
+                }
+                let (layers, until) = self.0.lease.begin().await?;
+                let fence = Some(Fence { permit, until });
+                let result = match check_range(&layers, offset, len) {
+                    Ok(()) => self.change_object(&layers, object, runs, change, fence).await,
+                    Err(error) => Err(error),
+                };
+                self.0.lease.end();
+                match result {
+                    Err(IoError::Cluster(Failure::Errno(REFUSED))) => {}
+                    Err(IoError::Cluster(Failure::Errno(EOPNOTSUPP))) => {
+                        return Err(IoError::NoFence);
+                    }
+                    result => return result,
+                }
             }
         };
         let layout = layers[0].layout();

@@ -147,3 +147,39 @@ fn a_busy_reader_takes_only_a_free_lock() {
         assert!(if is_free { requests(&world, OWN) < 80 } else { requests(&world, OWN) == 600 });
     }
 }
+
+#[test]
+fn a_fenced_change_that_loses_its_permit_reads_the_parent_once() {
+    use std::task::{Context, Poll};
+    /// It lapses for a moment after each read of the parent.
+    struct Impatient {
+        store: Rc<RefCell<Store>>,
+        reads: std::cell::Cell<usize>,
+    }
+    impl Permit for Impatient {
+        fn poll_permit(&self, _: &mut Context<'_>) -> Poll<bool> {
+            let reads =
+                self.store.borrow().requests.iter().filter(|name| *name == INHERITED).count();
+            if self.reads.replace(reads) == reads { Poll::Ready(reads <= 1) } else { Poll::Pending }
+        }
+    }
+    let store = Rc::new(RefCell::new(Store { features: 0, ..clone() }));
+    let permit = Rc::new(Impatient { store: store.clone(), reads: 0.into() });
+    let mut world = World::new(Store::new(), |disk| async move {
+        disk.fenced(permit).write(0, vec![1].into()).await?;
+        assert!(disk.0.copy_ups.kept(0).is_none());
+        disk.read(0, 2).await
+    });
+    world.store = store;
+    assert_eq!(world.run().result, Some(Ok(vec![1, 7].into())));
+}
+
+#[test]
+fn the_data_kept_for_fenced_changes_is_bounded() {
+    let mut world = World::new(clone(), |disk| async move {
+        let data = read::ParentData::read(&disk, &disk.0.header.cached(), 0).await.unwrap();
+        (0..3).for_each(|object| disk.0.copy_ups.keep(object, 32 << 20, &data));
+        [0, 1, 2].map(|object| disk.0.copy_ups.kept(object).is_some())
+    });
+    assert_eq!(world.run().result, Some([true, true, false]));
+}
