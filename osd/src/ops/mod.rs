@@ -303,14 +303,6 @@ impl OpOutcome {
     }
 }
 
-/// The head or the clones of which `changes` make `object` a copy.
-pub fn sources_of(object: &HObject, changes: &[Change]) -> impl Iterator<Item = HObject> {
-    changes.iter().filter_map(|change| match change {
-        Change::CopyOf { snap } => Some(HObject { snap: *snap, ..object.clone() }),
-        _ => None,
-    })
-}
-
 /// What the store is asked to do for one change of the object `o`.
 pub fn txn_op(change: Change, o: ObjectName) -> TxnOp {
     match change {

@@ -13,9 +13,8 @@ use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
 use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
-use crate::ops::{Change, sources_of};
 use bytes::Bytes;
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::enc::{Decode, Encode};
 use types::{EVersion, Epoch, HObject, OsdId, PgId};
@@ -420,6 +419,14 @@ impl LocalCopy {
         meta.push(self.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));
     }
+}
+
+/// The head or the clones of which `changes` make `object` a copy.
+pub fn sources_of(object: &HObject, changes: &[Change]) -> impl Iterator<Item = HObject> {
+    changes.iter().filter_map(|change| match change {
+        Change::CopyOf { snap } => Some(HObject { snap: *snap, ..object.clone() }),
+        _ => None,
+    })
 }
 
 /// The repair of objects that an active copy cannot read. The copy cannot be authoritative while an object is being

@@ -44,7 +44,7 @@ pub use dirty::{DIRTY_PREFIX, Dirt, spare_of};
 use in_flight::Writes;
 use info::{CopyState, PgInfo};
 use interval::{Mapping, PastIntervals, same_interval};
-pub use local::{KEPT_KEY, LocalCopy};
+pub use local::{KEPT_KEY, LocalCopy, sources_of};
 use log::PgLog;
 use member::SurplusScan;
 use messenger::message::Message;

@@ -27,7 +27,7 @@ use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
 use crate::pg::replicate::WriteId;
-use crate::pg::{Input as PgInput, Pg, Verdict, verdict_writes};
+use crate::pg::{Input as PgInput, Pg, Verdict, sources_of, verdict_writes};
 use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
@@ -199,7 +199,7 @@ impl Requests {
         };
         if let Disposition::Write(mutation) = &execution.disposition {
             let is_torn = |source| cx.pg.replaced().contains(&source);
-            if ops::sources_of(&op.request.object, mutation.changes()).any(is_torn) {
+            if sources_of(&op.request.object, mutation.changes()).any(is_torn) {
                 return cx.refuse_write(op, errno::EIO);
             }
             match value_limits::refusal(cx, &op.request.object, mutation.changes()) {
