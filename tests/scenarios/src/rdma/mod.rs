@@ -14,7 +14,7 @@ use harness::msgr::Server;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const PORT: u16 = 21200;
@@ -238,11 +238,25 @@ impl RdmaArgs {
         Ok(())
     }
 
+    /// Starts a client, and waits until it has been connected for a moment.
+    fn busy_client(
+        &self,
+        server: &Server,
+        options: &[&str],
+        load: &[&str],
+    ) -> anyhow::Result<Child> {
+        let mut client = server.client(options).args(["--seconds", "80"]).args(load).spawn()?;
+        while self.pairs_of(client.id())? == 0 {
+            ensure!(client.try_wait()?.is_none(), "the client has ended without a queue pair");
+            std::thread::sleep(Duration::from_millis(200));
+        }
+        std::thread::sleep(Duration::from_secs(3));
+        Ok(client)
+    }
+
     /// A client hears of it soon that its server is gone. Milliseconds.
     fn server_killed(&self, mut server: Server, options: &[&str]) -> anyhow::Result<u128> {
-        let mut command = server.client(options);
-        let client = command.args(["--seconds", "80", "--bs", "64k", "--depth", "8"]).spawn()?;
-        std::thread::sleep(Duration::from_secs(3));
+        let client = self.busy_client(&server, options, &["--bs", "64k", "--depth", "8"])?;
         server.child.kill()?;
         let begin = Instant::now();
         let output = ends_within(client, 20)?;
@@ -273,9 +287,7 @@ impl RdmaArgs {
     fn port_down(&self, way: &str) -> anyhow::Result<u128> {
         let options = self.options(way);
         let server = self.serve(PORT, &options)?;
-        let mut command = server.client(&options);
-        let client = command.args(["--seconds", "80", "--bs", "16k", "--depth", "4"]).spawn()?;
-        std::thread::sleep(Duration::from_secs(3));
+        let client = self.busy_client(&server, &options, &["--bs", "16k", "--depth", "4"])?;
         self.set_link("down")?;
         let begin = Instant::now();
         let output = ends_within(client, 20);
@@ -356,9 +368,11 @@ impl RdmaArgs {
         ensure!(own >= 2, "{own} queue pairs of an OSD that is back");
         let again = held(&self.device)?.queue_pairs;
         ensure!(again <= pairs + 6, "{again} queue pairs after a restart, {pairs} before");
+        c.wait_healthy().context("all sessions use RDMA")?;
         let mut flap = "";
         if way == "cm" {
-            self.flap().context("a port that goes down and up")?;
+            self.flap(&c).context("a port that goes down and up")?;
+            // The warning is right for as long as soft RoCE makes no connections.
             c.ok("ceph health mute OSD_RDMA_FALLBACK --sticky")?;
             c.wait_healthy()?;
             c.ok("rados -p p1 put after ceph.conf && rados -p p1 get after - | cmp - ceph.conf")?;
@@ -375,7 +389,7 @@ impl RdmaArgs {
     /// Takes the port down until no OSD has a queue pair, and up again. The queue pair of
     /// rdma_cm's messages stays in error in soft RoCE (Linux 6.12) then, also where no process uses the device:
     /// only a device that is made anew (`rdma link delete`, `add`) has it again.
-    fn flap(&self) -> anyhow::Result<()> {
+    fn flap(&self, c: &Cluster) -> anyhow::Result<()> {
         self.set_link("down")?;
         let begin = Instant::now();
         let gone = loop {
@@ -385,9 +399,10 @@ impl RdmaArgs {
             }
             std::thread::sleep(Duration::from_millis(200));
         };
+        let warned = c.until("ceph health detail", "cannot use its RDMA device");
         self.set_link("up")?;
         ensure!(gone == 0, "{gone} queue pairs of a port that is down");
-        Ok(())
+        warned.map(drop)
     }
 
     /// Makes a device of soft RoCE anew.
