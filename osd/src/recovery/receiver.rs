@@ -336,15 +336,19 @@ impl Receiver {
     pub fn on_chunk_stored(&mut self, cx: &mut PgContext<'_>, chunk: ChunkId, is_last: bool) {
         let (key, from) = ((chunk.pg, chunk.object.clone()), chunk.from);
         let mut begun = false;
-        if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == chunk.seq + 1) {
+        let current = self.receiving.get_mut(&key).filter(|r| r.next == chunk.seq + 1);
+        // A transfer that was given up completes nothing, because its successor may have emptied the object again.
+        let is_complete = is_last && current.is_some();
+        if let Some(r) = current {
             (r.stored, r.is_complete, begun) = (r.next, is_last, r.begun);
             if is_last {
                 cx.update(|pg, fx| pg.local.on_last_chunk(&key.1, fx));
             }
         }
         self.acknowledge_chunk(cx, chunk, begun, is_last);
-        cx.defer_scrub(ScrubAction::ChunkStored { object: Box::new(key.1.clone()), from, is_last });
-        if !is_last {
+        let object = Box::new(key.1.clone());
+        cx.defer_scrub(ScrubAction::ChunkStored { object, from, is_last: is_complete });
+        if !is_complete {
             return;
         }
         cx.pg.end_replacing(&key.1);

@@ -5,7 +5,7 @@ use crate::pg::log::{Entry, EntryFields, EntryKind};
 use crate::scrub::{Finding, Findings, Shown};
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::{Body, Change, Chunk, RepAck, RepOp};
+use messenger::messages::peer::{Body, Change, Chunk, PeerMessage, RepAck, RepOp};
 use std::time::Duration;
 use types::errno::EIO;
 use types::time::Now;
@@ -199,6 +199,32 @@ fn a_clone_whose_repair_has_failed_is_pulled_again_and_not_read() {
     w.settle();
     w.time_pulls_out();
     assert_eq!((w.pulls(), w.results().pop()), (2, Some((3, EIO))));
+}
+
+#[test]
+fn a_last_chunk_that_is_durable_late_does_not_end_the_next_transfer() {
+    let mut w = World::with_torn_clone();
+    let info = w.shard.store().xattr(&x_at(SNAP), super::INFO_XATTR).unwrap().unwrap();
+    let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
+    let first = Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() };
+    let last = Chunk { last: true, data: Bytes::from(vec![7; BYTES]), ..Chunk::default() };
+    let push =
+        |seq: u32, chunk: &Chunk| Body::Push { object: x_at(SNAP), seq, chunk: chunk.clone() };
+    w.read_snapshot(3);
+    w.settle();
+    w.told(push(2 << 16, &first));
+
+    // The device stalls with the last chunk, so the object is requested again.
+    let message =
+        PeerMessage { pg: super::PG, epoch: w.view.map.epoch, body: push(2 << 16 | 1, &last) };
+    w.with(NOW, |parts, cx| parts.on_peer(cx, REPLICA, message));
+    let later = Now { mono: NOW.mono + Duration::from_secs(3), ..NOW };
+    w.with(later, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
+    w.told(push(3 << 16, &first));
+    assert!(w.output(3).is_none(), "the clone has no data now");
+
+    w.told(push(3 << 16 | 1, &last));
+    assert!(w.output(3) == Some((0, last.data)));
 }
 
 #[test]
