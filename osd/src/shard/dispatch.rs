@@ -318,6 +318,14 @@ impl Parts {
             {
                 self.pushes.set_too_full(pg, from, space.refuses_transfers)
             }
+            // A push to a replica could undo writes, unless a repair holds the object. That may have timed out.
+            Body::Pull { object, .. }
+                if cx.pg.is_active()
+                    && cx.pg.mapping().contains(from)
+                    && self.repairs.sources(&(pg, object.clone())).is_none() =>
+            {
+                return;
+            }
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.
             Body::Prepare { .. } | Body::Activate { .. } => self.pushes.cancel_where(|of| of == pg),

@@ -244,6 +244,20 @@ fn a_replica_does_not_send_an_object_whose_repair_has_failed() {
 }
 
 #[test]
+fn a_replica_gets_an_object_only_while_a_repair_holds_it() {
+    let mut w = World::damaged();
+    let pull = Body::Pull { object: x_at(SnapId::HEAD), base: None };
+    let is_push = |(_, body): &(OsdId, Body)| matches!(body, Body::Push { .. });
+    assert!(!w.told(pull.clone()).iter().any(is_push));
+
+    let shown = [OsdId(0), REPLICA].map(|osd| (osd, Shown { errors: 0, seen: None })).into();
+    let mut findings = Findings::default();
+    findings.add(x_at(SnapId::HEAD), Finding { errors: 0, shown, right: vec![OsdId(0)] });
+    w.with(NOW, |parts, cx| cx.with_pg(super::PG, |cx| parts.repairs.plan(cx, &findings, true)));
+    assert!(w.told(pull).iter().any(is_push));
+}
+
+#[test]
 fn a_clone_of_a_head_whose_repair_has_failed_is_missing_too() {
     let mut w = World::replica_with_torn_head();
     let entry = Entry::new(&EntryFields {
