@@ -27,6 +27,7 @@ mod model;
 mod mount;
 mod pressure;
 mod reserves;
+mod restarts;
 mod rot;
 mod scattered;
 mod sharing;
