@@ -10,6 +10,8 @@ use types::{HObject, PoolId, SnapId};
 /// The blocks of an object of an image.
 const BLOCKS: u64 = 1024;
 const DISCARD_BLOCKS: u64 = 256;
+/// With a smaller cache a checkpoint follows every few writes, and its root, page table and anchors outweigh its pages.
+const CACHE_BYTES_MIN: usize = 1 << 20;
 
 #[derive(Debug, Clone, Copy)]
 struct Case {
@@ -20,7 +22,7 @@ struct Case {
     is_skewed: bool,
     /// Discards keep a fifth of the image empty.
     is_thin: bool,
-    /// Otherwise the cache holds a twentieth of the metadata.
+    /// Otherwise the cache holds a twentieth of the metadata, or [`CACHE_BYTES_MIN`].
     is_cached: bool,
 }
 
@@ -155,7 +157,7 @@ impl Image {
         }
         if !self.case.is_cached {
             let metadata = self.bench.store.statfs().metadata;
-            self.bench.store.set_cache_bytes(metadata as usize / 20);
+            self.bench.store.set_cache_bytes((metadata as usize / 20).max(CACHE_BYTES_MIN));
         }
         for _ in 0..self.blocks * 3 / 100 / DEPTH {
             for _ in 0..DEPTH {
@@ -179,13 +181,14 @@ impl Image {
         let written = share(after.device_bytes - before.device_bytes);
         let counts = Counts { written, read: share(self.bench.reads.1 - read) };
         println!(
-            "up to snapshot {}: {}% full, {} KiB of metadata, {counts:.2?}; in place {:.2}, appended {:.2}, checkpoints {:.2}",
+            "up to snapshot {}: {}% full, {} KiB of metadata, {counts:.2?}; in place {:.2}, appended {:.2}, checkpoints {:.2} in {}",
             self.snapshots.back().unwrap().id,
             100 * usage.used / usage.capacity,
             self.bench.store.statfs().metadata >> 10,
             share(after.in_place_bytes - before.in_place_bytes),
             share(after.cleaner_bytes - before.cleaner_bytes),
             share(after.checkpoint_bytes - before.checkpoint_bytes),
+            after.checkpoints - before.checkpoints,
         );
         counts
     }
