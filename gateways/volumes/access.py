@@ -66,16 +66,18 @@ def _set_caps(subvolume: Subvolume, auth_id: str, others: dict[str, Any], level:
     volume, entity = subvolume.volume, f"client.{auth_id}"
     key = _key(volume, auth_id)
     caps = key["caps"] if key else {}
-    needed = [_grants(subvolume, level)] if level else []
+    # These are never added, because the name of a removed subvolume may now be that of another tenant's.
+    needed = []
     for label, entry in others.items():
         group, name = label.split("/")
         other = Subvolume(Group(volume, None if group == "None" else group), name)
         if other.exists and other.path:
             needed.append(_grants(other, entry["access_level"]))
     for service in ("mds", "osd"):
-        old = [_grants(subvolume, any_level)[service] for any_level in LEVELS]
+        old = {_grants(subvolume, any_level)[service] for any_level in LEVELS} - {grants[service] for grants in needed}
+        new = [_grants(subvolume, level)[service]] if level else []
         kept = [grant.strip() for grant in caps.get(service, "").split(",") if grant.strip() not in (*old, "")]
-        caps[service] = ",".join(dict.fromkeys(kept + [grants[service] for grants in needed]))
+        caps[service] = ",".join(dict.fromkeys(kept + new))
     caps.setdefault("mon", "allow r")
     words = [word for pair in caps.items() if pair[1] for word in pair]
     if words == ["mon", "allow r"]:

@@ -115,12 +115,28 @@ def snapshots_outlive_their_subvolume(fs, data):
     assert listdir(fs, "/volumes") == ["_deleting", "_index", "_nogroup"]
 
 
+def a_key_does_not_follow_a_reused_name():
+    reused, first, second = ({"sub_name": name, "auth_id": "tenant"} for name in ("reused", "first", "second"))
+    for subvolume in reused, first, second:
+        ok("subvolume create", subvolume)
+    ok("subvolume authorize", reused)
+    ok("subvolume rm", reused)
+    ok("subvolume create", reused)
+    for verb, subvolume in ("authorize", first), ("authorize", second), ("deauthorize", second):
+        ok(f"subvolume {verb}", subvolume)
+        caps = cluster.command("auth get", entity="client.tenant")[0]["caps"]
+        assert ok("subvolume getpath", reused) not in caps["mds"], caps
+        assert (ok("subvolume getpath", subvolume) in caps["mds"]) == (verb == "authorize"), caps
+        assert caps["osd"] == "allow rw pool=cephfs.cephfs.data", caps
+
+
 with cluster.mount() as admin:
     content = os.urandom(1 << 20) + bytes(8 << 20) + b"end"
     share_path = subvolumes_are_created(admin)
     a_guest_uses_its_subvolume(share_path, content)
     a_clone_survives_its_server(admin, share_path, content)
     snapshots_outlive_their_subvolume(admin, content)
+    a_key_does_not_follow_a_reused_name()
 
 # A server that is stopped leaves no session for which the next metadata server would wait.
 cluster.down()
