@@ -187,20 +187,32 @@ fn announce(image: &str, place: &str) {
     let _ = writeln!(std::io::stdout(), "serving {image} at {place}");
 }
 
+/// Repeats `accept` until it succeeds. A shortage of descriptors must not take the disk from the connected clients.
+async fn next_client<T, F: Future<Output = std::io::Result<T>>>(accept: impl Fn() -> F) -> T {
+    const RETRY: Duration = Duration::from_secs(1);
+    loop {
+        match accept().await {
+            Ok(client) => return client,
+            Err(error) => runtime::reportln!("kermes: cannot accept a client: {error}"),
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
 async fn accept(at: &str, threads: &Threads) -> Result<()> {
     let (name, connections) = (&threads.description().name, Connections::new(threads));
     if is_path(at) {
         let (listener, _file) = bind(at).with_context(|| at.to_owned())?;
         announce(name, &format!("nbd+unix:///?socket={at}"));
         loop {
-            let stream = listener.accept().await?.0.into_std()?;
+            let stream = next_client(|| listener.accept()).await.0.into_std()?;
             connections.serve(|| Ok(UnixStream::from_std(stream)?.into_split()));
         }
     }
     let listener = TcpListener::bind(at).await.with_context(|| at.to_owned())?;
     announce(name, &format!("nbd://{}", listener.local_addr()?));
     loop {
-        let stream = listener.accept().await?.0.into_std()?;
+        let stream = next_client(|| listener.accept()).await.0.into_std()?;
         stream.set_nodelay(true)?;
         connections.serve(|| Ok(TcpStream::from_std(stream)?.into_split()));
     }

@@ -3,6 +3,8 @@
 A key that may not change the image's header stops a command at that step."""
 import json
 import os
+import resource
+import socket
 import struct
 import subprocess
 import sys
@@ -209,6 +211,21 @@ def terminated_server(name):
     disk.process.terminate()
     replies = [connection.socket.recv(8) for connection in connections]
     assert (replies, disk.process.wait(PATIENCE)) == ([b"", b""], 0), replies
+
+
+@check
+def failed_accept(name):
+    """A server without free descriptors keeps its clients, and accepts the new one later."""
+    create(name)
+    with Nbd(name, "--threads", 1) as disk, socket.socket(socket.AF_UNIX) as late:
+        assert disk.read(0, 8) == DATA[:8]
+        limits = resource.prlimit(disk.process.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(disk.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        late.settimeout(PATIENCE)
+        late.connect(disk.socket.getpeername())
+        assert disk.read(0, 8) == DATA[:8]
+        resource.prlimit(disk.process.pid, resource.RLIMIT_NOFILE, limits)
+        assert late.recv(8) == b"NBDMAGIC"
 
 
 sys.exit(bool(failed))
