@@ -537,6 +537,23 @@ fn scattered_updates_that_wait_together_are_one_request_if_the_osd_can() {
 }
 
 #[test]
+fn a_lock_whose_reply_timed_out_is_handed_over() {
+    let mut store = Store::new();
+    store.locks.insert(HEADER.into(), (ME, "auto 1".into()));
+    store.failing.insert("lock.lock", -110);
+    let mut world = World::new(store, |disk| async move {
+        assert!(disk.write(0, "x".into()).await.is_err());
+        std::future::pending::<()>().await;
+    });
+    world.run().store.borrow_mut().failing.clear();
+    for _ in 0..2 {
+        world.hear_message(Message::Request(ClientId { client: OTHER, watch: 1 }));
+        world.run();
+    }
+    assert!(world.store.borrow().locks.is_empty());
+}
+
+#[test]
 fn the_lock_is_given_up_after_writes_under_way() {
     let mut world = World::new(Store::new(), |disk| async move {
         disk.write(0, Bytes::from_static(b"one")).await.unwrap();

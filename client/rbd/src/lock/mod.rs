@@ -46,6 +46,8 @@ pub struct ExclusiveLock<C> {
     signature: Signature,
     is_read_only: bool,
     releases_after_maintenance: Cell<bool>,
+    /// The last attempt to lock has timed out or was cancelled, so it may have succeeded.
+    is_in_doubt: Cell<bool>,
     state: Shared<State>,
     /// The changes in flight, which are woken only if the image is lost.
     abortable: RefCell<Slab<Waker>>,
@@ -108,6 +110,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             signature,
             is_read_only,
             releases_after_maintenance: Cell::new(false),
+            is_in_doubt: Cell::new(false),
             state,
             abortable: RefCell::default(),
             misses: Cell::new(0),
@@ -306,6 +309,15 @@ impl<C: Cluster> ExclusiveLock<C> {
         }
     }
 
+    /// Repeats an attempt to lock whose result is unknown. Other clients would wait forever for an owner that does not reply.
+    async fn resolve_doubt(&self) {
+        let is_free = self.state.read(|state| state.phase == Phase::Free && state.pauses == 0);
+        if is_free && self.is_in_doubt.get() {
+            // The other client repeats its request.
+            let _ = self.acquire(IfOwned::Leave).await;
+        }
+    }
+
     /// Returns false if the lock was left with its owner.
     async fn acquire(&self, if_owned: IfOwned) -> Result<bool, IoError> {
         self.advance(Phase::Free, Phase::Acquiring);
@@ -320,7 +332,10 @@ impl<C: Cluster> ExclusiveLock<C> {
         loop {
             let op =
                 lock::lock(NAME, Kind::Exclusive, &cookie, owner::TAG, self.signature.as_str());
-            match image.pool.write_when_full(&image.header(), vec![op]).await {
+            self.is_in_doubt.set(true);
+            let result = image.pool.write_when_full(&image.header(), vec![op]).await;
+            self.is_in_doubt.set(!matches!(result, Ok(()) | Err(Failure::Errno(EEXIST | EBUSY))));
+            match result {
                 // A cancelled attempt may have succeeded.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
                 Err(Failure::Errno(EBUSY)) if if_owned == IfOwned::Leave => return Ok(false),

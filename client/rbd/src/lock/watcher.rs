@@ -101,6 +101,7 @@ async fn handle<C: Cluster>(
     match message {
         Message::Request(_) if has_work => lock.hand_over().await,
         Message::Perform(id, operation) if has_work => forwarder.serve(id, &operation, run).await,
+        Message::Request(_) | Message::Perform(..) | Message::Other => lock.resolve_doubt().await,
         _ => {}
     }
 }
