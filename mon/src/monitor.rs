@@ -284,7 +284,8 @@ impl Monitor {
                 self.peers.on_dial_failed(conn);
                 self.remove_session(conn);
             }
-            Event::Reset { .. } | Event::AuthFailed { .. } => {}
+            Event::Reset { conn } => self.peers.revoke(&mut self.cx, conn),
+            Event::AuthFailed { .. } => {}
         }
     }
 

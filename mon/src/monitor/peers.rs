@@ -69,9 +69,7 @@ impl Peers {
         };
         self.addresses.on_ready(cx.now.mono, conn, sock);
         self.dialled.insert(sock, conn);
-        cx.remove_callers(|peer| peer == conn);
-        cx.peer_names.remove(&conn);
-        self.channels.remove(&conn);
+        self.revoke(cx, conn);
         send_standing(cx, conn);
     }
 
@@ -102,6 +100,14 @@ impl Peers {
             self.rejoin.on_admitted(cx.now.mono, &cx.log, theirs);
         }
         true
+    }
+
+    /// Ends the admission of a session. After a reset, the other monitor would otherwise get the first part of a message whose
+    /// rest is dropped, and join it to the next one.
+    pub fn revoke(&mut self, cx: &mut Context, conn: ConnId) {
+        cx.remove_callers(|peer| peer == conn);
+        cx.peer_names.remove(&conn);
+        self.channels.remove(&conn);
     }
 
     /// Sends the log's messages to the monitors that have a session.
@@ -167,9 +173,7 @@ impl Peers {
     }
 
     pub fn on_closed(&mut self, cx: &mut Context, conn: ConnId) {
-        cx.remove_callers(|peer| peer == conn);
-        cx.peer_names.remove(&conn);
-        self.channels.remove(&conn);
+        self.revoke(cx, conn);
         self.addresses.on_closed(conn);
         self.transfer.on_closed(conn);
         self.on_dial_failed(conn);
@@ -284,4 +288,23 @@ fn credentials(cx: &mut Context) -> Option<ClientAuth> {
     }
     let ticket = cx.services.auth.ticket_for_mons(cx.now.wall)?;
     Some(ClientAuth::Ticket { name, global_id: 0, ticket })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::context::tests::context;
+    use super::*;
+    use crate::Monitor;
+    use messenger::table::Event;
+
+    #[test]
+    fn a_reset_ends_the_admission_before_the_session_is_ready_again() {
+        let (cx, conn) = (context(), ConnId(1));
+        let store = cx.log.state().clone();
+        let mut monitor = Monitor::new(cx.config, store, [0; 32]).unwrap();
+        monitor.cx.peer_names.insert(conn, "b".into());
+        monitor.peers.channels.insert(conn, LogChannel::new(true));
+        monitor.on_event(Event::Reset { conn });
+        assert!(monitor.cx.peer("b").is_none() && monitor.peers.channels.is_empty());
+    }
 }
