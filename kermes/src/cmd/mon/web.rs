@@ -59,8 +59,22 @@ pub fn answer(handle: &Handle<Monitor>, Question { what, answer }: Question) {
         What::Command(text) => {
             handle.call(move |mon, now, _| drop(answer.send(mon.local_command(now, &text))))
         }
-        What::Metrics => drop(tokio::spawn(read::<Scrape>(handle.clone(), answer))),
+        What::Metrics => drop(tokio::spawn(scrape(handle.clone(), answer))),
         What::Status => drop(tokio::spawn(read::<Snapshot>(handle.clone(), answer))),
+    }
+}
+
+/// Serves metrics only under the lease. A leader that has lost its quorum still has its term, and would seem healthy.
+async fn scrape(handle: Handle<Monitor>, answer: oneshot::Sender<String>) {
+    let (reply, replied) = oneshot::channel();
+    handle.call(move |mon, now, _| {
+        let _ = reply.send(mon.leads(now.mono));
+    });
+    let Ok(leads) = replied.await else { return };
+    if leads {
+        read::<Scrape>(handle, answer).await;
+    } else {
+        drop(answer.send(Scrape::default().into_text()));
     }
 }
 
