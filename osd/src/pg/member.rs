@@ -152,7 +152,8 @@ impl Pg {
         meta.push(self.local.info_change());
         // Nothing of the new log is durable yet. When it is, it is acknowledged like a write.
         self.local.durable = 0;
-        let token = Token::Entry(self.local.log.head().version);
+        let token =
+            Token::Entry { version: self.local.log.head().version, since: self.local.info.since };
         fx.push(Effect::meta(meta, token));
         if let Role::Member { active, .. } = &mut self.role {
             *active = true;

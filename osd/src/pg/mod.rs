@@ -177,8 +177,8 @@ pub enum Input {
 /// What became durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Token {
-    /// Log entries up to this version.
-    Entry(u64),
+    /// Log entries up to `version`, which were written in the interval that began at `since`.
+    Entry { version: u64, since: Epoch },
     /// The info of this interval, activated.
     Activated(Epoch),
     /// A part of the missing set.
@@ -746,7 +746,9 @@ impl Pg {
     fn on_durable(&mut self, view: &dyn MapView, token: Token, fx: &mut Vec<Effect>) {
         match token {
             Token::Nothing => {}
-            Token::Entry(version) => self.on_entry_durable(version, fx),
+            // The log of this interval may have another entry under that number, which is not durable yet.
+            Token::Entry { since, .. } if since != self.local.info.since => {}
+            Token::Entry { version, .. } => self.on_entry_durable(version, fx),
             Token::Activated(since) if since == self.local.info.since => match &mut self.role {
                 Role::Member { .. } => self.local.send_primary(Body::Activated, fx),
                 Role::Primary(_) => self.on_activated(view, self.local.me, fx),

@@ -193,7 +193,8 @@ impl Pg {
         self.local.trim_log(forgettable, &mut meta);
         let object = (!changes.is_empty()).then_some(object);
         let txn = PgTxn { object, changes, meta };
-        fx.push(Effect::Persist { txn, token: Token::Entry(version) });
+        let token = Token::Entry { version, since: self.local.info.since };
+        fx.push(Effect::Persist { txn, token });
     }
 
     pub(super) fn on_rep_op(&mut self, from: OsdId, op: RepOp, fx: &mut Vec<Effect>) {

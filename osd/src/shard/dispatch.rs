@@ -366,7 +366,7 @@ impl Parts {
                 OnDurable::Pg { pg, token: of, write_id, since } => {
                     self.requests.writes.on_durable(cx.recorder, token, write_id, since);
                     cx.with_pg(pg, |cx| {
-                        if let Token::Entry(version) = of {
+                        if let Token::Entry { version, .. } = of {
                             cx.time_write(cx.me, version);
                         }
                         cx.input(PgInput::Durable(of))

@@ -186,7 +186,7 @@ impl PgContext<'_> {
         let mut ops = Vec::with_capacity(txn.changes.len() + txn.meta.len());
         if let Some(object) = txn.object.map(ObjectName::new) {
             ops.extend(txn.changes.into_iter().map(|change| txn_op(change, object.clone())));
-            if let Token::Entry(version) = token {
+            if let Token::Entry { version, .. } = token {
                 self.index_write(&object, version, &mut ops);
             }
         }

@@ -265,3 +265,20 @@ fn a_version_from_during_the_backfill_does_not_spare_an_object_its_copy() {
         );
     }
 }
+
+#[test]
+fn a_target_acknowledges_nothing_for_a_transaction_of_an_earlier_interval() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(Body::Prepare { wipe: true, objects: vec![], keep: true });
+    let (keep, executed) = Default::default();
+    w.told(Body::Follow { keep, reset: true, entries: vec![], executed });
+    let current = w.shard.shared.pgs[&PG].since();
+    let acks = [Epoch(current.0 - 1), current].map(|since| {
+        let durable = PgInput::Durable(crate::pg::Token::Entry { version: 0, since });
+        w.sent.clear();
+        w.with(NOW, |_, cx| cx.with_pg(PG, |cx| cx.input(durable)));
+        w.settle();
+        w.sent.len()
+    });
+    assert_eq!(acks, [0, 1]);
+}
