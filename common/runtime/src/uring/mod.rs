@@ -139,7 +139,8 @@ fn run_on<N: Node>(
         let ended = core.clock.mono();
         turns.end(ended, &mut node);
         core.enter(ended, deadline)?;
-        // One reading of the clock serves all completions, because they have arrived by now.
+        core.collect_completions();
+        // One reading serves them all. An earlier one could make an expired lease seem valid for a new request.
         now = core.clock.now();
         turns.begin::<N>(now.mono);
         let mut events = core.reap(now, &mut node, &mut effects);
@@ -467,6 +468,20 @@ impl<H> Core<H> {
         result.or_else(|e| if is_transient(&e) { Ok(()) } else { Err(e) })
     }
 
+    /// Takes the completions of this turn from the rings.
+    fn collect_completions(&mut self) {
+        let completions = &mut self.completions;
+        completions.extend(
+            self.uring
+                .completion()
+                .take(TURN_COMPLETIONS)
+                .map(|c| (c.user_data(), c.result(), c.flags())),
+        );
+        if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, completions)) {
+            self.warn("the device has no polled queues, so reads use interrupts");
+        }
+    }
+
     /// Passes the completions to the node, and returns their number.
     fn reap<N: Node<Hop = H>>(
         &mut self,
@@ -475,15 +490,6 @@ impl<H> Core<H> {
         effects: &mut Vec<Effect<H>>,
     ) -> usize {
         let mut completions = std::mem::take(&mut self.completions);
-        completions.extend(
-            self.uring
-                .completion()
-                .take(TURN_COMPLETIONS)
-                .map(|c| (c.user_data(), c.result(), c.flags())),
-        );
-        if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, &mut completions)) {
-            self.warn("the device has no polled queues, so reads use interrupts");
-        }
         let mut events = 0;
         completions.iter().for_each(|(key, ..)| self.slab.prefetch(*key));
         for (key, result, flags) in completions.drain(..) {

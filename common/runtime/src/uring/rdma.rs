@@ -260,10 +260,11 @@ impl<H> Core<H> {
         if self.device_of_rdma.is_none() {
             return events;
         }
-        let now = self.clock.now();
         if let Some(rdma) = &mut self.rdma {
-            rdma.turn(now.mono);
+            rdma.turn(self.clock.mono());
         }
+        // Leases are checked against this time, so it must not be from before a request has arrived.
+        let now = self.clock.now();
         while let Some(event) = self.rdma.as_mut().and_then(Rdma::next_event) {
             events += 1;
             if let Some(input) = self.rdma_event(event) {
