@@ -41,10 +41,16 @@ async fn find_listed<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<Option<St
         Err(OpenError::NoSuchImage) => {
             Ok(found(pool.ask(DIRECTORY, directory::id_of_name(name)).await)?)
         }
-        Ok(id) => {
-            let listed_as = listed_name(pool, &id).await?;
-            Ok(listed_as.is_none_or(|listed| listed == name).then_some(id))
-        }
+        // An interrupted rename leaves a second name, which must not lead to the image.
+        Ok(id) => match listed_name(pool, &id).await? {
+            Some(listed) => Ok((listed == name).then_some(id)),
+            None => {
+                let entry = get_trash(pool, &id).await;
+                let is_in_trash =
+                    entry.is_ok_and(|e| e.state == trash_state::NORMAL && e.name != name);
+                Ok((!is_in_trash).then_some(id))
+            }
+        },
         Err(error) => Err(error.into()),
     }
 }

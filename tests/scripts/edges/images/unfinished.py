@@ -131,6 +131,9 @@ def rename(name):
     kermes("snap", "purge", name)
     io.write_full(f"rbd_id.{name}-new", text(image_id))
     assert errno_of("rm", f"{name}-new") == errno_of("trash", "mv", f"{name}-new") == 2
+    kermes("trash", "mv", name)
+    assert errno_of("rm", f"{name}-new") == 2
+    kermes("trash", "restore", image_id)
     assert errno_of("mv", name, name) == 17
     kermes("mv", name, f"{name}-new")
     assert kermes("export", f"{name}-new", "-") == DATA
