@@ -486,7 +486,11 @@ impl Store {
                 }
                 Waiter::Cleaner => self.relocator.on_fetched(core),
                 Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
-                Waiter::Set(_) | Waiter::Garbage | Waiter::Mount | Waiter::Nobody => {}
+                Waiter::Garbage => {
+                    let error = error.map(|error| core.read_error(None, &error));
+                    core.events.extend(error.map(StoreEvent::GarbageUnreadable));
+                }
+                Waiter::Set(_) | Waiter::Mount | Waiter::Nobody => {}
             }
         }
         core.fetcher.end_arrival();

@@ -206,6 +206,7 @@ impl Engine {
                 StoreEvent::Refused { error, .. } => News::Failed(error.to_string()),
                 StoreEvent::CorruptFound(c) => News::Failed(c.to_string()),
                 StoreEvent::BadCopy(bad) => News::Failed(bad.to_string()),
+                StoreEvent::GarbageUnreadable(error) => News::Failed(error.to_string()),
                 StoreEvent::PageRebuilt { page, device_offset } => {
                     News::Failed(format!("page {page} at {device_offset:#x} could not be read"))
                 }

@@ -477,6 +477,9 @@ impl Shard {
             StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
                 "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
             ))),
+            StoreEvent::GarbageUnreadable(error) => {
+                self.shared.store.note_lost_page(&error, None, false, out)
+            }
             // An OSD never opens a store to salvage it.
             StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => {}
             StoreEvent::DiscardRefused { device_offset, error } => {

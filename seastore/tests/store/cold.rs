@@ -1,7 +1,7 @@
 //! Work on metadata that is not cached is linear, ends although it exceeds the cache, and is spread over turns.
 
 use crate::common::{BLOCK, Model, Rng, name};
-use crate::world::{World, apply_to_model};
+use crate::world::{World, apply_to_model, offset_of};
 use bytes::Bytes;
 use seastore::*;
 use types::HObject;
@@ -340,4 +340,38 @@ fn zeroing_no_bytes_needs_no_block() {
     let before = world.contents();
     world.submit(vec![TxnOp::Zero { o: name(1), offset: 7, len: 0 }], 0).unwrap();
     assert!(world.contents() == before);
+}
+
+/// No object leads to such a page, so no read and no scrub would find it.
+#[test]
+fn an_unreadable_page_of_garbage_is_reported_and_can_be_dropped() {
+    let mut world = cold(1000);
+    world.submit(vec![TxnOp::Remove { o: name(1) }], 0).unwrap();
+    let leaf = loop {
+        assert!(whole_turn(&mut world));
+        let reads_leaf = |request: &&StoreEffect| {
+            let StoreEffect::Read { offset, len, .. } = **request else { return false };
+            let page = world.disk.read(offset, len);
+            page.windows(VALUE_BYTES).any(|value| value == [200; VALUE_BYTES])
+        };
+        if let Some(request) = world.waiting.iter().find(reads_leaf) {
+            break offset_of(request);
+        }
+    };
+    world.fault = Some(Box::new(move |_, request| offset_of(request) == leaf));
+    for _ in 0..200 {
+        world.events.clear();
+        world.turn();
+        while !world.waiting.is_empty() {
+            world.perform(0);
+        }
+    }
+    let lost = world.events.iter().find_map(|event| match event {
+        StoreEvent::GarbageUnreadable(error) => world.store.locate_lost_page(error),
+        _ => None,
+    });
+    assert!(lost.is_some(), "{:?}", world.events);
+    assert!(world.store.drop_lost_pages(lost.iter()));
+    world.run();
+    world.assert_consistent("without the page");
 }
