@@ -317,7 +317,10 @@ impl Stream {
         // A peer that has ended its stream needs credits only to return ours, and it may be gone already.
         let is_over = self.ended && self.queue.is_empty() && self.offered.is_empty();
         let owed_min = if self.granted == 0 { 1 } else { self.terms.credits_in / 2 };
-        let is_worth_it = self.reads_owed > 0 || self.owed >= owed_min;
+        // A peer with only its last credit needs a second message to return, or it cannot report the read of a lone offer.
+        let has_lone_offer = !self.offered.is_empty() && self.credits + 1 == self.terms.credits_out;
+        let unblocks_report = has_lone_offer && self.granted == 1;
+        let is_worth_it = self.reads_owed > 0 || self.owed >= owed_min || unblocks_report;
         if kind == CONTROL && (is_over || !is_worth_it) {
             return None;
         }

@@ -357,6 +357,31 @@ fn an_end_that_does_not_read_can_still_send() {
     }
 }
 
+/// An encrypted frame can end in an offer, and an OSD starts a very large read only when all earlier replies have left.
+#[test]
+fn an_end_that_does_not_read_learns_that_its_last_offer_was_read() {
+    fn transmit(from: &mut Peer, to: &mut Peer) {
+        while let Some(message) = from.message() {
+            to.arriving.push_back(message);
+            to.arrive();
+        }
+    }
+    let mut osd = Peer::new(terms(4, 4), 4);
+    let mut client = Peer::new(terms(4, 4), 4);
+    client.stream.push(vec![Bytes::from(vec![1; 50]); 10]);
+    transmit(&mut client, &mut osd);
+    osd.stream.push([Bytes::from(vec![2; 100])]);
+    transmit(&mut osd, &mut client);
+    assert_eq!((client.stream.credits, osd.lent.len()), (1, 1));
+
+    let (read, target) = client.stream.wanted_read(|| Some(0)).unwrap();
+    client.stream.read_begun(read.id, target);
+    client.stream.read_done(read.id);
+    assert_eq!(client.stream.consume(100), Some(Freed::Read(read.id)));
+    transmit(&mut client, &mut osd);
+    assert!(osd.lent.is_empty());
+}
+
 #[test]
 fn an_end_may_close_at_every_moment() {
     for seed in 0..300 {
