@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 MEMORY, DESCRIPTORS, STORE, WRITE_COST = "memory, KiB", "descriptors", "store, KiB", "device bytes per write"
 ALLOWANCES = {
-    # Memory is allocated in huge pages of 2 MiB.
+    # A monitor's memory rises and falls by 2 MiB with its log.
     MEMORY: lambda third: max(0.05 * third, 2048),
     DESCRIPTORS: lambda _: 2,
     STORE: lambda third: 0.1 * third,

@@ -5,6 +5,7 @@ Clients must read what they have written (_client.py), and the use of resources 
 (_levels.py). $SOAK_MINUTES sets the length. $SOAK_DIR names a new directory in which the cluster and all samples are kept.
 """
 
+import ctypes
 import json
 import os
 import signal
@@ -24,6 +25,7 @@ from _rig import MONS, OSD_BYTES, OSDS, Rig
 RELEASE = Path(os.environ["KERMES_RELEASES"]) / "11dc4f2/kermes"
 MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
 SAMPLE_SECONDS = 5
+PR_SET_THP_DISABLE = 41
 
 # This has no outage, because after one a late request can overwrite acknowledged data on 0.4.0.
 UPGRADE = [
@@ -88,8 +90,11 @@ def faults(minutes):
 
 
 def fill_cluster_log(rig):
-    """Faults alone would take hours to fill it. The lines are about as long as those that replace them."""
-    for number in range(LOG_LINES_KEPT):
+    """Faults alone would take hours to fill it. The lines are about as long as those that replace them.
+
+    They also make the monitors trim their own log. A store reaches its full size only when larger entries have filled that.
+    """
+    for number in range(MON_ENTRIES_KEPT):
         rig.command("log", logtext=[f"line {number} ".ljust(80, ".")])
 
 
@@ -171,6 +176,8 @@ def main():
     # A call of librados can wait forever.
     signal.alarm(int(120 * MINUTES) + 4 * PATIENCE)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    # With transparent huge pages, a monitor's memory swings by half within seconds. Children inherit this setting.
+    assert ctypes.CDLL(None).prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0) == 0
     # The priority and the devices in memory let the clients keep their rate beside other steps.
     os.nice(-10)
     with (
