@@ -26,7 +26,7 @@ def totals():
         operations += counters["op"]
         hops += counters["op_hop"] + counters["subop_hop"]
         pid = (DIR / "pids" / f"osd.{osd}.pid").read_text().strip()
-        cores = [task for task in Path(f"/proc/{pid}/task").iterdir() if (task / "comm").read_text().startswith("core-")]
+        cores = [name for name in run("ps", "-Lo", "comm=", "-p", pid).split() if name.startswith("core-")]
         assert len(cores) == CORES, cores
     return operations, hops
 
