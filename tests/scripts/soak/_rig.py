@@ -14,6 +14,8 @@ from _levels import DESCRIPTORS, MEMORY, STORE, Sample
 from _network import Network
 
 MONS = ["mon.a", "mon.b", "mon.c"]
+# After a start, their memory follows the length of their log: it doubles in half an hour, and falls when that is trimmed.
+RESTARTED_MONS = ["mon.b", "mon.c"]
 OSDS = ["osd.0", "osd.1", "osd.2"]
 CLIENTS = ["client.ceph", "client.kermes"]
 OSD_BYTES = 512 << 20
@@ -134,7 +136,7 @@ class Rig(Cluster):
         # Sessions move between monitors.
         descriptors["all monitors"] = sum(descriptors.pop(mon) for mon in MONS)
         gauges = {
-            MEMORY: {name: memory_kib(pid) for name, pid in pids.items()},
+            MEMORY: {name: memory_kib(pid) for name, pid in pids.items() if name not in RESTARTED_MONS},
             DESCRIPTORS: descriptors,
             STORE: {mon: int(run("du", "-sk", self.directory / mon).split()[0]) for mon in MONS},
         }
