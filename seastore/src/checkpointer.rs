@@ -41,7 +41,7 @@ pub(crate) struct Checkpointer {
 impl Checkpointer {
     /// Starts a checkpoint if one is due, and submits what the running one can. Returns whether one has ended.
     pub fn step(&mut self, core: &mut Core) -> bool {
-        if !core.is_ready() {
+        if core.has_failed() {
             return false;
         }
         if self.running.is_none() && core.is_checkpoint_due() && !core.has_excess_garbage() {
@@ -51,6 +51,10 @@ impl Checkpointer {
         checkpoint.advance(core);
         let done = self.running.take_if(|checkpoint| checkpoint.is_durable());
         done.map(|checkpoint| checkpoint.finish(core)).is_some()
+    }
+
+    pub fn is_running(&self) -> bool {
+        self.running.is_some()
     }
 
     /// Takes the result of a write or of the flush.
@@ -133,7 +137,7 @@ impl Checkpoint {
             return None;
         }
         core.commit();
-        if !core.is_ready() {
+        if core.has_failed() {
             return None;
         }
         if core.checkpoint.shortage.take().is_none() && core.needs_cleaning() {
@@ -189,7 +193,7 @@ impl Checkpoint {
 
     /// Submits requests until it has to wait for one.
     fn advance(&mut self, core: &mut Core) {
-        while self.in_flight < self.writes_max && core.is_ready() {
+        while self.in_flight < self.writes_max && !core.has_failed() {
             match self.stage {
                 Stage::Pages if self.pages.is_empty() && self.in_flight > 0 => return,
                 Stage::Pages if self.pages.is_empty() => {

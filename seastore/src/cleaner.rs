@@ -292,6 +292,10 @@ impl Cleaner {
             return wanted <= free
                 && core.can_journal(journal_blocks(core.segments.blocks()), wanted);
         }
+        if core.device.is_zoned() {
+            // Only a single victim can journal all its moves in one group.
+            return false;
+        }
         wanted <= RESERVE_CLEANER && core.checkpoint_segments() + wanted < free
     }
 
@@ -303,7 +307,7 @@ impl Cleaner {
         let count = self.cold.durable().len();
         self.defers_moves = false;
         let [victim] = &mut self.victims[..] else { return count.min(1) };
-        if count == 0 || core.segments.free_count() >= core.cleaner_reserve() {
+        if count == 0 || core.may_split_victim() {
             return count.min(1);
         }
         if !victim.is_read(core) || self.cold.blocks() > 0 {

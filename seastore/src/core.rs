@@ -158,7 +158,7 @@ impl Core {
             self.fail(StoreError::ReserveExhausted);
         }
         let writes = std::mem::take(&mut self.journal.writes);
-        if !self.is_ready() {
+        if self.has_failed() {
             return;
         }
         for (sequence, (offset, buf)) in writes {
@@ -176,13 +176,13 @@ impl Core {
         self.events.extend(tokens.into_iter().map(|token| StoreEvent::Durable { token }));
     }
 
-    /// Whether a write or a flush has succeeded on a shard that is ready. An error fails the shard, because the state
+    /// Whether a write or a flush has succeeded on a shard that has not failed. An error fails the shard, because the state
     /// of the device is then unknown.
     pub fn has_succeeded(&mut self, done: &Completion) -> bool {
-        if let (true, Err(error)) = (self.is_ready(), done.as_write()) {
+        if let Err(error) = done.as_write() {
             self.fail(error);
         }
-        self.is_ready()
+        !self.has_failed()
     }
 
     /// Frees the segments that nothing needs any more.

@@ -23,6 +23,7 @@ use behind::Behind;
 use chain::{Chain, Followed};
 use checkpoint::CheckpointLoader;
 use replay::{Replay, Replayed};
+use zoned::Settlement;
 
 /// The index of the final flush among the mount's requests.
 const FLUSH: usize = usize::MAX;
@@ -40,8 +41,7 @@ enum Stage {
     Journal,
     /// The flush, and then the writes that repair anchors.
     Flush,
-    /// The resets and finishes of zones that the last run left active.
-    SettlingZones,
+    SettlingZones(Box<Settlement>),
 }
 
 pub(crate) struct Mount {
@@ -116,9 +116,8 @@ impl Mount {
         if let Err(error) = result {
             self.core.fail(error);
         }
-        if matches!(self.stage, Stage::SettlingZones)
-            && zoned::is_settled(&self.core)
-            && !self.core.has_failed()
+        if let Stage::SettlingZones(settlement) = &mut self.stage
+            && settlement.advance(&mut self.core)
         {
             self.finish();
         }
@@ -145,13 +144,22 @@ impl Mount {
                 self.chain.on_read(index, done.result);
                 self.advance()
             }
+            (Io::Record { sequence }, _) => {
+                core.on_record_written(sequence, &done);
+                Ok(())
+            }
+            (Io::Checkpoint, Stage::SettlingZones(settlement)) => {
+                settlement.on_checkpoint_io(core, &done);
+                Ok(())
+            }
             (Io::Mount { index: FLUSH | REPAIR }, Stage::Flush) => {
                 done.as_write()?;
                 if let Some((offset, anchor)) = self.repairs.blocks.pop() {
                     core.write(Io::Mount { index: REPAIR }, offset, anchor, true);
                 } else if core.device.is_zoned() {
-                    zoned::settle(core, self.repairs.append);
-                    self.stage = Stage::SettlingZones;
+                    let last = self.chain.head().segment;
+                    let settlement = Settlement::start(core, last, self.repairs.append);
+                    self.stage = Stage::SettlingZones(Box::new(settlement));
                 } else {
                     self.finish();
                 }

@@ -561,6 +561,12 @@ impl Segments {
         self.empty.iter().copied().filter(move |i| dying(self.get(*i)) && !self.get(*i).cleaning)
     }
 
+    /// The number of segments that only the journal from `journal_start` on keeps in use.
+    pub fn spent(&self, journal_start: u64) -> u64 {
+        let empty = self.empty.iter().map(|i| self.get(*i)).filter(|s| !s.broken);
+        empty.filter(|s| s.is_reapable(u64::MAX) && !s.is_reapable(journal_start)).count() as u64
+    }
+
     /// A free segment that the device may forget. It is not free until [`Segments::discarded`].
     pub fn take_stale(&mut self) -> Option<u32> {
         let segment = self.stale.pop_front()?;

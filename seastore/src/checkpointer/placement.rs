@@ -62,7 +62,7 @@ impl Placement {
         let attempt = |gaps, kept| Self::attempt(core, items, gaps, kept);
         let (reserve, cleaner) = (core.cleaner_reserve(), &core.claims.cleaner);
         // An idle cleaner lends as many segments as the checkpoint is going to free.
-        let lent = if cleaner.is_cleaning() { 0 } else { core.evacuation.emptied() };
+        let lent = if cleaner.is_cleaning() { 0 } else { core.freed_by_checkpoint() };
         let appended = if core.is_short() { None } else { attempt(GapUse::None, reserve) };
         appended
             .or_else(|| attempt(GapUse::Staying, reserve.saturating_sub(lent)))

@@ -135,7 +135,9 @@ impl Core {
         let promised = self.promised_pages().saturating_sub(blocks);
         let pages = self.dirty_blocks() + more / BLOCK + promised;
         let pages = pages.max(self.dirty_bytes_max(more, 0) / BLOCK);
-        (pages + self.table_blocks()).saturating_sub(self.meta_head_blocks()).div_ceil(blocks)
+        // A crash wastes the rest of a zone, and no checkpoint can fill that gap.
+        let head = if self.device.is_zoned() { 0 } else { self.meta_head_blocks() };
+        (pages + self.table_blocks()).saturating_sub(head).div_ceil(blocks)
             + 1
             + self.chained_segments()
             + self.segments_for_gaps()
@@ -360,10 +362,29 @@ impl Core {
 /// gaps in metadata segments. Neither takes what the other needs. docs/design/0003-seastore.md#progress
 impl Core {
     /// The free segments that a checkpoint leaves: one for the output of each victim or of the next one, and one for a
-    /// journal that may soon need it.
+    /// journal that may soon need it. A running store on zones also leaves the one that a mount takes after a torn write.
     pub fn cleaner_reserve(&self) -> u64 {
         let is_journal_short = !self.journal.has_space(self.segments.blocks() / 2, &self.segments);
-        self.claims.cleaner.victims.clamp(1, RESERVE_CLEANER) + u64::from(is_journal_short)
+        self.claims.cleaner.victims.clamp(1, RESERVE_CLEANER)
+            + u64::from(is_journal_short)
+            + u64::from(self.device.is_zoned() && self.is_ready())
+    }
+
+    /// Whether a crash amid the moves of a victim, which leaves two segments in use for one, would leave enough free.
+    pub fn may_split_victim(&self) -> bool {
+        let least = if self.device.is_zoned() {
+            self.checkpoint_segments() + RESERVE_CLEANER
+        } else {
+            self.cleaner_reserve()
+        };
+        self.segments.free_count() >= least
+    }
+
+    /// The segments that the next checkpoint is sure to free. Those of the journal count only where it cannot fill gaps.
+    pub fn freed_by_checkpoint(&self) -> u64 {
+        let spent =
+            if self.device.is_zoned() { self.segments.spent(self.journal.start) } else { 0 };
+        self.evacuation.emptied() + spent
     }
 
     /// Whether the journal can take a change of the store's own of this size. One that needs another segment must leave

@@ -3,8 +3,8 @@
 //! So a wrong state that a mount has rebuilt gets its chance to do harm. Writes are an OSD's: unaligned, with early reads
 //! of their edge blocks, and under snapshots. Any request may be late, and so may the answer to a read.
 
-use crate::common::{BLOCK, Model, Rng, difference, format, format_zoned, seed_range};
-use crate::crash::{FATES, crashed_disk};
+use crate::common::{BLOCK, Model, Rng, difference, format, format_zoned, long_run, seed_range};
+use crate::crash::{FATES, Fate, crashed_disk};
 use crate::world::{World, apply_to_model};
 use bytes::Bytes;
 use seastore::*;
@@ -57,6 +57,9 @@ struct Run {
     fetches: u64,
     late: Vec<Late>,
     crash_one_in: u64,
+    fates: &'static [Fate],
+    crashes: u64,
+    crashes_max: u64,
 }
 
 impl Run {
@@ -83,6 +86,9 @@ impl Run {
             fetches: 0,
             late: Vec::new(),
             crash_one_in: u64::MAX,
+            fates: &FATES,
+            crashes: 0,
+            crashes_max: u64::MAX,
         };
         for object in 0..run.objects {
             let write = run.write(object, 0, OBJECT_BYTES);
@@ -94,7 +100,7 @@ impl Run {
     /// Ends a turn, and performs its requests in any order. Returns false if a driver would sleep for ever.
     fn turn(&mut self) -> bool {
         self.world.turn();
-        if self.rng.chance(self.crash_one_in) {
+        if self.rng.chance(self.crash_one_in) && self.crashes < self.crashes_max {
             self.crash();
             return true;
         }
@@ -147,17 +153,31 @@ impl Run {
         }
     }
 
-    fn crash(&mut self) {
-        let fate = FATES[self.rng.below(4) as usize];
+    /// Returns false if the mount has to crash too, amid its writes.
+    fn try_restart(&mut self) -> bool {
+        let fate = self.fates[self.rng.below(self.fates.len() as u64) as usize];
         let in_flight = self.world.waiting.iter().chain(self.late.iter().map(|late| &late.request));
         let disk = crashed_disk(&self.world.disk, in_flight, fate, &mut self.rng);
         let config = StoreConfig { nonce: self.rng.next(), ..self.world.config };
         self.world = World::opened(disk, config);
         let world = &mut self.world;
         world.store.mount(&mut world.waiting);
+        self.late.clear();
+        self.crashes += 1;
+        let mut writes_left = if self.rng.chance(3) { self.rng.below(16) } else { u64::MAX };
         while world.events.is_empty() {
+            if !matches!(world.waiting[0], StoreEffect::Read { .. }) {
+                let Some(left) = writes_left.checked_sub(1) else { return false };
+                writes_left = left;
+            }
             world.perform(0);
         }
+        true
+    }
+
+    fn crash(&mut self) {
+        while !self.try_restart() {}
+        let world = &mut self.world;
         let event = world.events.remove(0);
         assert!(matches!(event, StoreEvent::Mounted(_)), "{event:?}");
         let found = world.look(|store| store.stat(&counter())).unwrap().unwrap().size;
@@ -165,7 +185,6 @@ impl Run {
         self.pending.drain(..(found - self.acknowledged) as usize);
         (self.acknowledged, self.submitted, self.fetches) = (found, 0, 0);
         self.reads.clear();
-        self.late.clear();
     }
 
     /// Submits the pending transactions, and waits until at most `depth` of them are left.
@@ -210,7 +229,7 @@ impl Run {
         let World { store, waiting, .. } = &mut self.world;
         if let Some(miss) = store.prefetch_edges(&head(object), offset..offset + data.len() as u64)
         {
-            store.fetch(&miss, 0, waiting);
+            store.fetch(&miss, self.rng.next(), waiting);
             self.fetches += 1;
         }
         TxnOp::Write { o: head(object), offset, data: data.into() }
@@ -317,4 +336,32 @@ fn no_acknowledged_write_is_lost_in_a_series_of_crashes() {
 #[test]
 fn no_acknowledged_write_is_lost_in_a_series_of_crashes_on_zones() {
     seed_range(1).for_each(|seed| run_seed(seed, true));
+}
+
+/// Each crash wastes the rest of some zones, and comes before the running store could win them back.
+#[test]
+fn a_zoned_store_goes_on_after_crashes_in_quick_succession() {
+    for seed in seed_range(1) {
+        let mut run = Run::new(seed, true);
+        // The pages take up to two zones.
+        for key in 0..seed % 7 * 100 {
+            let pairs = vec![(key.to_string().into(), vec![1; 3000].into())];
+            run.submit(vec![TxnOp::OmapSet { o: counter(), pairs }]);
+        }
+        while seed % 5 >= 3 && run.world.store.statfs().available > 2 * OBJECT_BYTES {
+            let write = run.write(run.objects, 0, OBJECT_BYTES);
+            run.submit(vec![write]);
+            run.drain_to(0);
+            run.objects += 1;
+        }
+        run.work(Load::Small, 1000);
+        run.crash_one_in = [3, 10, 30][seed as usize % 3];
+        run.fates = if seed % 4 == 3 { &FATES } else { &[Fate::Torn] };
+        run.crashes_max = if long_run() { 400 } else { 150 };
+        while run.crashes < run.crashes_max {
+            run.work(Load::Small, 1);
+        }
+        run.work(Load::Small, 300);
+        run.verify();
+    }
 }

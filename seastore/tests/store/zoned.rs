@@ -168,6 +168,23 @@ fn a_record_that_comes_to_light_when_its_zone_is_finished_has_no_say() {
     }
 }
 
+/// A mount resets the zones to which only the torn record refers, so no crash may bring that record back.
+#[test]
+fn a_torn_record_stays_void_if_the_mount_crashes() {
+    let mut world = with_three_objects();
+    world.submit(vec![TxnOp::Touch { o: name(3) }], 3).unwrap();
+    world.turn();
+    let (offset, buf) = under_way(&world);
+    write_first(&mut world.disk, offset, &buf, 4);
+    let mut after = World::opened(world.disk.clone(), StoreConfig { nonce: 5, ..world.config });
+    after.store.mount(&mut after.waiting);
+    while !after.waiting.is_empty() {
+        after.perform(0);
+        assert_eq!(mount(after.disk.clone(), &world, 6).unwrap().names().len(), 3);
+    }
+    assert_eq!(after.disk.report(SEGMENTS, ZONES.bytes)[0].state, ZoneState::Full);
+}
+
 /// What a crash left of a record, a whole header and data up to the write pointer, is behind the
 /// records of a segment that is cleaned later: there is no more of it to read.
 #[test]
@@ -354,4 +371,29 @@ fn a_zone_that_fails_is_used_no_more() {
     let before = world.contents();
     let mut world = world.remounted();
     assert!(world.contents() == before);
+}
+
+/// Each run begins a zone of its own for pages.
+#[test]
+fn a_mount_with_few_free_zones_empties_sparse_metadata_zones() {
+    let mut world = World::zoned(CACHE);
+    for n in 0..4 {
+        let pairs = (0..30).map(|key| (vec![key].into(), vec![key; 3000].into())).collect();
+        world.submit(vec![TxnOp::OmapSet { o: name(n), pairs }], 0).unwrap();
+        world.run();
+        world = world.remounted();
+    }
+    assert!(world.store.space_line().contains(" 4 pages,"));
+    let before = world.contents();
+    for segment in 7..26 {
+        world.disk.spoil_zone(SEGMENTS + segment * ZONES.bytes, ZoneState::Offline);
+    }
+    let mut after = World::opened(world.disk, StoreConfig { nonce: 5, ..world.config });
+    after.store.mount(&mut after.waiting);
+    while after.events.is_empty() {
+        after.perform(0);
+    }
+    let space = after.store.space_line();
+    assert!(space.contains(" 4 free,") && space.contains(" 1 pages,"), "{space}");
+    assert!(after.remounted().contents() == before);
 }
