@@ -252,7 +252,7 @@ impl Cleaner {
         let Some(segment) = segment.filter(|segment| self.has_output_for(core, *segment)) else {
             if self.victims.is_empty() {
                 let is_waiting = request_checkpoint(core) || has_pinned || !core.journal.is_idle();
-                core.claims.cleaner.is_stalled = !is_waiting;
+                core.claims.cleaner.is_stalled = !is_waiting && !core.segments.has_appends();
             }
             return false;
         };
@@ -322,7 +322,7 @@ impl Cleaner {
         // Damage keeps the victim in use, so its output is given back.
         while let Some(record) = self.cold.pop_durable() {
             victim.on_moved(record.moves.len() as u32, false);
-            core.segments.unpin(core.segments.of(record.to));
+            core.segments.end_append(core.segments.of(record.to));
         }
         self.cold.close(&mut core.segments);
         self.pages.end(Step::Moves);
@@ -383,7 +383,7 @@ impl Cleaner {
                 earn(core, victim.take_gain());
             }
         }
-        core.segments.unpin(core.segments.of(record.to));
+        core.segments.end_append(core.segments.of(record.to));
     }
 
     /// A stream that others may append to while no segment is being cleaned.
@@ -643,5 +643,22 @@ mod tests {
         }
         let is_empty = |segment: &u32| rig.core.segments.get(*segment).live() == 0;
         assert!((0..6).filter(is_empty).count() == 1 && is_empty(&6));
+    }
+
+    #[test]
+    fn a_cold_segment_is_no_victim_while_a_record_is_being_appended() {
+        let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
+        (0..10).for_each(|_| step(&mut cleaner, &mut rig));
+        rig.commit(vec![]);
+        rig.checkpoint();
+        let (laddr, from) = rig.locate(1, 0);
+        let data = vec![1; BLOCK as usize].into();
+        let block = crate::cold_stream::LiveBlock { moved: Moved { laddr, from }, crc: 0, data };
+        let core = &mut rig.core;
+        cleaner.first_stream().append(core, &[block], |_| Io::Zone, true);
+        cleaner.cold.close(&mut core.segments);
+        assert!(!cleaner.choose_victim(core) && !core.claims.cleaner.is_stalled);
+        core.segments.end_append(core.segments.of(from));
+        assert!(cleaner.choose_victim(core));
     }
 }

@@ -24,8 +24,7 @@ pub(crate) struct LiveBlock {
     pub data: Bytes,
 }
 
-/// A record that has been submitted. It counts as a reader of its segment, because nothing else keeps that from being
-/// freed until the moves are in the journal.
+/// A record that has been submitted. [`Segments::end_append`] must follow when its moves are in the journal.
 pub(crate) struct Appended {
     /// The place of its first data block.
     pub to: u32,
@@ -123,7 +122,7 @@ impl ColdStream {
             core.counters.cleaner_bytes += buf.len() as u64;
             core.write(io(to), offset, buf, durable);
         }
-        core.segments.pin(segment);
+        core.segments.begin_append(segment);
         core.segments.note_record(segment, core.journal.newest());
         Some(appended)
     }

@@ -158,6 +158,8 @@ pub(crate) struct Segments {
     pub holes: Holes,
     /// The sequence of the record and the segment of each write that [`Segment::fills`] counts.
     fills: VecDeque<(u64, u32)>,
+    /// The segment of each cold record whose moves are not in the journal yet.
+    appends: Vec<u32>,
     /// Something happened that may have freed a segment.
     may_reap: bool,
     /// Deaths are durable at once: the journal is being replayed.
@@ -203,6 +205,7 @@ impl Segments {
             kills: Vec::new(),
             holes: Holes::default(),
             fills: VecDeque::new(),
+            appends: Vec::new(),
             may_reap: false,
             replaying: false,
             reused: BTreeMap::new(),
@@ -503,7 +506,7 @@ impl Segments {
         }
     }
     /// Keeps the segment from being freed, and its holes from being filled, until [`Segments::unpin`]. It is for reads
-    /// in flight, and for moved blocks that the journal does not name yet.
+    /// in flight.
     pub fn pin(&mut self, segment: u32) {
         self.get_mut(segment).readers += 1;
     }
@@ -511,6 +514,21 @@ impl Segments {
         let s = self.get_mut(segment);
         s.readers -= 1;
         self.may_reap |= self.all[segment as usize].is_dead();
+    }
+    /// Pins the segment of a cold record until [`Segments::end_append`], and keeps it from being cleaned. The cleaner
+    /// could otherwise read a block before it is written, and look it up after it has become live.
+    pub fn begin_append(&mut self, segment: u32) {
+        self.pin(segment);
+        self.appends.push(segment);
+    }
+    /// The moves of the record are in the journal, or have been dropped.
+    pub fn end_append(&mut self, segment: u32) {
+        let index = self.appends.iter().position(|other| *other == segment);
+        self.appends.swap_remove(index.expect("the append has begun"));
+        self.unpin(segment);
+    }
+    pub fn has_appends(&self) -> bool {
+        !self.appends.is_empty()
     }
     /// Keeps the segment from being freed, and blocks from returning to it, until [`Segments::end_cleaning`].
     pub fn begin_cleaning(&mut self, segment: u32) {
@@ -627,6 +645,9 @@ impl Segments {
         }
         let u = s.live as f64 / self.blocks() as f64;
         if u > 0.97 || s.fills > 0 {
+            return None;
+        }
+        if s.readers > 0 && self.appends.contains(&segment) {
             return None;
         }
         if choice.skips_pinned && s.readers > 0 {

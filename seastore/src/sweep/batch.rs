@@ -66,8 +66,10 @@ pub(super) struct Batch {
     moves: Vec<Move>,
     /// Indexes of `moves`, in the order in which they are read.
     by_source: Vec<usize>,
-    /// The segments of all old and new places, which must not be reused meanwhile.
+    /// The segments of all old places and homes, which must not be reused meanwhile.
     pinned: Vec<u32>,
+    /// The segment of each cold record.
+    appended: Vec<u32>,
     /// The journal's newest record when the batch was planned.
     sequence: u64,
     /// Callers' reads that began before the batch, and so may still want the old contents of a home.
@@ -88,7 +90,17 @@ impl Batch {
         let mut by_source: Vec<usize> = (0..moves.len()).collect();
         by_source.sort_unstable_by_key(|index| moves[*index].from);
         let (sequence, stage) = (core.journal.newest(), Stage::Confirmation);
-        Self { moves, by_source, pinned, sequence, older_reads, stage, in_flight: 0, pacer }
+        Self {
+            moves,
+            by_source,
+            pinned,
+            appended: Vec::new(),
+            sequence,
+            older_reads,
+            stage,
+            in_flight: 0,
+            pacer,
+        }
     }
 
     pub fn blocks(&self) -> u64 {
@@ -161,7 +173,7 @@ impl Batch {
         {
             let io = |_| Io::Relocation(RelocationIo::SweepAppend);
             let Some(record) = stream.append(core, rest, io, false) else { return };
-            self.pinned.push(core.segments.of(record.to));
+            self.appended.push(core.segments.of(record.to));
             self.in_flight += record.writes as usize;
             moves.by_ref().take(record.blocks).zip(record.to..).for_each(|(m, to)| m.to = Some(to));
             rest = &rest[record.blocks..];
@@ -227,6 +239,7 @@ impl Batch {
     /// Unpins the segments.
     pub fn finish(self, core: &mut Core) {
         self.pinned.iter().for_each(|segment| core.segments.unpin(*segment));
+        self.appended.iter().for_each(|segment| core.segments.end_append(*segment));
         core.reap_segments();
     }
 }
