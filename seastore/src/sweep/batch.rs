@@ -288,3 +288,35 @@ fn requests(places: &[u32], core: &Core) -> Vec<(usize, usize)> {
     let runs = places.chunk_by(follows).flat_map(|run| run.chunks(REQUEST_BLOCKS_MAX));
     runs.scan(0, |end, run| Some((std::mem::replace(end, *end + run.len()), run.len()))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::Waiter;
+    use crate::device::FetchKey;
+    use crate::sweep::walk::position_of;
+    use crate::testing::{Rig, name, write};
+
+    #[test]
+    fn a_block_does_not_return_while_the_old_contents_of_its_home_are_fetched() {
+        let mut rig = Rig::new();
+        rig.commit(vec![write(1, 0, 64, 1)]);
+        let (laddr, home) = rig.locate(1, 2);
+        let crc = crc32c(!0, &[1; BLOCK_SIZE]);
+        let key = FetchKey::Block(home, crc);
+        rig.core.fetch(key, Waiter::Nobody);
+        let late = rig.run_device().remove(0);
+        rig.commit(vec![write(1, 2, 1, 2)]);
+        let (from, position) = (rig.locate(1, 2).1, position_of(&name(1)));
+        let send_home = |rig: &mut Rig| {
+            let m =
+                Move { laddr, from, crc, to: Some(home), is_to_home: true, position, data: None };
+            commit_group(vec![m], &mut rig.core, &mut Vec::new());
+            rig.locate(1, 2).1
+        };
+        assert_eq!(send_home(&mut rig), from);
+        rig.core.on_fetched(key, late.result);
+        assert_eq!(send_home(&mut rig), home);
+        assert!(!rig.core.has_block(StoredBlock { place: home, crc }));
+    }
+}

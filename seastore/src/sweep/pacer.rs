@@ -91,4 +91,15 @@ mod tests {
         rig.core.claims.is_sweep_behind = true;
         assert_eq!(submitted(&mut rig.core), 100);
     }
+
+    #[test]
+    fn a_paced_batch_ends_without_clients() {
+        let mut rig = Rig::new();
+        let mut pacer = Pacer::new(&rig.core, true);
+        (0..20).for_each(|first| pacer.push(Request::Read { first, place: 0, blocks: 1 }));
+        for expected in [8, 8, 4, 0] {
+            pacer.step(&mut rig.core, pacer.waiting.len());
+            assert_eq!(rig.run_device().len(), expected);
+        }
+    }
 }
