@@ -1,14 +1,17 @@
 //! Removes garbage in the background: the omaps and blocks of large objects that are gone, and replaced large values.
 //!
 //! A transaction only puts them on a list, so that its cost does not depend on their size. Each loop iteration then
-//! journals one bounded step of their removal.
+//! journals one bounded step of their removal. An entry that needs a damaged page is skipped, and tried again later.
 
-use crate::core::{Core, RESERVE_CLEANER, Waiter};
+use crate::core::{Core, FetchError, RESERVE_CLEANER, Waiter};
+use crate::event::StoreEvent;
 use crate::meta::change::Change;
 use crate::meta::key;
 use crate::meta::touch::Toucher;
 use crate::root::Garbage;
 use crate::tree::pages::PageSet;
+use std::time::Duration;
+use types::Instant;
 
 /// The keys or blocks that one step removes.
 const COLLECT_STEPS: u32 = 512;
@@ -16,6 +19,35 @@ const COLLECT_STEPS: u32 = 512;
 const ENTRY_PAGES: u64 = 32;
 /// The leaves of an omap that are fetched together.
 const LEAVES_AHEAD: usize = 32;
+const RETRY_PERIOD: Duration = Duration::from_secs(10);
+
+/// Has the skipped entries tried again once in each [`RETRY_PERIOD`], because a read error may pass.
+#[derive(Default)]
+pub(crate) struct RetryTimer {
+    due: Instant,
+}
+
+impl RetryTimer {
+    pub fn on_time(&mut self, core: &mut Core, now: Instant) {
+        // The other entries go first, however long the failing reads take.
+        if now >= self.due && core.next_garbage().is_none() {
+            self.due = now + RETRY_PERIOD;
+            retry_skipped(core);
+        }
+    }
+}
+
+/// No fetch for [`Waiter::Garbage`] may be in flight.
+pub(crate) fn retry_skipped(core: &mut Core) {
+    core.claims.skipped_garbage = 0;
+}
+
+/// Skips the current entry, and reports the page that it needs.
+pub(crate) fn skip(core: &mut Core, error: &FetchError) {
+    core.claims.skipped_garbage += 1;
+    core.events.push(StoreEvent::GarbageUnreadable(core.read_error(None, error)));
+    core.wake_space_waiter();
+}
 
 /// Takes one step, or fetches the pages for it.
 pub(crate) fn step(core: &mut Core) {
@@ -26,12 +58,12 @@ pub(crate) fn step(core: &mut Core) {
     }
     // A fragmented object leaves many short entries, so a step goes on while they fit in it.
     let mut left = u64::from(COLLECT_STEPS);
-    while let Some(front) = core.meta.garbage.front().filter(|_| left > 0) {
-        left = match front {
+    while let Some(index) = core.next_garbage().filter(|_| left > 0) {
+        left = match &core.meta.garbage[index] {
             Garbage::Laddrs { blocks, .. } => left.saturating_sub((*blocks).max(1)),
             Garbage::Omap { .. } => 0,
         };
-        if !may_collect(core) || !collect_front(core) {
+        if !may_collect(core) || !collect(core, index) {
             return;
         }
     }
@@ -50,29 +82,34 @@ fn may_collect(core: &Core) -> bool {
     (has_space || is_last_resort || core.has_excess_garbage()) && core.can_journal_beside_cleaner(1)
 }
 
-/// Removes the first entry or a part of it. Returns false if it waits for pages.
-fn collect_front(core: &mut Core) -> bool {
+/// Removes an entry or a part of it. Returns false if it waits for pages.
+fn collect(core: &mut Core, index: usize) -> bool {
     if core.fetcher.sets.has_waiter(Waiter::Garbage) {
         return false;
     }
-    let needs_of = |steps| Toucher::pages(&core.meta, |toucher| toucher.collect(steps));
+    let needs_of = |steps| Toucher::pages(&core.meta, |toucher| toucher.collect(index, steps));
     // A smaller step is taken if the pages of a larger one are not in memory.
     let mut steps = (0..4).map(|i| COLLECT_STEPS >> (3 * i));
     let steps = steps.find(|steps| needs_of(*steps).is_empty());
     if let Some(steps) = steps {
-        core.change(Change::Collect { steps });
+        core.change(Change::Collect { index: index as u32, steps });
         core.meta.close();
+    } else if let Some(page) = needs_of(1).corrupt {
+        skip(core, &FetchError::Misfit { page });
+        return true;
     }
-    steps == Some(COLLECT_STEPS) || !fetch_ahead(core) && steps.is_some()
+    steps == Some(COLLECT_STEPS) || !fetch_ahead(core, index) && steps.is_some()
 }
 
 /// Fetches the pages of the next steps together. Returns false if none is missing.
-fn fetch_ahead(core: &mut Core) -> bool {
+fn fetch_ahead(core: &mut Core, index: usize) -> bool {
     let (meta, mut missed) = (&core.meta, None);
     let pages = meta.pager.record(|| {
-        missed =
-            Toucher::pages(meta, |toucher| toucher.collect(COLLECT_STEPS)).pages.first().copied();
-        if let Some(Garbage::Omap { id }) = meta.garbage.front() {
+        missed = Toucher::pages(meta, |toucher| toucher.collect(index, COLLECT_STEPS))
+            .pages
+            .first()
+            .copied();
+        if let Some(Garbage::Omap { id }) = meta.garbage.get(index) {
             let ((first, last), mut leaves) = (key::omap_range(*id), 1..LEAVES_AHEAD);
             meta.omap.range_pages(&meta.pager, &first, &last, &mut |_, _| leaves.next().is_some());
         }
@@ -97,5 +134,17 @@ mod tests {
         rig.core.claims.cleaner.is_stalled = true;
         step(&mut rig.core);
         assert_eq!(rig.core.meta.data_blocks, 7);
+    }
+
+    #[test]
+    fn only_the_newest_format_passes_a_skipped_entry() {
+        let mut rig = Rig::new();
+        rig.core.meta.garbage.extend([1, 2].map(|id| Garbage::Omap { id }));
+        rig.core.claims.skipped_garbage = 1;
+        assert_eq!(rig.core.next_garbage(), Some(1));
+        rig.core.meta.has_versions = false;
+        assert!(!rig.core.may_reach(i64::MAX));
+        assert!(crate::lost_page::replace_by_empty(&mut rig.core, std::iter::empty()));
+        assert_eq!(rig.core.next_garbage(), Some(0));
     }
 }

@@ -165,6 +165,7 @@ pub(crate) fn replace_by_empty<'a>(
             core.meta.pager.replace(lost.id, Page::new(lost.place.kind, 0));
         }
     }
+    crate::garbage::retry_skipped(core);
     core.checkpoint.is_requested = true;
     true
 }

@@ -734,24 +734,24 @@ impl Meta {
     }
 
     /// Removes a part of what is left to the background.
-    fn collect(&mut self, steps: u32, segments: &mut Segments) {
-        let Some(front) = self.garbage.front().cloned() else { return };
-        match front {
+    fn collect(&mut self, index: usize, steps: u32, segments: &mut Segments) {
+        let Some(entry) = self.garbage.get(index).cloned() else { return };
+        match entry {
             Garbage::Omap { id } => {
                 let (first, last) = key::omap_range(id);
                 let steps = steps as usize;
                 if self.omap.remove_range(&mut self.pager, &first, &last, steps) < steps {
-                    self.garbage.pop_front();
+                    self.garbage.remove(index);
                 }
             }
             Garbage::Laddrs { first, blocks } => {
                 let now = blocks.min(steps as u64);
                 let run = Run { block: 0, blocks: now as u32, laddr: first };
                 self.drop_blocks(&[run], false, segments);
-                self.garbage.pop_front();
+                self.garbage.remove(index);
                 if now < blocks {
                     let rest = Garbage::Laddrs { first: first + now, blocks: blocks - now };
-                    self.garbage.push_front(rest);
+                    self.garbage.insert(index, rest);
                 }
             }
         }
@@ -832,7 +832,7 @@ impl Meta {
                 self.grow(*end);
             }
             Change::Move { to, moves } => self.move_blocks(*to, moves, segments),
-            Change::Collect { steps } => self.collect(*steps, segments),
+            Change::Collect { index, steps } => self.collect(*index as usize, *steps, segments),
             Change::Release { starts } => segments.record_owned(starts, false),
             Change::Acquire { starts } => segments.record_owned(starts, true),
         }

@@ -86,6 +86,7 @@ pub struct Store {
     retries: Retries,
     relocator: Relocator,
     checkpointer: Checkpointer,
+    garbage_retry: garbage::RetryTimer,
     exchange: Exchange,
     injected_misses: InjectedMisses,
 }
@@ -106,6 +107,7 @@ impl Store {
             retries: Retries::default(),
             relocator: Relocator::new(&config),
             checkpointer: Checkpointer::default(),
+            garbage_retry: garbage::RetryTimer::default(),
             exchange: Exchange::new(&core),
             injected_misses: InjectedMisses::new(
                 config.miss_one_in,
@@ -153,6 +155,7 @@ impl Store {
     pub fn on_time(&mut self, now: Instant) {
         if now >= self.relocator.period_end() {
             self.relocator.on_time(self.phase.core_mut(), now);
+            self.garbage_retry.on_time(self.phase.core_mut(), now);
         }
     }
 
@@ -486,10 +489,7 @@ impl Store {
                 }
                 Waiter::Cleaner => self.relocator.on_fetched(core),
                 Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
-                Waiter::Garbage => {
-                    let error = error.map(|error| core.read_error(None, &error));
-                    core.events.extend(error.map(StoreEvent::GarbageUnreadable));
-                }
+                Waiter::Garbage => error.iter().for_each(|error| garbage::skip(core, error)),
                 Waiter::Set(_) | Waiter::Mount | Waiter::Nobody => {}
             }
         }

@@ -14,6 +14,8 @@ pub(crate) struct Claims {
     pub handovers: Handovers,
     /// Clients overwrite faster than the sweep moves, so new operations wait for its batch. Set by the sweep.
     pub is_sweep_behind: bool,
+    /// This many entries at the front of the garbage need a damaged page, and free no space. Set by `garbage`.
+    pub skipped_garbage: usize,
     /// A caller waits until this many bytes of free segments can be written; 0 if none does. Set by admission.
     pub free_bytes_wanted: Cell<u64>,
     /// A caller waits until this many blocks are available. Set by admission.

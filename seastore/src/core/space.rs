@@ -8,7 +8,6 @@
 use super::{COPIES_APART, Core};
 use crate::event::StoreEvent;
 use crate::format::BLOCK;
-use crate::meta::touch::Toucher;
 use crate::root;
 use crate::tree::table::CHUNK_ENTRIES;
 use types::bound::Bound;
@@ -213,12 +212,14 @@ impl Core {
         let suffices =
             |segments: u32| level <= self.headroom() + segments as i64 * self.segment_gain();
         handovers.has_broker && handovers.obtainable.is_none_or(suffices)
-            || self.can_collect_garbage()
+            || self.next_garbage().is_some()
     }
 
-    fn can_collect_garbage(&self) -> bool {
-        let needs = Toucher::pages(&self.meta, |toucher| toucher.collect(1));
-        !self.meta.garbage.is_empty() && self.fetcher.error_of(&needs).is_none()
+    /// The index of the entry of garbage that is removed next. An older format can journal only that of the first.
+    pub fn next_garbage(&self) -> Option<usize> {
+        let index = self.claims.skipped_garbage;
+        let can_journal = index == 0 || self.meta.has_versions;
+        (index < self.meta.garbage.len() && can_journal).then_some(index)
     }
 
     /// Whether a caller waits for available space that may still come.

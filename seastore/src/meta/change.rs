@@ -41,6 +41,7 @@ const COLLECT: u8 = 18;
 const RELEASE: u8 = 19;
 const ACQUIRE: u8 = 20;
 const SET_LARGE_VALUE: u8 = 21;
+const COLLECT_LATER: u8 = 22;
 
 /// How an object is named: what most have in common is left out.
 const NAME_LONG_POOL: u8 = 1;
@@ -184,8 +185,9 @@ pub(crate) enum Change {
         to: u32,
         moves: Vec<Moved>,
     },
-    /// Steps of removal, from the front of the list of garbage.
+    /// Steps of removal, from the entry with this index in the list of garbage.
     Collect {
+        index: u32,
         steps: u32,
     },
     /// The shard gives up the free segments that begin at these places.
@@ -501,8 +503,13 @@ pub(crate) fn put_move(out: &mut Vec<u8>, to: u32, moves: &[Moved]) {
         next = moved.laddr + 1;
     }
 }
-pub(crate) fn put_collect(out: &mut Vec<u8>, steps: u32) {
-    out.push(COLLECT);
+pub(crate) fn put_collect(out: &mut Vec<u8>, index: u32, steps: u32) {
+    if index == 0 {
+        out.push(COLLECT);
+    } else {
+        out.push(COLLECT_LATER);
+        put_u32(out, index);
+    }
     put_u32(out, steps);
 }
 fn put_segments(out: &mut Vec<u8>, tag: u8, starts: &[u32]) {
@@ -542,7 +549,7 @@ pub(crate) fn put(out: &mut Vec<u8>, change: &Change, last: &mut Option<ObjectNa
             put_clone_range(out, from, to, last, range)
         }
         Change::Move { to, moves } => put_move(out, *to, moves),
-        Change::Collect { steps } => put_collect(out, *steps),
+        Change::Collect { index, steps } => put_collect(out, *index, *steps),
         Change::Release { starts } => put_segments(out, RELEASE, starts),
         Change::Acquire { starts } => put_segments(out, ACQUIRE, starts),
     }

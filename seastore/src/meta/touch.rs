@@ -547,14 +547,14 @@ impl<'a> Toucher<'a> {
                     self.laddrs(moved.laddr, 1);
                 }
             }
-            Change::Collect { steps } => self.collect(*steps),
+            Change::Collect { index, steps } => self.collect(*index as usize, *steps),
             Change::Release { .. } | Change::Acquire { .. } => {}
         }
     }
 
     /// The front of what is removed in the background.
-    pub fn collect(&mut self, steps: u32) {
-        match self.meta.garbage.front() {
+    pub fn collect(&mut self, index: usize, steps: u32) {
+        match self.meta.garbage.get(index) {
             None => {}
             Some(Garbage::Omap { id }) => {
                 let (first, last) = key::omap_range(*id);

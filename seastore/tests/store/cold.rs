@@ -342,9 +342,8 @@ fn zeroing_no_bytes_needs_no_block() {
     assert!(world.contents() == before);
 }
 
-/// No object leads to such a page, so no read and no scrub would find it.
-#[test]
-fn an_unreadable_page_of_garbage_is_reported_and_can_be_dropped() {
+/// Object 1 is removed, and its omap has an unreadable leaf.
+fn with_unreadable_garbage() -> World {
     let mut world = cold(1000);
     world.submit(vec![TxnOp::Remove { o: name(1) }], 0).unwrap();
     let leaf = loop {
@@ -359,13 +358,43 @@ fn an_unreadable_page_of_garbage_is_reported_and_can_be_dropped() {
         }
     };
     world.fault = Some(Box::new(move |_, request| offset_of(request) == leaf));
-    for _ in 0..200 {
-        world.events.clear();
-        world.turn();
-        while !world.waiting.is_empty() {
-            world.perform(0);
-        }
+    assert!((0..200).any(|_| !whole_turn(&mut world)), "the leaf is read without end");
+    world
+}
+
+#[test]
+fn garbage_behind_an_unreadable_page_is_freed() {
+    let mut world = with_unreadable_garbage();
+    let has_no_data = |world: &World| world.store.space_line().contains("; 0 blocks of data");
+    world.submit((0..8).map(|chunk| write(2, chunk << 22, BLOCK)).collect(), 0).unwrap();
+    world.run();
+    world.submit(vec![TxnOp::Remove { o: name(2) }], 0).unwrap();
+    assert!(!has_no_data(&world));
+    world.run();
+    assert!(has_no_data(&world));
+    let mut after = World::opened(world.disk.clone(), StoreConfig { nonce: 77, ..world.config });
+    after.fault = world.fault.take();
+    let mut after = after.mounted();
+    assert!(has_no_data(&after));
+    after.fault = None;
+    after.assert_consistent("after the replay");
+}
+
+#[test]
+fn an_unreadable_page_of_garbage_is_tried_again_every_ten_seconds() {
+    let mut world = with_unreadable_garbage();
+    world.events.clear();
+    for _ in 0..250 {
+        world.tick();
+        world.run();
     }
+    assert_eq!(world.events.len(), 3, "{:?}", world.events);
+}
+
+/// No object leads to such a page, so no read and no scrub would find it.
+#[test]
+fn an_unreadable_page_of_garbage_is_reported_and_can_be_dropped() {
+    let mut world = with_unreadable_garbage();
     let lost = world.events.iter().find_map(|event| match event {
         StoreEvent::GarbageUnreadable(error) => world.store.locate_lost_page(error),
         _ => None,

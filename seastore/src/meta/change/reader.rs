@@ -71,7 +71,8 @@ impl Fields<'_> {
             CREATE_COLLECTION => Change::CreateCollection { pg: self.pg()?, bits: self.r.u8()? },
             REMOVE_COLLECTION => Change::RemoveCollection { pg: self.pg()? },
             MOVE => self.moves()?,
-            COLLECT => Change::Collect { steps: self.r.u32()? },
+            COLLECT => Change::Collect { index: 0, steps: self.r.u32()? },
+            COLLECT_LATER => Change::Collect { index: self.r.u32()?, steps: self.r.u32()? },
             RELEASE => Change::Release { starts: self.segment_starts()? },
             ACQUIRE => Change::Acquire { starts: self.segment_starts()? },
             _ => {

@@ -97,7 +97,7 @@ fn change() -> impl Strategy<Value = Change> {
         (object(), object()).prop_map(|(from, to)| Change::Clone { from, to }),
         clone_range(),
         moves(),
-        any::<u32>().prop_map(|steps| Change::Collect { steps }),
+        (0..3u32, any::<u32>()).prop_map(|(index, steps)| Change::Collect { index, steps }),
         prop::collection::vec(0..PLACE_END, 0..4).prop_map(|starts| Change::Release { starts }),
         prop::collection::vec(0..PLACE_END, 0..4).prop_map(|starts| Change::Acquire { starts }),
     ]
@@ -402,7 +402,8 @@ fn laddrs_and_names_out_of_range_are_refused() {
 
 #[test]
 fn nothing_follows_an_error() {
-    let mut bytes = encode(&[Change::Touch { o: plain("a") }, Change::Collect { steps: 1 }]);
+    let mut bytes =
+        encode(&[Change::Touch { o: plain("a") }, Change::Collect { index: 0, steps: 1 }]);
     let cut = bytes.len() - 1;
     bytes.truncate(cut);
     let mut reader = ChangeReader::new(bytes.into(), PLACE_END, None);
