@@ -400,7 +400,12 @@ fn an_object_moves_and_what_is_damaged_is_left_out() {
     assert_eq!(why.matches("; left out").count(), 256, "{why}");
     let (code, text_of) = run("import", &["--force"]);
     assert!(code == 1 && text_of.contains("256 parts were damaged"), "{code} {text_of}");
-    assert_eq!(said(&["fsck", "--deep", "--device", text(&path)]).0, 0);
+    assert_eq!(said(&["fsck", "--device", text(&path)]).0, 0);
+    // The same blocks are still unreadable, and have not become zeros.
+    let first = std::fs::read(&file).unwrap();
+    std::fs::remove_file(&file).unwrap();
+    assert_eq!(run("export", &["--object", &large, "--skip-damaged"]).0, 1);
+    assert!(std::fs::read(&file).unwrap() == first);
 }
 
 /// A page rots that the journal changes: no OSD can use the store, but whatever else is there can be

@@ -88,6 +88,9 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
     export.out.put(&Frame::End { objects: export.objects }).with_context(failed)?;
     let file = export.out.finish().with_context(failed)?.into_inner().with_context(failed)?;
     file.sync_all().with_context(failed)?;
+    // The device may be erased next, so the file's name has to be durable too.
+    let directory = File::open(path.with_file_name("."));
+    directory.and_then(|directory| directory.sync_all()).with_context(failed)?;
     kept.keep = true;
     drop(export.progress);
     match args.format {

@@ -15,6 +15,7 @@ use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
 use std::path::Path;
+use types::node::BLOCK_SIZE;
 use types::{HObject, PgId, PoolId, SnapId};
 
 /// Bytes that go into one transaction, about.
@@ -132,6 +133,12 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
             }
             Frame::Lost(lost) => {
                 ensure!(inside || lost == Lost::Objects, "a loss belongs to no object");
+                if let (Lost::Data { offset, len }, Some((_, size))) = (lost, &object) {
+                    ensure!(
+                        len <= BLOCK_SIZE as u64 && offset < *size && offset + len <= *size,
+                        "a loss of {len} bytes at {offset} is no block of its object"
+                    );
+                }
                 verified.lost += 1;
             }
             Frame::Data { offset, data } => {
@@ -318,6 +325,10 @@ impl<'a> Import<'a> {
                     self.push(TxnOp::Clone { o: to.clone(), to: name }, 0)?;
                     self.push(TxnOp::Remove { o: to }, 0)?;
                 }
+            }
+            // A hole would read as zeros.
+            Frame::Lost(Lost::Data { offset, len }) => {
+                self.push(TxnOp::Lose { o: to()?, offset, len }, len as usize)?;
             }
             Frame::Lost(_) => {}
             Frame::Begin(_) | Frame::End { .. } => bail!("a part is at a wrong place"),
