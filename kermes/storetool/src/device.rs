@@ -25,12 +25,25 @@ pub(super) fn read_superblock(device: &Device) -> anyhow::Result<Superblock> {
             ProbeError::TooSmall { device_bytes: size, needed: 2 * BLOCK_SIZE as u64 }.into()
         );
     }
-    let read = |offset| read_block(device, offset).context("cannot read the superblock");
     let [first, last] = match device.zones() {
         None => seastore::superblock_offsets(size),
         Some(zones) => seastore::zoned_superblock_offsets(zones.bytes),
     };
-    Ok(probe(size, &read(first)?, (last, &read(last)?))?)
+    probe_reads(size, last, [first, last].map(|offset| read_block(device, offset)))
+}
+
+/// One intact copy is enough. Without one a read error is passed on, so that the device does not count as blank.
+fn probe_reads(
+    device_bytes: u64,
+    last_offset: u64,
+    reads: [Result<bytes::Bytes, IoError>; 2],
+) -> anyhow::Result<Superblock> {
+    let [first, last] = reads.each_ref().map(|read| read.as_deref().unwrap_or(&[0; BLOCK_SIZE]));
+    let found = probe(device_bytes, first, (last_offset, last));
+    match reads.into_iter().find_map(Result::err) {
+        Some(error) if found.is_err() => Err(error).context("cannot read the superblock"),
+        _ => Ok(found?),
+    }
 }
 
 /// As [`seastore::probe`], but the last copy counts only at the offset where its store put it. A
@@ -106,20 +119,26 @@ pub(super) fn write_superblock(device: &Device, sb: &Superblock) -> anyhow::Resu
 }
 
 /// The copies of the superblock that are not as the store wrote them: where, and what is wrong.
-fn damaged_copies(device: &Device, sb: &Superblock) -> anyhow::Result<Vec<(u64, ProbeError)>> {
+fn damaged_copies(device: &Device, sb: &Superblock) -> Vec<(u64, anyhow::Error)> {
     let mut damaged = Vec::new();
     for offset in sb.offsets() {
-        let block = read_block(device, offset).context("cannot read the superblock")?;
+        let block = match read_block(device, offset) {
+            Ok(block) => block,
+            Err(why) => {
+                damaged.push((offset, why.into()));
+                continue;
+            }
+        };
         match Superblock::decode(&block) {
-            Err(why) => damaged.push((offset, why)),
+            Err(why) => damaged.push((offset, why.into())),
             // Partitioning tools keep the first bytes as boot code, and the superblock with them.
             Ok(_) if block[BOOT_CODE_BYTES..] != sb.encode()[BOOT_CODE_BYTES..] => {
-                damaged.push((offset, ProbeError::Foreign));
+                damaged.push((offset, ProbeError::Foreign.into()));
             }
             Ok(_) => {}
         }
     }
-    Ok(damaged)
+    damaged
 }
 
 /// Refuses a device that may have been put to another use. Wiping or partitioning a disk changes only
@@ -128,7 +147,9 @@ fn damaged_copies(device: &Device, sb: &Superblock) -> anyhow::Result<Vec<(u64, 
 /// Signatures are looked for only where a copy is damaged: in an intact store they are clients' data.
 pub fn check_not_reused(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
     const HOW: &str = "nothing was written; if the device is still this OSD's, start it once with --repair-superblock";
-    let damaged = damaged_copies(device, sb)?;
+    let mut damaged = damaged_copies(device, sb);
+    // An unreadable last block is no sign of another use. An unreadable first one may hide any.
+    damaged.retain(|(offset, why)| *offset == 0 || !why.is::<IoError>());
     if damaged.is_empty() || device.zones().is_some() {
         return Ok(());
     }
@@ -160,10 +181,12 @@ pub fn repair_superblock(
     if !force {
         check_not_reused(device, superblock)?;
     }
-    for (offset, why) in damaged_copies(device, superblock)? {
+    for (offset, why) in damaged_copies(device, superblock) {
         // A later release has begun to convert the store.
-        if matches!(why, ProbeError::WrongVersion { .. } | ProbeError::UnknownFeatures { .. }) {
-            return Err(why.into());
+        if let Some(ProbeError::WrongVersion { .. } | ProbeError::UnknownFeatures { .. }) =
+            why.downcast_ref()
+        {
+            return Err(why);
         }
         write_copy(device, offset, superblock)
             .with_context(|| format!("cannot repair the superblock at {offset}"))?;
@@ -244,5 +267,24 @@ pub(super) mod tests {
             }
             assert_eq!(copies(), [sb.encode(), sb.encode()]);
         }
+    }
+
+    #[test]
+    fn one_readable_superblock_is_enough() {
+        let scratch = Scratch::new("unreadable-superblock");
+        scratch.store("disk", 7);
+        let path = scratch.0.path().join("disk");
+        let (device, sb) = open_store(&path, None).unwrap();
+        let [_, last] = sb.offsets();
+        // Reads of the last block fail until it is written.
+        File::options().write(true).open(&path).unwrap().set_len(last).unwrap();
+        assert_eq!(read_superblock(&device).unwrap(), sb);
+        let mut log: runtime::LogSink = Box::new(|_, _, _| {});
+        repair_superblock(&device, &sb, false, &mut log).unwrap();
+        assert_eq!(read_block(&device, last), Ok(sb.encode()));
+
+        let with_last = |block| probe_reads(STORE_BYTES, last, [Err(IoError::Os(5)), Ok(block)]);
+        assert_eq!(with_last(sb.encode()).unwrap(), sb);
+        assert!(with_last(vec![0; BLOCK_SIZE].into()).unwrap_err().is::<IoError>());
     }
 }
