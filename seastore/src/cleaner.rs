@@ -580,6 +580,10 @@ mod tests {
         assert!(cleaner.has_output_for(&rig.core, 0));
         cleaner.victims.push(Victim::begin(&mut rig.core, 0));
         assert!(!cleaner.has_output_for(&rig.core, 1), "only the first may use the reserves");
+        rig.core.segments.deposit(&taken[2..]);
+        assert!(cleaner.has_output_for(&rig.core, 1));
+        rig.pretend_zones();
+        assert!(!cleaner.has_output_for(&rig.core, 1), "zones are cleaned one at a time");
     }
 
     #[test]

@@ -5,9 +5,9 @@
 
 use crate::config::StoreConfig;
 use crate::core::Core;
-use crate::device::{Completion, Io};
+use crate::device::{Completion, Io, Zones};
 use crate::event::{IoCompletion, StoreEffect};
-use crate::format::{MkfsParams, mkfs_plan, superblock_for};
+use crate::format::{MkfsParams, Superblock, mkfs_plan, superblock_for};
 use crate::mount::Mount;
 use crate::reads::Reads;
 use crate::relocator::Relocator;
@@ -16,6 +16,7 @@ use crate::write_queue::WriteQueue;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::node::BLOCK_SIZE;
+use types::zone::ZoneTraits;
 use types::{Fsid, HObject, OsdId, PoolId};
 
 pub fn name(n: u32) -> ObjectName {
@@ -84,6 +85,13 @@ impl Rig {
         };
         let disk = Disk(mkfs_plan(&params).unwrap().into_iter().collect());
         Self::mount(disk, StoreConfig::new(superblock_for(&params).unwrap(), 0, 1))
+    }
+
+    /// Makes the space accounting that of a zoned device. No request may follow.
+    pub fn pretend_zones(&mut self) {
+        let zones = Some(ZoneTraits { bytes: 1 << 20, capacity: 1 << 20, active_max: 0 });
+        self.core.device.zones =
+            Zones::new(&Superblock { zones, ..self.core.config.superblock }, 0);
     }
 
     /// What a mount would find after a crash at this moment.

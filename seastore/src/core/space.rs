@@ -520,4 +520,18 @@ mod tests {
         }
         assert!(rig.core.is_ready());
     }
+
+    #[test]
+    fn the_reserves_on_zones_cover_what_a_crash_wastes() {
+        let mut rig = Rig::new();
+        rig.commit(vec![write(1, 0, 1, 1)]);
+        rig.checkpoint();
+        rig.commit(vec![write(1, 0, 300, 1), TxnOp::Truncate { o: name(1), size: 0 }]);
+        rig.leave_free(3);
+        assert!(!rig.core.is_short() && rig.core.may_split_victim());
+        assert_eq!((rig.core.cleaner_reserve(), rig.core.freed_by_checkpoint()), (1, 0));
+        rig.pretend_zones();
+        assert!(rig.core.is_short() && !rig.core.may_split_victim());
+        assert_eq!((rig.core.cleaner_reserve(), rig.core.freed_by_checkpoint()), (2, 1));
+    }
 }
