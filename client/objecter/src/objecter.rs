@@ -197,7 +197,8 @@ pub struct Objecter {
     has_extensions: bool,
     in_flight_bytes: usize,
     limits: InFlightLimits,
-    asked_newest: bool,
+    /// While the newest epoch is requested, the first operation that came later. Its pool may be newer than the reply.
+    asked_newest_before: Option<Tid>,
     /// Every send, in order.
     #[cfg(test)]
     sends: Vec<Tid>,
@@ -228,7 +229,7 @@ impl Objecter {
             has_extensions: true,
             in_flight_bytes: 0,
             limits: InFlightLimits::DEFAULT,
-            asked_newest: false,
+            asked_newest_before: None,
             #[cfg(test)]
             sends: Vec::new(),
         }
@@ -454,8 +455,8 @@ impl Objecter {
                 self.finish(tid, Err(OpFailure::NoSuchPool), out);
             }
             Some(_) => {}
-            None if !self.asked_newest => {
-                self.asked_newest = true;
+            None if self.asked_newest_before.is_none() => {
+                self.asked_newest_before = Some(Tid(self.tid_next));
                 out.push(ObjecterEvent::AskNewestEpoch);
             }
             None => {}
@@ -471,8 +472,8 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        self.asked_newest = false;
-        for tid in &self.homeless {
+        let Some(first_later) = self.asked_newest_before.take() else { return };
+        for tid in self.homeless.range(..first_later) {
             let op = self.ops.get_mut(tid).expect("homeless operations exist");
             if !op.target.pool_exists && op.pool_bound.is_none() {
                 op.pool_bound = Some(newest);

@@ -217,6 +217,21 @@ fn a_pool_is_missing_only_in_the_newest_map() {
 }
 
 #[test]
+fn a_pool_is_not_missing_by_an_epoch_that_was_requested_before_its_operation() {
+    let mut w = World::with_map();
+    w.submit(PoolId(999), Op::stat());
+    let newest = w.o.epoch();
+    // This pool may have been created while the monitor's reply was in flight.
+    w.submit(PoolId(998), Op::stat());
+    w.out.clear();
+    w.o.on_newest_epoch(w.now, newest, &mut w.m, &mut w.out, &mut w.fx);
+    assert_eq!(w.o.pending(), 1);
+    assert!(w.out.iter().any(|e| matches!(e, ObjecterEvent::AskNewestEpoch)));
+    w.o.on_newest_epoch(w.now, newest, &mut w.m, &mut w.out, &mut w.fx);
+    assert_eq!(w.o.pending(), 0);
+}
+
+#[test]
 fn a_hole_in_the_maps_is_reported() {
     let mut w = World::with_map();
     let have = w.o.epoch();
