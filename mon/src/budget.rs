@@ -34,6 +34,12 @@ impl Budget {
         self.0.spent_ns.update(|spent| spent.saturating_add(ns));
     }
 
+    /// The work that has been charged in this slice.
+    #[cfg(test)]
+    pub fn spent(&self) -> Duration {
+        Duration::from_nanos(self.0.spent_ns.get())
+    }
+
     /// Whether the caller has to defer its next step. The monitor then takes another turn soon.
     pub fn must_defer(&self) -> bool {
         let is_spent = self.0.spent_ns.get() >= SLICE_NS;

@@ -33,10 +33,7 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
         for (pool, own) in pools.iter_mut().zip(&mut by_pool) {
             while *left.of(pool) > 0 {
                 let search = Search { step, pool, own, total: by_total.then_some(&total) };
-                let work_before = work;
-                let found = search.find(&mut work);
-                step.examine(2 * own.len() + work_before - work).await;
-                let Some(found) = found else { break };
+                let Some(found) = search.find(&mut work).await else { break };
                 pool.apply(&step.cores, found);
                 for deviations in [&mut *own, &mut total] {
                     *deviations.entry(found.from).or_default() -= 1.0;
@@ -76,7 +73,8 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn find(&self, work: &mut usize) -> Option<Move> {
+    async fn find(&self, work: &mut usize) -> Option<Move> {
+        self.step.examine(2 * self.own.len()).await;
         let counted = self.total.unwrap_or(self.own);
         let mut order = Vec::from_iter(self.own.keys().map(|osd| (counted[osd], *osd)));
         order.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
@@ -92,17 +90,20 @@ impl Search<'_> {
                     break;
                 }
                 *work = work.checked_sub(1)?;
+                self.step.examine(1).await;
                 let stays_even =
                     self.total.is_none() || self.own[from] - 1.0 > -far && self.own[to] + 1.0 < far;
                 if !stays_even || !self.pool.may_replace(&self.step.map, *from, *to) {
                     continue;
                 }
-                let taken = domains.get_or_insert_with(|| {
+                if domains.is_none() {
                     *work = work.saturating_sub(pgs);
-                    self.taken_domains(*from)
-                });
+                    self.step.examine(pgs).await;
+                }
+                let taken = domains.get_or_insert_with(|| self.taken_domains(*from));
                 if taken.get(&self.pool.places[to].domain).copied().unwrap_or(0) < pgs {
                     *work = work.saturating_sub(pgs);
+                    self.step.examine(pgs).await;
                     if let Some(found) = self.pick(*from, *to) {
                         return Some(found);
                     }

@@ -42,6 +42,8 @@ struct Runner {
     empty: BTreeSet<PoolId>,
     /// The turns of the last step.
     turns: usize,
+    /// The most work that any turn was charged.
+    longest_turn: Duration,
     /// The replicas that all steps have moved.
     moved: usize,
 }
@@ -52,7 +54,14 @@ impl Runner {
         let layouts = cores.iter().map(|cores| Layout { shards: 8, cores: *cores });
         let cores = Cores::new(layouts.cycle().take(map.max_osd() as usize));
         let placements = Placements::new(&Budget::default(), map);
-        Self { placements, cores, empty: BTreeSet::new(), turns: 0, moved: 0 }
+        Self {
+            placements,
+            cores,
+            empty: BTreeSet::new(),
+            turns: 0,
+            longest_turn: Duration::ZERO,
+            moved: 0,
+        }
     }
 
     /// Returns whether the step has changed anything.
@@ -67,8 +76,14 @@ impl Runner {
             limits,
         };
         let mut job = Job::new(self.placements.budget(), step.plan());
+        let take_turn = |turn| {
+            self.placements.budget().renew();
+            let changes = job.advance();
+            self.longest_turn = self.longest_turn.max(self.placements.budget().spent());
+            Some((turn, changes?))
+        };
         let changes;
-        (self.turns, changes) = (1..10_000).find_map(|turn| Some((turn, job.advance()?))).unwrap();
+        (self.turns, changes) = (1..10_000).find_map(take_turn).unwrap();
         let mut moved = 0;
         for (pg, items) in &changes {
             let before = self.placements.wanted(map, *pg);
@@ -340,4 +355,21 @@ fn the_cost_of_a_step_grows_no_faster_than_the_cluster() {
         turns
     });
     assert!((0..2).all(|at| (small[at] + 1..=5 * small[at]).contains(&large[at])));
+}
+
+#[test]
+fn a_search_through_all_pairs_of_osds_takes_short_turns() {
+    for osds in [100, 1000] {
+        let mut map = cluster(osds, 4 * osds);
+        let mut runner = Runner::new(&map, &[1]);
+        // No OSD below the mean can take a PG.
+        for (osd, load) in runner.loads(&map, 3).into_iter().enumerate() {
+            if load < 12 {
+                map.state[osd] = osd_state::EXISTS;
+            }
+        }
+        runner.step(&mut map, ALL);
+        println!("{osds} OSDs: the longest turn is charged {:?}", runner.longest_turn);
+        assert!(runner.longest_turn < Duration::from_millis(5));
+    }
 }
