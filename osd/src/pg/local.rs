@@ -440,7 +440,7 @@ impl LocalCopy {
 
     /// Requests the object from `from`, to replace the local one.
     pub fn repair(&mut self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
-        let mut meta = vec![self.dirty.set(object, Dirt::Lacking)];
+        let mut meta = self.dirty.add([object.clone()], Dirt::Lacking);
         self.info.state = CopyState::Recovering;
         meta.push(self.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));

@@ -191,10 +191,17 @@ impl Pg {
         let is_short = self.local.info.mapping.shortfall() > 0;
         let forgettable = if is_short { 0 } else { complete.min(self.targets.forgettable()) };
         self.local.trim_log(forgettable, &mut meta);
+        // No scrub finds an object that has been removed, so its failed repair ends here.
+        let is_in_repair = self.is_being_copied() && (self.is_replica() || self.is_active());
+        let ends_repair = is_in_repair && matches!(changes.last(), Some(Change::Remove));
+        let removed = ends_repair.then(|| object.clone());
         let object = (!changes.is_empty()).then_some(object);
         let txn = PgTxn { object, changes, meta };
         let token = Token::Entry { version, since: self.local.info.since };
         fx.push(Effect::Persist { txn, token });
+        if let Some(object) = removed {
+            self.local.on_repaired(&object, fx);
+        }
     }
 
     pub(super) fn on_rep_op(&mut self, from: OsdId, op: RepOp, fx: &mut Vec<Effect>) {

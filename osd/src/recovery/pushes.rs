@@ -79,15 +79,19 @@ impl Pushes {
         }
         self.last = self.last.wrapping_add(1).max(1);
         let seq = (self.last as u32) << 16;
-        let transfer = Transfer::new(seq, base, chunk_bytes(cx, to));
+        let mut transfer = Transfer::new(seq, base, chunk_bytes(cx, to));
+        transfer.is_repair =
+            cx.pg.is_replica() || cx.pg.is_active() && cx.pg.mapping().contains(to);
         self.transfers.insert(key.clone(), transfer);
         self.schedule_chunk(cx, key);
     }
 
-    /// Transfers to an OSD that is too full do not count, or they would stop the recovery of all other PGs.
+    /// Repairs and transfers to an OSD that is too full do not count, or they could stop the recovery of all other PGs.
     fn has_free_transfer(&self, most: usize) -> bool {
-        let mut moving =
-            self.transfers.keys().filter(|(pg, to, _)| !self.too_full.contains(&(*pg, *to)));
+        let mut moving = self
+            .transfers
+            .iter()
+            .filter(|((pg, to, _), t)| !t.is_repair && !self.too_full.contains(&(*pg, *to)));
         self.transfers.len() < most || moving.nth(most.saturating_sub(1)).is_none()
     }
 
@@ -477,8 +481,16 @@ fn can_pull(cx: &PgContext<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::tests::{NOW, PG, World, activate};
 
-    const PG: PgId = PgId { pool: types::PoolId(1), seed: 0 };
+    #[test]
+    fn a_pull_that_the_primary_has_given_up_delays_no_recovery() {
+        let mut w = World::with_acting(&[1, 0]);
+        w.told(activate(&[]));
+        let sent = w.told(Body::Pull { object: HObject::head(PG.pool, "", "", "x"), base: None });
+        assert!(matches!(sent[..], [(_, Body::Push { .. })]));
+        assert!(w.with(NOW, |parts, _| parts.pushes.has_free_transfer(1)));
+    }
 
     #[test]
     fn forced_pgs_go_to_the_front_and_the_others_keep_their_order() {

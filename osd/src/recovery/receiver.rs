@@ -87,9 +87,7 @@ impl Receiver {
             || (!cx.pg.is_primary() && cx.pg.mapping().primary == Some(from))
             || repair.source == Some(from);
         let is_patch = is_repair && !cx.pg.replaced().contains(&key.1);
-        // Later writes have overtaken the chunk, because the primary does not know yet that a session was lost.
-        let late = cx.pg.is_recovery_target() && chunk.as_of < cx.pg.log().head().version;
-        if !expected || !is_patch && !cx.pg.is_being_copied() || late {
+        if !expected || !is_patch && !may_replace(cx.pg, &key.1) || is_late(cx.pg, &key.1, &chunk) {
             return;
         }
         let known = self.receiving.get(&key).map(|r| r.next);
@@ -507,6 +505,24 @@ impl Receiver {
     pub fn is_idle(&self) -> bool {
         self.receiving.is_empty()
     }
+}
+
+/// Whether this copy has recorded that `object` may be incomplete.
+fn may_replace(pg: &Pg, object: &HObject) -> bool {
+    match pg.is_replica() || pg.is_active() {
+        true => pg.local.is_dirty(object),
+        false => pg.is_being_copied(),
+    }
+}
+
+/// Whether later writes have overtaken a chunk, because its session was lost or its repair has timed out.
+fn is_late(pg: &Pg, object: &HObject, chunk: &Chunk) -> bool {
+    let log = pg.log();
+    if pg.is_replica() && chunk.as_of > 0 {
+        let is_written = log.after(chunk.as_of).any(|entry| entry.object() == *object);
+        return is_written || chunk.as_of < log.tail().version;
+    }
+    pg.is_recovery_target() && chunk.as_of < log.head().version
 }
 
 /// Whether the PG serves all requests without what this copy receives.

@@ -34,6 +34,8 @@ pub struct Transfer {
     /// Number of the transfer in the high half, of the chunk in the low half.
     pub seq: u32,
     base: Base,
+    /// It is for a repair, whose receiver may give it up without notice.
+    pub is_repair: bool,
     /// What is sent; `None`: everything.
     pub parts: Option<Parts>,
     /// The member keeps what it has of the rest.

@@ -27,7 +27,7 @@ struct Repair {
     wrong: Vec<OsdId>,
     /// Holds the object while another replica replaces its copy.
     op: Option<Box<ClientOp>>,
-    ordered_at: Instant,
+    silent_since: Instant,
     orders: u32,
     number: u32,
 }
@@ -47,7 +47,11 @@ pub struct Repairs {
 
 impl Repair {
     fn new(is_verified: bool, right: Vec<OsdId>, wrong: Vec<OsdId>, now: Instant) -> Self {
-        Self { is_verified, right, wrong, op: None, ordered_at: now, orders: 0, number: 0 }
+        Self { is_verified, right, wrong, op: None, silent_since: now, orders: 0, number: 0 }
+    }
+
+    fn waits_for(&self, osd: OsdId) -> bool {
+        self.op.is_some() && self.wrong.first() == Some(&osd)
     }
 }
 
@@ -108,8 +112,20 @@ impl Repairs {
         repair.op = Some(op);
         self.last += 1;
         let number = self.last;
-        (repair.orders, repair.ordered_at, repair.number) = (1, cx.now.mono, number);
+        (repair.orders, repair.silent_since, repair.number) = (1, cx.now.mono, number);
         cx.send(osd, Body::Repair { object: key.1, number });
+    }
+
+    /// Whether a repair holds the object while `osd` replaces its copy.
+    pub fn holds_for(&self, key: &(PgId, HObject), osd: OsdId) -> bool {
+        self.active.get(key).is_some_and(|repair| repair.waits_for(osd))
+    }
+
+    /// A replica has stored a chunk. A large object may take longer than all repetitions of the order.
+    pub fn on_progress(&mut self, now: Instant, key: &(PgId, HObject), from: OsdId) {
+        if let Some(repair) = self.active.get_mut(key).filter(|repair| repair.waits_for(from)) {
+            repair.silent_since = now;
+        }
     }
 
     /// A replica has replaced its copy.
@@ -173,13 +189,13 @@ impl Repairs {
         // The last repair may have ended with its interval.
         self.start_next(cx);
         let silent =
-            |repair: &Repair| repair.op.is_some() && cx.now.mono >= repair.ordered_at + PATIENCE;
+            |repair: &Repair| repair.op.is_some() && cx.now.mono >= repair.silent_since + PATIENCE;
         let Some((key, repair)) = self.active.iter_mut().find(|(_, repair)| silent(repair)) else {
             return;
         };
         let (pg, object) = key.clone();
         let cx = &mut cx.resolve(pg).expect("the end of its interval ends a repair");
-        (repair.orders, repair.ordered_at) = (repair.orders + 1, cx.now.mono);
+        (repair.orders, repair.silent_since) = (repair.orders + 1, cx.now.mono);
         let Some(osd) = repair.wrong.first().copied() else { return };
         if repair.orders > TIMES_MAX {
             let text = format!("pg {pg}: osd.{osd} has not replaced its copy of {object}");

@@ -118,8 +118,9 @@ impl Scanner {
 
     /// Scans the objects of a request, and replies when their data have been read.
     pub fn scan(&mut self, cx: &mut PgContext<'_>, mut request: ScanRequest) {
-        // Delayed transactions are not in the store yet, and objects that are being replaced are incomplete.
-        if !cx.store.is_current() || cx.pg.is_being_copied() {
+        // Delayed transactions are not in the store yet, and a copy that is being recovered is incomplete.
+        let is_acting = cx.pg.is_active() || cx.pg.is_replica();
+        if !cx.store.is_current() || cx.pg.is_being_copied() && !is_acting {
             let seen = Seen { as_of: Seen::NOT_NOW, ..Seen::default() };
             return Self::reply(cx, request, seen);
         }
@@ -151,6 +152,7 @@ impl Scanner {
         }
         let mut scan = Scan { request, seen, reads: 0 };
         for (index, object) in scan.seen.objects.iter_mut().enumerate() {
+            object.unreadable |= awaits_repair(cx, &object.object);
             if !deep || offset >= object.size {
                 continue;
             }
@@ -195,6 +197,14 @@ impl Scanner {
         } else {
             cx.send(from, Body::Seen { number, seen });
         }
+    }
+}
+
+/// Whether this copy of `object` is never read until a repair completes it. It has no vote.
+fn awaits_repair(cx: &PgContext<'_>, object: &HObject) -> bool {
+    match cx.pg.is_primary() {
+        true => cx.pg.replaced().contains(object),
+        false => cx.pg.local.is_dirty(object),
     }
 }
 

@@ -73,7 +73,9 @@ impl Scrub {
             let repairs = self.level == ScrubLevel::Repair || cx.settings.scrub.errors_repaired > 0;
             let (errors, deep_errors) = self.findings.errors();
             // A PG that was never written and has chunks has lost all its log positions, which may yet be restored.
-            let removes_orphans = cx.pg.log().head().version > 0 && errors == deep_errors;
+            let is_written = cx.pg.log().head().version > 0;
+            // An object whose repair has not ended may not name all its chunks.
+            let removes_orphans = is_written && errors == deep_errors && !cx.pg.is_being_copied();
             let (number, is_deep) = (self.number, self.level >= ScrubLevel::Deep);
             let order = BackendScrub { number, is_deep, repairs, removes_orphans };
             cx.defer(Action::Backend(self.pg, order));

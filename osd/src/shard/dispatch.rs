@@ -322,7 +322,7 @@ impl Parts {
             Body::Pull { object, .. }
                 if cx.pg.is_active()
                     && cx.pg.mapping().contains(from)
-                    && self.repairs.sources(&(pg, object.clone())).is_none() =>
+                    && !self.repairs.holds_for(&(pg, object.clone()), from) =>
             {
                 return;
             }
@@ -337,6 +337,7 @@ impl Parts {
                 self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, chunk, repair)
             }
             Body::PushAck { object, seq, begun } => {
+                self.repairs.on_progress(cx.now.mono, &(pg, object.clone()), from);
                 self.pushes.on_ack(cx, ChunkId { pg, from, object, seq }, begun)
             }
             Body::Have { object, seq } => {

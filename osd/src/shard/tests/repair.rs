@@ -1,11 +1,13 @@
 //! A primary whose device has lost a block, and a replica that has it.
 
 use super::{NOW, PRIMARY as REPLICA, World};
+use crate::context::Action;
+use crate::pg::Dirt;
 use crate::pg::log::{Entry, EntryFields, EntryKind};
 use crate::scrub::{Finding, Findings, Shown};
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::{Body, Change, Chunk, PeerMessage, RepAck, RepOp};
+use messenger::messages::peer::{Body, Change, Chunk, Look, PeerMessage, RepAck, RepOp};
 use std::time::Duration;
 use types::errno::EIO;
 use types::time::Now;
@@ -153,6 +155,19 @@ impl World {
         self.told(Body::RepAck(RepAck { version, space: crate::space::AMPLE }));
     }
 
+    fn plan_repair(&mut self, object: HObject, right: OsdId) {
+        let shown = [OsdId(0), REPLICA].map(|osd| (osd, Shown { errors: 0, seen: None })).into();
+        let mut findings = Findings::default();
+        findings.add(object, Finding { errors: 0, shown, right: vec![right] });
+        self.with(NOW, |parts, cx| {
+            cx.with_pg(super::PG, |cx| parts.repairs.plan(cx, &findings, true))
+        });
+    }
+
+    fn dirt_of_head(&self) -> Option<Dirt> {
+        self.shard.shared.pgs[&super::PG].local.dirt(&x_at(SnapId::HEAD))
+    }
+
     fn time_pulls_out(&mut self) {
         for seconds in [3, 6] {
             let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
@@ -165,12 +180,7 @@ impl World {
     fn with_torn_clone() -> Self {
         let mut w = Self::damaged();
         w.delete_after_snapshot(2);
-        let shown = [OsdId(0), REPLICA].map(|osd| (osd, Shown { errors: 0, seen: None })).into();
-        let mut findings = Findings::default();
-        findings.add(x_at(SNAP), Finding { errors: 0, shown, right: vec![REPLICA] });
-        w.with(NOW, |parts, cx| {
-            cx.with_pg(super::PG, |cx| parts.repairs.plan(cx, &findings, true))
-        });
+        w.plan_repair(x_at(SNAP), REPLICA);
         let info = w.shard.store().xattr(&x_at(SNAP), super::INFO_XATTR).unwrap().unwrap();
         let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
         let chunk = Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() };
@@ -250,10 +260,11 @@ fn a_replica_gets_an_object_only_while_a_repair_holds_it() {
     let is_push = |(_, body): &(OsdId, Body)| matches!(body, Body::Push { .. });
     assert!(!w.told(pull.clone()).iter().any(is_push));
 
-    let shown = [OsdId(0), REPLICA].map(|osd| (osd, Shown { errors: 0, seen: None })).into();
-    let mut findings = Findings::default();
-    findings.add(x_at(SnapId::HEAD), Finding { errors: 0, shown, right: vec![OsdId(0)] });
-    w.with(NOW, |parts, cx| cx.with_pg(super::PG, |cx| parts.repairs.plan(cx, &findings, true)));
+    w.send(2, "x", Op::write_full(Bytes::from_static(b"new")));
+    w.plan_repair(x_at(SnapId::HEAD), OsdId(0));
+    assert!(!w.told(pull.clone()).iter().any(is_push), "the repair waits for the write");
+
+    w.acknowledge_all();
     assert!(w.told(pull).iter().any(is_push));
 }
 
@@ -283,4 +294,97 @@ fn a_read_that_has_met_a_rotten_block_does_not_report_a_later_removal() {
     let xattrs = vec![info_of(&w)];
     w.chunk(1 << 16, Chunk { first: true, last: true, xattrs, ..Chunk::default() });
     assert_eq!(w.results().pop(), Some((2, EIO)));
+}
+
+#[test]
+fn a_scrub_reports_an_object_whose_repair_has_failed_as_unreadable() {
+    let mut w = World::replica_with_torn_head();
+    let x = x_at(SnapId::HEAD);
+    let look = Look { after: x.clone(), upto: x, deep: true, from: Default::default() };
+    let sent = w.told(Body::Look { number: 1, look });
+    let [(_, Body::Seen { seen, .. })] = &sent[..] else { panic!("{sent:?}") };
+    assert_eq!(seen.as_of, 1);
+    assert!(seen.objects[0].unreadable);
+}
+
+#[test]
+fn the_next_repair_completes_a_clone_whose_repair_has_failed() {
+    let mut w = World::with_torn_clone();
+    w.order(true);
+    w.scrub(|_| {});
+    assert!(!w.shard.parts.repairs.is_idle(), "{:?}", w.alarms);
+    let chunk = Chunk { first: true, last: true, ..Chunk::default() };
+    w.told(Body::Push { object: x_at(SNAP), seq: 2 << 16, chunk });
+    assert!(!w.shard.shared.pgs[&super::PG].is_being_copied());
+}
+
+#[test]
+fn the_removal_of_an_object_whose_repair_has_failed_completes_the_copy() {
+    let mut w = World::replica_with_torn_head();
+    let (entry, changes) = (super::entry(3, 2).bytes().clone(), vec![Change::Remove]);
+    w.told(Body::RepOp(RepOp { entry, changes, complete: 1, tail_replies: false }));
+    assert!(!w.restarted().shard.shared.pgs[&super::PG].is_being_copied());
+}
+
+#[test]
+fn a_torn_object_stays_torn_when_its_repair_is_ordered_again() {
+    let mut w = World::replica_with_torn_head();
+    w.told(Body::Repair { object: x_at(SnapId::HEAD), number: 1 });
+    assert_eq!(w.restarted().dirt_of_head(), Some(Dirt::Torn));
+}
+
+#[test]
+fn a_late_chunk_of_a_failed_repair_undoes_no_write() {
+    let mut w = World::replica_with_torn_head();
+    w.told(super::rep_op(&super::entry(3, 2)));
+    let data = Bytes::from(vec![7; BYTES]);
+    assert_eq!(w.chunk(1 << 16 | 1, Chunk { last: true, data, as_of: 1, ..Chunk::default() }), []);
+    assert_eq!(w.dirt_of_head(), Some(Dirt::Torn));
+}
+
+#[test]
+fn a_repair_empties_no_object_that_is_not_recorded_as_missing() {
+    let mut w = World::damaged();
+    let other = HObject::head(super::PG.pool, "", "", "y");
+    w.with(NOW, |_, cx| {
+        cx.with_pg(super::PG, |cx| cx.update(|pg, fx| pg.local.repair(&other, REPLICA, fx)))
+    });
+    w.send(2, "x", Op::read(0, 0));
+    w.settle();
+    // The repair is planned while the read pulls the object.
+    w.plan_repair(x_at(SnapId::HEAD), REPLICA);
+    let xattrs = vec![info_of(&w)];
+    w.chunk(1 << 16, Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() });
+    let is_empty = w.shard.store().allocated_bytes(&x_at(SnapId::HEAD), 0, BYTES as u64) == Ok(0);
+    assert!(!is_empty || w.dirt_of_head().is_some());
+}
+
+#[test]
+fn a_repair_times_out_only_while_its_replica_is_silent() {
+    let mut w = World::damaged();
+    w.plan_repair(x_at(SnapId::HEAD), OsdId(0));
+    for step in 1..60 {
+        let now = Now { mono: NOW.mono + Duration::from_secs(3 * u64::from(step)), ..NOW };
+        if step < 30 {
+            let body = Body::PushAck { object: x_at(SnapId::HEAD), seq: step, begun: false };
+            let message = PeerMessage { pg: super::PG, epoch: w.view.map.epoch, body };
+            w.with(now, |parts, cx| parts.on_peer(cx, REPLICA, message));
+            assert!(!w.shard.parts.repairs.is_idle(), "step {step}");
+        }
+        w.with(now, |parts, cx| parts.repairs.on_tick(cx));
+    }
+    assert!(w.shard.parts.repairs.is_idle());
+}
+
+#[test]
+fn a_primary_whose_repair_has_failed_removes_no_orphans() {
+    let mut w = World::with_torn_clone();
+    w.order(false);
+    let (number, _, seen) = w.asked().unwrap();
+    w.told(Body::Seen { number, seen });
+    let action = w.with(NOW, |parts, cx| {
+        parts.scrubber.poll(cx);
+        cx.next_action()
+    });
+    assert!(matches!(action, Some(Action::Backend(_, order)) if !order.removes_orphans));
 }

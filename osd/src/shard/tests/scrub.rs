@@ -61,7 +61,7 @@ impl World {
     }
 
     /// What the replica is asked, and what this OSD itself would answer.
-    fn asked(&mut self) -> Option<(u32, Look, Seen)> {
+    pub(super) fn asked(&mut self) -> Option<(u32, Look, Seen)> {
         let (number, look) = self.sent.drain(..).find_map(|(_, body)| match body {
             Body::Look { number, look } => Some((number, look)),
             _ => None,
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Answers for the replica until the scrub ends; `change` says what is not as here.
-    fn scrub(&mut self, mut change: impl FnMut(&mut Vec<SeenObject>)) -> Vec<Look> {
+    pub(super) fn scrub(&mut self, mut change: impl FnMut(&mut Vec<SeenObject>)) -> Vec<Look> {
         let (mut looks, mut ms) = (Vec::new(), 1);
         while let Some((number, look, mut seen)) = self.asked() {
             change(&mut seen.objects);
