@@ -18,6 +18,7 @@ import access
 from background import finish_clone
 from layout import (
     CLONES,
+    ISOLATED,
     NAMESPACE,
     POOL,
     QUOTA,
@@ -225,6 +226,15 @@ def any_subvolume(volume: Volume, args: Args) -> Output:
     return "subvolume exists" if volume.names(group_of(volume, args).path) else "no subvolume exists"
 
 
+def isolate(volume: Volume, path: str) -> None:
+    """Gives a subvolume's files their own RADOS namespace, unless they have one, which keys may name.
+
+    It has the directory's UUID, because names repeat in other groups and after a removal.
+    """
+    if not volume.xattr(path, NAMESPACE).startswith(ISOLATED):
+        volume.set_xattr(path, NAMESPACE, ISOLATED + os.path.basename(path))
+
+
 @command("subvolume create")
 def create_subvolume(volume: Volume, args: Args) -> None:
     refuse_newer_attributes(args)
@@ -233,7 +243,7 @@ def create_subvolume(volume: Volume, args: Args) -> None:
     def configure(path: str, defaults: Args) -> None:
         set_attributes(volume, path, {**defaults, **args})
         if args.get("namespace_isolated"):
-            volume.set_xattr(path, NAMESPACE, f"fsvolumens_{subvolume.name}")
+            isolate(volume, path)
 
     if subvolume.exists and subvolume.state != RETAINED:
         configure(subvolume.opened("create").path, {})
@@ -420,7 +430,11 @@ def start_clone(volume: Volume, args: Args) -> None:
         clone = source
     with clone.creating("clone", "pending") as path:
         volume.set_xattr(path, POOL, args.get("pool_layout") or volume.inherited(files, POOL))
-        if not args.get("pool_layout") and (namespace := volume.xattr(files, NAMESPACE)):
+        namespace = volume.xattr(files, NAMESPACE)
+        is_isolated = namespace.startswith(ISOLATED)
+        if is_isolated and clone is not source:
+            isolate(volume, path)
+        elif is_isolated or (namespace and not args.get("pool_layout")):
             volume.set_xattr(path, NAMESPACE, namespace)
         # The index comes before the clone's metadata, so that every pending clone is found after a crash.
         key = str(uuid.uuid4())

@@ -30,6 +30,8 @@ RESERVED = (NO_GROUP, "_index", "_deleting", "_legacy")
 QUOTA = "ceph.quota.max_bytes"
 POOL = "ceph.dir.layout.pool"
 NAMESPACE = "ceph.dir.layout.pool_namespace"
+# The prefix of the namespaces of isolated subvolumes.
+ISOLATED = "fsvolumens_"
 UNFINISHED = ("pending", "in-progress")
 RETAINED = "snapshot-retained"
 

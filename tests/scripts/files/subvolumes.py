@@ -32,6 +32,10 @@ def refused(number, words, args):
     assert code == -number, f"{words}: {code} {status}"
 
 
+def namespace_of(subvolume):
+    return ok("subvolume info", subvolume)["pool_namespace"]
+
+
 def subvolumes_are_created(fs):
     refused(errno.ENOENT, "subvolume create", SUB)
     ok("subvolumegroup create", GROUP)
@@ -45,7 +49,7 @@ def subvolumes_are_created(fs):
         ok("subvolume create", {**SUB, "size": 50 << 20, "namespace_isolated": True, "mode": "777"})
     path = ok("subvolume getpath", SUB)
     info = ok("subvolume info", SUB)
-    assert (info["bytes_quota"], info["mode"], info["pool_namespace"]) == (50 << 20, 0o40777, "fsvolumens_s"), info
+    assert (info["bytes_quota"], info["mode"]) == (50 << 20, 0o40777), info
     assert ok("subvolume resize", {**SUB, "new_size": str(60 << 20)})[1] == {"bytes_quota": 60 << 20}
     ok("subvolume metadata set", {**SUB, "key_name": "Csi.k/x", "value": "5%"})
     assert ok("subvolume metadata ls", SUB) == {"csi.k/x": "5%"}
@@ -65,7 +69,7 @@ def a_guest_uses_its_subvolume(path, data):
     assert cluster.command("auth get", entity="client.guest")[0]["caps"] == {
         "mds": f"allow rw path={path}",
         "mon": "allow r",
-        "osd": "allow rw pool=cephfs.cephfs.data namespace=fsvolumens_s",
+        "osd": f"allow rw pool=cephfs.cephfs.data namespace={namespace_of(SUB)}",
     }
     assert ok("subvolume authorized_list", SUB) == [{"guest": "rw"}]
     refused(errno.EPERM, "subvolume authorize", {**guest, "tenant_id": "other"})
@@ -97,6 +101,7 @@ def a_clone_survives_its_server(fs, path, data):
 
 
 def snapshots_outlive_their_subvolume(fs, data):
+    namespace = namespace_of(SUB)
     refused(errno.ENOTEMPTY, "subvolume rm", SUB)
     ok("subvolume rm", {**SUB, "retain_snapshots": True})
     assert ok("subvolume info", SUB)["state"] == "snapshot-retained"
@@ -105,6 +110,7 @@ def snapshots_outlive_their_subvolume(fs, data):
     ok("subvolume snapshot clone", {**SNAP, "target_sub_name": "s", "target_group_name": "g"})
     until("it is restored", lambda: ok("clone status", {**GROUP, "clone_name": "s"})["status"]["state"] == "complete")
     assert read(fs, f"{ok('subvolume getpath', SUB)}/a/b/file") == data
+    assert namespace_of(SUB) == namespace
     ok("subvolume rm", {**SUB, "retain_snapshots": True})
     ok("subvolume snapshot rm", SNAP)
     refused(errno.ENOENT, "subvolume rm", SUB)
@@ -130,6 +136,31 @@ def a_key_does_not_follow_a_reused_name():
         assert caps["osd"] == "allow rw pool=cephfs.cephfs.data", caps
 
 
+def isolated_subvolumes_share_no_namespace(fs):
+    isolated, twin, seen = {"namespace_isolated": True}, {"sub_name": "s"}, []
+    ok("subvolumegroup create", GROUP)
+    for subvolume in SUB, twin:
+        ok("subvolume create", {**subvolume, **isolated})
+        seen.append(namespace_of(subvolume))
+    ok("subvolume rm", SUB)
+    ok("subvolumegroup rm", GROUP)
+    ok("subvolume rm", twin)
+    ok("subvolume create", {**twin, **isolated})
+    seen.append(namespace_of(twin))
+    ok("subvolume snapshot create", {**twin, "snap_name": "n"})
+    for name, layout in ("plain", {}), ("placed", {"pool_layout": "cephfs.cephfs.data"}):
+        ok("subvolume snapshot clone", {**twin, "snap_name": "n", "target_sub_name": name, **layout})
+        until(
+            "it is cloned", lambda name=name: ok("clone status", {"clone_name": name})["status"]["state"] == "complete"
+        )
+        seen.append(namespace_of({"sub_name": name}))
+    assert len(set(seen) - {""}) == len(seen), seen
+    # A subvolume of an earlier release keeps the namespace that its keys name.
+    fs.setxattr(ok("subvolume getpath", twin), "ceph.dir.layout.pool_namespace", b"fsvolumens_s", 0)
+    ok("subvolume create", {**twin, **isolated})
+    assert namespace_of(twin) == "fsvolumens_s"
+
+
 with cluster.mount() as admin:
     content = os.urandom(1 << 20) + bytes(8 << 20) + b"end"
     share_path = subvolumes_are_created(admin)
@@ -137,6 +168,7 @@ with cluster.mount() as admin:
     a_clone_survives_its_server(admin, share_path, content)
     snapshots_outlive_their_subvolume(admin, content)
     a_key_does_not_follow_a_reused_name()
+    isolated_subvolumes_share_no_namespace(admin)
 
 # A server that is stopped leaves no session for which the next metadata server would wait.
 cluster.down()
