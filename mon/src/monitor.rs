@@ -183,6 +183,11 @@ impl Monitor {
         self.cx.log.leads(now) && self.cx.services.mon.leads()
     }
 
+    /// Whether this monitor leads or hears a leader.
+    pub fn has_leader(&self, now: Instant) -> bool {
+        self.cx.log.leader(now).is_some()
+    }
+
     /// Where the driver reports its work on the tasks of `ceph rbd task`.
     pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
         &mut self.cx.services.rbd_tasks

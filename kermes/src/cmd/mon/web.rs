@@ -60,7 +60,7 @@ pub fn answer(handle: &Handle<Monitor>, Question { what, answer }: Question) {
             handle.call(move |mon, now, _| drop(answer.send(mon.local_command(now, &text))))
         }
         What::Metrics => drop(tokio::spawn(scrape(handle.clone(), answer))),
-        What::Status => drop(tokio::spawn(read::<Snapshot>(handle.clone(), answer))),
+        What::Status => drop(tokio::spawn(status(handle.clone(), answer))),
     }
 }
 
@@ -75,6 +75,20 @@ async fn scrape(handle: Handle<Monitor>, answer: oneshot::Sender<String>) {
         read::<Scrape>(handle, answer).await;
     } else {
         drop(answer.send(Scrape::default().into_text()));
+    }
+}
+
+/// Serves the status only in a quorum, for the same reason.
+async fn status(handle: Handle<Monitor>, answer: oneshot::Sender<String>) {
+    let (reply, replied) = oneshot::channel();
+    handle.call(move |mon, now, _| {
+        let _ = reply.send(mon.has_leader(now.mono));
+    });
+    let Ok(has_leader) = replied.await else { return };
+    if has_leader {
+        read::<Snapshot>(handle, answer).await;
+    } else {
+        drop(answer.send("ERROR: (11) the monitor is not in a quorum\n".into()));
     }
 }
 
