@@ -80,6 +80,8 @@ impl Of {
                 ("--lib", "scrub::reserver"),
                 ("--lib", "node::"),
                 ("--lib", "request::"),
+                ("--lib", "gate::"),
+                ("--lib", "map::tests::a_pool"),
             ],
             Self::Erasure => &[("--lib", "erasure::"), ("--test sim-tests", "erasure_coded_pools")],
             Self::Nvmeof => &[
