@@ -15,7 +15,7 @@ use seastore::{Finding, ObjectInfo, ObjectName, ObjectScan, Piece};
 use serde_json::json;
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
-use std::io::BufWriter;
+use std::io::{BufWriter, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use types::PgId;
@@ -89,8 +89,7 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
     let file = export.out.finish().with_context(failed)?.into_inner().with_context(failed)?;
     file.sync_all().with_context(failed)?;
     // The device may be erased next, so the file's name has to be durable too.
-    let directory = File::open(path.with_file_name("."));
-    directory.and_then(|directory| directory.sync_all()).with_context(failed)?;
+    sync_directory_of(path).with_context(failed)?;
     kept.keep = true;
     drop(export.progress);
     match args.format {
@@ -358,4 +357,25 @@ fn next_large_key(shard: &mut Shard<'_>, o: &ObjectName, after: Option<&[u8]>) -
         Ok(found)
     });
     next.ok()?
+}
+
+/// Makes a file's name durable. A write-only directory cannot be synced, nor can those of some file systems, and that
+/// must not cost a complete export.
+fn sync_directory_of(path: &Path) -> std::io::Result<()> {
+    let synced = File::open(path.with_file_name(".")).and_then(|directory| directory.sync_all());
+    synced.or_else(|error| match error.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::InvalidInput | ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_without_fsync_is_no_error() {
+        sync_directory_of(Path::new("/proc/export")).unwrap();
+        assert!(sync_directory_of(Path::new("/proc/missing/export")).is_err());
+    }
 }
