@@ -10,7 +10,7 @@ use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
 use crate::pg::replicate::{NewWrite, WriteId};
 use crate::pg::{Effect, Input, MapView, Pg, PgState, PgTxn, Token};
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Change};
 use seastore::ObjectName;
 use types::{HObject, OsdId};
 
@@ -114,6 +114,10 @@ impl PgContext<'_> {
 
     /// Logs, stores and replicates a write of an active primary. The PG's usage has been adjusted for it.
     pub fn submit(&mut self, mut write: NewWrite) {
+        // A trim may remove a clone whose repair has failed, and no push will end its replacement.
+        if matches!(write.changes.last(), Some(Change::Remove)) {
+            self.pg.end_replacing(&write.object);
+        }
         write.totals = self.pg.inventory.exact().map(|usage| usage.to_totals(self.pg.bits()));
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
         self.pg.interval.timed_write.on_sent(self.now.mono, write.version.version);

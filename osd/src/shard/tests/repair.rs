@@ -4,6 +4,7 @@ use super::{NOW, PRIMARY as REPLICA, World};
 use crate::context::Action;
 use crate::pg::Dirt;
 use crate::pg::log::{Entry, EntryFields, EntryKind};
+use crate::pg::replicate::NewWrite;
 use crate::scrub::{Finding, Findings, Shown};
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
@@ -387,4 +388,15 @@ fn a_primary_whose_repair_has_failed_removes_no_orphans() {
         cx.next_action()
     });
     assert!(matches!(action, Some(Action::Backend(_, order)) if !order.removes_orphans));
+}
+
+#[test]
+fn the_removal_of_a_torn_clone_ends_its_replacement_on_the_primary() {
+    let mut w = World::with_torn_clone();
+    let versions = (EVersion::default(), w.shard.shared.pgs[&super::PG].next_version());
+    let write = NewWrite::internal(EntryKind::Delete, x_at(SNAP), versions, vec![Change::Remove]);
+    w.with(NOW, |_, cx| cx.with_pg(super::PG, |cx| cx.submit(write)));
+    let slot = &w.shard.shared.pgs[&super::PG];
+    assert!(!slot.is_being_copied());
+    assert!(slot.replaced().is_empty());
 }
