@@ -158,6 +158,9 @@ class Generator:
         if is_migrating and verb in ("resize", "rollback"):
             # librbd cannot read the snapshots of a migration's target that has outgrown its source.
             return None
+        if is_migrating and verb == "snap rm":
+            # librbd aborts at the next copy-up, because the source still has that snapshot.
+            return None
         snapshots = [view["name"] for view in image["snapshots"] if not view["name"].startswith("hidden/")]
         protected = [view["name"] for view in image["snapshots"] if view["protected"]]
         snapshot = pick.choice(snapshots + protected * 3 * (verb in ("clone", "snap unprotect")) or ["missing"])
