@@ -79,11 +79,12 @@ class Writer(threading.Thread):
 
     def wait_for(self, more):
         goal = len(self.keys) + more
-        until(
-            f"{goal} objects are written",
-            lambda: len(self.keys) >= goal or not self.is_alive(),
-            seconds=1500,
-        )
+        # Each thousand has its own limit, so that a stall fails and a busy machine does not.
+        for count in [*range(len(self.keys), goal, 1000), goal]:
+            until(
+                f"{count} of {goal} objects are written",
+                lambda count=count: len(self.keys) >= count or not self.is_alive(),
+            )
 
     def __enter__(self):
         self.start()
