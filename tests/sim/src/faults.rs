@@ -73,16 +73,14 @@ impl Plan {
             Fault::HungDisk => {
                 let hang = Duration::from_millis(c.world.chance.within(1_000..20_000));
                 c.world.note(daemon, LogLevel::Info, &format!("its disk hangs for {hang:?}"));
-                let until = c.world.now() + hang;
-                c.world.host(daemon).disk_hung_until =
-                    until.max(c.world.host(daemon).disk_hung_until);
+                c.world.hang_disk(daemon, hang);
             }
             Fault::SlowLink => c.world.host(osd).link_slowness = *c.world.chance.pick(&[1, 20]),
             Fault::ClockJumps => jump_clocks(c),
             Fault::Change => self.change(c, report),
             Fault::DiskDies => c.lose_disk(),
             Fault::MonStoreDies => c.lose_mon_store(mon),
-            Fault::Rot => c.rot(),
+            Fault::Rot => drop(c.rot()),
             Fault::Misdirect => c.misdirect(),
             Fault::ClientStalls => {
                 let client = *c.world.chance.pick(&c.clients);

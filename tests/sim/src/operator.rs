@@ -25,7 +25,7 @@ pub struct Report {
     pub at: Instant,
     pub last: String,
     /// Commands to give, in order; each is repeated until it is answered with success. The field `input` is
-    /// what `ceph -i` would read.
+    /// what `ceph -i` would read. The commands of an array are sent together, and only the reply to the last counts.
     pub orders: VecDeque<serde_json::Value>,
     /// Orders that were carried out, with their output.
     pub done: Vec<(serde_json::Value, Bytes)>,
@@ -77,6 +77,11 @@ impl Operator {
     }
 
     fn command(&mut self, now: Now, mut cmd: serde_json::Value, fx: &mut Fx) -> RequestId {
+        if let serde_json::Value::Array(commands) = cmd {
+            let mut sent =
+                Vec::from_iter(commands.into_iter().map(|cmd| self.command(now, cmd, fx)));
+            return sent.pop().expect("an order has a command");
+        }
         let input = cmd.as_object_mut().and_then(|fields| fields.remove("input"));
         let input = input.map_or(Data::default(), |input| Bytes::from(input.to_string()).into());
         let request = Request::Command { cmd: cmd.to_string(), input };

@@ -3,12 +3,14 @@
 //! Each world has about half of the kinds of [`Fault`], and none of the others (swarm testing: Groce et al., 2012).
 //! With all of them in every world, some would always undo what others have built up.
 
+mod episode;
 mod ordinary;
 mod program;
 
 use crate::chance::Chance;
 use crate::workload::Habits;
 use crate::world::Weather;
+pub use episode::Episode;
 use osd::backend::erasure::Tuning;
 pub use program::Program;
 use serde_json::{Value, json};
@@ -118,6 +120,9 @@ pub struct Plan {
     pub calm_ms_max: u64,
     /// The faults that can occur. One that is listed twice is twice as frequent.
     pub faults: Vec<Fault>,
+    pub episodes: Vec<Episode>,
+    /// Before the chaos, the monitors have to do their periodic work under a stream of commands.
+    pub streams_commands: bool,
     /// PGs are scrubbed continuously.
     pub scrubs: bool,
     /// Monitors keep few epochs: an OSD that was away finds its maps trimmed.
@@ -243,6 +248,8 @@ impl Plan {
             },
             calm_ms_max: *chance.pick(&[300, 1_500, 3_000, 6_000, 12_000]),
             faults,
+            episodes: Vec::new(),
+            streams_commands: false,
             scrubs: chance.once_in(4) || needs_scrubs,
             trims: chance.once_in(3),
             splits: false,

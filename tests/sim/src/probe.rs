@@ -1,9 +1,10 @@
 //! A client whose requests a scenario chooses, one batch at a time.
 
 use crate::cluster::{Cluster, HEAL_PATIENCE, POOL};
+use crate::world::ProcessId;
 use bytes::Bytes;
 use messenger::messages::Op;
-use objecter::{ClientNode, Completion, OpSpec, Request, RequestId};
+use objecter::{ClientConfig, ClientNode, Completion, OpSpec, Request, RequestId};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -29,6 +30,7 @@ struct Mailbox {
 pub(crate) struct Probe {
     mailbox: Rc<RefCell<Mailbox>>,
     pub pool: PoolId,
+    pub host: ProcessId,
 }
 
 struct ProbeNode {
@@ -40,11 +42,16 @@ struct ProbeNode {
 impl Probe {
     /// Starts the client, and has it connect without running the world.
     pub fn connect(c: &mut Cluster, pool: PoolId) -> Self {
+        Self::with_config(c, c.client_config("probe"), pool)
+    }
+
+    pub fn with_config(c: &mut Cluster, config: ClientConfig, pool: PoolId) -> Self {
         let mailbox = Rc::<RefCell<Mailbox>>::default();
-        let client = ClientNode::new(c.client_config("probe"), c.world.chance.seed());
+        let client = ClientNode::new(config, c.world.chance.seed());
         let node = ProbeNode { client, mailbox: mailbox.clone(), next_poll: Instant::ZERO };
+        let host = ProcessId(c.world.hosts.len() as u32);
         c.add_node("probe", node);
-        let probe = Self { mailbox, pool };
+        let probe = Self { mailbox, pool, host };
         probe.submit([Request::Connect]);
         probe
     }

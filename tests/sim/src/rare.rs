@@ -24,7 +24,7 @@ pub enum Rare {
 const PG_STATES: [&str; 7] =
     ["down", "peered", "recovering", "backfilling", "remapped", "inconsistent", "toofull"];
 
-const LOGGED: [&str; 10] = [
+const LOGGED: [&str; 13] = [
     " is stuck: ",
     " is set aside",
     "because PGs need it",
@@ -35,6 +35,9 @@ const LOGGED: [&str; 10] = [
     "is replaced by the copy of",
     "no free space for a copy",
     " has repaired ",
+    "hangs in a repair",
+    "has admitted a newcomer",
+    "is destroyed, and wakes up",
 ];
 
 fn all() -> impl Iterator<Item = Rare> {

@@ -1,6 +1,7 @@
 //! The run of an ordinary world, in two phases. Under chaos no check may fail (safety). When everything has been healed, all PGs
 //! must become active+clean and every operation must complete (progress).
 
+mod episodes;
 mod permanent;
 
 use crate::check::monitors::{self, Epochs};
@@ -16,6 +17,7 @@ use crate::rare::Rare;
 use crate::tally::Tally;
 use crate::workload::{History, LastLook, SharedHistory};
 use crate::world::Weather;
+use episodes::Episodes;
 use maps::replication::Scheme;
 use std::time::Duration;
 use types::OsdId;
@@ -52,6 +54,9 @@ pub fn run_plan(
     if !report.borrow().clean {
         failures.push(format!("a new cluster is not clean: {}", report.borrow().last));
     }
+    if plan.streams_commands {
+        failures.extend(episodes::stream_commands(&mut cluster).err());
+    }
     if plan.faults.contains(&Fault::ClockJumps) {
         report.borrow_mut().orders.push_back(monitors::fence());
     }
@@ -72,6 +77,7 @@ pub fn run_plan(
     let start_schemes = || crate::replication::Schemes::start(seed, &report);
     let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
     crate::programs::start(&mut cluster, &plan, end, &history);
+    let mut episodes = Episodes::new(seed, &plan);
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
@@ -81,9 +87,11 @@ pub fn run_plan(
             schemes = Some(start_schemes());
         }
         schemes.iter_mut().for_each(|schemes| schemes.step(&report));
+        failures.extend(episodes.step(&mut cluster, &report).err());
         plan.misfortune(&mut cluster, &report);
         cluster.replace(&report, 3);
         cluster.restart_some(2);
+        failures.extend(monitors::check_leaders(&cluster).err());
         inspector.iter_mut().for_each(|inspector| inspector.spot_check(&cluster, &mut failures));
         epochs.compare(&cluster, &mut failures);
     }
@@ -192,7 +200,7 @@ pub(crate) fn heal(
         let some = history.unanswered().take(3);
         failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
     }
-    let epoch = monitors::newest(cluster).map(|(_, epoch)| epoch).max().unwrap_or_default();
+    let epoch = monitors::newest_epoch(cluster);
     if cluster.world.has_spoiled_block {
         // An OSD that crashes before the repair leaves it to the next deep scrub, which is days away.
         let repair =

@@ -25,12 +25,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use types::errno::{ECONNREFUSED, EIO, ETIMEDOUT};
 use types::hash::crc32c;
-use types::node::{CloseReason, ConnId, Effect, Input, IoError, IoId, KvChange, LogLevel, Node};
+use types::node::{
+    BLOCK_SIZE, CloseReason, ConnId, Effect, Input, IoError, IoId, KvChange, LogLevel, Node,
+};
 use types::time::{Instant, Now, UTime};
 pub use wiretap::Wiretap;
 
 /// Wall clock at the start of every world: 2026-01-01.
 const WALL_START_SEC: u64 = 1_767_225_600;
+/// The length of each of [`Host::stalling_patterns`].
+pub const PATTERN_BYTES: usize = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u32);
@@ -57,6 +61,8 @@ pub struct Host {
     pub slowness: u32,
     /// Its disk completes nothing before this.
     pub disk_hung_until: Instant,
+    /// Its disk often hangs at a write with a block that begins with one of these.
+    pub stalling_patterns: BTreeSet<Bytes>,
     /// All that it sends or receives takes this many times as long as the weather says.
     pub link_slowness: u32,
     /// It sends packets above 1500 bytes to other hosts that do.
@@ -292,6 +298,7 @@ impl World {
             skew_ms,
             slowness: 1,
             disk_hung_until: Instant::ZERO,
+            stalling_patterns: BTreeSet::new(),
             link_slowness: 1,
             has_jumbo_frames: false,
             has_small_mtu: false,
@@ -408,6 +415,26 @@ impl World {
     pub fn pause_at_least(&mut self, id: ProcessId, duration: Duration) {
         let until = self.now + duration;
         self.host(id).paused_until = until.max(self.host(id).paused_until);
+    }
+
+    /// The disk completes no new request for at least this long.
+    pub fn hang_disk(&mut self, id: ProcessId, duration: Duration) {
+        let until = self.now + duration;
+        self.host(id).disk_hung_until = until.max(self.host(id).disk_hung_until);
+    }
+
+    /// Hangs the disk at most once for each of its [`Host::stalling_patterns`], mostly where that ends with its object.
+    fn stall_write(&mut self, id: ProcessId, data: &[u8]) {
+        let stalling = &mut self.hosts[id.0 as usize].stalling_patterns;
+        let has_pattern = |block: &&[u8]| stalling.contains(&block[..PATTERN_BYTES]);
+        let Some(block) = data.chunks_exact(BLOCK_SIZE).rfind(has_pattern) else { return };
+        let pattern = &block[..PATTERN_BYTES];
+        if !block.ends_with(pattern) || self.chance.once_in(16) {
+            stalling.remove(pattern);
+            let hang = Duration::from_millis(self.chance.within(2_000..5_000));
+            self.note(id, LogLevel::Info, &format!("its disk hangs in a repair for {hang:?}"));
+            self.hang_disk(id, hang);
+        }
     }
 
     /// Ends every slowness of disks and links. A disk that hangs does so until its time.
@@ -697,6 +724,7 @@ impl World {
             Effect::Write { io, offset, buf, durable } => {
                 let write = self.next_write;
                 self.next_write += 1;
+                self.stall_write(id, &buf);
                 let delay = self.transfer_delay(id, buf.len());
                 self.host(id).disk.submit(write, offset, buf);
                 self.schedule(id, delay, Happening::WriteDone { io, id: write, durable });

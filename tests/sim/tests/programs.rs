@@ -7,7 +7,7 @@ use types::node::LogLevel;
 const CHAOS: Duration = Duration::from_secs(40);
 
 fn focus(plan: &mut Plan) {
-    plan.programs = Program::ALL.into();
+    plan.programs = Program::GENERAL.into();
     plan.faults = vec![Fault::OsdCrashes, Fault::Pause, Fault::Cut, Fault::Island];
     plan.calm_ms_max = 6_000;
     plan.splits = true;
@@ -25,4 +25,21 @@ fn programs_get_their_guarantees() {
         let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, focus);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
     }
+}
+
+#[test]
+fn races_and_interruptions_lose_no_data() {
+    let outcome = sim::scenario::run_plan(0, LogLevel::Error, CHAOS / 4, |plan| {
+        focus(plan);
+        plan.programs = vec![
+            Program::PoolMoves,
+            Program::Copies,
+            Program::Comparisons,
+            Program::ImageOperations,
+        ];
+        plan.osds = 4;
+        plan.splits = false;
+        plan.shrinks_bounds = true;
+    });
+    assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
 }

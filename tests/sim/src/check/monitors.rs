@@ -3,6 +3,7 @@
 use super::placement::Placements;
 use crate::cluster::Cluster;
 use crate::operator::Report;
+use crate::world::ProcessId;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::{EntityKind, Epoch};
@@ -77,6 +78,30 @@ pub fn newest(cluster: &Cluster) -> impl Iterator<Item = (&str, Epoch)> {
             cluster.world.node::<mon::Monitor>(mon.host).map(|mon| mon.services().osd.epoch());
         (cluster.world.hosts[mon.host.0 as usize].name.as_str(), epoch.unwrap_or_default())
     })
+}
+
+/// The newest epoch that any running monitor has.
+pub fn newest_epoch(cluster: &Cluster) -> Epoch {
+    newest(cluster).map(|(_, epoch)| epoch).max().unwrap_or_default()
+}
+
+/// The monitors that would now reply from memory, and run tasks and schedules, each with its epoch.
+pub fn leaders(cluster: &Cluster) -> impl Iterator<Item = (ProcessId, Epoch)> {
+    cluster.mons.iter().filter_map(|mon| {
+        let node = cluster.world.node::<mon::Monitor>(mon.host)?;
+        node.leads(cluster.world.now()).then(|| (mon.host, node.services().osd.epoch()))
+    })
+}
+
+/// At most one monitor leads, and it has the newest map.
+pub fn check_leaders(cluster: &Cluster) -> Result<(), String> {
+    let newest = newest_epoch(cluster);
+    match Vec::from_iter(leaders(cluster))[..] {
+        [] => Ok(()),
+        [(_, epoch)] if epoch == newest => Ok(()),
+        [(_, epoch)] => Err(format!("a monitor leads with epoch {epoch} of {newest}")),
+        _ => Err("two monitors lead at once".into()),
+    }
 }
 
 pub fn have_snapshots_to_trim(cluster: &Cluster) -> bool {

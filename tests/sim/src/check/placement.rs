@@ -1,6 +1,8 @@
 //! No epoch takes an OSD from a PG while that OSD is up, unless it gives the PG another or the pool has become smaller.
 //!
 //! No PG breaks its CRUSH rule without a health check: no epoch has such an up set, and health reports such an acting set.
+//!
+//! No epoch has an OSD that is destroyed and up.
 
 use crate::cluster::Cluster;
 use maps::map_flags::REQUIRE_0_3;
@@ -30,6 +32,9 @@ impl Placements {
                     }
                     let broken = next.against_rule(|mapping| &mapping.up);
                     failures.extend(broken.map(|pg| format!("the up set of {pg}")));
+                    let map = &next.map;
+                    let revived = map.osds().find(|osd| map.is_destroyed(*osd) && map.is_up(*osd));
+                    failures.extend(revived.map(|osd| format!("osd.{osd} is destroyed and up")));
                     self.last = Some(next);
                 }
             }

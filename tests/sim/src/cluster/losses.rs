@@ -48,6 +48,10 @@ impl Losses {
             .all(|loss| matches!(loss, Loss::NotYet | Loss::Replaced))
     }
 
+    pub fn has_lost_disk(&self) -> bool {
+        !matches!(self.disk, Loss::NotYet)
+    }
+
     pub fn keeps_down(&self, host: ProcessId) -> bool {
         let is_of =
             |loss: &Loss| matches!(loss, Loss::Happened(of) | Loss::Ordered(of, _) if *of == host);
@@ -62,7 +66,7 @@ fn is_data(block: &[u8]) -> bool {
 
 impl Cluster {
     pub(crate) fn lose_disk(&mut self) {
-        if !matches!(self.losses.disk, Loss::NotYet) {
+        if self.losses.has_lost_disk() {
             return;
         }
         if self.world.chance.once_in(2) {
@@ -75,6 +79,10 @@ impl Cluster {
             self.world.run_for(gap);
         }
         let host = self.world.chance.pick(&self.osds).host;
+        self.lose_disk_of(host);
+    }
+
+    pub(crate) fn lose_disk_of(&mut self, host: ProcessId) {
         self.crash(host);
         self.world.note(host, LogLevel::Info, "loses its disk");
         self.losses.disk = Loss::Happened(host);
@@ -90,20 +98,23 @@ impl Cluster {
     }
 
     /// Flips a bit in some blocks of data on the first OSD. They are far from the end of what is written: rot in a
-    /// journal's last records cannot be told from a crash.
-    pub(crate) fn rot(&mut self) {
+    /// journal's last records cannot be told from a crash. Returns what the blocks held.
+    pub(crate) fn rot(&mut self) -> Vec<Bytes> {
         let host = self.osds[0].host;
         let blocks = self.world.hosts[host.0 as usize].disk.blocks();
         let newest = self.world.hosts[host.0 as usize].disk.newest();
         let is_old = |at: u64| newest.iter().all(|write| !write.contains(&at));
         let data = blocks.iter().filter(|(at, block)| is_data(block) && is_old(**at));
         let data: Vec<u64> = data.map(|(at, _)| *at).collect();
+        let mut intact = Vec::new();
         for _ in 0..data.len().div_ceil(16).min(8) {
             let at = *self.world.chance.pick(&data);
             let bit = self.world.chance.within(0..BLOCK_SIZE as u64 * 8);
+            intact.push(self.world.host(host).disk.blocks()[&at].clone());
             self.world.host(host).disk.rot(at, bit);
             self.world.note(host, LogLevel::Info, &format!("its block at {at:#x} rots"));
         }
+        intact
     }
 
     /// Moves a run of blocks of any kind on the first OSD's disk to the place of others. As with rot, they are far from
@@ -114,7 +125,7 @@ impl Cluster {
         let is_old = |at: &u64| disk.newest().iter().all(|write| !write.contains(at));
         let blocks = disk.blocks().keys().filter(|at| !disk.superblock_offsets().contains(at));
         let blocks: Vec<u64> = blocks.copied().filter(is_old).collect();
-        if blocks.is_empty() || !matches!(self.losses.disk, Loss::NotYet) {
+        if blocks.is_empty() || self.losses.has_lost_disk() {
             return;
         }
         let [from, to] =

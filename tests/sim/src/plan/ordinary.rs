@@ -1,7 +1,7 @@
 //! The plan of an ordinary world, in which features combine freely. Each is drawn independently of the others, and
 //! a combination is left out only if no cluster could survive it.
 
-use super::{Fault, Plan, Program, encode, plan_of};
+use super::{Episode, Fault, Plan, Program, encode, plan_of};
 use crate::chance::Chance;
 use osd::pg::executed::WINDOW;
 use std::time::Duration;
@@ -48,6 +48,10 @@ impl Plan {
         plan.habits.forgets = chance.once_in(4) && plan.shrinks_bounds;
         plan.has_editor &= !plan.habits.forgets;
         plan.to_cores = chance.once_in(2);
+        plan.episodes = Episode::draw(&plan, chance);
+        plan.programs.extend(Program::draw_races(&plan, chance));
+        // A quorum whose log restarts every few entries has no leader at many ticks.
+        plan.streams_commands = chance.once_in(8) && (plan.mons == 1 || !plan.shrinks_bounds);
         plan
     }
 

@@ -1,5 +1,5 @@
 //! Client programs that run during the chaos of an ordinary world. Each checks one of the guarantees in
-//! docs/guarantees.md, in a namespace of its own.
+//! docs/guarantees.md, on objects of its own.
 //!
 //! A program is one `async fn` for each of its hosts. It begins rounds until the chaos ends, and fails the world if it
 //! gets a wrong reply or has not returned after healing. No check depends on how long a reply takes.
@@ -14,12 +14,16 @@ macro_rules! ensure {
 }
 
 mod client;
+mod comparisons;
+mod copies;
 mod fencing;
 mod host;
 mod image_lock;
+mod image_operations;
 mod independence;
 mod listings;
 mod notifications;
+mod pool_moves;
 mod snapshots;
 mod versions;
 
@@ -34,10 +38,12 @@ use std::rc::Rc;
 use types::errno::{EIO, ENOSPC};
 use types::{DecodeError, Instant};
 
-/// Starts the programs of a plan, which report to `history`. None runs where devices fill up, because it would wait for space.
+/// Starts the programs of a plan, which report to `history`. Where devices fill up, most would only wait for space.
 pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, until: Instant, history: &SharedHistory) {
     let launcher = &mut Launcher { cluster, habits: plan.habits, until, history };
-    for program in plan.programs.iter().filter(|_| !plan.habits.full) {
+    for program in
+        plan.programs.iter().filter(|it| !plan.habits.full || **it == Program::Comparisons)
+    {
         match program {
             Program::Fencing => launcher.spawn("fencing", fencing::run),
             Program::Notifications => notifications::start(launcher),
@@ -46,6 +52,13 @@ pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, until: Instant, history:
             Program::Versions => versions::start(launcher),
             Program::ImageLock => image_lock::start(launcher),
             Program::Independence => launcher.spawn("independence", independence::run),
+            Program::PoolMoves => {
+                let osds = plan.osds as usize;
+                launcher.spawn("pool moves", async move |host| pool_moves::run(host, osds).await)
+            }
+            Program::Copies => launcher.spawn("copies", copies::run),
+            Program::Comparisons => comparisons::start(launcher),
+            Program::ImageOperations => launcher.spawn("image operations", image_operations::run),
         }
     }
 }
