@@ -116,6 +116,7 @@ pub struct CopyData {
     pub snap_seq: u64,
     /// 1: `data_digest` holds; 2: `omap_digest` holds.
     pub flags: u32,
+    /// If the object takes several chunks, Kermes sends the low bits of its version in the PG's log here, without the flag.
     pub data_digest: u32,
     pub omap_digest: u32,
     /// Recent requests on the object and their user versions.
@@ -224,6 +225,14 @@ impl CopyData {
     }
 }
 
+/// What all chunks of one state of a source have in common. OSDs of 0.4.0 send a constant for the version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct SourceStat {
+    size: u64,
+    mtime: UTime,
+    log_version: u32,
+}
+
 /// Fetches the source of one copy-from. Send [`CopyFetch::next_ops`] as a read of
 /// [`CopyFetch::source`] to its primary (or execute it on this core), give the answer to
 /// [`CopyFetch::on_reply`], and repeat until that returns the object.
@@ -233,8 +242,8 @@ pub struct CopyFetch {
     bytes_max: u64,
     cursor: CopyCursor,
     object: CopiedObject,
-    /// The size and the mtime of the source, once a chunk has come.
-    stat: Option<(u64, UTime)>,
+    /// It is known once a chunk has come.
+    stat: Option<SourceStat>,
     data_bytes: u64,
     metadata_bytes: u64,
 }
@@ -288,7 +297,8 @@ impl CopyFetch {
             return Some(Copied::Failed(errno::EIO));
         };
         // A copy onto the source brings the version of another object, which may be the same number.
-        let stat = (chunk.size, chunk.mtime);
+        let stat =
+            SourceStat { size: chunk.size, mtime: chunk.mtime, log_version: chunk.data_digest };
         if *self.stat.get_or_insert(stat) != stat {
             *self = Self::new(self.source.clone(), self.bytes_max);
             return None;
@@ -360,7 +370,8 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
         omap_digest: !0,
         ..CopyData::default()
     };
-    if !cursor.attr_complete {
+    let is_first = !cursor.attr_complete;
+    if is_first {
         reply.attrs = super::attr::client_xattrs(cx)?.into_iter().collect();
         cursor.attr_complete = true;
     }
@@ -401,6 +412,9 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
     }
     if left <= 0 {
         COPY_CHUNK_BYTES.note_reached();
+    }
+    if !is_first || !cursor.is_complete() {
+        reply.data_digest = info.version.version as u32;
     }
     reply.cursor = cursor;
     match data {

@@ -1,6 +1,6 @@
 //! A copy has one state of its source, although it is fetched in chunks.
 //!
-//! The source is replaced meanwhile by a copy of another object, if possible of one with the same user version.
+//! The source is replaced meanwhile by a copy of another object, if possible of one with the same user version, size and mtime.
 
 use super::Checked;
 use super::client::Client;
@@ -16,7 +16,7 @@ use types::errno::{EOVERFLOW, ERANGE};
 const NAMESPACE: &str = "copies";
 const SOURCE: &str = "source";
 const TARGET: &str = "target";
-const ORIGINALS: [&str; 2] = ["first", "second"];
+const ORIGINALS: [&str; 2] = ["former", "latter"];
 const REST: Duration = Duration::from_secs(3);
 
 pub async fn run(host: &Host) -> Checked {
