@@ -116,10 +116,6 @@ impl Episodes {
 
     fn restart_osd(&mut self, c: &mut Cluster) {
         let host = self.chance.pick(&c.osds).host;
-        // Such a series can use up the free zones of a zoned store: see docs/limits.md.
-        if c.world.host(host).disk.traits().is_some() {
-            return;
-        }
         for _ in 0..self.chance.within(2..6) {
             c.world.run_for(self.millis(200..2_500));
             c.crash(host);
@@ -197,8 +193,6 @@ fn stall_repairs(c: &mut Cluster) {
     }
     c.world.run_for(3 * PATIENCE);
     c.world.host(host).stalling_patterns.clear();
-    // A PG whose repair has failed may need a peering before it is scrubbed again.
-    c.crash(host);
 }
 
 /// Commands that mark an OSD down and remove it. The first occupies the log, so that the others mostly share an epoch.
