@@ -67,7 +67,9 @@ with contextlib.ExitStack() as cleanup:
     limper.start()
     try:
         until("osd.2 is set aside", lambda: write_and_read() and not cluster.is_up(2))
-        assert health_says("OSD_SLOW_PING_TIME_BACK", "osd.2 ", "it is set aside")
+        # A device request that outlasts the 4 ms is seen 100 ms late.
+        codes = ["OSD_SLOW_PING_TIME_BACK", "OSD_SLOW_DEVICE"]
+        assert any(health_says(code, "osd.2 ", "it is set aside") for code in codes), cluster.checks()
     finally:
         ends.set()
         limper.join()
