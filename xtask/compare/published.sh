@@ -1,0 +1,110 @@
+#!/usr/bin/env bash
+# Measures the comparisons of docs/performance.md, and writes OUT/TABLE.md for each. Run it as root, in the repository.
+#
+#   VITASTOR=BUILD SPDK=PATH/nvmf_tgt TRACE=vm.csv xtask/compare/published.sh KERMES OUT [TABLE...]
+#
+# The tables are the functions below. The OSDs' files take up to 28 GiB in $TMPDIR. ROUNDS and RUN_SECONDS shorten a trial,
+# and COMPARE names a program that replaces `cargo xtask compare`.
+set -euo pipefail
+kermes=$(realpath "$1") out=$(realpath "$2")
+shift 2
+(($#)) || set -- trace trace_clone guest aged no_flushes new replicas coded readers writers nvmeof shares faults
+read -ra compare <<<"${COMPARE:-cargo xtask compare}"
+runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "${RUN_SECONDS:-10}")
+
+zeroed_file() { # NAME GIB
+    dd if=/dev/zero of="$work/$1" bs=4M count=$(($2 * 256)) oflag=direct status=none
+    echo "$work/$1"
+}
+
+device_without_flushes() { # NAME
+    local device
+    device=$(losetup --find --show --direct-io=on "$(zeroed_file "$1" 1)") || return
+    echo "$device" >>"$work/loops"
+    echo "write through" >"/sys/block/${device#/dev/}/queue/write_cache" && echo "$device"
+}
+
+vitastor_on() { # DEVICE...
+    "${0%/*}/peers/vitastor.sh" "$VITASTOR" "$work/vitastor" 4096 "$@" >/dev/null
+}
+
+kermes_with() { # OPTION_OF_DEV_UP...
+    "$kermes" dev up --dir "$work/kermes" --osds 3 "$@" >/dev/null
+    rbd --conf "$work/kermes/ceph.conf" create --size 512M bench
+    cat >"$work/kermes.json" <<END
+[{"name": "Kermes", "prefix": ["$kermes", "run", "--no-fallback", "--"], "env": {"CEPH_CONF": "$work/kermes/ceph.conf"},
+  "fio": ["--ioengine=rbd", "--clientname=admin", "--pool=rbd", "--rbdname=bench"],
+  "pid_files": [$(printf '"%s"\n' "$work"/kermes/pids/osd.*.pid | paste -sd,)]}]
+END
+}
+
+systems() {
+    "${compare[@]}" systems "${runs[@]}" --rest 0 --dir "$work" "$@"
+}
+
+beside_vitastor() { # OSDS GIB OPTION...
+    local files=()
+    for osd in $(seq "$1"); do files+=("$(zeroed_file "vitastor$osd" "$2")"); done
+    vitastor_on "${files[@]}"
+    systems --osds "$1" --size "$1" --osd-size "$2" "${@:3}" "$work/vitastor/system.json"
+}
+
+replay() { # GIB REQUESTS LOADS
+    beside_vitastor 1 "$1" --start kermes --mib 4 --trace "$TRACE" --trace-aligned --trace-requests "$2" --loads "$3"
+}
+
+trace() { replay 8 113872 trace,trace-thin; }
+# Vitastor's new store aborts in this load.
+trace_clone() { META_FORMAT=2 replay 14 60000 trace-clone; }
+guest() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --loads read,clone-read,chain-read,snapshot-write,thin-write; }
+aged() { beside_vitastor 1 3 --start kermes --fill 87 --precondition 1 --scatter 60000 --out "$out/aged" --loads write,first-64k,first-pass,write-4m; }
+new() { beside_vitastor 1 3 --start kermes,kermes-librbd,ceph --out "$out/new" --loads write-4m,seqread,read,read-1,write,write-1; }
+replicas() { beside_vitastor 3 2 --start kermes,ceph --loads write-4m,read,write; }
+readers() { beside_vitastor 1 3 --start kermes --fleet one-reader,readers,shared-image,reader-among-light; }
+writers() { beside_vitastor 3 2 --start kermes --mib 256 --fleet one-writer,writer-among-light,mixed; }
+nvmeof() { "${compare[@]}" nvmeof "${runs[@]}" --spdk "$SPDK" --mib 128; }
+faults() { "${compare[@]}" faults --program "$kermes" --start kermes,ceph --out "$out/faults"; }
+
+no_flushes() {
+    local ours=() theirs=()
+    for osd in 1 2 3; do
+        ours+=("--device=$(device_without_flushes "kermes$osd")")
+        theirs+=("$(device_without_flushes "vitastor$osd")")
+    done
+    vitastor_on "${theirs[@]}"
+    kermes_with "${ours[@]}" --pool rbd:3:32
+    systems --mib 128 --loads read-1,read,write-1,write "$work/kermes.json" "$work/vitastor/system.json"
+}
+
+coded() {
+    kermes_with --osd-size 2GiB --pool rbd:2+1:32 --preallocate
+    SCHEME=xor beside_vitastor 3 2 --loads write-4m,read,write "$work/kermes.json"
+}
+
+shares() {
+    systems --start kermes --mib 256 --neighbours backup,writes
+    systems --start kermes --mib 256 --neighbours backup,writes --qos latency=700us
+}
+
+clean_up() {
+    set +e
+    [[ ! -d $work/kermes ]] || "$kermes" dev down --dir "$work/kermes" >&2
+    [[ ! -d $work/vitastor ]] || cat "$work"/vitastor/*.pid | xargs kill -KILL
+    if [[ -f $work/loops ]]; then
+        # The setting outlasts the device's file, and the next user may need flushes.
+        while read -r device; do echo "write back" >"/sys/block/${device#/dev/}/queue/write_cache"; done <"$work/loops"
+        xargs losetup --detach <"$work/loops"
+    fi
+    rm -r "$work"
+}
+
+mkdir -p "$out"
+for table; do
+    (
+        work=$(mktemp -d)
+        trap clean_up EXIT
+        sync
+        "$table" >"$work/printed"
+        tee "$out/$table.md" <"$work/printed"
+    )
+done
