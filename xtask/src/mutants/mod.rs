@@ -86,7 +86,7 @@ impl Of {
             Self::Erasure => &[("--lib", "erasure::"), ("--test sim-tests", "erasure_coded_pools")],
             Self::Nvmeof => &[
                 ("--test sim-tests", "gateways::"),
-                ("--package kermes-rbd --lib", "disk::"),
+                ("--package kermes-rbd --lib", ""),
                 ("--package kermes-mon --test whole", "nvmeof::"),
             ],
             Self::Sick => &[
