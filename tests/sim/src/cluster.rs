@@ -441,6 +441,15 @@ impl Cluster {
         }
     }
 
+    /// Ends the lag of cores in running OSDs. It can make an OSD so slow that it is set aside and stays so.
+    pub(crate) fn end_core_lag(&mut self) {
+        for osd in &self.osds {
+            if let Some(cores) = self.world.node_mut::<Cores>(osd.host) {
+                cores.end_lag();
+            }
+        }
+    }
+
     /// Cancels the refusals of transactions that running OSDs have drawn.
     pub(crate) fn cancel_refusals(&mut self) {
         for osd in &self.osds {

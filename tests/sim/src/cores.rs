@@ -104,6 +104,10 @@ impl Cores {
         core
     }
 
+    pub fn end_lag(&mut self) {
+        self.lag = Duration::ZERO;
+    }
+
     fn draw_lag(&mut self, one_in: u64) -> Option<Duration> {
         let lags = !self.lag.is_zero() && self.chance.once_in(one_in);
         lags.then(|| Duration::from_nanos(self.chance.within(0..self.lag.as_nanos() as u64)))

@@ -181,6 +181,7 @@ pub(crate) fn heal(
         cluster.restart_some(1);
         if cluster.world.now() > healed + HEAL_PATIENCE / 3 {
             report.borrow_mut().end_frequent_scrubs();
+            cluster.end_core_lag();
         }
         // A full OSD gets space for its replicas when clients remove objects.
         // An object that no replica can read stops counting as damage when clients remove it.
@@ -216,6 +217,7 @@ pub(crate) fn heal(
     // A scrub may have begun meanwhile.
     while !clean(report) && cluster.world.now() < patience {
         report.borrow_mut().end_frequent_scrubs();
+        cluster.end_core_lag();
         cluster.world.run_for(QUIET);
     }
     let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
