@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use types::errno::{EIO, ENOENT};
+use types::errno::{EIO, ENOENT, ENOSPC};
 use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
 use types::{PoolId, SnapContext, SnapId};
@@ -310,6 +310,9 @@ impl Editor {
             (Purpose::Edit(_, contents), Completion::Op(reply)) if reply.result == 0 => {
                 object.contents = contents
             }
+            // A removal has the flag FULL_TRY, so it does not wait when its store refuses it.
+            (Purpose::Edit(_, None), Completion::Op(reply))
+                if reply.result == ENOSPC && self.habits.refusals => {}
             (Purpose::Read { expected: None, .. }, Completion::Op(reply))
                 if reply.result == ENOENT => {}
             (Purpose::Read { expected: Some(expected), .. }, Completion::Op(reply))
