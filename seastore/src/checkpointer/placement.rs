@@ -298,6 +298,14 @@ mod tests {
     }
 
     #[test]
+    fn a_cleaner_without_a_victim_has_metadata_compacted() {
+        let core = &mut with_gaps().core;
+        core.claims.want_free_bytes(32 << 20);
+        crate::cleaner::Cleaner::default().step(core);
+        assert!(core.evacuation.emptied() > 0);
+    }
+
+    #[test]
     fn a_compaction_needs_space_and_is_repeated_only_after_a_gain() {
         let core = &mut with_gaps().core;
         core.claims.cleaner.pages = 1 << 20;

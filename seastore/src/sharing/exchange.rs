@@ -284,6 +284,24 @@ mod tests {
     use super::*;
     use crate::testing::Rig;
 
+    #[test]
+    fn a_granted_segment_is_free_once_its_acquisition_is_durable() {
+        let mut rig = Rig::new();
+        let mut exchange = Exchange::new(&rig.core);
+        let segments = rig.core.segments.withdraw(1);
+        let starts = starts_of(&rig.core, &segments);
+        write_now(&mut rig.core, Change::Release { starts });
+        rig.run_device();
+        let free = rig.core.segments.free_count();
+        exchange.on_message(&mut rig.core, ToShard::Grant { segments });
+        exchange.begin_handovers(&mut rig.core);
+        for expected in [free, free + 1] {
+            exchange.finish_handovers(&mut rig.core);
+            assert_eq!(rig.core.segments.free_count(), expected);
+            rig.run_device();
+        }
+    }
+
     /// The shard's own writes may use every segment up to its target, so the broker's has to come on top.
     #[test]
     fn a_shard_at_its_target_cleans_while_the_broker_waits() {
