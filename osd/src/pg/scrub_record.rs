@@ -10,6 +10,9 @@ use types::{EVersion, PgId, UTime};
 /// Key of the encoded [`Record`] in the meta object's omap.
 pub const RECORD_KEY: &[u8] = b"s";
 
+/// A block that a push has left out is an error of its sender and of its receiver.
+pub const ERRORS_OF_LOST_BLOCK: u64 = 2;
+
 const FORMAT: u8 = 1;
 /// Written only if there are large omap objects, because older releases cannot read it.
 const FORMAT_LARGE_OMAPS: u8 = 2;
@@ -160,8 +163,12 @@ impl Record {
     /// by the PG's version first, because their times are from clocks that may have been wrong.
     pub fn supersedes(&self, other: &Self) -> bool {
         let is_of_scrub = |record: &Self| record.light.0 != EVersion::default();
+        // A lost block is recorded between scrubs.
+        let [has_loss, other_has_loss] =
+            [self, other].map(|record| record.deep_errors >= ERRORS_OF_LOST_BLOCK);
         match (is_of_scrub(self), is_of_scrub(other)) {
-            (true, true) => self.light > other.light,
+            (true, true) => (self.light, has_loss) > (other.light, other_has_loss),
+            (false, false) if has_loss != other_has_loss => has_loss,
             (false, false) => self.light.1 < other.light.1,
             (is_of_scrub, _) => is_of_scrub,
         }
@@ -220,7 +227,15 @@ mod tests {
             light: (EVersion { epoch: 2, version: 3 }, at(hours)),
             ..Record::default()
         };
-        let ascending = [Record::new(at(9)), Record::new(at(3)), scrubbed(1), scrubbed(2)];
+        let with_loss = |record| Record { deep_errors: ERRORS_OF_LOST_BLOCK, ..record };
+        let ascending = [
+            Record::new(at(9)),
+            Record::new(at(3)),
+            with_loss(Record::new(at(9))),
+            scrubbed(1),
+            with_loss(scrubbed(1)),
+            scrubbed(2),
+        ];
         for (i, one) in ascending.iter().enumerate() {
             for (j, other) in ascending.iter().enumerate() {
                 assert_eq!(one.supersedes(other), i > j, "{i} and {j}");

@@ -14,7 +14,7 @@ use crate::context::{
 use crate::ops::own_xattrs;
 use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
-use crate::scrub::Repairs;
+use crate::scrub::{Repairs, records};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
 use seastore::{ReadError, Undecodable};
@@ -401,7 +401,7 @@ impl Pushes {
             "pg {pg}: {object} is copied to osd.{to} without its unreadable parts: {error}"
         );
         cx.alarm(text);
-        cx.request_repair();
+        records::note_lost_block(cx);
         self.send_lost(cx, key, &error);
     }
 

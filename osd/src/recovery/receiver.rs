@@ -16,7 +16,7 @@ use crate::context::{
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::{own_xattrs, sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
-use crate::scrub::RepairState;
+use crate::scrub::{RepairState, records};
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
@@ -223,7 +223,7 @@ impl Receiver {
                 return;
             }
             ops.push(TxnOp::Lose { o: o.clone(), offset, len });
-            cx.request_repair();
+            records::note_lost_block(cx);
         }
         // The encoded ranges of an erasure-coded object are holes, and arrive as zeros.
 

@@ -4,7 +4,7 @@
 //! it would forget the PG's errors, and report a scrub that never ran.
 
 use crate::context::PgContext;
-use crate::pg::scrub_record::Record;
+use crate::pg::scrub_record::{ERRORS_OF_LOST_BLOCK, Record};
 use messenger::messages::peer::Body;
 use types::OsdId;
 use types::enc::{Decode, Encode};
@@ -15,6 +15,15 @@ pub fn publish(cx: &mut PgContext<'_>, record: Record) {
     cx.pg.inventory.is_audit_due = true;
     send_to_all(cx, false);
     cx.report_soon();
+}
+
+/// Records on all replicas that a push has left out a block. The scrub that will find it too begins only when the PG is
+/// clean, which is also when its strays would be removed.
+pub fn note_lost_block(cx: &mut PgContext<'_>) {
+    if cx.pg.is_primary() && cx.pg.record().deep_errors < ERRORS_OF_LOST_BLOCK {
+        publish(cx, Record { deep_errors: ERRORS_OF_LOST_BLOCK, ..*cx.pg.record() });
+    }
+    cx.request_repair();
 }
 
 /// Offers this copy's record to a primary that is peering.

@@ -165,6 +165,8 @@ impl PgContext<'_> {
         match effect {
             Effect::Send { to, mut body } => {
                 match &mut body {
+                    // The stray reports again, and is removed once a scrub finds the errors gone.
+                    Body::Drop if self.pg.may_have_lost_blocks() => return None,
                     Body::Activated => self.report_space_first(to),
                     Body::Log { info, .. } if self.needs_backfill() => {
                         info.state = CopyState::Incomplete

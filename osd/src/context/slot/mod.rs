@@ -13,7 +13,7 @@ use crate::inventory::Inventory;
 use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
 use crate::pg::queue::ObjectQueues;
-use crate::pg::scrub_record::{RECORD_KEY, Record};
+use crate::pg::scrub_record::{ERRORS_OF_LOST_BLOCK, RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
 pub use blocked::Blocked;
@@ -292,6 +292,10 @@ impl PgSlot {
 
     pub fn record(&self) -> &Record {
         &self.record
+    }
+    /// Whether a block may be unreadable on all replicas, so that an outdated copy may be the only one that has it.
+    pub fn may_have_lost_blocks(&self) -> bool {
+        self.record.deep_errors >= ERRORS_OF_LOST_BLOCK.min(self.mapping().size.into())
     }
     /// Counts repaired objects. The next scrub stores the count.
     pub fn count_repaired(&mut self, objects: u64) {

@@ -192,3 +192,16 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
     }
     assert_eq!(lost, [(ROTTEN_TOO, BLOCK)]);
 }
+
+#[test]
+fn a_stray_is_kept_while_the_pg_has_a_lost_block() {
+    let mut w = World::new().with_rot();
+    let report = Body::Info { info: Some(w.shard.shared.pgs[&PG].local.copy_info().into()) };
+    assert_eq!(w.told(report.clone()), [(PRIMARY, Body::Drop)]);
+    w.with(NOW, |_, cx| cx.with_pg(PG, crate::scrub::records::note_lost_block));
+    assert_eq!(w.told(report.clone()), []);
+    let mut w = w.restarted();
+    assert_eq!(w.told(report.clone()), []);
+    w.shard.shared.pgs.get_mut(&PG).unwrap().set_record(Default::default());
+    assert_eq!(w.told(report), [(PRIMARY, Body::Drop)]);
+}
