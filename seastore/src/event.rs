@@ -207,6 +207,8 @@ pub enum ReadError {
         object: ObjectName,
         device_offset: u64,
         error: IoError,
+        /// The stored checksum, if a single block of data was read.
+        checksum: Option<u32>,
     },
     /// A page of metadata cannot be read: the device refused, or (`None`) what it holds is not what
     /// was written. Objects whose metadata lie elsewhere are not concerned.
@@ -225,13 +227,24 @@ pub enum ReadError {
     NotMounted,
     Failed(StoreError),
 }
+impl ReadError {
+    /// The checksum that the unreadable block should have, by which a good copy of it can be recognised.
+    pub fn checksum(&self) -> Option<u32> {
+        match self {
+            Self::Corrupt(corrupt) => Some(corrupt.expected),
+            Self::Io { checksum, .. } => *checksum,
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for ReadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotFound => write!(f, "no such object"),
             Self::Corrupt(c) => write!(f, "{c}"),
             Self::Undecodable(what) => write!(f, "{what}"),
-            Self::Io { object, device_offset, error } => {
+            Self::Io { object, device_offset, error, .. } => {
                 write!(f, "object {object}: read at {device_offset:#x}: {error}")
             }
             Self::Metadata { object, page, device_offset, error } => {

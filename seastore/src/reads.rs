@@ -212,7 +212,13 @@ impl Reads {
             }
             Err(io_error) => {
                 let (object, device_offset) = (request.object.clone(), core.device_offset(place));
-                error.get_or_insert(ReadError::Io { object, device_offset, error: io_error });
+                let checksum = plan.only_checksum();
+                error.get_or_insert(ReadError::Io {
+                    object,
+                    device_offset,
+                    error: io_error,
+                    checksum,
+                });
             }
         }
         *in_flight -= 1;

@@ -77,6 +77,8 @@ pub enum TxnOp {
         o: ObjectName,
         offset: u64,
         len: u64,
+        /// For a single block: the checksum of its true contents, which the errors of its reads then report.
+        checksum: Option<u32>,
     },
     /// Makes the range read as zeros and frees its space; the object grows to `offset + len` if it
     /// is shorter.

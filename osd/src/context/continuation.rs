@@ -4,7 +4,7 @@
 use crate::pg;
 use bytes::Bytes;
 use messenger::messages::peer::{Chunk, Look, Seen};
-use types::{Epoch, HObject, Instant, OsdId, PgId};
+use types::{Epoch, HObject, Instant, OsdId, PgId, SnapId};
 
 /// What follows when a transaction is durable.
 #[derive(Debug)]
@@ -50,8 +50,8 @@ pub struct ReadId {
 pub enum ReadTarget {
     Request(PgId, ReadId),
     Transfer(TransferKey),
-    /// The block that this chunk names as lost, which arrived in this interval.
-    OldBlock(Box<(ChunkId, Chunk, Epoch)>),
+    /// A block that the sender of a chunk has lost.
+    OldBlock(Box<OldBlockRead>),
     /// The data of the object with this index in the result of a scan.
     Scan {
         id: u64,
@@ -66,6 +66,17 @@ pub enum ReadTarget {
     Cache,
     /// The page with this number could not be read, and is tried again.
     Probe(u32),
+}
+
+/// A read of an old block, with the chunk that waits for it.
+#[derive(Debug, Clone)]
+pub struct OldBlockRead {
+    pub id: ChunkId,
+    pub chunk: Chunk,
+    /// The interval in which the chunk arrived.
+    pub since: Epoch,
+    /// The clone or head that is read.
+    pub snap: SnapId,
 }
 
 /// Work that continues when the metadata that it missed are in memory.

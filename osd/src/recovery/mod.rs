@@ -7,6 +7,7 @@
 //! * [`Rebuild`] replaces the PGs that depend on a lost page of metadata.
 
 mod old_blocks;
+mod precheck;
 mod pushes;
 mod rebuild;
 mod receiver;

@@ -1,13 +1,17 @@
 //! Keeps a good block of an outdated object that the sender of the new version cannot read.
 //!
 //! A push that sends the whole object overwrites the old data in place, and does not remove it first. For a block that
-//! has a wrong checksum at the sender, it names the right one. An old block with that checksum has not changed, and stays.
+//! the sender cannot read, it names the checksum. An old block with that checksum has not changed, and stays. A clone that
+//! was made meanwhile gets the block from the outdated head.
 
-use super::unreadable::BLOCK;
+use super::unreadable::{BLOCK, READS};
+use crate::context::{ChunkId, OldBlockRead, ReadResult};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
-use seastore::{Miss, ObjectName, Store, TxnOp};
+use seastore::{Miss, ObjectName, ReadData, ReadError, Store, TxnOp};
+use std::collections::BTreeMap;
 use types::hash::crc32c;
+use types::{HObject, PgId, SnapId};
 
 /// The changes that begin to replace `object` and leave its data, if this first chunk allows that and there is any.
 pub fn begin_in_place(
@@ -23,12 +27,16 @@ pub fn begin_in_place(
         }
         Some(_) => return Ok(None),
     };
-    // The last block goes if it is partial: to overwrite it, the store would have to read it.
-    let kept = chunk.size / BLOCK * BLOCK;
-    if !chunk.first || chunk.keep || kept == 0 || store.stat(object)?.is_none_or(|o| o.size < BLOCK)
+    if !chunk.first
+        || chunk.keep
+        || chunk.size == 0
+        || store.stat(object)?.is_none_or(|o| o.size == 0)
     {
         return Ok(None);
     }
+    // Zeroing a partial last block would leave it allocated.
+    let ends_in_hole = holes.iter().any(|(offset, len)| offset.saturating_add(*len) >= chunk.size);
+    let kept = if ends_in_hole { chunk.size / BLOCK * BLOCK } else { chunk.size };
     let o = || object.clone();
     let mut ops = vec![TxnOp::Truncate { o: o(), size: kept }, TxnOp::OmapClear { o: o() }];
     store.xattr_lengths(object, &mut |name, _| {
@@ -41,7 +49,70 @@ pub fn begin_in_place(
     Ok(Some(ops))
 }
 
-/// Whether `block` is the one that had this checksum in the sender's store.
-pub fn is_unchanged(block: &[u8], checksum: u32) -> bool {
-    block.len() as u64 == BLOCK && crc32c(!0, block) == checksum
+/// The search for a lost block, after a read that has not found it in its own object.
+#[derive(Debug)]
+enum Search {
+    /// This clone or head is read next. The device has failed to read it so many times.
+    Next {
+        snap: SnapId,
+        failures: u32,
+    },
+    Found(Bytes),
+    Failed,
+}
+
+/// The searches by object, offset and checksum. They are remembered because writes may overtake a chunk during each read.
+#[derive(Debug, Default)]
+pub struct OldBlocks(BTreeMap<(PgId, HObject, u64, u32), Search>);
+
+impl OldBlocks {
+    /// Returns the clone or head in which to look for the chunk's lost block. Puts a block that was found into the chunk.
+    pub fn search(&self, id: &ChunkId, chunk: &mut Chunk) -> Option<SnapId> {
+        let (checksum, (_, len)) = chunk.lost_checksum.zip(chunk.lost.first().copied())?;
+        match self.0.get(&(id.pg, id.object.clone(), chunk.offset, checksum)) {
+            None => Some(id.object.snap),
+            Some(Search::Next { snap, .. }) => Some(*snap),
+            Some(Search::Failed) => None,
+            Some(Search::Found(block)) => {
+                chunk.data = block.slice(..len.min(BLOCK) as usize);
+                chunk.lost.clear();
+                None
+            }
+        }
+    }
+
+    /// Takes the result of a read. Returns true if the chunk's object has the lost block already.
+    pub fn on_read(&mut self, read: &OldBlockRead, result: ReadResult) -> bool {
+        let OldBlockRead { id, chunk, snap, .. } = read;
+        let Some(checksum) = chunk.lost_checksum else { return false };
+        let key = (id.pg, id.object.clone(), chunk.offset, checksum);
+        let failures = match self.0.get(&key) {
+            Some(Search::Next { failures, .. }) => failures + 1,
+            _ => 1,
+        };
+        let search = match result.map(padded) {
+            Ok(block) if crc32c(!0, &block) == checksum => match *snap == id.object.snap {
+                true => return true,
+                false => Search::Found(block),
+            },
+            Err(ReadError::Io { .. } | ReadError::Metadata { .. }) if failures < READS => {
+                Search::Next { snap: *snap, failures }
+            }
+            _ if *snap == SnapId::HEAD => Search::Failed,
+            _ => Search::Next { snap: SnapId::HEAD, failures: 0 },
+        };
+        self.0.insert(key, search);
+        false
+    }
+
+    pub fn end_interval(&mut self, id: PgId) {
+        self.0.retain(|(pg, ..), _| *pg != id);
+    }
+}
+
+/// A block as the store keeps it, with zeros after the end of its object.
+fn padded(data: ReadData) -> Bytes {
+    let mut block = Vec::from(data.into_bytes());
+    block.resize(BLOCK as usize, 0);
+    block.into()
 }

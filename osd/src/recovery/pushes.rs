@@ -151,6 +151,14 @@ impl Pushes {
             return self.stalled.push(key);
         }
         let Some(t) = self.transfers.get_mut(&key) else { return };
+        while let Some(range) = t.precheck.next_read(t.chunk_bytes) {
+            let (token, target) = (cx.store.take_token(), ReadTarget::Transfer(key.clone()));
+            let Some(result) = cx.store.read_as(token, &key.2, range, target, cx.out) else {
+                t.token = Some(token);
+                return;
+            };
+            t.precheck.on_read(result.is_ok());
+        }
         let first = !t.begun;
 
         let Some(made) = t.metadata_chunk(cx.store, cx.pg, (key.1, &key.2)) else {
@@ -158,6 +166,10 @@ impl Pushes {
         };
         match made {
             Ok(chunk) => {
+                let is_only_source = !can_pull(cx) || cx.pg.may_have_lost_blocks();
+                if first && is_only_source && t.start_precheck() {
+                    return self.next_chunk(cx, key);
+                }
                 // The receiver may be about to take the place of the only replica that has the xattr intact.
                 if let Some(what) = undecodable_xattr(&key.2, &chunk)
                     && can_pull(cx)
@@ -246,6 +258,10 @@ impl Pushes {
             return;
         }
         let Some(t) = self.transfers.get_mut(&key) else { return };
+        if t.precheck.is_reading() {
+            t.precheck.on_read(result.is_ok());
+            return self.schedule_chunk(cx, key);
+        }
         if t.overtaken {
             t.chunk_bytes = (t.chunk_bytes / 4).max(CHUNK_BYTES_MIN);
             return self.next_chunk(cx, key);
@@ -409,11 +425,7 @@ impl Pushes {
     fn send_lost(&mut self, cx: &mut PgContext<'_>, key: TransferKey, error: &ReadError) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let len = t.chunk_bytes.min(t.size.saturating_sub(t.offset));
-        // A push of changes alone sends only blocks that differ.
-        let lost_checksum = match error {
-            ReadError::Corrupt(corrupt) if !t.keeps && len == BLOCK => Some(corrupt.expected),
-            _ => None,
-        };
+        let lost_checksum = error.checksum().filter(|_| len > 0);
         let (offset, lost) = (t.offset, vec![(t.offset, len)]);
         let chunk = Chunk { offset, lost, lost_checksum, ..Chunk::default() };
         self.end_chunk(cx, key, chunk);

@@ -6,12 +6,13 @@
 //! A chunk that has only changes needs the complete old contents of its object. If those were removed to free space, or
 //! a push of the whole object has begun, the receiver requests the whole object.
 
+use super::old_blocks::OldBlocks;
 use super::reservations::{Held, Reservations, SENDERS};
 use super::unreadable::BLOCK;
 use super::{old_blocks, pushes_max, sharing};
 use crate::context::{
-    Action, ChunkId, Context, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult, ReadTarget,
-    ScrubAction, Work,
+    Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult,
+    ReadTarget, ScrubAction, Work,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::{own_xattrs, sparse_write, txn_op};
@@ -20,8 +21,8 @@ use crate::scrub::{RepairState, records};
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{Miss, ObjectName, ReadData, Transaction, TxnOp, VALUE_BYTES_MAX};
-use std::collections::{BTreeMap, BTreeSet};
+use seastore::{Miss, ObjectName, Transaction, TxnOp, VALUE_BYTES_MAX};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::bound::Bound;
 use types::{Decode, HObject, PgId, SnapId};
@@ -62,8 +63,7 @@ fn is_later(transfer: u32, than: u32) -> bool {
 pub struct Receiver {
     receiving: BTreeMap<(PgId, HObject), Receiving>,
     reservations: Reservations,
-    /// Blocks that senders have lost and that differ here, by their object and offset.
-    differing: BTreeSet<(PgId, HObject, u64)>,
+    old_blocks: OldBlocks,
     /// The missing object after which each PG's search for old contents continues.
     searched: BTreeMap<PgId, HObject>,
 }
@@ -109,11 +109,8 @@ impl Receiver {
             }
             _ => return,
         }
-        if chunk.lost_checksum.is_some()
-            && !is_repair
-            && !self.differing.contains(&(id.pg, key.1.clone(), chunk.offset))
-        {
-            return self.read_old_block(cx, id, chunk, repair);
+        if !is_repair && let Some(snap) = self.old_blocks.search(&id, &mut chunk) {
+            return self.read_old_block(cx, OldBlockRead { id, chunk, since, snap }, repair);
         }
         let (now, view) = (cx.now.mono, cx.view);
         if !chunk.lost.is_empty() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
@@ -222,7 +219,10 @@ impl Receiver {
             if len > LOST_BYTES_MAX {
                 return;
             }
-            ops.push(TxnOp::Lose { o: o.clone(), offset, len });
+            // A range of an earlier release may straddle two blocks.
+            let checksum =
+                chunk.lost_checksum.filter(|_| offset.is_multiple_of(BLOCK) && len <= BLOCK);
+            ops.push(TxnOp::Lose { o: o.clone(), offset, len, checksum });
             records::note_lost_block(cx);
         }
         // The encoded ranges of an erasure-coded object are holes, and arrive as zeros.
@@ -279,20 +279,15 @@ impl Receiver {
         cx.store.submit(ops.into(), OnDurable::ChunkStored { chunk: id, since, last });
     }
 
-    /// Reads the block that `chunk` names as lost. The chunk is sent again if that cannot be done now.
-    fn read_old_block(
-        &mut self,
-        cx: &mut PgContext<'_>,
-        id: ChunkId,
-        chunk: Chunk,
-        repair: RepairState,
-    ) {
+    /// Reads the block that a chunk names as lost. The chunk is sent again if that cannot be done now.
+    fn read_old_block(&mut self, cx: &mut PgContext<'_>, read: OldBlockRead, repair: RepairState) {
         if !cx.store.is_current() {
             return;
         }
-        let target = ReadTarget::OldBlock(Box::new((id.clone(), chunk.clone(), cx.pg.since())));
-        if let Some(result) = cx.store.read(&id.object, chunk.offset, BLOCK, target, cx.out) {
-            self.on_old_block(cx, (id, chunk), result, repair);
+        let object = HObject { snap: read.snap, ..read.id.object.clone() };
+        let target = ReadTarget::OldBlock(Box::new(read.clone()));
+        if let Some(result) = cx.store.read(&object, read.chunk.offset, BLOCK, target, cx.out) {
+            self.on_old_block(cx, read, result, repair);
         }
     }
 
@@ -300,17 +295,18 @@ impl Receiver {
     pub fn on_old_block(
         &mut self,
         cx: &mut PgContext<'_>,
-        (id, mut chunk): (ChunkId, Chunk),
+        read: OldBlockRead,
         result: ReadResult,
         repair: RepairState,
     ) {
-        let old = result.ok().map(ReadData::into_bytes).zip(chunk.lost_checksum.take());
-        if old.is_some_and(|(block, checksum)| old_blocks::is_unchanged(&block, checksum)) {
+        // Even if the block is found here, the sender needs a repair.
+        records::note_lost_block(cx);
+        let is_in_place = self.old_blocks.on_read(&read, result);
+        let OldBlockRead { id, mut chunk, .. } = read;
+        if is_in_place {
             // The chunk changes nothing, so it cannot undo the writes that have arrived during the read.
             chunk.lost.clear();
             chunk.as_of = chunk.as_of.max(cx.pg.log().head().version);
-        } else {
-            self.differing.insert((id.pg, id.object.clone(), chunk.offset));
         }
         self.on_metadata(cx, id, chunk, repair);
     }
@@ -496,7 +492,7 @@ impl Receiver {
 
     pub fn end_interval(&mut self, id: PgId) {
         self.receiving.retain(|(pg, _), _| *pg != id);
-        self.differing.retain(|(pg, ..)| *pg != id);
+        self.old_blocks.end_interval(id);
         self.searched.remove(&id);
         self.reservations.forget(id);
     }

@@ -120,13 +120,14 @@ pub fn find(
     stat: &ObjectInfo,
     kept: Option<(u64, &Parts)>,
     from_head: Option<Parts>,
+    uses_clones: bool,
 ) -> Result<Option<Offer>, Miss> {
     let size = stat.size;
     let head = HObject { snap: SnapId::HEAD, ..object.clone() };
     // If the list cannot be decoded, nothing is shared and all data are sent.
     let clones = store.xattr(&head, CLONES_XATTR)?.and_then(|bytes| Clones::from_slice(bytes).ok());
     let ids = Vec::from_iter(clones.iter().flat_map(Clones::iter).map(|clone| SnapId(clone.id)));
-    let older = ids.into_iter().rev().filter(|id| *id < object.snap);
+    let older = ids.into_iter().rev().filter(|id| uses_clones && *id < object.snap);
     let whole = Offer::new(store, object, None)?;
     let stored = whole.bytes;
     let from_head = from_head.filter(|_| !is_costly(stat));

@@ -2,6 +2,7 @@
 //!
 //! If the other OSD has an older version of the object, only what has changed since is sent (`pg/changed.rs`).
 
+use super::precheck::Precheck;
 use super::sharing::{self, Offer};
 use crate::ops::info::is_client_xattr;
 use crate::pg::Pg;
@@ -12,7 +13,7 @@ use seastore::{Miss, Store};
 use std::collections::VecDeque;
 use std::ops::Range;
 use types::bound::Bound;
-use types::{HObject, OsdId};
+use types::{HObject, OsdId, SnapId};
 
 /// Unchanged data that are read with what has changed on both sides of them, at most.
 const GAP_BYTES_MAX: u64 = 64 << 10;
@@ -42,6 +43,7 @@ pub struct Transfer {
     pub keeps: bool,
     /// The first chunk offers this, and the member has yet to say whether it begins so.
     pub offer: Option<Offer>,
+    pub precheck: Precheck,
     pub size: u64,
     pub offset: u64,
     /// The names of the xattrs that did not fit in the first chunk and are yet to be sent.
@@ -92,6 +94,20 @@ impl Transfer {
         } else {
             self.has_omap_left.then(|| omap_chunk(store, pg, object, self))
         }
+    }
+
+    /// Takes back a first chunk that offers a clone, to read the rest of the object first. Returns whether it has.
+    pub fn start_precheck(&mut self) -> bool {
+        let is_due = matches!(self.precheck, Precheck::NotStarted) && !self.is_repair;
+        let is_of_clone = |offer: &Offer| {
+            offer.beginning.clone.as_ref().is_some_and(|(snap, _)| *snap != SnapId::HEAD)
+        };
+        let Some(offer) = self.offer.take_if(|offer| is_due && is_of_clone(offer)) else {
+            return false;
+        };
+        let precheck = Precheck::Reading { parts: offer.parts, offset: 0, size: self.size };
+        *self = Self { precheck, ..Self::new(self.seq, self.base, self.chunk_bytes) };
+        true
     }
 
     pub fn is_between_chunks(&self) -> bool {
@@ -192,7 +208,8 @@ fn first_chunk(
             }
             if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
                 let kept = t.base.zip(t.parts.as_ref());
-                t.offer = sharing::find(store, object, &stat, kept, from_head)?;
+                let uses_clones = !matches!(t.precheck, Precheck::Failed);
+                t.offer = sharing::find(store, object, &stat, kept, from_head, uses_clones)?;
                 chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
             }
             chunk.last = !t.has_metadata_left() && t.offer.is_none() && t.is_at_end();

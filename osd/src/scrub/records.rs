@@ -3,7 +3,7 @@
 //! A replica that is new, or that was down during a scrub, may become the primary. With its own record
 //! it would forget the PG's errors, and report a scrub that never ran.
 
-use crate::context::PgContext;
+use crate::context::{PgContext, ScrubAction, ScrubLevel};
 use crate::pg::scrub_record::{ERRORS_OF_LOST_BLOCK, Record};
 use messenger::messages::peer::Body;
 use types::OsdId;
@@ -23,7 +23,8 @@ pub fn note_lost_block(cx: &mut PgContext<'_>) {
     if cx.pg.is_primary() && cx.pg.record().deep_errors < ERRORS_OF_LOST_BLOCK {
         publish(cx, Record { deep_errors: ERRORS_OF_LOST_BLOCK, ..*cx.pg.record() });
     }
-    cx.request_repair();
+    // A recovery target may be the primary by the time that the PG is clean.
+    cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Repair));
 }
 
 /// Offers this copy's record to a primary that is peering.

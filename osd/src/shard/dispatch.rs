@@ -401,11 +401,10 @@ impl Parts {
             Some(ReadTarget::Transfer(key)) => {
                 cx.with_pg(key.0, |cx| self.pushes.on_read(cx, key, token, result))
             }
-            Some(ReadTarget::OldBlock(waiting)) => {
-                let (id, chunk, since) = *waiting;
-                let repair = self.pulls.state(&self.repairs, id.pg, &id.object);
-                cx.with_interval(id.pg, since, |cx| {
-                    self.receiver.on_old_block(cx, (id, chunk), result, repair)
+            Some(ReadTarget::OldBlock(read)) => {
+                let repair = self.pulls.state(&self.repairs, read.id.pg, &read.id.object);
+                cx.with_interval(read.id.pg, read.since, |cx| {
+                    self.receiver.on_old_block(cx, *read, result, repair)
                 })
             }
             Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),

@@ -392,7 +392,7 @@ impl Core {
             }
             FetchError::Io { device_offset, error, .. } => {
                 let object = object.unwrap_or_else(no_object);
-                ReadError::Io { object, device_offset, error }
+                ReadError::Io { object, device_offset, error, checksum: None }
             }
             FetchError::Corrupt { device_offset, expected, found, .. } => {
                 let object = object.unwrap_or_else(no_object);

@@ -389,7 +389,7 @@ impl<'a> Toucher<'a> {
                     self.new_versions(onode, (offset / BLOCK) as u32, end.div_ceil(BLOCK) as u32);
                 }
             }
-            TxnOp::Zero { o, offset, len } | TxnOp::Lose { o, offset, len } => {
+            TxnOp::Zero { o, offset, len } | TxnOp::Lose { o, offset, len, .. } => {
                 let onode = self.object(o);
                 self.range(o, onode, *offset, offset + len);
             }

@@ -165,6 +165,11 @@ impl Plan {
         }
     }
 
+    /// The checksum of the block that comes from the device, if there is only one.
+    pub fn only_checksum(&self) -> Option<u32> {
+        (self.crcs.len() == 1).then(|| self.crcs[0])
+    }
+
     pub fn request_count(&self) -> usize {
         self.requests.len()
     }

@@ -37,6 +37,8 @@ const OMAP_BYTES: usize = 48 << 10;
 pub(super) struct Scratch {
     crcs: Vec<u32>,
     runs: Vec<WrittenRun>,
+    /// The checksum of the [`TxnOp::Lose`] that is being applied.
+    lost_checksum: Option<u32>,
     /// Blocks that leave the data cache, and those that enter it. That waits, because later operations count on it.
     replaced: Vec<StoredBlock>,
     replacing: Vec<CachedWrite>,
@@ -163,9 +165,11 @@ impl Applier<'_> {
             TxnOp::RemoveCollection { pg } => self.core.change(Change::RemoveCollection { pg }),
             TxnOp::Touch { o } => self.core.change(Change::Touch { o }),
             TxnOp::Write { o, offset, data } => self.write_through_cache(&o, offset, data),
-            TxnOp::Lose { o, offset, len } => {
+            TxnOp::Lose { o, offset, len, checksum } => {
                 let zeros = BytesMut::zeroed(len as usize).freeze();
-                self.write(&o, offset, zeros, false)
+                self.scratch.lost_checksum = checksum;
+                self.write(&o, offset, zeros, false);
+                self.scratch.lost_checksum = None;
             }
             TxnOp::Zero { o, offset, len } => self.zero(&o, offset, len),
             TxnOp::Truncate { o, size } => self.truncate(&o, size),
@@ -242,7 +246,7 @@ impl Applier<'_> {
         if let Some(error) = &error {
             self.core.events.push(match self.core.read_error(Some(o.clone()), error) {
                 ReadError::Corrupt(corrupt) => StoreEvent::CorruptFound(corrupt),
-                ReadError::Io { object, device_offset, error } => {
+                ReadError::Io { object, device_offset, error, .. } => {
                     StoreEvent::Unreadable { object, device_offset, error }
                 }
                 other => unreachable!("{other} of a block of data"),
@@ -400,11 +404,11 @@ impl Applier<'_> {
         core.journal.reserve(blocks, delta_bytes, &mut core.segments)
     }
 
-    /// Inverts the checksums of the lost ones among the blocks from `block` on, which are written from `place` on.
+    /// Replaces the checksums of the lost ones among the blocks from `block` on, which are written from `place` on.
     fn mark_lost(&mut self, (block, place): (u32, u32), crcs: &mut [u32], lost: &[u32]) {
         for (at, crc) in (0..).zip(crcs) {
             if lost.contains(&(block + at)) {
-                *crc = !*crc;
+                *crc = self.scratch.lost_checksum.unwrap_or(!*crc);
                 self.core.incomplete.insert(place + at);
             } else {
                 self.core.incomplete.remove(&(place + at));

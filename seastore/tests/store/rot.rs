@@ -584,8 +584,8 @@ fn lost_blocks_stay_unreadable_until_they_are_written() {
     let at = |block: usize| (block * BLOCK) as u64;
     let ops = vec![
         TxnOp::Write { o: o.clone(), offset: 0, data: data.clone() },
-        TxnOp::Lose { o: o.clone(), offset: at(1), len: at(2) },
-        TxnOp::Lose { o: o.clone(), offset: at(5), len: 100 },
+        TxnOp::Lose { o: o.clone(), offset: at(1), len: at(2), checksum: None },
+        TxnOp::Lose { o: o.clone(), offset: at(5), len: 100, checksum: Some(77) },
         TxnOp::Write { o: o.clone(), offset: at(1) + 7, data: "spring".into() },
     ];
     world.submit(ops, 0).unwrap();
@@ -596,6 +596,7 @@ fn lost_blocks_stay_unreadable_until_they_are_written() {
             let found = world.read(&o, at(block), len);
             assert!(matches!(found, Err(ReadError::Corrupt(_))), "{step} {block}: {found:?}");
         }
+        assert_eq!(world.read(&o, at(5), 100).unwrap_err().checksum(), Some(77));
         assert_eq!(world.read(&o, 0, at(1)).unwrap(), data[..BLOCK]);
         assert_eq!(world.read(&o, at(3), at(2)).unwrap(), data[3 * BLOCK..5 * BLOCK]);
         world = world.remounted();
@@ -683,4 +684,16 @@ fn a_journal_with_many_rotten_blocks_is_replayed_to_its_end_or_refused() {
     }
     println!("{whole} whole, {refused} refused");
     assert!(whole > 0 && refused > 0, "{whole} {refused}");
+}
+
+#[test]
+fn a_read_that_the_device_refuses_reports_the_checksum_of_its_block() {
+    let mut world = World::new(32 << 20, 1 << 20);
+    let (o, data) = (name(1), Rng(9).bytes(2 * BLOCK));
+    world.submit(vec![TxnOp::Write { o: o.clone(), offset: 0, data: data.clone() }], 0).unwrap();
+    world.run();
+    world.fault = Some(Box::new(|_, _| true));
+    assert_eq!(world.read(&o, 0, u64::MAX).unwrap_err().checksum(), None);
+    let error = world.read(&o, BLOCK as u64, u64::MAX).unwrap_err();
+    assert_eq!(error.checksum(), Some(types::hash::crc32c(!0, &data[BLOCK..])));
 }

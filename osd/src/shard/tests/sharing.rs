@@ -180,3 +180,50 @@ fn a_member_that_has_an_object_gets_only_the_keys_that_have_changed() {
     assert!(theirs.len() == 500 && theirs == ours);
     assert_eq!(sent, 3);
 }
+
+/// Each sender has lost three blocks: one of a new clone, one that the head shares with no clone, and a partial one.
+#[test]
+fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
+    let write = |w: &mut World, seq: u64, name: &str, block: u64, data: Vec<u8>| {
+        w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
+        w.send(w.replies.len() as u64 + 1, name, Op::write(block * 4096, data.into()));
+        w.settle();
+    };
+    let copy = |source: &mut World, member: &mut World| {
+        for object in source.objects() {
+            send(source, member, &object, true);
+        }
+    };
+    for is_second_hand in [false, true] {
+        let mut source = World::new();
+        write(&mut source, 0, "a", 0, vec![1; 40_000]);
+        write(&mut source, 1, "a", 1, vec![101; 4096]);
+        write(&mut source, 0, "b", 0, vec![102; 4096]);
+        write(&mut source, 0, "c", 1, vec![103; 100]);
+        let mut outdated = member(&source.objects(), 0);
+        copy(&mut source, &mut outdated);
+        for name in ["a", "b", "c"] {
+            write(&mut source, u64::from(name != "c"), name, 0, vec![2; 4096]);
+        }
+        let objects = source.objects();
+        let expected: Vec<_> = objects.iter().map(|object| source.content(object)).collect();
+        for block in source.disk.chunks_exact_mut(4096) {
+            block[0] ^= u8::from(block[0] > 100 && block[..100] == [block[0]; 100]);
+        }
+        if is_second_hand {
+            let mut second = member(&objects, 0);
+            copy(&mut source, &mut second);
+            source = second;
+        }
+        outdated.shard.parts.receiver.end_interval(PG);
+        outdated.told(Body::Prepare { wipe: false, objects: objects.clone(), keep: false });
+        for object in &objects {
+            for _ in 0..crate::recovery::unreadable::TRANSFERS {
+                send(&mut source, &mut outdated, object, true);
+            }
+        }
+        for (object, expected) in objects.iter().zip(&expected) {
+            assert!(outdated.content(object) == *expected, "{object}, {is_second_hand}");
+        }
+    }
+}
