@@ -263,7 +263,7 @@ impl Pushes {
             return self.schedule_chunk(cx, key);
         }
         if t.overtaken {
-            t.chunk_bytes = (t.chunk_bytes / 4).max(CHUNK_BYTES_MIN);
+            t.chunk_bytes = (t.chunk_bytes / 4).next_multiple_of(BLOCK).max(CHUNK_BYTES_MIN);
             return self.next_chunk(cx, key);
         }
         let data = match result {
@@ -424,7 +424,9 @@ impl Pushes {
     /// Reports the next block as lost.
     fn send_lost(&mut self, cx: &mut PgContext<'_>, key: TransferKey, error: &ReadError) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        let len = t.chunk_bytes.min(t.size.saturating_sub(t.offset));
+        // A client may have changed the size since the first chunk.
+        let size = cx.store.stat(&key.2).ok().flatten().map_or(t.size, |stat| stat.size);
+        let len = t.chunk_bytes.min(size.saturating_sub(t.offset));
         let lost_checksum = error.checksum().filter(|_| len > 0);
         let (offset, lost) = (t.offset, vec![(t.offset, len)]);
         let chunk = Chunk { offset, lost, lost_checksum, ..Chunk::default() };
