@@ -111,10 +111,12 @@ impl Copying {
     pub fn is_missing(&self, object: &HObject) -> bool {
         self.is_pending(object) || self.in_flight.contains(object)
     }
-    /// Moves a queued object to the front, because a client waits for it.
+    /// Moves a queued object to the front, because a client waits for it. Its older clones go first, because they may
+    /// need blocks of the outdated head.
     pub fn hurry(&mut self, object: &HObject) {
-        if self.queue.contains(object) {
-            self.urgent.insert(object.clone());
+        if self.queue.contains(object) && !self.urgent.contains(object) {
+            let oldest = HObject { snap: SnapId(0), ..object.clone() };
+            self.urgent.extend(self.queue.range(&oldest..=object).cloned());
         }
     }
     /// The number of missing objects. During a backfill it is estimated from the PG's total, `objects`.
@@ -157,6 +159,16 @@ fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
 mod tests {
     use super::*;
     use types::PoolId;
+
+    #[test]
+    fn an_urgent_head_does_not_overtake_its_clones() {
+        let head = HObject::head(PoolId(1), "", "", "x");
+        let clone = HObject { snap: SnapId(4), ..head.clone() };
+        let mut copy = Copying::objects([head.clone(), clone.clone()].into(), 0, BTreeSet::new());
+        copy.prepared = true;
+        copy.hurry(&head);
+        assert_eq!(copy.next(), Some((clone, None)));
+    }
 
     #[test]
     fn an_object_that_a_client_waits_for_is_sent_first_and_once() {

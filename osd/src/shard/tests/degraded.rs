@@ -43,6 +43,20 @@ impl Recovery {
         self.report(CopyState::Complete);
     }
 
+    /// The target has the whole log, and is missing only the clone and "y".
+    fn follow_without_clone(&mut self) {
+        let pg = &self.w.shard.shared.pgs[&PG];
+        let info = CopyInfo {
+            state: CopyState::Recovering,
+            last_started: Epoch(3),
+            ..pg.local.copy_info()
+        };
+        let entries = pg.log().after(0).map(|entry| entry.bytes().clone()).collect();
+        let [x, y] = ["x", "y"].map(|name| HObject::head(PG.pool, "", "", name));
+        let dirty = vec![HObject { snap: SnapId(1), ..x }, y];
+        self.hear(Body::Log { info: info.into(), entries, dirty, executed: Default::default() });
+    }
+
     fn report(&mut self, state: CopyState) {
         let (none, past) = (EVersion::default(), Default::default());
         let info = CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past };
@@ -117,8 +131,7 @@ fn a_rollback_waits_for_its_clone() {
     let head = r.head();
     r.send(10, "x", write());
     r.send(11, "x", super::sharing::rollback(1));
-    r.follow();
-    r.receive("x", HEAD);
+    r.follow_without_clone();
     assert_eq!((r.head(), r.w.results()), (head + 1, vec![(10, 0)]));
     r.receive("x", 1);
     assert_eq!(r.w.results(), [(10, 0), (11, 0)]);
@@ -159,8 +172,7 @@ fn a_resent_write_waits_for_its_object_and_its_clone_while_the_log_grows() {
     let mut r = Recovery::new();
     r.send(10, "x", write());
     r.send(2, "x", write());
-    r.follow();
-    r.receive("x", HEAD);
+    r.follow_without_clone();
     let others = 2 * (ENTRIES_KEPT + TRIM_BATCH) as u64;
     (100..100 + others).for_each(|tid| r.send(tid, "z", Op::create(false)));
     assert!(r.w.results().iter().all(|(tid, _)| *tid != 2));
