@@ -76,6 +76,11 @@ impl Merges {
         if !are_all(osd, stats, id, pg_state::ACTIVE | pg_state::CLEAN) {
             return None;
         }
+        // A merge makes strays useless, and those of an inconsistent PG may have the last copy of a block.
+        let is_inconsistent = |state: u64| state & pg_state::INCONSISTENT != 0;
+        if stats.with_state(osd.view(), is_inconsistent).any(|pg| pg.pool == id) {
+            return None;
+        }
         let pairs = pairs(id, &pool, next);
         if places(osd.view(), &pairs).is_none() {
             // Only exceptions to CRUSH keep a pair apart.
