@@ -481,6 +481,19 @@ mod tests {
     use crate::testing::{Rig, write};
 
     #[test]
+    fn no_checkpoint_starts_while_its_root_could_not_list_the_garbage() {
+        let (mut rig, mut checkpointer) = (Rig::new(), Checkpointer::default());
+        rig.commit(vec![write(1, 0, 1, 1)]);
+        rig.core.checkpoint.is_requested = true;
+        for (entries, starts) in [(100_000, false), (10, true)] {
+            rig.core.meta.garbage =
+                (0..entries).map(|id| crate::root::Garbage::Omap { id }).collect();
+            checkpointer.step(&mut rig.core);
+            assert_eq!(checkpointer.is_running(), starts);
+        }
+    }
+
+    #[test]
     fn the_anchors_follow_the_flush_one_at_a_time() {
         let (mut rig, mut checkpointer) = (Rig::new(), Checkpointer::default());
         rig.commit(vec![write(1, 0, 1, 1)]);

@@ -94,6 +94,7 @@ impl Of {
                 ("--package kermes-mon --test whole", "stalls::"),
                 ("--package kermes-osd --lib", "node::"),
                 ("--test sim-tests", "sick::"),
+                ("--lib", "leases::"),
             ],
             Self::Guarantees => &[
                 ("--test sim-tests", "programs::"),
