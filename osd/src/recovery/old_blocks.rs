@@ -52,7 +52,7 @@ pub fn begin_in_place(
 /// The search for a lost block, after a read that has not found it in its own object.
 #[derive(Debug)]
 enum Search {
-    /// This clone or head is read next. The device has failed to read it so many times.
+    /// The clone or head to read next, and the number of its failed reads.
     Next {
         snap: SnapId,
         failures: u32,
