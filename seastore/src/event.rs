@@ -131,6 +131,8 @@ pub struct Corrupt {
     /// crc32c (seed !0, not inverted) of the block when it was written, and of what was read.
     pub expected: u32,
     pub found: u32,
+    /// Of a read only: the probable contents, if the block is [quarantined](crate::quarantine).
+    pub candidate: Option<Box<Bytes>>,
 }
 impl fmt::Display for Corrupt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

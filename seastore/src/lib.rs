@@ -46,6 +46,7 @@ mod miss;
 mod mount;
 mod onode_limits;
 mod page_chains;
+pub mod quarantine;
 mod reads;
 mod relocator;
 mod report;

@@ -3,6 +3,7 @@
 use crate::format::BLOCK;
 pub use crate::format::{LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX, VALUE_BYTES_MAX};
 use crate::onode_limits::ADDRESS_BYTES_MAX;
+use crate::quarantine::LostBlock;
 use bytes::Bytes;
 use std::rc::Rc;
 use types::{HObject, PgId};
@@ -77,8 +78,8 @@ pub enum TxnOp {
         o: ObjectName,
         offset: u64,
         len: u64,
-        /// For a single block: the checksum of its true contents, which the errors of its reads then report.
-        checksum: Option<u32>,
+        /// Only for a range that begins at a block and ends within it.
+        known: Option<Box<LostBlock>>,
     },
     /// Makes the range read as zeros and frees its space; the object grows to `offset + len` if it
     /// is shorter.

@@ -292,6 +292,10 @@ fn inventory_findings(shard: &mut Shard<'_>, pg: PgId) -> Result<Vec<String>> {
 pub fn finding_of(o: &ObjectName, offset: u64, error: &ReadError) -> Finding {
     let bytes = format!("its 4096 bytes from {offset} on");
     match error {
+        ReadError::Corrupt(c) if c.candidate.is_some() => {
+            let what = format!("{bytes} are quarantined; see `kermes store accept-blocks --help`");
+            Finding::new(what).of(o.clone()).at(c.device_offset)
+        }
         ReadError::Corrupt(c) => {
             let (found, expected) = (c.found, c.expected);
             let what = format!("{bytes} have checksum {found:#010x}, not {expected:#010x}");

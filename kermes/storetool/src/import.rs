@@ -328,7 +328,7 @@ impl<'a> Import<'a> {
             }
             // A hole would read as zeros.
             Frame::Lost(Lost::Data { offset, len }) => {
-                self.push(TxnOp::Lose { o: to()?, offset, len, checksum: None }, len as usize)?;
+                self.push(TxnOp::Lose { o: to()?, offset, len, known: None }, len as usize)?;
             }
             Frame::Lost(_) => {}
             Frame::Begin(_) | Frame::End { .. } => bail!("a part is at a wrong place"),

@@ -1,11 +1,12 @@
 //! `kermes store`: makes, checks and looks into the object store on a device that no OSD is using,
 //! and carries objects and placement groups from one device to another.
 //!
-//! But for `mkfs`, `import`, `grow` and `reshard` nothing is written: what a mount would append to the journal stays in
+//! But for `mkfs`, `import`, `accept-blocks`, `grow` and `reshard` nothing is written: what a mount would append to the journal stays in
 //! memory.
 
 #![deny(clippy::print_stderr, reason = "it panics on a full disk; use `runtime::reportln!`")]
 
+mod accept;
 mod chunks;
 mod device;
 pub mod disk_keys;
@@ -54,7 +55,7 @@ type Range = (HObject, HObject);
 
 /// Create, check and inspect the object store on a device
 ///
-/// The device must not be in use: stop its OSD first. Only `mkfs`, `import`, `grow` and `reshard` write to it.
+/// The device must not be in use: stop its OSD first. Only `mkfs`, `import`, `accept-blocks`, `grow` and `reshard` write to it.
 ///
 /// Exit codes: 0 success; 1 the command ran and reported damage in the store; 2 the command could
 /// not run.
@@ -144,6 +145,21 @@ enum StoreCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Make an object's quarantined blocks readable
+    ///
+    /// A quarantined block is from an older version of the object, and has the checksum of a block that
+    /// was lost. It is almost certainly right, unless the data contain their own CRC32C: then it may
+    /// lack later writes. `fsck --deep` lists such blocks. Accept them on one OSD only. Then
+    /// start it, and repair the PG.
+    ///
+    /// Exit codes: 0 all data of the object are readable; 1 other bad blocks remain; 2 failed.
+    AcceptBlocks {
+        #[command(flatten)]
+        device: DeviceArgs,
+        /// The object's name as `list` prints it
+        #[arg(allow_hyphen_values = true)]
+        object: String,
+    },
     /// Extend the store to the end of a device or file that has been enlarged
     ///
     /// Only the superblock is written, so this takes a moment and works on a full store. After an
@@ -220,6 +236,7 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
             export::export(device, what, file, *skip_damaged)
         }
         StoreCommand::Import { device, file, force } => import::import(device, file, *force),
+        StoreCommand::AcceptBlocks { device, object } => accept::command(device, object),
         StoreCommand::Grow { device } => grow::command(device),
         StoreCommand::Reshard { device, shards } => reshard::command(device, *shards),
     };

@@ -52,6 +52,8 @@ pub struct Settings {
     pub limits: Limits,
     /// `osd_max_backfills`.
     pub backfills: usize,
+    /// `osd_recovery_trust_checksums`.
+    pub trusts_checksums: bool,
     pub scrub: Policy,
     /// Until then the core counts as having clients.
     pub clients_until: Instant,
@@ -139,6 +141,7 @@ impl Shared {
             settings: Settings {
                 limits: Limits::default(),
                 backfills: 1,
+                trusts_checksums: false,
                 scrub: Policy::default(),
                 clients_until: Instant::ZERO,
             },

@@ -66,6 +66,8 @@ impl OsdNode {
             shard.shared.settings.limits = limits;
             shard.shared.settings.backfills =
                 self.core.settings.number("osd_max_backfills").clamp(1, 64) as usize;
+            shard.shared.settings.trusts_checksums =
+                self.core.settings.flag("osd_recovery_trust_checksums");
             shard.shared.recorder.follow(tracking.clone());
             shard.shared.settings.scrub = config::scrubs(&self.core.settings);
         }

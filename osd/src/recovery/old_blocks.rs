@@ -1,14 +1,18 @@
 //! Keeps a good block of an outdated object that the sender of the new version cannot read.
 //!
 //! A push that sends the whole object overwrites the old data in place, and does not remove it first. For a block that
-//! the sender cannot read, it names the checksum. An old block with that checksum has not changed, and stays. A clone that
-//! was made meanwhile gets the block from the outdated head.
+//! the sender cannot read, it names the checksum, and an old block with that checksum is kept. A clone that was made
+//! meanwhile gets the block from the outdated head.
+//!
+//! All blocks that end in their own CRC32C have the same checksum, so the old block may have changed after all. It is
+//! therefore [quarantined](seastore::quarantine), unless the operator trusts checksums.
 
 use super::unreadable::{BLOCK, READS};
 use crate::context::{ChunkId, OldBlockRead, ReadResult};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
-use seastore::{Miss, ObjectName, ReadData, ReadError, Store, TxnOp};
+use seastore::quarantine::LostBlock;
+use seastore::{Corrupt, Miss, ObjectName, Piece, ReadData, ReadError, Store, TxnOp};
 use std::collections::BTreeMap;
 use types::hash::crc32c;
 use types::{HObject, PgId, SnapId};
@@ -66,23 +70,43 @@ enum Search {
 pub struct OldBlocks(BTreeMap<(PgId, HObject, u64, u32), Search>);
 
 impl OldBlocks {
-    /// Returns the clone or head in which to look for the chunk's lost block. Puts a block that was found into the chunk.
-    pub fn search(&self, id: &ChunkId, chunk: &mut Chunk) -> Option<SnapId> {
-        let (checksum, (_, len)) = chunk.lost_checksum.zip(chunk.lost.first().copied())?;
-        match self.0.get(&(id.pg, id.object.clone(), chunk.offset, checksum)) {
+    fn get(&self, id: &ChunkId, chunk: &Chunk) -> Option<&Search> {
+        self.0.get(&(id.pg, id.object.clone(), chunk.offset, chunk.lost_checksum?))
+    }
+
+    /// Returns the clone or head in which to look for the chunk's lost block, unless that search has ended.
+    pub fn search(&self, id: &ChunkId, chunk: &Chunk) -> Option<SnapId> {
+        chunk.lost_checksum.and(chunk.lost.first())?;
+        match self.get(id, chunk) {
             None => Some(id.object.snap),
             Some(Search::Next { snap, .. }) => Some(*snap),
-            Some(Search::Failed) => None,
-            Some(Search::Found(block)) => {
-                chunk.data = block.slice(..len.min(BLOCK) as usize);
-                chunk.lost.clear();
-                None
-            }
+            Some(Search::Failed | Search::Found(_)) => None,
         }
     }
 
-    /// Takes the result of a read. Returns true if the chunk's object has the lost block already.
-    pub fn on_read(&mut self, read: &OldBlockRead, result: ReadResult) -> bool {
+    /// What is known of the chunk's lost block.
+    pub fn lost_block(&self, id: &ChunkId, chunk: &Chunk) -> Option<Box<LostBlock>> {
+        let ([(offset, len)], Some(checksum)) = (&chunk.lost[..], chunk.lost_checksum) else {
+            return None;
+        };
+        // A range of an earlier release may straddle two blocks.
+        if !offset.is_multiple_of(BLOCK) || *len > BLOCK {
+            return None;
+        }
+        let candidate = match self.get(id, chunk) {
+            Some(Search::Found(block)) => block.slice(..*len as usize),
+            _ => Bytes::new(),
+        };
+        Some(Box::new(LostBlock { checksum, candidate }))
+    }
+
+    /// Takes the result of a read. Returns true if the block stays as it is in the chunk's object.
+    pub fn on_read(
+        &mut self,
+        read: &OldBlockRead,
+        result: ReadResult,
+        trusts_checksums: bool,
+    ) -> bool {
         let OldBlockRead { id, chunk, snap, .. } = read;
         let Some(checksum) = chunk.lost_checksum else { return false };
         let key = (id.pg, id.object.clone(), chunk.offset, checksum);
@@ -90,11 +114,22 @@ impl OldBlocks {
             Some(Search::Next { failures, .. }) => failures + 1,
             _ => 1,
         };
-        let search = match result.map(padded) {
-            Ok(block) if crc32c(!0, &block) == checksum => match *snap == id.object.snap {
+        let is_own = *snap == id.object.snap;
+        // A hole says nothing of a lost block, even if zeros have its checksum.
+        let is_stored =
+            |data: &ReadData| data.pieces.iter().any(|piece| matches!(piece, Piece::Data(_)));
+        let search = match result
+            .map(|data| (trusts_checksums || is_stored(&data)).then(|| padded(data)))
+        {
+            Ok(Some(block)) if crc32c(!0, &block) == checksum => match is_own && trusts_checksums {
                 true => return true,
                 false => Search::Found(block),
             },
+            Err(ReadError::Corrupt(Corrupt { expected, candidate: Some(block), .. }))
+                if expected == checksum =>
+            {
+                Search::Found(*block)
+            }
             Err(ReadError::Io { .. } | ReadError::Metadata { .. }) if failures < READS => {
                 Search::Next { snap: *snap, failures }
             }

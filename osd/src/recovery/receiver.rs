@@ -109,8 +109,16 @@ impl Receiver {
             }
             _ => return,
         }
-        if !is_repair && let Some(snap) = self.old_blocks.search(&id, &mut chunk) {
+        if !is_repair && let Some(snap) = self.old_blocks.search(&id, &chunk) {
             return self.read_old_block(cx, OldBlockRead { id, chunk, since, snap }, repair);
+        }
+        let mut lost_block = self.old_blocks.lost_block(&id, &chunk);
+        let has_candidate = lost_block.as_ref().is_some_and(|block| !block.candidate.is_empty());
+        if let Some(block) =
+            lost_block.take_if(|_| has_candidate && !is_repair && cx.settings.trusts_checksums)
+        {
+            chunk.data = block.candidate;
+            chunk.lost.clear();
         }
         let (now, view) = (cx.now.mono, cx.view);
         if !chunk.lost.is_empty() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
@@ -219,10 +227,13 @@ impl Receiver {
             if len > LOST_BYTES_MAX {
                 return;
             }
-            // A range of an earlier release may straddle two blocks.
-            let checksum =
-                chunk.lost_checksum.filter(|_| offset.is_multiple_of(BLOCK) && len <= BLOCK);
-            ops.push(TxnOp::Lose { o: o.clone(), offset, len, checksum });
+            if has_candidate {
+                cx.alarm(format!(
+                    "pg {}: {o} has lost its block at {offset}; an older copy is quarantined here",
+                    key.0
+                ));
+            }
+            ops.push(TxnOp::Lose { o: o.clone(), offset, len, known: lost_block.take() });
             records::note_lost_block(cx);
         }
         // The encoded ranges of an erasure-coded object are holes, and arrive as zeros.
@@ -291,7 +302,7 @@ impl Receiver {
         }
     }
 
-    /// Continues with a chunk that names a lost block, and leaves the old block if it is the same.
+    /// Continues with a chunk that names a lost block, after a read of the old block.
     pub fn on_old_block(
         &mut self,
         cx: &mut PgContext<'_>,
@@ -301,7 +312,7 @@ impl Receiver {
     ) {
         // Even if the block is found here, the sender needs a repair.
         records::note_lost_block(cx);
-        let is_in_place = self.old_blocks.on_read(&read, result);
+        let is_in_place = self.old_blocks.on_read(&read, result, cx.settings.trusts_checksums);
         let OldBlockRead { id, mut chunk, .. } = read;
         if is_in_place {
             // The chunk changes nothing, so it cannot undo the writes that have arrived during the read.

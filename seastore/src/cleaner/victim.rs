@@ -262,7 +262,8 @@ impl Victim {
             let found = crc32c(!0, &data);
             if found != crc {
                 let (object, device_offset) = (no_object(), core.device_offset(place));
-                let corrupt = Corrupt { object, device_offset, expected: crc, found };
+                let corrupt =
+                    Corrupt { object, device_offset, expected: crc, found, candidate: None };
                 core.events.push(StoreEvent::CorruptFound(corrupt));
                 // A later read may succeed. At the last visit the block is moved as it is, or it would pin its whole
                 // segment. The tree keeps the original checksum, so readers still get an error.

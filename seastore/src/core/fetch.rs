@@ -396,7 +396,13 @@ impl Core {
             }
             FetchError::Corrupt { device_offset, expected, found, .. } => {
                 let object = object.unwrap_or_else(no_object);
-                ReadError::Corrupt(Corrupt { object, device_offset, expected, found })
+                ReadError::Corrupt(Corrupt {
+                    object,
+                    device_offset,
+                    expected,
+                    found,
+                    candidate: None,
+                })
             }
         }
     }

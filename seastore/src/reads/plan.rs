@@ -8,6 +8,7 @@ use crate::core::Core;
 use crate::event::{Corrupt, Piece, ReadData, ReadError};
 use crate::format::BLOCK;
 use crate::joined_crc::joined_crc;
+use crate::quarantine;
 use crate::segments::Segments;
 use crate::tree::TreeError;
 use bytes::Bytes;
@@ -35,6 +36,7 @@ enum Span {
     Lost {
         place: u32,
         crc: u32,
+        block: Box<Bytes>,
     },
     /// `blocks` blocks from block `at` of a request on. Their checksums begin at the index `crcs`.
     Device {
@@ -110,8 +112,8 @@ impl Plan {
                 None => self.add_hole(1),
                 Some((place, crc)) => match core.journal.fresh_block(place) {
                     // Once it is on the device, its checksum says the same.
-                    Some(_) if core.incomplete.contains(&place) => {
-                        self.spans.push(Span::Lost { place, crc })
+                    Some(block) if core.incomplete.contains(&place) => {
+                        self.spans.push(Span::Lost { place, crc, block: Box::new(block) })
                     }
                     fresh => match fresh
                         .or_else(|| core.data_cache.get(place, crc).filter(|_| uses_cache))
@@ -207,12 +209,13 @@ impl Plan {
 
     /// Verifies the blocks, and returns the bytes that `read` asked for. Every request must have succeeded.
     pub fn assemble(&self, core: &mut Core, read: &ReadRequest) -> Result<ReadData, ReadError> {
-        let corrupt = |device_offset, expected, found| {
+        let corrupt = |device_offset, expected, found, stored: &[u8]| {
             ReadError::Corrupt(Corrupt {
                 object: read.object.clone(),
                 device_offset,
                 expected,
                 found,
+                candidate: quarantine::candidate(stored, expected).map(Box::new),
             })
         };
         let mut out =
@@ -221,12 +224,12 @@ impl Plan {
             match *span {
                 // A large value has no holes, so its blocks were lost with a page of the LBA tree.
                 Span::Hole { .. } if read.purpose == Purpose::Value => {
-                    return Err(corrupt(0, 0, !0));
+                    return Err(corrupt(0, 0, !0, &[]));
                 }
                 Span::Hole { blocks } => out.push_zeros(blocks as u64 * BLOCK),
                 Span::Memory(ref data) => out.push_data(data.clone()),
-                Span::Lost { place, crc } => {
-                    return Err(corrupt(core.device_offset(place), crc, !crc));
+                Span::Lost { place, crc, ref block } => {
+                    return Err(corrupt(core.device_offset(place), crc, !crc, block));
                 }
                 Span::Device { request, at, blocks, crcs } => {
                     let request = &self.requests[request];
@@ -243,6 +246,7 @@ impl Plan {
                                 core.device_offset(place + index as u32),
                                 expected,
                                 found,
+                                block(index),
                             ));
                         }
                     }

@@ -165,10 +165,13 @@ impl Applier<'_> {
             TxnOp::RemoveCollection { pg } => self.core.change(Change::RemoveCollection { pg }),
             TxnOp::Touch { o } => self.core.change(Change::Touch { o }),
             TxnOp::Write { o, offset, data } => self.write_through_cache(&o, offset, data),
-            TxnOp::Lose { o, offset, len, checksum } => {
-                let zeros = BytesMut::zeroed(len as usize).freeze();
-                self.scratch.lost_checksum = checksum;
-                self.write(&o, offset, zeros, false);
+            TxnOp::Lose { o, offset, len, known } => {
+                let data = match &known {
+                    Some(known) => known.stored_bytes(len as usize),
+                    None => BytesMut::zeroed(len as usize).freeze(),
+                };
+                self.scratch.lost_checksum = known.map(|known| known.checksum);
+                self.write(&o, offset, data, false);
                 self.scratch.lost_checksum = None;
             }
             TxnOp::Zero { o, offset, len } => self.zero(&o, offset, len),
@@ -408,7 +411,7 @@ impl Applier<'_> {
     fn mark_lost(&mut self, (block, place): (u32, u32), crcs: &mut [u32], lost: &[u32]) {
         for (at, crc) in (0..).zip(crcs) {
             if lost.contains(&(block + at)) {
-                *crc = self.scratch.lost_checksum.unwrap_or(!*crc);
+                *crc = self.scratch.lost_checksum.filter(|known| known != crc).unwrap_or(!*crc);
                 self.core.incomplete.insert(place + at);
             } else {
                 self.core.incomplete.remove(&(place + at));

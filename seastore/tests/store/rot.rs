@@ -584,8 +584,16 @@ fn lost_blocks_stay_unreadable_until_they_are_written() {
     let at = |block: usize| (block * BLOCK) as u64;
     let ops = vec![
         TxnOp::Write { o: o.clone(), offset: 0, data: data.clone() },
-        TxnOp::Lose { o: o.clone(), offset: at(1), len: at(2), checksum: None },
-        TxnOp::Lose { o: o.clone(), offset: at(5), len: 100, checksum: Some(77) },
+        TxnOp::Lose { o: o.clone(), offset: at(1), len: at(2), known: None },
+        TxnOp::Lose {
+            o: o.clone(),
+            offset: at(5),
+            len: 100,
+            known: Some(Box::new(seastore::quarantine::LostBlock {
+                checksum: 77,
+                candidate: Default::default(),
+            })),
+        },
         TxnOp::Write { o: o.clone(), offset: at(1) + 7, data: "spring".into() },
     ];
     world.submit(ops, 0).unwrap();

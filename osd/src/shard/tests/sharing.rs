@@ -194,7 +194,7 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
             send(source, member, &object, true);
         }
     };
-    for is_second_hand in [false, true] {
+    for (is_second_hand, quarantines) in [(false, 0), (true, 0), (false, 2), (true, 2)] {
         let mut source = World::new();
         write(&mut source, 0, "a", 0, vec![1; 40_000]);
         write(&mut source, 1, "a", 1, vec![101; 4096]);
@@ -215,15 +215,21 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
             copy(&mut source, &mut second);
             source = second;
         }
-        outdated.shard.parts.receiver.end_interval(PG);
-        outdated.told(Body::Prepare { wipe: false, objects: objects.clone(), keep: false });
-        for object in &objects {
-            for _ in 0..crate::recovery::unreadable::TRANSFERS {
-                send(&mut source, &mut outdated, object, true);
+        // Quarantined blocks outlast further pushes.
+        for trusts_checksums in [false, false, true].into_iter().skip(2 - quarantines) {
+            outdated.shard.shared.settings.trusts_checksums = trusts_checksums;
+            outdated.shard.parts.receiver.end_interval(PG);
+            outdated.told(Body::Prepare { wipe: false, objects: objects.clone(), keep: false });
+            for object in &objects {
+                for _ in 0..crate::recovery::unreadable::TRANSFERS {
+                    send(&mut source, &mut outdated, object, true);
+                }
             }
-        }
-        for (object, expected) in objects.iter().zip(&expected) {
-            assert!(outdated.content(object) == *expected, "{object}, {is_second_hand}");
+            let is_whole = objects
+                .iter()
+                .zip(&expected)
+                .all(|(object, expected)| outdated.content(object) == *expected);
+            assert_eq!(is_whole, trusts_checksums, "{is_second_hand}, {quarantines}");
         }
     }
 }

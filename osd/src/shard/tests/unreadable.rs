@@ -162,6 +162,7 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
     sender.shard.submit_raw(vec![hole].into());
     sender.settle();
     let mut receiver = World::with_acting(&[1, 0]).with_rot_at(&[]);
+    receiver.shard.shared.settings.trusts_checksums = true;
     let older = [
         TxnOp::Write { o: object().into(), offset: ROTTEN_TOO, data: Bytes::from_static(b"old") },
         TxnOp::Write { o: object().into(), offset: 20 * BLOCK, data: Bytes::from_static(b"old") },
@@ -204,4 +205,50 @@ fn a_stray_is_kept_while_the_pg_has_a_lost_block() {
     assert_eq!(w.told(report.clone()), []);
     w.shard.shared.pgs.get_mut(&PG).unwrap().set_record(Default::default());
     assert_eq!(w.told(report), [(PRIMARY, Body::Drop)]);
+}
+
+/// A block that ends in its own CRC. All such blocks have one checksum, which with `seed` 0 is that of zeros.
+fn self_checksummed(byte: u8, seed: u32) -> Bytes {
+    let body = [byte; BLOCK as usize - 4];
+    [&body[..], &types::hash::crc32c(seed, &body).to_le_bytes()].concat().into()
+}
+
+#[test]
+fn an_equal_checksum_does_not_make_a_lost_block_readable() {
+    for (seed, has_old_version) in [(!0, true), (0, true), (0, false)] {
+        let with_block = |byte: Option<u8>| {
+            let mut w = World::with_acting(&[1, 0]);
+            if let Some(data) = byte.map(|byte| self_checksummed(byte, seed)) {
+                w.shard
+                    .submit_raw(vec![TxnOp::Write { o: object().into(), offset: 0, data }].into());
+            }
+            w.settle();
+            w
+        };
+        let (mut sender, mut receiver) =
+            (with_block(Some(2)), with_block(has_old_version.then_some(1)));
+        let newest = self_checksummed(2, seed);
+        sender.disk.chunks_exact_mut(4096).find(|block| **block == *newest).unwrap()[9] = 8;
+        receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
+        for _ in 0..TRANSFERS {
+            let mut next = Some(Body::Pull { object: object(), base: None });
+            while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
+                next = receiver.told(push).pop().map(|(_, ack)| ack);
+            }
+        }
+        receiver.told(activate(&[]));
+
+        let Some(Body::Push { chunk, .. }) = receiver.pull().pop() else { panic!() };
+        assert_eq!(
+            (chunk.data.len(), chunk.lost),
+            (0, vec![(0, BLOCK)]),
+            "{seed}, {has_old_version}"
+        );
+        let checksum = chunk.lost_checksum.unwrap();
+        let kept = receiver
+            .disk
+            .chunks_exact(4096)
+            .filter_map(|block| seastore::quarantine::candidate(block, checksum));
+        assert!(kept.eq(has_old_version.then(|| self_checksummed(1, seed))));
+    }
 }
