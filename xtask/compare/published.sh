@@ -8,9 +8,10 @@
 set -euo pipefail
 kermes=$(realpath "$1") out=$(realpath "$2")
 shift 2
-(($#)) || set -- trace trace_clone guest aged no_flushes new replicas coded readers writers nvmeof shares faults
+(($#)) || set -- trace trace_clone guest aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
 read -ra compare <<<"${COMPARE:-cargo xtask compare}"
-runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "${RUN_SECONDS:-10}")
+seconds=${RUN_SECONDS:-10}
+runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "$seconds")
 
 zeroed_file() { # NAME GIB
     dd if=/dev/zero of="$work/$1" bs=4M count=$(($2 * 256)) oflag=direct status=none
@@ -86,8 +87,41 @@ shares() {
     systems --start kermes --mib 256 --neighbours backup,writes --qos latency=700us
 }
 
+messages() { # OPTION_OF_THE_CLIENT SERVER...
+    "${@:2}" >&2 &
+    server=$!
+    sleep 2
+    for load in 4k/32 4k/1 4M/4; do
+        "$kermes" bench msgr client "$address" --cpu-first 1 --server-pid "$server" --bs "${load%/*}" --depth "${load#*/}" --seconds "$seconds" "$1"
+    done
+    kill -KILL "$server"
+    wait "$server" || server=
+}
+
+messenger() {
+    address=127.0.0.1:29400
+    for option in --mode=bare --mode=crc --busy-poll=200; do
+        messages $option "$kermes" bench msgr server --listen $address --cpu-first 0 $option
+    done
+    { echo "[global]" && printf 'auth_%s_required = none\n' client service cluster; } >"$work/ceph.conf"
+    CEPH_CONF=$work/ceph.conf messages --mode=crc target/tools/ceph-18/bin/ceph_perf_msgr_server $address 4 0
+}
+
+store() {
+    local ours theirs mkfs=--mkfs
+    ours=$(zeroed_file store 1) theirs=$(zeroed_file fio 1)
+    for load in randread/4k/32 randread/4k/1 randwrite/4k/32 randwrite/4k/1 seqwrite/1M/8; do
+        IFS=/ read -r workload bs depth <<<"$load"
+        "$kermes" bench store --device "$ours" $mkfs --fill 50 --workload "$workload" --bs "$bs" --depth "$depth" --seconds "$seconds"
+        fio --name=disk --filename="$theirs" --ioengine=io_uring --direct=1 --sync=dsync --rw="${workload#seq}" --bs="$bs" --iodepth="$depth" \
+            --time_based --runtime="$seconds" | grep IOPS=
+        mkfs=
+    done
+}
+
 clean_up() {
     set +e
+    [[ -z $server ]] || kill -KILL "$server"
     [[ ! -d $work/kermes ]] || "$kermes" dev down --dir "$work/kermes" >&2
     [[ ! -d $work/vitastor ]] || cat "$work"/vitastor/*.pid | xargs kill -KILL
     if [[ -f $work/loops ]]; then
@@ -101,7 +135,7 @@ clean_up() {
 mkdir -p "$out"
 for table; do
     (
-        work=$(mktemp -d)
+        work=$(mktemp -d) server=''
         trap clean_up EXIT
         sync
         "$table" >"$work/printed"
