@@ -44,7 +44,7 @@ const SIGN: &str = "WARNING.* rxe_completer";
 const NO_ANSWER: &str = "does not answer: retries are exhausted";
 /// Both ends of a connection know by then that the network is gone: a second or two, and emulation.
 const SOON: Duration = Duration::from_secs(15);
-/// The connections that are open when the network fails. The server needs a message in flight on at least one.
+/// The connections that are open when the network fails.
 const CUT_CONNECTIONS: u64 = 4;
 
 #[derive(Debug, Args)]
@@ -130,8 +130,12 @@ fn check_in(
     for percent in loss {
         say(pair.lossy(*percent, late, seconds).with_context(|| format!("{percent} % lost"))?);
     }
-    for (way, port) in WAYS {
-        say(pair.cut(way, port).with_context(|| format!("by {way}, a network that ends"))?);
+    // The client's turn leaves idle connections on the server, so it comes last.
+    for end in [End::Server, End::Client] {
+        for (way, port) in WAYS {
+            let context = || format!("by {way}, a network that ends: {end:?}");
+            say(pair.cut(way, port, end).with_context(context)?);
+        }
     }
     for (way, port) in WAYS {
         pair.filtered(way, port).with_context(|| format!("by {way}, RDMA is filtered"))?;
@@ -168,6 +172,13 @@ struct Held {
     regions: u64,
 }
 
+/// One end of the connections.
+#[derive(Debug, Clone, Copy)]
+enum End {
+    Server,
+    Client,
+}
+
 struct Pair {
     relay: Relay,
     server: Machine,
@@ -185,6 +196,7 @@ impl Pair {
         let listen = format!("{}:{port}", CARDS[0].2);
         self.server.ok(&format!(
             "{} bench msgr server --listen {listen} {options} > /tmp/{way}.log 2>&1 & \
+             echo $! > /tmp/{way}.pid
              for i in $(seq 150); do grep -q listening /tmp/{way}.log && break; sleep 0.1; done
              [ {way} = tcp ] && exit 0
              for i in $(seq 150); do rdma resource show cm_id | grep -q LISTEN && exit 0; sleep 0.1; done
@@ -245,24 +257,15 @@ impl Pair {
         Ok(last)
     }
 
-    /// Waits until a machine holds at most what it did `before`, and a queue pair for each of its `idle` connections.
-    /// Returns the number of those.
-    fn settle(
-        machine: &mut Machine,
-        before: Held,
-        idle: impl Fn(&mut Machine) -> anyhow::Result<u64>,
-    ) -> anyhow::Result<u64> {
+    /// Waits until a machine holds at most what it did `before`.
+    fn settle(machine: &mut Machine, before: Held) -> anyhow::Result<()> {
         let begin = Instant::now();
         loop {
-            let (idle, now) = (idle(machine)?, Self::held(machine)?);
-            // An idle connection may also hold the memory of a message that has arrived in part.
-            if now.pairs <= before.pairs + idle && (idle > 0 || now.regions <= before.regions) {
-                return Ok(idle);
+            let now = Self::held(machine)?;
+            if now.pairs <= before.pairs && now.regions <= before.regions {
+                return Ok(());
             }
-            ensure!(
-                begin.elapsed() < Duration::from_secs(20),
-                "{now:?} with {idle} idle connections, and {before:?} before"
-            );
+            ensure!(begin.elapsed() < Duration::from_secs(20), "{now:?}, and {before:?} before");
             std::thread::sleep(Duration::from_millis(200));
         }
     }
@@ -354,47 +357,52 @@ impl Pair {
         Ok(format!("{way}: {lost} confirmations lost, 4 connections open"))
     }
 
-    /// The network ends under some connections: both ends know soon, say why, and free what they had.
+    /// The network fails under some connections: one `end` soon reports why, and frees what it had.
     ///
-    /// As with TCP, an end notices only if it has something in flight. The server may have answered every request
-    /// of a connection, and then keeps it until the messenger's idle timeout.
-    fn cut(&mut self, way: &str, port: u16) -> anyhow::Result<String> {
+    /// As with TCP, an end notices only if it has something in flight. So it is paused until the other end has sent
+    /// all that it can, and continues after the cut.
+    fn cut(&mut self, way: &str, port: u16, end: End) -> anyhow::Result<String> {
         self.over_rdma(way, port, "--seconds 1 --bs 40k --connections 2")?;
-        let log = format!("/tmp/{way}.log");
-        let before = Self::quiet(&mut self.server)?;
-        let unused = Self::held(&mut self.client)?;
+        let (server_before, client_before) =
+            (Self::quiet(&mut self.server)?, Self::held(&mut self.client)?);
         let load = format!("--seconds 90 --bs 40k --depth 4 --connections {CUT_CONNECTIONS}");
         let command = self.command(way, port, &load);
-        self.client.ok(&format!("({command}; echo ended) > /tmp/client.log 2>&1 &"))?;
-        std::thread::sleep(Duration::from_secs(4));
-        let during = Self::held(&mut self.server)?;
-        ensure!(during != before, "no connections: {during:?}");
-        self.relay.weather.is_cut.store(true, Relaxed);
+        self.server.ok(&format!("> /tmp/{way}.log"))?;
+        self.client.ok(&format!(
+            "({command} & echo $! > /tmp/client.pid; wait; echo ended) > /tmp/client.log 2>&1 &"
+        ))?;
+        // The messenger's handshake takes far fewer packets.
+        let loaded = self.relay.weather.passed.load(Relaxed) + 3000;
         let begin = Instant::now();
-        let mut took = Vec::new();
-        let seen = |machine: &mut Machine, file: &str| -> anyhow::Result<bool> {
-            Ok(machine.run(&format!("grep -q '{NO_ANSWER}' {file}"))?.code == 0)
-        };
-        for (machine, file) in [(&mut self.client, "/tmp/client.log"), (&mut self.server, &log)] {
-            while !seen(machine, file)? {
-                if begin.elapsed() > SOON {
-                    let said = machine.ok(&format!("cat {file}"))?;
-                    self.relay.weather.is_cut.store(false, Relaxed);
-                    bail!("nothing of it in {file} after {SOON:?}: {said}");
-                }
-            }
-            took.push(begin.elapsed().as_millis());
+        while self.relay.weather.passed.load(Relaxed) < loaded {
+            ensure!(begin.elapsed() < Duration::from_secs(60), "the load does not start");
+            std::thread::sleep(Duration::from_millis(200));
         }
-        let idle = Self::settle(&mut self.server, before, |server| {
-            let noticed: u64 =
-                server.ok(&format!("grep -c '{NO_ANSWER}' {log}"))?.trim().parse()?;
-            Ok(CUT_CONNECTIONS.saturating_sub(noticed))
-        });
+        let (machine, name, before, reports) = match end {
+            End::Server => (&mut self.server, way, server_before, CUT_CONNECTIONS),
+            // It exits at its first error.
+            End::Client => (&mut self.client, "client", client_before, 1),
+        };
+        machine.ok(&format!("kill -STOP $(cat /tmp/{name}.pid); sleep 2"))?;
+        self.relay.weather.is_cut.store(true, Relaxed);
+        machine.ok(&format!("kill -CONT $(cat /tmp/{name}.pid)"))?;
+        let begin = Instant::now();
+        let has_reported = format!("[ $(grep -ac '{NO_ANSWER}' /tmp/{name}.log) -ge {reports} ]");
+        while machine.run(&has_reported)?.code != 0 {
+            if begin.elapsed() > SOON {
+                let log = machine.ok(&format!("cat /tmp/{name}.log"))?;
+                bail!("fewer than {reports} errors after {SOON:?}: {log}");
+            }
+        }
+        let took = begin.elapsed().as_millis();
+        Self::settle(machine, before)?;
+        self.client.ok(match end {
+            End::Server => "kill -KILL $(cat /tmp/client.pid) || true",
+            End::Client => {
+                "timeout 20 sh -c 'until grep -q ended /tmp/client.log; do sleep 0.2; done'"
+            }
+        })?;
         self.relay.weather.is_cut.store(false, Relaxed);
-        let idle = idle.context("the server's resources")?;
-        Self::settle(&mut self.client, unused, |_| Ok(0)).context("the client's resources")?;
-        self.client.ok("grep -q ended /tmp/client.log")?;
-        self.server.ok(&format!("> {log}"))?;
         // The network is back, and new connections are there.
         let begin = Instant::now();
         loop {
@@ -404,10 +412,7 @@ impl Pair {
             }
             ensure!(begin.elapsed() < Duration::from_secs(20), "still over TCP: {found}");
         }
-        Ok(format!(
-            "{way}: network cut: closed after {} ms and {} ms, {idle} idle",
-            took[0], took[1]
-        ))
+        Ok(format!("{way}: network cut: {end:?} closed after {took} ms"))
     }
 
     /// What finds the peer passes, or not, and RDMA does not.
