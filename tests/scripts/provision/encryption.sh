@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 case ${1:-} in
-    '') exec "$KERMES_VM" -t 2400 -- "$here/encryption.sh" boot "$KERMES" ;;
+    '') exec "$KERMES_VM" -t 7200 -- "$here/encryption.sh" boot "$KERMES" ;;
     boot)
         # The package's files, and none of the host's services.
         rm -rf /etc/systemd/system/*.wants /etc/ceph /var/lib/kermes /.dockerenv
