@@ -41,6 +41,9 @@ struct Args {
     /// Pass over seeds in which no disk misdirects writes.
     #[arg(long, conflicts_with_all = ["seed", "story"])]
     misdirect: bool,
+    /// Pass over seeds in which no block rots.
+    #[arg(long, conflicts_with_all = ["seed", "story", "misdirect"])]
+    rot: bool,
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, group = "story")]
     unfound: bool,
@@ -97,6 +100,7 @@ impl Args {
             && (!self.pg_num || plan.splits)
             && (!self.erasure || plan.erasure.is_some())
             && (!self.misdirect || plan.faults.contains(&Fault::Misdirect))
+            && (!self.rot || plan.faults.contains(&Fault::Rot))
     }
 }
 
@@ -205,7 +209,8 @@ fn main() -> ExitCode {
         || args.nvmeof
         || args.drain
         || args.shares;
-    let is_ordinary = !(args.full || args.pg_num || args.erasure || args.misdirect || is_story);
+    let is_selection = args.full || args.pg_num || args.erasure || args.misdirect || args.rot;
+    let is_ordinary = !(is_selection || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));
     ExitCode::from(u8::from(failed > 0 || !missed.is_empty()))
