@@ -350,11 +350,7 @@ impl Cluster {
                 store_cache_bytes: self.cache_bytes,
                 store_miss_one_in: self.miss_one_in,
                 store_discard: true,
-                // No operator accepts quarantined blocks here, and no client's data contain their own CRC.
-                options: [("osd_recovery_trust_checksums".into(), "true".into())]
-                    .into_iter()
-                    .chain(location.clone())
-                    .collect(),
+                options: location.iter().cloned().collect(),
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
             node.withhold_features(self.withheld_features);

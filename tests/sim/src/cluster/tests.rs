@@ -2,6 +2,7 @@
 
 mod leases;
 mod moves;
+mod quarantine;
 mod reads;
 mod restores;
 mod rules;
