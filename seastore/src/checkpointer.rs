@@ -140,7 +140,7 @@ impl Checkpoint {
         if core.has_failed() {
             return None;
         }
-        if core.checkpoint.shortage.take().is_none() && core.needs_cleaning() {
+        if core.checkpoint.shortage.take().is_none() && core.needs_compaction() {
             // A segment that this checkpoint leaves nearly empty is freed for the cost of its few other pages.
             let segment = core.segments.blocks();
             let most = (core.dirty_bytes_limit() as u64 / BLOCK / 4) as u32;

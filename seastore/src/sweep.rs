@@ -350,8 +350,7 @@ impl Sweeper {
 }
 
 fn fill(core: &Core) -> Fill {
-    let spare = core.segments.free_count().saturating_sub(core.free_target());
-    let spare = spare * u64::from(core.segments.blocks());
+    let spare = core.blocks_above_free_target();
     Fill { data: core.meta.data_blocks, capacity: core.data_blocks_max(), spare }
 }
 

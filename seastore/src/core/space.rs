@@ -276,6 +276,21 @@ impl Core {
         self.free_or_discarding() < self.free_target()
     }
 
+    /// The blocks that the journal can take before the cleaner has to start.
+    pub fn blocks_above_free_target(&self) -> u64 {
+        let segments = self.segments.free_count().saturating_sub(self.free_target());
+        segments * u64::from(self.segments.blocks())
+    }
+
+    /// Whether a checkpoint has to empty sparse metadata segments too.
+    ///
+    /// That begins before the cleaner does. A few lasting pages would otherwise hold the segments that the sweep needs,
+    /// and the cleaner would move data instead, which costs more and destroys homes.
+    pub fn needs_compaction(&self) -> bool {
+        let tolerated = self.meta.pager.placed_blocks().max(self.blocks_above_free_target());
+        self.needs_cleaning() || self.checkpoint.gap_blocks > tolerated
+    }
+
     /// Whether the cleaner has to free segments, for its target or for a waiting caller.
     pub fn needs_cleaning(&self) -> bool {
         let wanted = self.claims.free_bytes_wanted.get();

@@ -216,6 +216,19 @@ fn a_full_store_writes_a_block_twice_and_stays_contiguous() {
     check(SHORT);
 }
 
+/// Like a PG's executed requests, these pages are written once, between others that each checkpoint writes again.
+#[test]
+fn a_few_lasting_pages_do_not_take_the_free_segments_of_the_sweep() {
+    let mut image = Image::new(Case { percent: 80, ..SHORT });
+    for key in 0..150 {
+        let pairs = vec![(vec![key].into(), image.source.slice(..3000))];
+        image.bench.submit(TxnOp::OmapSet { o: name(0), pairs }).unwrap();
+        image.overwrite(0.03, Load::Uniform);
+    }
+    let store = &image.bench.store;
+    assert_eq!(store.counters().segments_cleaned, 0, "{}", store.space_line());
+}
+
 #[test]
 fn large_overwrites_in_large_segments_are_written_once() {
     let mut image = Image::new(Case { mib: 512, segment_mib: 16, percent: 94, ..SHORT });
