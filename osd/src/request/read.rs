@@ -101,6 +101,10 @@ impl Job {
         let (Self { mut op, goal, .. }, has_replicas) = (self, cx.pg.others().next().is_some());
         let hash = op.hash;
         if !cx.pg.is_primary() {
+            if is_data {
+                // The primary reads its own copy, and would not notice this one before the next deep scrub.
+                cx.hints.add_suspect(cx.store, &op.request.object);
+            }
             return cx.redirect(op);
         }
         if is_data && op.damage == Damage::None && cx.pg.is_active() && has_replicas {

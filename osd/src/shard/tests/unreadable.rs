@@ -115,6 +115,21 @@ fn a_damaged_replica_sends_the_rest_at_once() {
     assert_eq!(sent.iter().flat_map(lost).collect::<Vec<_>>(), [(ROTTEN, BLOCK)]);
 }
 
+#[test]
+fn a_replica_that_cannot_serve_a_read_asks_for_a_repair() {
+    let mut w = World::with_features(&[1, 0], 0, types::features::JOINS);
+    w.told(activate(&[]));
+    w.told(rep_op(&entry(3, 1)));
+    w.told(Body::Whole { complete: 1 });
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    let mut w = w.with_rot();
+    w.flags = flag::BALANCE_READS;
+    w.send(1, "x", Op::read(0, 0));
+    w.settle();
+    assert_eq!(w.results(), [(1, -11)], "the client is sent to the primary");
+    assert_eq!(Vec::from_iter(w.shard.shared.hints.suspects()), [&object()]);
+}
+
 /// The other copy has lost another block, or the same one.
 #[test]
 fn two_damaged_copies_make_a_whole_one() {
