@@ -341,7 +341,7 @@ fn a_crash_may_tear_the_writes_into_gaps() {
         let mut run = Run::new(Case { seed, xattr_bytes, ..THIN });
         run.fill();
         run.gap_crashes = 20;
-        for _ in 0..100 {
+        for _ in 0..400 {
             if run.gap_crashes > 0 {
                 run.churn(100);
             }
