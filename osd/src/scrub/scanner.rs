@@ -4,8 +4,8 @@
 //! pauses for metadata that is not in memory, and for other work. It then resumes at the same key, unless the log shows a
 //! change of one of its objects.
 //!
-//! A write to part of an unreadable block succeeds, and makes its object a *suspect*. No client reads a replica's copy, so
-//! the replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
+//! A write to part of an unreadable block succeeds, and makes its object a *suspect*, as a replica's failed read does.
+//! The replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
 //! which may have a bad block of its own.
 
 use crate::context::{

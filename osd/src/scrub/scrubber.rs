@@ -404,7 +404,8 @@ impl Scrubber {
     fn end_scrub(&mut self, cx: &mut PgContext<'_>, backend_errors: u64) {
         let Some(scrub) = self.take_scrub(cx.out) else { return };
         let (all, deep) = scrub.findings.errors();
-        let is_unrepaired = self.repaired.get(&scrub.pg) == Some(&all);
+        let errors = all + backend_errors;
+        let is_unrepaired = self.repaired.get(&scrub.pg) == Some(&errors);
         if !is_unrepaired {
             self.forget(scrub.pg);
         }
@@ -424,10 +425,13 @@ impl Scrubber {
         let may_repair =
             scrub.level >= ScrubLevel::Deep && all <= cx.settings.scrub.errors_repaired;
         let is_ordered = scrub.level == ScrubLevel::Repair;
-        if all > 0 && (is_ordered || may_repair) {
+        let repairs_findings = all > 0 && (is_ordered || may_repair);
+        if repairs_findings {
             cx.defer_scrub(ScrubAction::RepairFindings { is_ordered });
-            self.repaired.insert(scrub.pg, all);
-            // A scrub follows each repair, so damage that no replica can repair would keep the PG scrubbing.
+        }
+        if repairs_findings || is_ordered && backend_errors > 0 {
+            self.repaired.insert(scrub.pg, errors);
+            // A scrub follows each repair and each failed read of a replica, so lasting damage would keep the PG scrubbing.
             if is_unrepaired {
                 self.pause(scrub.pg, cx.now.mono);
             }
