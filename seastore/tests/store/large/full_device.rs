@@ -168,9 +168,11 @@ fn a_full_device_of_15_tb() {
     let (reads, mib) = (large.reads - reads, (large.read_bytes - read_bytes) >> 20);
     println!("start after a crash: {reads} reads, {mib} MiB, {time:?} with the model of the disk");
     large.store.set_rewrite_in_place(RewriteInPlace::Never);
-    assert!(
+    // The cleaner starts only when the segments that checkpoints have emptied are used up.
+    let has_cleaned = (0..15).any(|_| {
         random_io(&mut large, "random writes to a pure log", objects, operations, Work::Write) > 0
-    );
+    });
+    assert!(has_cleaned);
     let (mut cloned, heads) = (BTreeSet::new(), large.store.statfs().objects);
     let after_snapshot = Work::WriteAfterSnapshot(&mut cloned);
     random_io(&mut large, "random writes after a snapshot", objects, objects / 10, after_snapshot);
