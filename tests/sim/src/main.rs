@@ -125,7 +125,9 @@ fn main() -> ExitCode {
         Log::All => LogLevel::Debug,
     };
     if let Some(osds) = args.scale {
-        let figures = sim::scale::run(osds.max(10), level, |figure| println!("{figure}"));
+        let work_time = sim::scale::WorkTime::Measured;
+        let figures =
+            sim::scale::run(osds.max(10), work_time, level, |figure| println!("{figure}"));
         return ExitCode::from(u8::from(!figures.iter().all(sim::scale::Figure::holds)));
     }
     if args.large {

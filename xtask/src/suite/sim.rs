@@ -52,7 +52,9 @@ fn optimised(job: &Job<'_>) -> anyhow::Result<PathBuf> {
 }
 
 pub fn large(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    job.run(optimised(job)?, &["--large", "--osds=300"])?;
+    let program = optimised(job)?;
+    job.run(&program, &["--scale=2000"])?;
+    job.run(&program, &["--large", "--osds=300"])?;
     Ok(Outcome::Passed(String::new()))
 }
 

@@ -36,6 +36,15 @@ const COPIES: u8 = 3;
 const STEP: Duration = Duration::from_millis(1);
 const NOW: UTime = UTime { sec: 1_767_225_600, nsec: 0 };
 
+/// How much virtual time a monitor's work takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WorkTime {
+    /// As much as on this machine. Slow work can then cause elections, so this is for optimised builds.
+    Measured,
+    /// None, so that every run has the same events.
+    Zero,
+}
+
 /// What the OSDs know together, and what they are to do.
 #[derive(Default)]
 pub struct Known {
@@ -140,6 +149,7 @@ pub struct Cluster {
     osds: Vec<ProcessId>,
     key: CryptoKey,
     starts: u32,
+    work_time: WorkTime,
     /// Each monitor's work that has passed in the world.
     passed: [Duration; MONS.len()],
 }
@@ -155,7 +165,7 @@ pub struct Work {
 }
 
 impl Cluster {
-    pub fn new(osds: u32, log: LogLevel) -> Self {
+    pub fn new(osds: u32, work_time: WorkTime, log: LogLevel) -> Self {
         let mut world = World::new(1);
         world.log = log;
         let mut chance = Chance::new(2);
@@ -211,7 +221,17 @@ impl Cluster {
         let osds = hosts.collect();
         let known = Known { map: Some(map), epochs, ..Known::default() };
         let known = Rc::new(RefCell::new(known));
-        Self { world, known, mons, mon_addrs, osds, key, starts: 0, passed: Default::default() }
+        Self {
+            world,
+            known,
+            mons,
+            mon_addrs,
+            osds,
+            key,
+            starts: 0,
+            work_time,
+            passed: Default::default(),
+        }
     }
 
     /// Starts an OSD whose store has the map of `epoch`.
@@ -277,7 +297,7 @@ impl Cluster {
                 let Some(busy) = busy else { continue };
                 let more = busy - std::mem::replace(&mut self.passed[rank], busy);
                 longest = longest.max(more);
-                if more > STEP {
+                if self.work_time == WorkTime::Measured && more > STEP {
                     self.world.pause(self.mons[rank], more);
                 }
             }

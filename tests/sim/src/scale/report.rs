@@ -1,6 +1,6 @@
 //! What is measured, and what has to hold.
 
-use super::{COPIES, Cluster, Work};
+use super::{COPIES, Cluster, Work, WorkTime};
 use maps::{Incremental, OsdMap};
 use std::time::{Duration, Instant as Clock};
 use types::node::LogLevel;
@@ -52,14 +52,19 @@ fn time_of(mut call: impl FnMut()) -> Duration {
 
 /// Simulates a cluster of `osds` OSDs, with 100 PGs for each, and says what its maps cost. `tell` hears each
 /// figure as soon as it is known.
-pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figure> {
+pub fn run(
+    osds: u32,
+    work_time: WorkTime,
+    log: LogLevel,
+    mut tell: impl FnMut(&Figure),
+) -> Vec<Figure> {
     let mut all = Vec::new();
     let mut say = |what, found, unit, most: Option<f64>| {
         let figure = Figure { what, found, unit, most };
         tell(&figure);
         all.push(figure);
     };
-    let mut cluster = Cluster::new(osds, log);
+    let mut cluster = Cluster::new(osds, work_time, log);
     let map = cluster.map();
     let pgs: u32 = map.pools.values().map(|pool| pool.pg_num).sum();
     say("PGs", pgs as f64, "", None);
@@ -140,7 +145,7 @@ pub fn run(osds: u32, log: LogLevel, mut tell: impl FnMut(&Figure)) -> Vec<Figur
     say("epochs that an OSD got again", repeated, "%", Some(20.0));
     say("the largest incremental", known.largest as f64 / 1e3, "kB", None);
     drop(known);
-    let (wholes, took) = come_back(log);
+    let (wholes, took) = come_back(work_time, log);
     say("an OSD was away for 700 epochs: up after", took.as_secs_f64(), "s", Some(5.0));
     say("  whole maps that it got", wholes as f64, "", Some(1.0));
     all
@@ -161,8 +166,8 @@ fn apply_one(map: &OsdMap) -> f64 {
 }
 
 /// Incrementals that an OSD lacks are gone when it is back: it gets the newest map whole, once.
-fn come_back(log: LogLevel) -> (u64, Duration) {
-    let mut cluster = Cluster::new(2 * COPIES as u32, log);
+fn come_back(work_time: WorkTime, log: LogLevel) -> (u64, Duration) {
+    let mut cluster = Cluster::new(2 * COPIES as u32, work_time, log);
     let osds = cluster.osds.len() as u32;
     let minute = Duration::from_secs(60);
     (1..osds).for_each(|osd| cluster.start(osd, Epoch(1)));
