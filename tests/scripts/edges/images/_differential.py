@@ -186,6 +186,10 @@ class Generator:
         links = [view["name"] for view in image["snapshots"] if view["parent"] and view["children"]]
         if verb == "snap rm" and snapshot in links and not image["parent"]:
             return None
+        # librbd trusts a snapshot's invalid map after a rollback, if the image's own was valid. object-maps.py has that case.
+        stale = [view["name"] for view in image["snapshots"] if view["flags"] & ~image["flags"] & rbd.RBD_FLAG_OBJECT_MAP_INVALID]
+        if verb == "rollback" and snapshot in stale:
+            return None
         if verb.startswith("snap ") or verb in ("rollback", "clone", "snap_rename"):
             if not snapshots and not is_careless:
                 return None
