@@ -29,6 +29,7 @@ mod stats;
 #[cfg(test)]
 mod tests;
 mod transports;
+mod undecodable;
 
 use self::core::Core;
 use crate::auth::OsdAuth;
@@ -372,6 +373,7 @@ impl OsdNode {
                 withheld_features: 0,
                 host: BTreeMap::new(),
                 tick_at: Instant::NEVER,
+                undecodable: Default::default(),
                 config,
             },
         };
@@ -495,6 +497,10 @@ impl OsdNode {
                     self.on_device_failed(now, fx);
                 }
                 Out::Alarm(text) => log(fx, LogLevel::Error, text),
+                Out::Undecodable { pg, from, error } => {
+                    let what = format_args!("pg {pg}: a message from osd.{from}");
+                    self.core.undecodable.report(now.mono, what, &error, fx)
+                }
                 Out::Watch(WatchMessage { to, message }) if self.core.is_core(to.core) => {
                     self.clients.tell_watcher(&mut self.core, now, to.conn, message, fx)
                 }

@@ -229,7 +229,13 @@ pub fn is_monitor(peer: &PeerInfo) -> bool {
 
 /// Grants another monitor's wish. Runs at the leader while the log is idle.
 pub fn grant_wish(cx: &mut Context, msg: &Message) {
-    let Ok(wish) = Wish::from_message(msg) else { return };
+    let wish = match Wish::from_message(msg) {
+        Ok(wish) => wish,
+        Err(error) => {
+            let text = format!("a monitor's request cannot be decoded and is dropped: {error}");
+            return cx.log_line(types::node::LogLevel::Error, text);
+        }
+    };
     cx.services.auth.pending.on_used(UsedKeys::from_slice(&msg.middle).unwrap_or_default());
     if wish.global_ids {
         cx.services.auth.set_ids_aside(&wish.name);

@@ -14,7 +14,7 @@ use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::ops::Range;
 use types::node::{ConnId, CoreId};
-use types::{Epoch, HObject, OsdId, PgId, ReqId};
+use types::{DecodeError, Epoch, HObject, OsdId, PgId, ReqId};
 
 /// The number of a `Body::Repair` that is a replica's report of damage. The primary's orders have all other numbers.
 pub const DAMAGE_REPORT: u32 = 0;
@@ -82,6 +82,12 @@ pub enum Out {
     Reloaded,
     Failed(StoreError),
     Alarm(String),
+    /// A message was dropped, because part of it cannot be decoded. The core limits the number of these alarms.
+    Undecodable {
+        pg: PgId,
+        from: OsdId,
+        error: DecodeError,
+    },
     /// A message to a client that watches an object or has sent a notification.
     Watch(WatchMessage),
 }

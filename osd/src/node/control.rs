@@ -42,7 +42,7 @@ impl OsdNode {
     }
 
     pub(super) fn on_maps_message(&mut self, now: Now, message: &Message, fx: &mut Fx) {
-        if let Ok(update) = OsdMapUpdate::from_message(message) {
+        if let Some(update) = self.core.decode(now, "core 0", message, fx) {
             self.intake.push(update);
             self.apply_maps(now, fx);
         }
@@ -324,9 +324,13 @@ impl OsdNode {
 
     fn on_mon_message(&mut self, now: Now, message: Message, fx: &mut Fx) {
         let Some(leader) = &mut self.leader else { return };
+        let from = "a monitor";
         match message.kind {
             kind::ROTATING_KEYS_REPLY => {
-                let Ok(reply) = RotatingKeysReply::from_message(&message) else { return };
+                let Some(reply) = self.core.decode::<RotatingKeysReply>(now, from, &message, fx)
+                else {
+                    return;
+                };
                 leader.on_keys(&mut self.core, now, &reply, fx);
             }
             // A monitor whose store is older than this OSD's map asks for that map.
@@ -336,22 +340,29 @@ impl OsdNode {
                 }
             }
             kind::CONFIG_CHANGES => {
-                let Ok(changes) = ConfigChanges::from_message(&message) else { return };
+                let Some(changes) = self.core.decode::<ConfigChanges>(now, from, &message, fx)
+                else {
+                    return;
+                };
                 self.spread_options(now, changes, fx);
             }
             kind::SCRUB_ORDER => {
-                let Ok(order) = ScrubOrder::from_message(&message) else { return };
+                let Some(order) = self.core.decode::<ScrubOrder>(now, from, &message, fx) else {
+                    return;
+                };
                 self.core.to_others(fx, || OsdHop::Scrub(order.clone()));
                 self.order_scrubs(now, &order, fx);
             }
             kind::FORCE_ORDER => {
-                let Ok(order) = ForceOrder::from_message(&message) else { return };
+                let Some(order) = self.core.decode::<ForceOrder>(now, from, &message, fx) else {
+                    return;
+                };
                 self.core.to_others(fx, || OsdHop::Force(order.clone()));
                 self.force_recovery(now, &order, fx);
             }
-            kind::TOKEN_GRANTS => match TokenGrants::from_message(&message) {
-                Ok(TokenGrants { core: 0, grants }) => self.scheduler.on_grants(now.mono, grants),
-                Ok(TokenGrants { core, grants }) if core < self.core.config.cores => {
+            kind::TOKEN_GRANTS => match self.core.decode(now, from, &message, fx) {
+                Some(TokenGrants { core: 0, grants }) => self.scheduler.on_grants(now.mono, grants),
+                Some(TokenGrants { core, grants }) if core < self.core.config.cores => {
                     fx.push(Effect::Hop { to: CoreId(core), msg: OsdHop::Grants(grants) })
                 }
                 _ => {}
@@ -381,7 +392,9 @@ impl OsdNode {
         if self.leader.is_none() {
             return fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::PeerMaps(message) });
         }
-        let Ok(update) = OsdMapUpdate::from_message(&message) else { return };
+        let Some(update) = self.core.decode::<OsdMapUpdate>(now, "an OSD", &message, fx) else {
+            return;
+        };
         let before = self.core.history.epoch();
         // Only a monitor can tell whether the stored map is of the same history as the peer's.
         let follows = self.core.view.is_some() && update.incrementals.contains_key(&before.next());

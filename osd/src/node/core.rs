@@ -1,12 +1,17 @@
 //! What all parts of one core share: its configuration, its sessions' table, and the map.
 
+use super::undecodable::Undecodable;
 use super::{Fx, OsdConfig, OsdHop};
 use crate::auth::OsdAuth;
 use crate::map::{MapHistory, View};
+use messenger::message::Message;
+use messenger::messages::TypedMessage;
 use messenger::table::Messenger;
+use std::fmt::Display;
 use types::node::{CoreId, Effect};
 use types::options::Settings;
 use types::shard::{core_of, shard_of};
+use types::time::Now;
 use types::{Epoch, Instant, OsdId, PgId};
 
 pub(crate) struct Core {
@@ -25,6 +30,7 @@ pub(crate) struct Core {
     /// Metadata of the host, reported with each boot.
     pub host: std::collections::BTreeMap<String, String>,
     pub tick_at: Instant,
+    pub undecodable: Undecodable,
 }
 
 impl Core {
@@ -68,6 +74,34 @@ impl Core {
         for core in (0..self.config.cores).map(CoreId).filter(|c| *c != self.config.core) {
             fx.push(Effect::Hop { to: core, msg: msg() });
         }
+    }
+
+    /// Decodes a message, or raises the alarm for one that cannot be decoded.
+    pub fn decode<T: TypedMessage>(
+        &mut self,
+        now: Now,
+        from: impl Display,
+        message: &Message,
+        fx: &mut Fx,
+    ) -> Option<T> {
+        self.decode_with(T::from_message, now, from, message, fx)
+    }
+
+    /// As [`Self::decode`], for a decoder that serves several kinds of message.
+    #[inline]
+    pub fn decode_with<T>(
+        &mut self,
+        decoder: impl FnOnce(&Message) -> types::enc::Result<T>,
+        now: Now,
+        from: impl Display,
+        message: &Message,
+        fx: &mut Fx,
+    ) -> Option<T> {
+        let report = |error: &_| {
+            let what = format_args!("a message of type {:#x} from {from}", message.kind);
+            self.undecodable.report(now.mono, what, error, fx)
+        };
+        decoder(message).inspect_err(report).ok()
     }
 
     pub fn wake_at(&mut self, at: Instant) {

@@ -71,13 +71,13 @@ impl OsdNode {
             kind::OSD_MAP if self.is_osd(conn) => self.on_peer_maps(now, message, fx),
             internal::HEARTBEAT => self.on_heartbeat(now, conn, &message, fx),
             internal::OSD_CORES => {
-                if let Ok(said) = OsdCores::from_message(&message) {
+                if let Some(said) = self.decode_from::<OsdCores>(now, conn, &message, fx) {
                     self.peers.on_cores(&mut self.core, conn, said, fx);
                 }
             }
             internal::SCRUB_SLOT => {
                 if let Some(from) = self.accepted_osd(conn)
-                    && let Ok(message) = ScrubSlot::from_message(&message)
+                    && let Some(message) = self.decode_from(now, conn, &message, fx)
                 {
                     self.route_scrub_slot(now, from, self.core.me, message, fx);
                 }
@@ -88,6 +88,21 @@ impl OsdNode {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Decodes a message of this connection, or raises the alarm with the name of its peer.
+    fn decode_from<T: TypedMessage>(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        message: &Message,
+        fx: &mut Fx,
+    ) -> Option<T> {
+        let accepted = self.clients.session(conn).map(|session| session.name);
+        match accepted.or_else(|| self.peers.osd_of(conn).map(EntityName::osd)) {
+            Some(name) => self.core.decode(now, name, message, fx),
+            None => self.core.decode(now, "an OSD", message, fx),
         }
     }
 
@@ -132,7 +147,7 @@ impl OsdNode {
     }
 
     fn on_heartbeat(&mut self, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
-        let Ok(beat) = Heartbeat::from_message(message) else { return };
+        let Some(beat) = self.decode_from::<Heartbeat>(now, conn, message, fx) else { return };
         if self.is_osd(conn)
             && let Some(leader) = &mut self.leader
         {
@@ -199,14 +214,19 @@ impl OsdNode {
     }
 
     pub(super) fn on_peer_message(&mut self, now: Now, from: OsdId, message: Message, fx: &mut Fx) {
-        let Ok(pg) = PeerMessage::peek_pg(&message) else { return };
+        let sender = EntityName::osd(from);
+        let Some(pg) = self.core.decode_with(PeerMessage::peek_pg, now, sender, &message, fx)
+        else {
+            return;
+        };
         let (core, _) = self.core.place_of(pg);
         if !self.core.is_core(core) {
             self.hops.peers += 1;
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
-        if let Ok(message) = PeerMessage::decode(&message) {
+        if let Some(message) = self.core.decode_with(PeerMessage::decode, now, sender, &message, fx)
+        {
             self.run_peer(now, from, message, fx);
         }
     }

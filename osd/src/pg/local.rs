@@ -277,22 +277,6 @@ impl LocalCopy {
         }
     }
 
-    /// Decodes `entries`. Returns `None` unless they follow `keep` without a gap, and our log has `keep` or is being
-    /// reset.
-    pub(super) fn continuation(
-        &self,
-        keep: EVersion,
-        reset: bool,
-        entries: Vec<Bytes>,
-    ) -> Option<Vec<Entry>> {
-        let mut parsed: Vec<Entry> = Vec::with_capacity(entries.len());
-        for bytes in entries {
-            let head = parsed.last().map_or(keep, |e| e.version);
-            parsed.push(Entry::parse(&bytes).ok().filter(|entry| entry.follows(head))?);
-        }
-        (reset || self.log.contains(keep)).then_some(parsed)
-    }
-
     /// Keeps our log up to `keep`, and appends `entries`. With `reset` it keeps none, and those are the requests up to
     /// `keep`.
     pub(super) fn take_log(

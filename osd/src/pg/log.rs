@@ -163,6 +163,20 @@ impl Entry {
         Ok(Self::parse_with_object(bytes)?.0)
     }
 
+    /// Decodes entries that have to follow `head` without a gap.
+    pub fn parse_after(mut head: EVersion, entries: &[Bytes]) -> Result<Vec<Self>> {
+        let parse = |bytes: &Bytes| {
+            let entry = Self::parse(bytes)?;
+            if !entry.follows(head) {
+                let value = entry.version.version;
+                return Err(DecodeError::Invalid { what: "log entry version", value });
+            }
+            head = entry.version;
+            Ok(entry)
+        };
+        entries.iter().map(parse).collect()
+    }
+
     /// As [`Entry::parse`], and also returns the entry's object.
     pub fn parse_with_object(bytes: &[u8]) -> Result<(Self, HObject)> {
         let mut r = Reader::new(bytes);

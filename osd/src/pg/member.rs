@@ -9,11 +9,11 @@ use super::changed::Pulled;
 use super::executed::Executed;
 use super::info::CopyState;
 use super::log::{Entry, EntryKind};
-use super::{Dirt, Effect, MapView, Pg, Role, Token, meta_object};
+use super::{Dirt, Effect, MapView, Pg, Role, Token, decoded, meta_object};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
-use types::{EVersion, HObject};
+use types::{EVersion, HObject, OsdId};
 
 /// The number of ticks without a reply after which a request to the primary is repeated.
 const IDLE_MAX: u32 = 8;
@@ -57,6 +57,7 @@ impl Pg {
     /// Adopts the authoritative log as a replica of the acting set.
     pub(super) fn on_activate(
         &mut self,
+        from: OsdId,
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
@@ -73,8 +74,12 @@ impl Pg {
             }
             _ => return,
         }
-        let Some(parsed) = self.local.continuation(keep, reset, entries) else { return };
-        let Ok(executed) = Executed::from_message(executed) else { return };
+        let Some(parsed) = decoded(from, Entry::parse_after(keep, &entries), fx) else { return };
+        let Some(executed) = decoded(from, Executed::from_message(executed), fx) else { return };
+        if !reset && !self.local.log.contains(keep) {
+            return;
+        }
+
         self.adopt(keep, reset.then_some(executed), parsed, fx);
         if let Role::Member { active, .. } = &mut self.role {
             *active = true;
@@ -100,6 +105,7 @@ impl Pg {
     /// Adopts the primary's log after `keep` as a recovery target. The objects of `entries` become missing.
     pub(super) fn on_follow(
         &mut self,
+        from: OsdId,
         keep: EVersion,
         reset: bool,
         entries: Vec<Bytes>,
@@ -131,8 +137,12 @@ impl Pg {
             }
             return;
         }
-        let Some(parsed) = self.local.continuation(keep, reset, entries) else { return };
-        let Ok(executed) = Executed::from_message(executed) else { return };
+        let Some(parsed) = decoded(from, Entry::parse_after(keep, &entries), fx) else { return };
+        let Some(executed) = decoded(from, Executed::from_message(executed), fx) else { return };
+        if !reset && !self.local.log.contains(keep) {
+            return;
+        }
+
         let mut meta = Vec::new();
         if self.local.info.state != CopyState::Incomplete {
             let own = self.local.log.after(keep.version).filter(|_| !reset);

@@ -286,6 +286,11 @@ pub enum Effect {
     Recovered {
         hash: Option<u32>,
     },
+    /// A message was dropped, because part of it cannot be decoded.
+    Undecodable {
+        from: OsdId,
+        error: types::DecodeError,
+    },
     /// The PG serves from now on.
     Active,
     /// A new interval begins. Transfers end, and clients resend their requests.
@@ -299,6 +304,11 @@ impl Effect {
     pub fn meta(meta: Vec<MetaChange>, token: Token) -> Self {
         Self::Persist { txn: PgTxn { meta, ..PgTxn::default() }, token }
     }
+}
+
+/// Returns a decoded part of a message, or raises the alarm for one that cannot be decoded.
+fn decoded<T>(from: OsdId, result: types::enc::Result<T>, fx: &mut Vec<Effect>) -> Option<T> {
+    result.map_err(|error| fx.push(Effect::Undecodable { from, error })).ok()
 }
 
 /// What this OSD is to the PG in this interval.
@@ -799,10 +809,10 @@ impl Pg {
                 if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) => {}
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries, executed } => {
-                self.on_activate(keep, reset, entries, &executed, fx)
+                self.on_activate(from, keep, reset, entries, &executed, fx)
             }
             Body::Follow { keep, reset, entries, executed } => {
-                self.on_follow(keep, reset, entries, &executed, fx)
+                self.on_follow(from, keep, reset, entries, &executed, fx)
             }
             Body::Whole { complete } => self.on_whole(complete, fx),
             Body::Drop => self.on_drop(fx),

@@ -32,7 +32,7 @@ use super::missing::Copying;
 use super::unfound::{self, Search, Source, Verdict};
 use super::{
     Changed, Dirt, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token,
-    meta_object,
+    decoded, meta_object,
 };
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
@@ -350,7 +350,7 @@ impl Pg {
         LogReply { info, entries, dirty, executed }: LogReply,
         fx: &mut Vec<Effect>,
     ) {
-        let Some(log) = log_from(info.tail, entries) else { return };
+        let Some(log) = decoded(from, log_from(info.tail, &entries), fx) else { return };
         if self.is_active() {
             return self.targets.on_log(&self.local, from, &info, &log, dirty, fx);
         }
@@ -410,7 +410,9 @@ impl Pg {
         };
         let (keep, reset, copy, objects) = match repair {
             Repair::Everything | Repair::Unnamed { .. } => {
-                let Ok(executed) = Executed::from_message(executed) else { return };
+                let Some(executed) = decoded(from, Executed::from_message(executed), fx) else {
+                    return;
+                };
                 (
                     log.tail(),
                     Some(executed),
@@ -930,17 +932,11 @@ impl Pg {
     }
 }
 
-/// Decodes a log that a peer has sent. Returns `None` if an entry is malformed or out of sequence.
-fn log_from(tail: EVersion, entries: Vec<Bytes>) -> Option<PgLog> {
+/// Decodes a log that a peer has sent.
+fn log_from(tail: EVersion, entries: &[Bytes]) -> types::enc::Result<PgLog> {
     let mut log = PgLog::new(tail);
-    for bytes in entries {
-        let entry = Entry::parse(&bytes).ok()?;
-        if !entry.follows(log.head()) {
-            return None;
-        }
-        log.append(entry);
-    }
-    Some(log)
+    Entry::parse_after(tail, entries)?.into_iter().for_each(|entry| log.append(entry));
+    Ok(log)
 }
 
 fn member_step(

@@ -4,7 +4,7 @@
 use super::executed::{Earlier, Record};
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::totals::Totals;
-use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, log_key, scheme};
+use super::{Effect, MetaChange, Pg, PgTxn, Primary, Role, Token, decoded, log_key, scheme};
 use messenger::messages::peer::Change;
 use messenger::messages::peer::{Body, PgHead, RepOp, RepOpHead, rep_op_message};
 use types::bound::Bound;
@@ -212,7 +212,9 @@ impl Pg {
             return;
         }
         let RepOp { entry, changes, complete, tail_replies } = op;
-        let Ok((entry, object)) = Entry::parse_with_object(&entry) else { return };
+        let Some((entry, object)) = decoded(from, Entry::parse_with_object(&entry), fx) else {
+            return;
+        };
         let head = self.local.log.head().version;
         let Role::Member { active, parked } = &mut self.role else { return };
         let version = entry.version.version;

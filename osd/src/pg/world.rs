@@ -272,6 +272,7 @@ impl World {
                     due.into_iter().for_each(|(_, write_id)| self.write(write_id));
                 }
                 Effect::Interval => self.degraded.retain(|(primary, _)| *primary != osd),
+                Effect::Undecodable { from, error } => panic!("from osd.{from}: {error}"),
                 Effect::Active => {}
             }
         }

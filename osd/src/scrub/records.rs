@@ -38,8 +38,11 @@ pub fn offer_to_replicas(cx: &mut PgContext<'_>) {
     send_to_all(cx, true);
 }
 
-pub fn on_record(cx: &mut PgContext<'_>, record: &[u8], is_offer: bool) {
-    let Ok(record) = Record::from_slice(record) else { return };
+pub fn on_record(cx: &mut PgContext<'_>, from: OsdId, record: &[u8], is_offer: bool) {
+    let record = match Record::from_slice(record) {
+        Ok(record) => record,
+        Err(error) => return cx.undecodable(from, error),
+    };
     cx.pg.inventory.is_audit_due |= !is_offer;
     if !is_offer || record.supersedes(cx.pg.record()) {
         store(cx, record);

@@ -354,7 +354,7 @@ impl Parts {
             Body::Repaired { object, number } => {
                 self.repairs.on_repaired(cx, (from, number), object)
             }
-            Body::Scrubbed { record, is_offer } => records::on_record(cx, &record, is_offer),
+            Body::Scrubbed { record, is_offer } => records::on_record(cx, from, &record, is_offer),
             body => cx.input(PgInput::Message { from, epoch, body }),
         }
     }

@@ -207,6 +207,7 @@ impl World {
                 Out::Reset { .. } => self.resets += 1,
                 Out::PgTemp { acting, .. } => self.lent.push(acting),
                 Out::Alarm(text) => self.alarms.push(text),
+                Out::Undecodable { error, .. } => self.alarms.push(error.to_string()),
                 Out::Reloaded => self.reloads += 1,
                 Out::Failed(error) => self.failure = Some(error),
                 _ => {}
@@ -498,6 +499,27 @@ fn logs_that_cannot_be_are_not_taken_over() {
     );
     assert_eq!(w.told(rep_op(&entry(2, 2))), [], "epochs do not go back");
     assert_eq!(w.told(rep_op(&entry(3, 2))).len(), 1);
+}
+
+#[test]
+fn a_message_that_cannot_be_decoded_raises_an_alarm() {
+    let mut w = World::with_acting(&[1, 0]);
+    let garbage = Bytes::from_static(b"garbage");
+    let keep = Default::default();
+    let mut write = rep_op(&entry(3, 1));
+    if let Body::RepOp(op) = &mut write {
+        op.entry = garbage.clone();
+    }
+    let messages = [
+        Body::Activate { keep, reset: true, entries: Vec::new(), executed: garbage.clone() },
+        Body::Follow { keep, reset: false, entries: vec![garbage.clone()], executed: Bytes::new() },
+        Body::Scrubbed { record: garbage, is_offer: true },
+        write,
+    ];
+    for (count, body) in (1..).zip(messages) {
+        assert_eq!(w.told(body), []);
+        assert_eq!(w.alarms.len(), count);
+    }
 }
 
 #[test]

@@ -183,9 +183,15 @@ impl PgContext<'_> {
             }
             Effect::Alive { epoch } => self.out.push(Out::Alive(epoch)),
             Effect::PgTemp { acting } => self.out.push(Out::PgTemp { pg, acting }),
+            Effect::Undecodable { from, error } => self.undecodable(from, error),
             effect => return Some(effect),
         }
         None
+    }
+
+    /// Raises the alarm for a message that is dropped, because part of it cannot be decoded.
+    pub fn undecodable(&mut self, from: OsdId, error: types::DecodeError) {
+        self.out.push(Out::Undecodable { pg: self.pg.id(), from, error });
     }
 
     fn persist(&mut self, txn: PgTxn, token: Token, write_id: Option<WriteId>) {

@@ -69,7 +69,7 @@ pub(crate) fn ask_for_maps(core: &mut Core, now: Now, conn: ConnId, fx: &mut Fx)
 
 /// A peer asks. It gets no full map: that would skip epochs which the monitors may still have.
 pub(crate) fn share_maps(core: &mut Core, now: Now, conn: ConnId, message: &Message, fx: &mut Fx) {
-    let Ok(request) = Subscribe::from_message(message) else { return };
+    let Some(request) = core.decode::<Subscribe>(now, "an OSD", message, fx) else { return };
     let has =
         request.what.get("osdmap").and_then(|item| u32::try_from(item.start.checked_sub(1)?).ok());
     let update = has.and_then(|has| core.history.share(Epoch(has)));
