@@ -91,13 +91,54 @@ pub enum Request {
     Disown { reversed_hash: u32, tags: Vec<Tag> },
 }
 
+/// Whether the zeros in a chunk's data are known to have been written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Zeros {
+    Verified,
+    /// The chunk has no manifest and the range has holes, which may be lost blocks.
+    Doubtful,
+    /// The sender runs 0.5.0 or earlier, and does not say.
+    Unchecked,
+}
+
+/// The requested range of one chunk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChunkData {
+    pub position: u8,
+    pub data: Bytes,
+    /// The indexes in the chunk of the blocks that could not be read. Their bytes in `data` mean nothing.
+    pub bad: Vec<u32>,
+    pub zeros: Zeros,
+}
+
+impl ChunkData {
+    pub fn sound(position: u8, data: Bytes) -> Self {
+        Self { position, data, bad: Vec::new(), zeros: Zeros::Verified }
+    }
+
+    fn bit(&self) -> u32 {
+        1u32.checked_shl(self.position.into()).unwrap_or(0)
+    }
+
+    /// Decodes a position and a length, and takes that many bytes from `segment`.
+    fn decode(r: &mut Reader<'_>, segment: &mut Bytes) -> Result<Self> {
+        let position = r.u8()?;
+        let len = r.u32()?;
+        if len as usize > segment.len() {
+            return Err(DecodeError::Invalid { what: "length of a chunk", value: len.into() });
+        }
+        let data = segment.split_to(len as usize);
+        Ok(Self { position, data, bad: Vec::new(), zeros: Zeros::Unchecked })
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     /// The change is durable.
     Done,
-    /// The chunks that were found, by position, and one bit for each that could not be read.
+    /// The chunks that were found, and one bit for each of which nothing could be read.
     Data {
-        chunks: Vec<(u8, Bytes)>,
+        chunks: Vec<ChunkData>,
         unreadable: u32,
     },
     Listed {
@@ -108,6 +149,8 @@ pub enum Reply {
     Full,
     /// The request was not carried out, or it is not known whether it was.
     Failed,
+    /// A listing or a removal needs metadata that cannot be read. Releases up to 0.5.0 take this for `Failed`.
+    Unreadable,
     /// The receipt, if there is a valid one. Its pending hashes include those of all chunks that were written since.
     Recalled(Option<Box<Receipt>>),
 }
@@ -341,19 +384,14 @@ impl Reply {
     fn encode(&self, out: &mut Vec<u8>, segment: &mut Data) {
         match self {
             Self::Done => out.push(code::DONE),
-            Self::Data { chunks, unreadable } => {
-                (code::DATA, (*unreadable, chunks.len() as u32)).encode(out);
-                for (position, data) in chunks {
-                    (*position, data.len() as u32).encode(out);
-                    segment.push(data.clone());
-                }
-            }
+            Self::Data { chunks, unreadable } => encode_data(chunks, *unreadable, out, segment),
             Self::Listed { chunks, is_last } => {
                 (code::LISTED, *is_last).encode(out);
                 chunks.encode(out);
             }
             Self::Full => out.push(code::FULL),
             Self::Failed => out.push(code::FAILED),
+            Self::Unreadable => (code::FAILED, true).encode(out),
             Self::Recalled(receipt) => {
                 (code::RECALLED, receipt.is_some()).encode(out);
                 receipt.iter().for_each(|receipt| receipt.encode(out));
@@ -361,29 +399,62 @@ impl Reply {
         }
     }
 
-    fn decode(code: u8, r: &mut Reader<'_>, mut data: Bytes) -> Result<Self> {
+    fn decode(code: u8, r: &mut Reader<'_>, data: Bytes) -> Result<Self> {
         Ok(match code {
             code::DONE => Self::Done,
-            code::DATA => {
-                let unreadable = r.u32()?;
-                let mut chunks = Vec::new();
-                for _ in 0..r.count("chunks", 5)? {
-                    let (position, len) = (r.u8()?, r.u32()?);
-                    if len as usize > data.len() {
-                        let what = "length of a chunk";
-                        return Err(DecodeError::Invalid { what, value: len.into() });
-                    }
-                    chunks.push((position, data.split_to(len as usize)));
-                }
-                Self::Data { chunks, unreadable }
-            }
+            code::DATA => decode_data(r, data)?,
             code::LISTED => Self::Listed { is_last: r.bool()?, chunks: r.get()? },
             code::FULL => Self::Full,
+            code::FAILED if !r.is_empty() && r.bool()? => Self::Unreadable,
             code::FAILED => Self::Failed,
             code::RECALLED => Self::Recalled(r.get::<Option<Receipt>>()?.map(Box::new)),
             _ => return Err(DecodeError::Invalid { what: "chunk reply", value: code.into() }),
         })
     }
+}
+
+/// Releases up to 0.5.0 stop after the first list. To them a chunk with bad blocks is unreadable.
+fn encode_data(chunks: &[ChunkData], unreadable: u32, out: &mut Vec<u8>, segment: &mut Data) {
+    let whole = || chunks.iter().filter(|chunk| chunk.bad.is_empty());
+    let partial = || chunks.iter().filter(|chunk| !chunk.bad.is_empty());
+    let mut put = |chunk: &ChunkData, out: &mut Vec<u8>| {
+        (chunk.position, chunk.data.len() as u32).encode(out);
+        segment.push(chunk.data.clone());
+    };
+
+    let unreadable = partial().fold(unreadable, |all, chunk| all | chunk.bit());
+    (code::DATA, (unreadable, whole().count() as u32)).encode(out);
+    whole().for_each(|chunk| put(chunk, out));
+
+    let doubtful = chunks.iter().filter(|chunk| chunk.zeros != Zeros::Verified);
+    (doubtful.fold(0, |all, chunk| all | chunk.bit()), partial().count() as u32).encode(out);
+    for chunk in partial() {
+        put(chunk, out);
+        chunk.bad.encode(out);
+    }
+}
+
+fn decode_data(r: &mut Reader<'_>, mut segment: Bytes) -> Result<Reply> {
+    let mut unreadable = r.u32()?;
+    let mut chunks = Vec::new();
+    for _ in 0..r.count("chunks", 5)? {
+        chunks.push(ChunkData::decode(r, &mut segment)?);
+    }
+    if r.is_empty() {
+        return Ok(Reply::Data { chunks, unreadable });
+    }
+
+    let doubtful = r.u32()?;
+    for _ in 0..r.count("chunks with bad blocks", 9)? {
+        let mut chunk = ChunkData::decode(r, &mut segment)?;
+        chunk.bad = r.get()?;
+        unreadable &= !chunk.bit();
+        chunks.push(chunk);
+    }
+    for chunk in &mut chunks {
+        chunk.zeros = if doubtful & chunk.bit() == 0 { Zeros::Verified } else { Zeros::Doubtful };
+    }
+    Ok(Reply::Data { chunks, unreadable })
 }
 
 #[cfg(test)]
@@ -420,10 +491,6 @@ mod tests {
         ];
         let replies = [
             Reply::Done,
-            Reply::Data {
-                chunks: vec![(0, "ab".into()), (1, "".into()), (4, "c".into())],
-                unreadable: 4,
-            },
             Reply::Listed { chunks: vec![chunk], is_last: true },
             Reply::Full,
             Reply::Failed,
@@ -444,6 +511,39 @@ mod tests {
                 assert!(PeerMessage::decode(&wire).is_err());
             }
         }
+    }
+
+    /// Checks the round trip, and returns what the shortest front that still decodes means. That is what 0.5.0 reads.
+    fn as_old_release(reply: Reply) -> Reply {
+        let id = RequestId { epoch: Epoch(11), number: 12 };
+        let body = Body::Chunks(ChunkMessage::Reply(id, reply));
+        let sent = PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body };
+        let mut wire = sent.encode();
+        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
+
+        let mut shorter = Vec::new();
+        while !wire.front.is_empty() {
+            wire.front.truncate(wire.front.len() - 1);
+            shorter.extend(PeerMessage::decode(&wire).map(|message| message.body));
+        }
+        let [Body::Chunks(ChunkMessage::Reply(_, reply))] = &shorter[..] else {
+            panic!("{shorter:?}")
+        };
+        reply.clone()
+    }
+
+    #[test]
+    fn an_old_release_gets_no_chunk_with_bad_blocks_and_its_zeros_are_unchecked() {
+        let sound = ChunkData::sound(0, "ab".into());
+        let doubtful = ChunkData { zeros: Zeros::Doubtful, ..ChunkData::sound(1, "".into()) };
+        let partial = ChunkData { bad: vec![7], ..ChunkData::sound(4, "c".into()) };
+        let chunks = vec![sound.clone(), doubtful.clone(), partial];
+        let old = [sound, doubtful].map(|chunk| ChunkData { zeros: Zeros::Unchecked, ..chunk });
+        assert_eq!(
+            as_old_release(Reply::Data { chunks, unreadable: 0b100 }),
+            Reply::Data { chunks: old.into(), unreadable: 0b10100 }
+        );
+        assert_eq!(as_old_release(Reply::Unreadable), Reply::Failed);
     }
 
     /// Release 0.3.0 ignores what follows the fields that it knows, and does not reply to an unknown code.

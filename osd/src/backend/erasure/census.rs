@@ -14,6 +14,7 @@ use maps::pool::reversed_hash_range;
 use messenger::messages::peer::chunks::ChunkMessage;
 use seastore::{Miss, TxnOp};
 use std::cell::Cell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use types::shard::shard_of;
@@ -88,9 +89,47 @@ async fn count(io: &Io) -> bool {
                 }
                 io.take_turn(Class::Removal, REMOVALS_MAX.get() as u64 * OBJECT_BYTES).await;
             }
-            Err(_) => return true,
+            Err(_) => {
+                let Some(next) = step_around(io, from).await else { return true };
+                from = next;
+                has_strays = true;
+                io.take_turn(Class::Removal, 0).await;
+            }
         }
     }
+}
+
+/// The listing from `from` on has met an unreadable page. Looks at the next PG of the map alone, which counts as having
+/// chunks if that fails too. Returns where its chunks end.
+async fn step_around(io: &Io, from: HObject) -> Option<HObject> {
+    let (pg, chunks) = io.with(move |cx| next_pg(&cx.view.map, &from)).await?;
+    let end = chunks.end.clone();
+    let first = io.look_up(move |cx| cx.store.list(&chunks.start, &chunks.end, 1)).await;
+
+    if !first.is_ok_and(|first| first.is_empty()) {
+        let notify = move |cx: &mut Context<'_>| {
+            let map = &cx.view.map;
+            let exists = map.pool(pg.pool).is_some_and(|pool| pg.seed < pool.pg_num);
+            let is_here =
+                exists && shard_of(map.shard_root_of(pg), cx.store.shards) == cx.store.index;
+            if is_here && cx.view.booted && position_of(map, pg, cx.me).is_none() {
+                notify_primary(cx, cx.tasks, pg);
+            }
+        };
+        io.with(notify).await;
+    }
+    Some(end)
+}
+
+/// The first erasure-coded PG whose chunks do not all lie before `from`, and the bounds of their names.
+fn next_pg(map: &OsdMap, from: &HObject) -> Option<(PgId, Range<HObject>)> {
+    let mut pools = map.pools.iter().filter(|(_, pool)| !pool.is_replicated());
+    let (id, pool) = pools.find(|(id, _)| chunk_pool(**id) >= from.pool)?;
+    let seed = pool.seed_of_hash(if chunk_pool(*id) == from.pool { from.hash } else { 0 });
+
+    let (first, last) = reversed_hash_range(seed, pool.pg_num);
+    let start = HObject::lower_bound(chunk_pool(*id), first.reverse_bits());
+    Some((PgId { pool: *id, seed }, start..bound_after(chunk_pool(*id), last)))
 }
 
 fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {

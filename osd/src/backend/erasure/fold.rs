@@ -19,14 +19,15 @@ use crate::ops::usage::{Usage, UsageChange};
 use crate::ops::{Change, ObjectInfo};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
+use crate::scheduler::Class;
 use bytes::Bytes;
-use messenger::messages::peer::chunks::{Purpose, Reply, Tag};
+use messenger::messages::peer::chunks::{Purpose, Reply, StripeId, Tag};
 use seastore::{Miss, Piece, ReadData};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{EVersion, HObject, SnapId};
+use types::{EVersion, Epoch, HObject, SnapId};
 
 /// How long a fold waits for its object before it begins. It keeps its reservation meanwhile.
 const BEGIN_PATIENCE: Duration = Duration::from_millis(200);
@@ -80,11 +81,37 @@ struct Folded {
     pin: Pin,
 }
 
-/// Folds one stripe if it is still ripe under `pressure`. `rank` is its place in the queue for a reservation.
+/// Why a stripe is folded.
+#[derive(Debug, Clone, Copy)]
+pub enum Reason {
+    /// It is ripe under this pressure.
+    Ripe(Pressure),
+    /// The chunks with this tag cannot be completed, but its live bytes can be read.
+    Incomplete(Tag),
+}
+
+/// Gives `object` a new stripe in place of one that cannot be completed. Returns whether it has ceased to name that.
+pub async fn replace(primary: &Rc<Primary>, object: &HObject, stripe: StripeId) -> bool {
+    let index = async || {
+        let object = object.clone();
+        let look = move |primary: &Rc<Primary>, cx: &mut Context<'_>| {
+            cx.store.is_current().then(|| primary.stripe_of(cx, &object, stripe)).transpose()
+        };
+        primary.wait_for(look).await.map(|found| found.map(|stripe| stripe.index))
+    };
+
+    primary.io.take_turn(Class::Recovery, primary.tuning.stripe_bytes.into()).await;
+    if let Ok(Some(index)) = index().await {
+        fold_stripe(primary, (object, index), Reason::Incomplete(stripe.tag), 0).await;
+    }
+    index().await == Ok(None)
+}
+
+/// Folds one stripe if the `reason` still holds. `rank` is its place in the queue for a reservation.
 pub async fn fold_stripe(
     primary: &Rc<Primary>,
     (object, index): (&HObject, u32),
-    pressure: Pressure,
+    reason: Reason,
     rank: u32,
 ) -> Outcome {
     let reservation = primary.fold_reservations.take(&primary.io, rank).await;
@@ -92,7 +119,7 @@ pub async fn fold_stripe(
     let begun = primary.wait_for(move |primary, cx| {
         let is_free = !primary.watches.borrow().0.contains_key(&name);
         if is_free && primary.is_settled(cx, name.hash) {
-            return begin(cx, primary, (&name, index), pressure).map(Some);
+            return begin(cx, primary, (&name, index), reason).map(Some);
         }
         Ok((cx.now.mono >= patience).then_some(Begun::Busy))
     });
@@ -126,14 +153,24 @@ fn begin(
     cx: &mut Context<'_>,
     primary: &Primary,
     (object, index): (&HObject, u32),
-    pressure: Pressure,
+    reason: Reason,
 ) -> Result<Begun, Miss> {
-    if ripe_stripes(cx, primary, (object, index..index + 1), pressure)?.is_empty() {
-        return Ok(Begun::Needless);
-    }
     let (Some(info), Some(layout)) = (info_of(cx, object)?, primary.layout(cx, object)?) else {
         return Ok(Begun::Needless);
     };
+    let is_needed = match reason {
+        Reason::Ripe(pressure) => {
+            !ripe_stripes(cx, primary, (object, index..index + 1), pressure)?.is_empty()
+        }
+        Reason::Incomplete(tag) => {
+            layout.stripe(index).is_some_and(|stripe| stripe.tag == tag)
+                && primary.may_fold(Epoch(info.version.epoch), primary.pressure.get())
+        }
+    };
+    if !is_needed {
+        return Ok(Begun::Needless);
+    }
+
     let span = layout.span(index);
     let read = Read::start(
         cx,

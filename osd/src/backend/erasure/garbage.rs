@@ -212,8 +212,8 @@ async fn remove(primary: &Rc<Primary>, dead: Suspects) {
     }
     let remove = async |(osd, chunks): (OsdId, Vec<ChunkId>)| {
         let reply = primary.request(osd, Request::Remove { chunks: chunks.clone() }).await;
-        // A stray reports itself again, if it is still there.
-        if reply != Reply::Done && primary.present().any(|(_, present)| present == osd) {
+        // A stray reports itself again, if it is still there. A scrub finds what lies below an unreadable page.
+        if !matches!(reply, Reply::Done | Reply::Unreadable) && primary.has_position(osd) {
             chunks
                 .iter()
                 .for_each(|chunk| suspect_at(primary, chunk.stripe, [(osd, chunk.position)]));

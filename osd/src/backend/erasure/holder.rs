@@ -4,13 +4,14 @@
 //! in the store shard of its PG, follows splits and merges, and is unknown to the PG's log. A chunk
 //! never changes, so a holder has no state to agree on and takes no part in peering.
 
+use super::manifest::{Check, MANIFEST_XATTR, manifest_of};
 use super::primary::is_intact;
 use super::receipts::{self, Receipts};
-use super::stripe::{Positions, bit};
+use super::stripe::{Positions, bit, positions_in};
 use super::walk::Search;
 use crate::context::task::{Answer, Io, Token, join, race};
 use crate::context::{Context, REMOVALS_MAX, ReadResult, ReadTarget};
-use crate::ops::layout::{BLOCK, STRIPE_BYTES_MAX};
+use crate::ops::layout::BLOCK;
 use crate::ops::{sparse_write, txn_op};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
@@ -18,9 +19,9 @@ use crate::space::Transfer;
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::messages::peer::chunks::{
-    ChunkId, ChunkMessage, Purpose, Reply, Request, RequestId, StripeId, Tag,
+    ChunkData, ChunkId, ChunkMessage, Purpose, Reply, Request, RequestId, StripeId, Tag,
 };
-use seastore::{Miss, ObjectName, ReadData, ReadError, Store, Transaction, TxnOp};
+use seastore::{Miss, ObjectName, Piece, ReadData, ReadError, Store, Transaction, TxnOp};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
@@ -44,9 +45,6 @@ pub const KEPT_MARK: u8 = 0xfe;
 /// The longest that the reply to a rebuilt chunk waits for the scheduler. It is well below the time
 /// after which the request counts as failed.
 const PACING_MAX: Duration = Duration::from_secs(4);
-
-/// No chunk is longer.
-const CHUNK_BYTES_MAX: u64 = STRIPE_BYTES_MAX as u64;
 
 pub fn chunk_pool(pool: PoolId) -> PoolId {
     PoolId(CHUNK_POOLS.start.wrapping_add(pool.0))
@@ -95,12 +93,13 @@ struct Get {
     pg: PgId,
     from: OsdId,
     id: RequestId,
-    chunk: ChunkId,
+    check: Check,
 }
 
 impl Get {
     fn reply(self, io: &Io, result: ReadResult) {
-        let reply = data_reply([(self.chunk, result.map(ReadData::into_bytes))]);
+        let found = result.map(|data| self.check.reply(data, Vec::new()));
+        let reply = data_reply([(self.check.chunk.position, found)]);
         io.send(self.pg, self.from, ChunkMessage::Reply(self.id, reply));
     }
 }
@@ -120,7 +119,11 @@ impl Holder {
             && positions.is_power_of_two()
         {
             let chunk = ChunkId { stripe, position: positions.trailing_zeros() as u8 };
-            return self.get(cx, io, Get { pg, from, id, chunk }, (offset, len));
+            let object = object_of(pg.pool, chunk);
+            let range = offset..offset.saturating_add(len);
+            if let Ok(Some(check)) = Check::load(cx.store, &object, chunk, range) {
+                return self.get(cx, io, Get { pg, from, id, check }, &object);
+            }
         }
         let pacing = pacing(&request).filter(|_| from != cx.me && cx.has_clients());
         // A change is submitted at once, so that it keeps its order with later requests.
@@ -140,13 +143,15 @@ impl Holder {
             let io = &task_io;
             let reply = match (refusal, submitted, request) {
                 (Some(refusal), ..) => refusal,
-                (_, Some(submitted), _) => match submitted.await {
-                    Answer::Done => Reply::Done,
+                (_, Some(submitted), request) => match (submitted.await, request) {
+                    (Answer::Done, _) => Reply::Done,
+                    (_, Request::Remove { chunks }) => remove_each(io, pg.pool, chunks).await,
+                    (_, Request::Release { .. }) => Reply::Unreadable,
                     _ => Reply::Failed,
                 },
                 (.., Request::Get { stripe, positions, offset, len }) => {
-                    let range = u64::from(offset)..u64::from(offset) + u64::from(len);
-                    get_any(io, pg.pool, stripe, positions, range).await
+                    get_any(io, pg.pool, stripe, positions, offset..offset.saturating_add(len))
+                        .await
                 }
                 (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
                 (.., Request::List { from, last }) => {
@@ -174,9 +179,10 @@ impl Holder {
         });
     }
 
-    fn get(&mut self, cx: &mut Context<'_>, io: &Io, get: Get, (offset, len): (u32, u32)) {
-        let (object, token) = (object_of(get.pg.pool, get.chunk), io.next_number());
-        match cx.store.read(&object, offset.into(), len.into(), ReadTarget::Call(token), cx.out) {
+    fn get(&mut self, cx: &mut Context<'_>, io: &Io, get: Get, object: &HObject) {
+        let token = io.next_number();
+        let (offset, len) = get.check.extent();
+        match cx.store.read(object, offset, len, ReadTarget::Call(token), cx.out) {
             Some(result) => get.reply(io, result),
             None => drop(self.gets.insert(token, get)),
         }
@@ -267,6 +273,10 @@ fn changes(pool: PoolId, request: &Request) -> Option<Vec<TxnOp>> {
             // An unreadable copy may be there.
             let mut ops = vec![TxnOp::Remove { o: o.clone() }, TxnOp::Touch { o: o.clone() }];
             ops.extend(sparse_write(0, data).map(|change| txn_op(change, o.clone())));
+            if !data.is_empty() {
+                let name = Bytes::from_static(MANIFEST_XATTR);
+                ops.push(TxnOp::SetXattr { o, name, value: manifest_of(*chunk, data) });
+            }
             ops
         }
         Request::Release { chunk, .. } => vec![TxnOp::Remove { o: name(chunk) }],
@@ -284,51 +294,89 @@ fn changes(pool: PoolId, request: &Request) -> Option<Vec<TxnOp>> {
     Some(ops)
 }
 
+/// Removes chunks one by one, so that those with unreadable metadata do not keep the others.
+async fn remove_each(io: &Io, pool: PoolId, chunks: Vec<ChunkId>) -> Reply {
+    let remove = async |chunk: ChunkId| {
+        let job_io = io.clone();
+        let removal = TxnOp::Remove { o: ObjectName::new(object_of(pool, chunk)) };
+        io.with(move |cx| job_io.submit(cx, vec![removal].into())).await.succeeded().await
+    };
+    let results = join(chunks.into_iter().map(remove), REMOVED_MAX).await;
+    if results.contains(&false) { Reply::Unreadable } else { Reply::Done }
+}
+
+/// Reads and verifies a range of a chunk. If the store cannot read all of it, this returns the blocks that it can.
 async fn read(
     io: &Io,
     pool: PoolId,
     chunk: ChunkId,
-    range: Range<u64>,
-) -> Result<Bytes, ReadError> {
-    let (object, job_io) = (object_of(pool, chunk), io.clone());
-    let pending = io.with(move |cx| job_io.read(cx, &object, range)).await;
-    Ok(pending.data().await?.into_bytes())
+    range: Range<u32>,
+) -> Result<ChunkData, ReadError> {
+    let object = ObjectName::new(object_of(pool, chunk));
+    let name = object.clone();
+    let check = io.look_up(move |cx| Check::load(cx.store, &name, chunk, range.clone())).await?;
+    let check = check.ok_or(ReadError::NotFound)?;
+    let read_bytes = async |bytes: Range<u64>| {
+        let job_io = io.clone();
+        let object = object.clone();
+        io.with(move |cx| job_io.read(cx, &object, bytes)).await.data().await
+    };
+
+    let (offset, len) = check.extent();
+    match read_bytes(offset..offset + len).await {
+        Ok(data) => return Ok(check.reply(data, Vec::new())),
+        Err(error) if error == ReadError::NotFound || len <= BLOCK => return Err(error),
+        Err(_) => {}
+    }
+
+    let reads = check.blocks().map(|index| read_bytes(check.block(index)));
+    let mut data = ReadData::default();
+    let mut bad = Vec::new();
+    for (index, result) in check.blocks().zip(join(reads, usize::MAX).await) {
+        let block = check.block(index);
+        match result {
+            Ok(found) if found.len() == block.end - block.start => data.pieces.extend(found.pieces),
+            _ => {
+                data.pieces.push(Piece::Zeros(block.end - block.start));
+                bad.push(index);
+            }
+        }
+    }
+    Ok(check.reply(data, bad))
 }
 
+/// Looks each chunk up by its name, because a listing fails for all of them if it meets one unreadable page.
 async fn get_any(
     io: &Io,
     pool: PoolId,
     stripe: StripeId,
     positions: Positions,
-    range: Range<u64>,
+    range: Range<u32>,
 ) -> Reply {
-    let chunk = |position| ChunkId { stripe, position };
-    let [start, end] = [0, u8::MAX].map(|position| object_of(pool, chunk(position)));
-    let Ok(mut wanted) = io.look_up(move |cx| list(cx.store, &start, &end, u8::MAX.into())).await
-    else {
-        return Reply::Failed;
+    let get = async |position: u8| {
+        (position, read(io, pool, ChunkId { stripe, position }, range.clone()).await)
     };
-    wanted.retain(|chunk| positions & bit(chunk.position) != 0);
-    let reads = wanted.iter().map(|chunk| read(io, pool, *chunk, range.clone()));
-    data_reply(wanted.iter().copied().zip(join(reads, usize::MAX).await))
+    data_reply(join(positions_in(positions).map(get), usize::MAX).await)
 }
 
 async fn digest(io: &Io, pool: PoolId, chunk: ChunkId) -> Reply {
-    let xor_of_blocks = |data: Bytes| {
+    let xor_of_blocks = |found: ChunkData| {
         let mut sum = vec![0; BLOCK as usize];
-        data.chunks(BLOCK as usize).for_each(|block| kermes_erasure::xor_into(&mut sum, block));
-        Bytes::from(sum)
+        let blocks = found.data.chunks(BLOCK as usize);
+        blocks.for_each(|block| kermes_erasure::xor_into(&mut sum, block));
+        ChunkData { data: sum.into(), ..found }
     };
-    data_reply([(chunk, read(io, pool, chunk, 0..CHUNK_BYTES_MAX).await.map(xor_of_blocks))])
+    data_reply([(chunk.position, read(io, pool, chunk, 0..u32::MAX).await.map(xor_of_blocks))])
 }
 
-pub fn data_reply(results: impl IntoIterator<Item = (ChunkId, Result<Bytes, ReadError>)>) -> Reply {
-    let (mut chunks, mut unreadable) = (Vec::new(), 0);
-    for (chunk, result) in results {
+pub fn data_reply(results: impl IntoIterator<Item = (u8, Result<ChunkData, ReadError>)>) -> Reply {
+    let mut chunks = Vec::new();
+    let mut unreadable = 0;
+    for (position, result) in results {
         match result {
-            Ok(data) => chunks.push((chunk.position, data)),
+            Ok(found) => chunks.push(found),
             Err(ReadError::NotFound) => {}
-            Err(_) => unreadable |= bit(chunk.position),
+            Err(_) => unreadable |= bit(position),
         }
     }
     Reply::Data { chunks, unreadable }
@@ -364,7 +412,7 @@ async fn list_durable(
             (bound_after(chunk_pool(pool), *hashes.end()), LISTED_MAX.get() - chunks.len());
         match io.look_up(move |cx| list(cx.store, &start, &end, most)).await {
             Ok(found) => chunks.extend(found),
-            Err(_) => return Reply::Failed,
+            Err(_) => return Reply::Unreadable,
         }
     }
     match barrier(io).await {

@@ -1,15 +1,18 @@
-//! `ceph pg PGID mark_unfound_lost delete` for chunks: removes the objects that have a stripe with
-//! fewer than k chunks.
+//! The objects that name a stripe of which some bytes can be neither read nor decoded.
+//!
+//! Only live bytes count. An object that has overwritten or discarded the lost ones gets a new stripe, and any other is
+//! *unfound*. Nothing is removed for that until `ceph pg PGID mark_unfound_lost delete`.
 
-use super::garbage;
+use super::page::{Named, Page};
 use super::primary::{Primary, encoded, info_of};
-use super::walk::Walk;
+use super::{fold, garbage};
 use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
 use crate::context::Context;
 use crate::map::View;
 use crate::ops::clones::{CLONES_XATTR, Clones, Ranges};
 use crate::ops::info::INFO_XATTR;
+use crate::ops::layout;
 use crate::ops::usage::{self, Usage, UsageChange};
 use crate::ops::{Change, ObjectInfo, own_xattrs};
 use crate::pg::MapView;
@@ -18,7 +21,6 @@ use crate::pg::replicate::NewWrite;
 use bytes::Bytes;
 use messenger::messages::peer::chunks::StripeId;
 use seastore::{Miss, ObjectName};
-use std::cell::RefCell;
 use std::rc::Rc;
 use types::{Encode, HObject, OsdId};
 
@@ -28,51 +30,70 @@ pub fn possible_holders(view: &View) -> Vec<OsdId> {
     view.osds().into_iter().filter(|osd| !view.is_up(*osd) && !view.is_lost(*osd)).collect()
 }
 
-/// Removes every object that names `stripe`. Returns false if their metadata cannot be read.
-pub async fn give_up(primary: &Rc<Primary>, stripe: StripeId) -> bool {
-    // Reads that wait for the stripe fail from here on. One of them may hold its object.
-    primary.given_up.borrow_mut().insert(stripe);
-    let state =
-        Rc::new(RefCell::new((Walk::new(primary.pg.pool, stripe.reversed_hash), Vec::new())));
-    loop {
-        let state = state.clone();
-        let step = primary
-            .wait_for(move |primary, cx| remove_next(cx, primary, stripe, &mut state.borrow_mut()));
-        match step.await {
-            Ok(false) => primary.end_turn().await,
-            result => return result.is_ok(),
-        }
-    }
+/// The objects that still name a stripe after [`rescue`].
+#[derive(Default)]
+pub struct Rescue {
+    /// Their indexes in the page.
+    pub unfound: Vec<usize>,
+    /// An object could not get its new stripe or could not be removed, which may work later.
+    pub has_failed: bool,
 }
 
-/// Takes a step of the walk, and removes one of the objects that it has `found` to name the stripe. Returns whether none
-/// is left, or `None` if that has to wait.
-fn remove_next(
-    cx: &mut Context<'_>,
+/// Encodes the stripe anew for each object that does not need its `lost` bytes. With `gives_up`, this also removes the
+/// others, as far as they have been reported as unfound.
+pub async fn rescue(
     primary: &Rc<Primary>,
-    stripe: StripeId,
-    (walk, found): &mut (Walk, Vec<ObjectName>),
-) -> Result<Option<bool>, Miss> {
-    let is_ready =
-        primary.is_settled(cx, stripe.reversed_hash.reverse_bits()) && cx.store.accepting();
-    let Some(slot) = primary.slot(cx).filter(|_| is_ready) else { return Ok(None) };
-    let stripes_of = |object: &HObject| -> Result<Vec<StripeId>, Miss> {
-        let layout = primary.layout(cx, object)?;
-        Ok(layout.iter().flat_map(|of| of.stripes()).map(|of| encoded(object, of).id).collect())
-    };
-    let has_ended = walk.step((cx.store, slot.log()), &mut 0, |object| {
-        let stripes = stripes_of(object)?;
-        found.extend(stripes.contains(&stripe).then(|| object.clone()));
-        Ok(1 + stripes.len())
-    })?;
-    let Some(object) = found.last() else { return Ok(Some(has_ended)) };
-    let stripes = stripes_of(object)?;
-    if stripes.contains(&stripe) {
-        remove(cx, primary, object)?;
-        garbage::suspect(primary, stripes);
+    page: &Page,
+    named: &Named,
+    lost: &layout::Ranges,
+    gives_up: bool,
+) -> Rescue {
+    let stripe = named.pin.stripe.id;
+    let mut rescue = Rescue::default();
+    for user in &named.users {
+        let object = &page.objects[user.object];
+        if !user.live.overlaps(lost) {
+            rescue.has_failed |= !fold::replace(primary, object, stripe).await;
+        } else if gives_up && primary.survey.borrow().has_reported(object) {
+            rescue.has_failed |= !give_up(primary, object, stripe, lost).await;
+        } else {
+            rescue.unfound.push(user.object);
+        }
     }
-    found.pop();
-    Ok(Some(false))
+    rescue
+}
+
+/// Removes `object` if it still needs the `lost` bytes of `stripe`. Returns whether it has ceased to name the stripe.
+async fn give_up(
+    primary: &Rc<Primary>,
+    object: &ObjectName,
+    stripe: StripeId,
+    lost: &layout::Ranges,
+) -> bool {
+    // Reads that wait for the stripe fail from here on. One of them may hold its object.
+    primary.given_up.borrow_mut().insert(stripe);
+
+    let object = object.clone();
+    let lost = lost.clone();
+    let removal = primary.wait_for(move |primary, cx| {
+        if !primary.is_settled(cx, object.hash) || !cx.store.accepting() {
+            return Ok(None);
+        }
+        let Some(layout) = primary.layout(cx, &object)? else { return Ok(Some(false)) };
+        let Some(named) = layout.stripes().iter().find(|of| of.tag == stripe.tag) else {
+            return Ok(Some(true));
+        };
+        if !named.live.overlaps(&lost) {
+            return Ok(Some(false));
+        }
+
+        remove(cx, primary, &object)?;
+        garbage::suspect(primary, layout.stripes().iter().map(|of| encoded(&object, of).id));
+        Ok(Some(true))
+    });
+    let is_gone = removal.await.unwrap_or(false);
+    primary.end_turn().await;
+    is_gone
 }
 
 /// A head with clones stays as a whiteout, so that its other snapshots can still be read.
@@ -100,7 +121,7 @@ fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(
         (kind, after.objects) = (EntryKind::Modify, 1);
     }
     let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
-    super::fold::on_write(primary, &write);
+    fold::on_write(primary, &write);
     cx.count_write(object, UsageChange { before, after });
     Replicated.submit(cx, write);
 

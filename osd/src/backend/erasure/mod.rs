@@ -8,20 +8,23 @@
 //!
 //! The OSD uses this directory only through `Backend`. The public names are the stored format, for tools and tests.
 //!
-//! Reading order: `stripe` and `holder` (chunks), `primary` (what its tasks share), `read`, `hedge`,
-//! `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
-//! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild` and `moves`, `census`.
+//! Reading order: `stripe`, `manifest` and `holder` (chunks), `primary` (what its tasks share), `blocks` and `gather`, `read`,
+//! `hedge`, `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
+//! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild`, `repair` and `lost`, `moves`, `census`.
 //! They run as tasks of the shard (`context::task`).
 
 mod backlog;
+mod blocks;
 mod census;
 mod fold;
 mod garbage;
+mod gather;
 mod health;
 mod hedge;
 mod holder;
 mod ledger;
 mod lost;
+mod manifest;
 mod moves;
 mod page;
 mod parked;
@@ -31,6 +34,7 @@ mod primary;
 mod read;
 mod rebuild;
 mod receipts;
+mod repair;
 mod replica_read;
 mod reservations;
 mod ripeness;
@@ -59,12 +63,14 @@ use holder::Holder;
 pub use holder::{CHUNK_POOLS, KEPT_MARK, chunk_of, chunk_pool};
 use kermes_erasure::{Code, Order};
 use lost::possible_holders;
+pub use manifest::MANIFEST_XATTR;
 use messenger::messages::internal::PgStat;
 use messenger::messages::peer::Body;
 use messenger::messages::peer::chunks::{ChunkMessage, Request};
 use parked::Parked;
 use primary::Primary;
 use read::Read;
+use replica_read::ReplicaReads;
 use reservations::{Reservations, STRIPES_IN_FLIGHT};
 use seastore::Miss;
 use shortcut::{ClientRead, Shortcuts};
@@ -109,6 +115,7 @@ pub(super) struct Erasure {
     pub tuning: Tuning,
     primaries: BTreeMap<PgId, Rc<Primary>>,
     shortcuts: Shortcuts,
+    replica_reads: ReplicaReads,
     hedges: Hedges,
     parked: Parked,
     fold_reservations: Reservations,
@@ -179,7 +186,7 @@ impl Backend for Erasure {
             return Replicated.read(cx, op, id, range);
         };
         if cx.pg.is_replica() {
-            return replica_read::read(cx, (op, layout), id, bytes);
+            return self.replica_reads.start(cx, (op, layout), id, bytes);
         }
         // Without it the interval has ended, and the client sends its request again.
         let primary = self.primary(cx)?;
@@ -332,6 +339,7 @@ impl Erasure {
         result: ReadResult,
     ) -> Option<ReadResult> {
         let result = self.shortcuts.on_read(cx, token, result)?;
+        let result = self.replica_reads.on_read(cx, token, result)?;
         self.holder.on_read(cx.tasks, token, result)
     }
 

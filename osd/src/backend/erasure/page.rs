@@ -2,8 +2,11 @@
 
 use super::policy;
 use super::primary::{Pin, Primary, encoded};
+use super::stripe::all_positions;
 use super::walk::{STEP_WORK, Walk};
 use crate::context::Context;
+use crate::context::task::join;
+use crate::ops::layout::Ranges;
 use crate::pg::bound_after;
 use crate::scheduler::Class;
 use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
@@ -20,6 +23,9 @@ const HASHES_MAX: Bound = Bound { name: "osd.erasure_page_hashes", value: 128, l
 
 /// It also ends when an OSD has listed this many chunks, which no object need name.
 const CHUNKS_MAX: Bound = Bound { name: "osd.erasure_page_chunks", value: 512, least: 4 };
+
+/// The stripes about which an OSD that cannot list its chunks is asked at a time.
+const PROBES_IN_FLIGHT_MAX: usize = 16;
 
 /// The reversed hashes that a survey looks at.
 #[derive(Debug, Clone, Default)]
@@ -39,10 +45,41 @@ pub struct Page {
     /// The hashes that were read.
     hashes: Vec<u32>,
     pub objects: Vec<ObjectName>,
-    /// With the index of an object that names each.
-    pub stripes: BTreeMap<StripeId, (Pin, usize)>,
+    pub stripes: BTreeMap<StripeId, Named>,
     /// The primary is missing objects, whose stripes cannot be known.
     pub is_incomplete: bool,
+}
+
+/// A stripe, and the objects that name it.
+pub struct Named {
+    pub pin: Pin,
+    /// At least one.
+    pub users: Vec<User>,
+}
+
+pub struct User {
+    /// The index among the page's objects.
+    pub object: usize,
+    pub live: Ranges,
+}
+
+impl Named {
+    /// The index of the object for which the stripe is counted.
+    pub fn owner(&self) -> usize {
+        self.users[self.users.len() - 1].object
+    }
+}
+
+/// What an OSD says about its chunks of a page.
+pub enum Listing {
+    /// They are complete up to the hash `last`.
+    Chunks {
+        chunks: Vec<ChunkId>,
+        last: u32,
+    },
+    /// It cannot read the metadata of some.
+    Unreadable,
+    Silent,
 }
 
 /// A page that is being read.
@@ -97,8 +134,10 @@ impl Page {
         let layout = primary.layout(cx, object)?;
         self.is_incomplete |= layout.is_none();
         for stripe in layout.iter().flat_map(|layout| layout.stripes()) {
+            let user = User { object: self.objects.len(), live: stripe.live.clone() };
             let stripe = encoded(object, stripe);
-            self.stripes.insert(stripe.id, (primary.pins.pin(stripe), self.objects.len()));
+            let new = || Named { pin: primary.pins.pin(stripe), users: Vec::new() };
+            self.stripes.entry(stripe.id).or_insert_with(new).users.push(user);
         }
         self.objects.push(object.clone());
         Ok(primary.layout_work.get().wrapping_sub(before))
@@ -111,26 +150,57 @@ impl Page {
         self.stripes.retain(|stripe, _| stripe.reversed_hash <= last);
     }
 
-    /// The chunks that an OSD has of this page, and the last hash that they cover. Returns `None` if it does not say.
-    pub async fn list(&self, primary: &Primary, osd: OsdId) -> Option<(Vec<ChunkId>, u32)> {
+    /// Whether a survey of the whole PG has looked at this reversed hash in this page.
+    pub fn covers(&self, reversed_hash: u32) -> bool {
+        matches!(self.scope, Scope::Whole) && (self.first..=self.last).contains(&reversed_hash)
+    }
+
+    /// Asks an OSD for the chunks of each of the page's stripes by name. Returns those whose metadata it can read, or
+    /// `None` if it does not say. They are durable, because its attempt to list them has waited for that.
+    pub async fn probe(&self, primary: &Primary, osd: OsdId) -> Option<Vec<ChunkId>> {
+        let positions = all_positions(primary.code);
+        let get = |stripe: &StripeId| {
+            primary.request(osd, Request::Get { stripe: *stripe, positions, offset: 0, len: 0 })
+        };
+        let replies = join(self.stripes.keys().map(get), PROBES_IN_FLIGHT_MAX).await;
+
+        let mut all = Vec::new();
+        for (stripe, reply) in self.stripes.keys().zip(replies) {
+            let Reply::Data { chunks, .. } = reply else { return None };
+            all.extend(
+                chunks.iter().map(|found| ChunkId { stripe: *stripe, position: found.position }),
+            );
+        }
+        Some(all)
+    }
+
+    pub async fn list(&self, primary: &Primary, osd: OsdId) -> Listing {
         let stripe = StripeId { reversed_hash: self.first, ..StripeId::default() };
         let (mut all, mut from) = (Vec::<ChunkId>::new(), ChunkId { stripe, position: 0 });
         let hash = |chunk: &ChunkId| chunk.stripe.reversed_hash;
         loop {
             let request = match self.scope {
                 Scope::Whole => Request::List { from, last: self.last },
-                Scope::Pending(_) if self.hashes.is_empty() => return Some((all, self.last)),
+                Scope::Pending(_) if self.hashes.is_empty() => {
+                    return Listing::Chunks { chunks: all, last: self.last };
+                }
                 Scope::Pending(_) => Request::ListOf { from, hashes: self.hashes.clone() },
             };
-            let Reply::Listed { chunks, is_last } = primary.request(osd, request).await else {
-                return None;
+            let (chunks, is_last) = match primary.request(osd, request).await {
+                Reply::Listed { chunks, is_last } => (chunks, is_last),
+                Reply::Unreadable => return Listing::Unreadable,
+                _ => return Listing::Silent,
             };
             let last = chunks.last().copied().filter(|last| !is_last && *last >= from);
             let covered = self.first..=self.last;
             all.extend(chunks.into_iter().filter(|chunk| covered.contains(&hash(chunk))));
-            let Some(last) = last else { return is_last.then_some((all, self.last)) };
+            let last = match last {
+                Some(last) => last,
+                None if is_last => return Listing::Chunks { chunks: all, last: self.last },
+                None => return Listing::Silent,
+            };
             if CHUNKS_MAX.is_reached_by(all.len()) && hash(&all[0]) < hash(&last) {
-                return Some((all, hash(&last) - 1));
+                return Listing::Chunks { chunks: all, last: hash(&last) - 1 };
             }
             from = ChunkId { position: last.position.saturating_add(1), ..last };
         }

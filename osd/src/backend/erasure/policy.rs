@@ -2,7 +2,7 @@
 //! `backlog.rs` has the budget.
 
 use super::backlog::{Backlog, Entry};
-use super::fold::{Outcome, fold_stripe};
+use super::fold::{Outcome, Reason, fold_stripe};
 use super::pressure::Pressure;
 use super::primary::Primary;
 use super::ripeness::ripe_stripes;
@@ -234,7 +234,9 @@ async fn fold_object(
         if urgency == Urgency::Background && primary.pressure.get() < Pressure::Full {
             primary.io.take_turn(Class::Backfill, primary.tuning.stripe_bytes.into()).await;
         }
-        outcome = fold_stripe(primary, (object, stripe.index), pressure, urgency as u32).await;
+        outcome =
+            fold_stripe(primary, (object, stripe.index), Reason::Ripe(pressure), urgency as u32)
+                .await;
         if outcome != Outcome::Ended {
             let until = primary.io.now() + primary.tuning.fold_delay * DELAYS_AFTER_FAILURE;
             enqueue(primary, object, (until, until), bytes, pressure);

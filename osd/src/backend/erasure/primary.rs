@@ -288,6 +288,17 @@ impl Primary {
         }
     }
 
+    /// The stripe with this ID in the layout of an object, if that names it.
+    pub fn stripe_of(
+        &self,
+        cx: &Context<'_>,
+        object: &HObject,
+        id: StripeId,
+    ) -> Result<Option<Stripe>, Miss> {
+        let Some(layout) = self.layout(cx, object)? else { return Ok(None) };
+        Ok(layout.stripes().iter().find(|stripe| stripe.tag == id.tag).cloned())
+    }
+
     pub fn new_tag(&self) -> Tag {
         Tag { epoch: self.since, number: self.io.next_number() }
     }

@@ -4,15 +4,18 @@
 //! A chunk is first requested from the OSD of its position. If that is down, is late (see `hedge`), does not have
 //! the chunk or cannot read it, the same range of k other positions is read and decoded. If that fails too, every
 //! holder is asked for any chunk. A request names the stripe's tag, so no reply can be of other contents.
+//! Only the blocks with live bytes have to be decoded.
 
+use super::gather::{Gathered, Unavailable};
+use super::lost::possible_holders;
 use super::primary::{self, Primary, encoded};
-use super::stripe::{ALL_POSITIONS, Encoded, Positions, bit, decode};
+use super::stripe::{Encoded, bit};
 use super::survey;
 use crate::context::Context;
 use crate::context::task::{Pending, for_each, join};
-use crate::ops::layout::{Layout, relative};
+use crate::ops::layout::{Layout, Ranges, relative};
 use bytes::Bytes;
-use messenger::messages::peer::chunks::{ChunkId, Reply, Request};
+use messenger::messages::peer::chunks::{ChunkId, Reply};
 use seastore::{Piece, ReadData, ReadError};
 use std::cell::RefCell;
 use std::ops::Range;
@@ -31,115 +34,13 @@ const RETRY_MAX: Duration = Duration::from_secs(2);
 /// How often a client's read is tried while the devices refuse too many chunks.
 const UNREADABLE_TRIES: u32 = 3;
 
-/// Why a chunk could neither be read nor decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unavailable {
-    /// More chunks may turn up, when an OSD returns or replies.
-    Unfound,
-    /// All OSDs have replied and they have enough chunks, but cannot read enough of them.
-    Unreadable,
-}
+/// A read that has waited this long for chunks is logged. It is also longer than a stray takes to report itself.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub enum Failure {
     Overlay(ReadError),
     Chunks(Encoded),
-}
-
-/// The chunks of one stripe that a round of requests has brought.
-#[derive(Debug, Default)]
-pub struct Gathered {
-    pub chunks: Vec<(u8, Bytes)>,
-    /// Positions whose own OSD cannot read its chunk.
-    pub unreadable: Positions,
-    has_silent_osd: bool,
-}
-
-impl Gathered {
-    pub fn has(&self, position: u8) -> bool {
-        self.chunks.iter().any(|(at, _)| *at == position)
-    }
-
-    /// Requests `range` of some positions from each OSD, until there are k chunks or all of `wanted`.
-    pub async fn add(
-        &mut self,
-        primary: &Primary,
-        (stripe, range): (Encoded, Range<u32>),
-        requests: &[(OsdId, Positions)],
-        wanted: Positions,
-    ) {
-        let part = (stripe, range);
-        let get =
-            |(osd, positions): &(OsdId, Positions)| primary.request(*osd, get(&part, *positions));
-        let take = |index: usize, reply| {
-            self.take(primary, &part, requests[index].0, reply);
-            !self.suffices(primary, wanted)
-        };
-        for_each(requests.iter().map(get), usize::MAX, take).await;
-    }
-
-    fn take(
-        &mut self,
-        primary: &Primary,
-        (stripe, range): &StripeRange,
-        from: OsdId,
-        reply: Reply,
-    ) {
-        let Reply::Data { chunks, mut unreadable } = reply else {
-            self.has_silent_osd = true;
-            return;
-        };
-        // A chunk that is too short must not be mistaken for one that ends in zeros.
-        let is_valid = |position: u8, data: &Bytes| {
-            usize::from(position) < primary.code.chunk_count() && {
-                let end = stripe.chunk_len(primary.code, position).min(range.end);
-                data.len() == end.saturating_sub(range.start) as usize
-            }
-        };
-        for (position, data) in chunks {
-            if !is_valid(position, &data) {
-                unreadable |= bit(position);
-            } else if !self.has(position) {
-                self.chunks.push((position, data));
-            }
-        }
-        let own = primary.present().find(|(_, osd)| *osd == from);
-        self.unreadable |= own.map_or(0, |(position, _)| unreadable & bit(position));
-    }
-
-    /// The same from every holder, for all positions but those in `distrusted`.
-    pub async fn add_any(
-        &mut self,
-        primary: &Primary,
-        part: (Encoded, Range<u32>),
-        distrusted: Positions,
-        wanted: Positions,
-    ) {
-        let positions = ALL_POSITIONS & !distrusted;
-        let requests: Vec<_> = primary.holders().into_iter().map(|osd| (osd, positions)).collect();
-        self.add(primary, part, &requests, wanted).await;
-    }
-
-    pub fn suffices(&self, primary: &Primary, wanted: Positions) -> bool {
-        let found: Positions = self.chunks.iter().map(|(position, _)| bit(*position)).sum();
-        wanted & !found == 0 || self.chunks.len() >= primary.code.data_count()
-    }
-
-    fn shortage(&self, primary: &Primary) -> Unavailable {
-        let held = self.chunks.len() + self.unreadable.count_ones() as usize;
-        let is_final = !self.has_silent_osd && primary.holes() == 0;
-        match is_final && held >= primary.code.data_count() {
-            true => Unavailable::Unreadable,
-            false => Unavailable::Unfound,
-        }
-    }
-}
-
-/// A range of the chunks of a stripe.
-type StripeRange = (Encoded, Range<u32>);
-
-fn get((stripe, range): &StripeRange, positions: Positions) -> Request {
-    Request::Get { stripe: stripe.id, positions, offset: range.start, len: range.end - range.start }
 }
 
 /// The request for a chunk to the OSD of its position.
@@ -152,40 +53,42 @@ pub struct Sent {
 /// One attempt to read a range of one chunk, or to decode it.
 struct ChunkRead<'a> {
     primary: &'a Rc<Primary>,
-    part: StripeRange,
     position: u8,
     /// The requests that run side by side all add to it.
     found: RefCell<Gathered>,
 }
 
 impl ChunkRead<'_> {
-    /// `sent` is the first request, if the caller has made it. Chunks that turn out to be unreadable are repaired.
-    async fn run(self, sent: Option<Sent>) -> Result<Bytes, Unavailable> {
+    /// `sent` is the first request, if the caller has made it. Chunks that turn out to be damaged are repaired.
+    async fn run(self, object: &HObject, sent: Option<Sent>) -> Result<Bytes, Unavailable> {
         if let Some(sent) = sent.or_else(|| self.request_own()) {
             self.await_own(sent).await;
         }
         if !self.suffices() {
             self.gather_others().await;
         }
-        let (len, suffices) = (self.len(), self.suffices());
-        let Self { primary, part: (stripe, range), position, found } = self;
+        let Self { primary, position, found } = self;
         let mut found = found.into_inner();
-        if !suffices {
-            found.add_any(primary, (stripe, range), 0, bit(position)).await;
+        if !found.suffices(bit(position)) {
+            found.add_any(primary, 0, |found| found.suffices(bit(position))).await;
         }
-        let data = decode(primary.code, &found.chunks, position, len);
-        if data.is_some() && found.unreadable != 0 {
-            survey::repair_soon(primary, stripe, found.unreadable);
+
+        let data = found.decode(position);
+        let is_undecodable =
+            data.is_none() && !found.has_silent_osd && found.has_enough_chunks(primary);
+        let damaged = found.damaged();
+        if damaged != 0 || is_undecodable {
+            survey::repair_soon(primary, found.blocks.stripe, object, damaged);
         }
         data.ok_or_else(|| found.shortage(primary))
     }
 
     fn len(&self) -> u32 {
-        self.part.1.end - self.part.1.start
+        self.found.borrow().blocks.range.len() as u32
     }
 
     fn suffices(&self) -> bool {
-        self.found.borrow().suffices(self.primary, bit(self.position))
+        self.found.borrow().suffices(bit(self.position))
     }
 
     /// The other positions whose OSDs keep up.
@@ -205,7 +108,8 @@ impl ChunkRead<'_> {
         if self.primary.hedges.is_behind(osd) && self.can_decode() {
             return None;
         }
-        let (primary, request) = (self.primary.clone(), get(&self.part, bit(self.position)));
+        let primary = self.primary.clone();
+        let request = self.found.borrow().request(bit(self.position));
         let reply = Box::pin(async move { primary.request(osd, request).await });
         Some(Sent { osd, since: self.primary.io.now(), reply })
     }
@@ -253,8 +157,9 @@ impl ChunkRead<'_> {
     /// Requests the chunks of these positions, and waits until there are enough or all have replied.
     async fn gather(&self, places: &[(u8, OsdId)]) {
         let since = self.primary.io.now();
-        let request =
-            |(at, osd): &(u8, OsdId)| self.primary.request(*osd, get(&self.part, bit(*at)));
+        let request = |(at, osd): &(u8, OsdId)| {
+            self.primary.request(*osd, self.found.borrow().request(bit(*at)))
+        };
         let take = |index: usize, reply| {
             self.take((places[index].1, since), reply);
             !self.suffices()
@@ -266,7 +171,7 @@ impl ChunkRead<'_> {
         if matches!(&reply, Reply::Data { chunks, .. } if !chunks.is_empty()) {
             self.primary.hedges.on_reply(self.len(), self.primary.io.now().since(since));
         }
-        self.found.borrow_mut().take(self.primary, &self.part, from, reply);
+        self.found.borrow_mut().take(self.primary, from, reply);
     }
 }
 
@@ -276,43 +181,106 @@ struct Part {
     position: u8,
     /// The offset in the object at which the chunk begins.
     base: u64,
-    /// Ascending ranges of the chunk; at least one.
-    live: Vec<Range<u32>>,
+    /// Ranges of the chunk; at least one.
+    live: Ranges,
 }
 
 impl Part {
     fn extent(&self) -> Range<u32> {
-        self.live[0].start..self.live[self.live.len() - 1].end
+        self.live.iter().next().map_or(0, |first| first.start)..self.live.end()
     }
 
     async fn read(
         &self,
         primary: &Rc<Primary>,
+        object: &HObject,
         waits: bool,
         mut sent: Option<Sent>,
     ) -> Result<Bytes, Failure> {
-        let (mut pause, mut unreadable_tries) = (RETRY_MIN, 0);
+        let stripe = self.pin.stripe;
+        let mut wait = Wait::new(primary.io.now());
         loop {
-            let (part, position) = ((self.pin.stripe, self.extent()), self.position);
-            let read = ChunkRead { primary, part, position, found: RefCell::default() };
-            match read.run(sent.take()).await {
+            let found = RefCell::new(Gathered::new(primary, stripe, self.live.clone()));
+            let read = ChunkRead { primary, position: self.position, found };
+            let shortage = match read.run(object, sent.take()).await {
                 Ok(data) => return Ok(data),
-                Err(Unavailable::Unreadable) => unreadable_tries += 1,
-                Err(Unavailable::Unfound) => {}
+                Err(shortage) => shortage,
+            };
+            if !waits || !wait.pause(primary, object, stripe, shortage).await {
+                return Err(Failure::Chunks(stripe));
             }
-            let is_given_up = primary.given_up.borrow().contains(&self.pin.stripe.id);
-            if !waits || is_given_up || unreadable_tries == UNREADABLE_TRIES {
-                return Err(Failure::Chunks(self.pin.stripe));
-            }
-            primary.io.sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
         }
     }
+}
+
+/// A client's read between its attempts to get a chunk.
+struct Wait {
+    pause: Duration,
+    unreadable_tries: u32,
+    /// When the wait is logged, unless it has been.
+    log_at: Option<Instant>,
+    /// The last time at which there was a reason to wait.
+    hopeful_at: Instant,
+}
+
+impl Wait {
+    fn new(now: Instant) -> Self {
+        Self {
+            pause: RETRY_MIN,
+            unreadable_tries: 0,
+            log_at: Some(now + PATIENCE),
+            hopeful_at: now,
+        }
+    }
+
+    /// Waits until the next attempt is due. Returns false if the read has to fail instead.
+    async fn pause(
+        &mut self,
+        primary: &Rc<Primary>,
+        object: &HObject,
+        stripe: Encoded,
+        shortage: Unavailable,
+    ) -> bool {
+        self.unreadable_tries += u32::from(shortage == Unavailable::Unreadable);
+        if self.unreadable_tries == UNREADABLE_TRIES
+            || primary.given_up.borrow().contains(&stripe.id)
+        {
+            return false;
+        }
+
+        let now = primary.io.now();
+        if is_worth_waiting(primary, object, stripe).await {
+            self.hopeful_at = now;
+        } else if now >= self.hopeful_at + PATIENCE {
+            return false;
+        }
+        if self.log_at.take_if(|at| *at <= now).is_some() {
+            primary
+                .alarm(format!("a read of {object} waits for chunks of stripe {}", stripe.id))
+                .await;
+        }
+
+        primary.io.sleep(self.pause).await;
+        self.pause = (self.pause * 2).min(RETRY_MAX);
+        true
+    }
+}
+
+/// Whether something will end the wait: an OSD that may return, or the operator's verdict on an unfound object. An object
+/// that has been removed or rewritten since the read began is not unfound.
+async fn is_worth_waiting(primary: &Rc<Primary>, object: &HObject, stripe: Encoded) -> bool {
+    let object = object.clone();
+    let look = primary.wait_for(move |primary, cx| {
+        let is_named = primary.stripe_of(cx, &object, stripe.id)?.is_some();
+        Ok(Some(is_named || !possible_holders(cx.view).is_empty()))
+    });
+    look.await.unwrap_or(false)
 }
 
 /// A read of one range of an object. It returns the data as they were when it started: the store
 /// guarantees that for the overlay, and the pins keep the chunks.
 pub struct Read {
+    object: HObject,
     range: Range<u64>,
     overlay: Option<Pending>,
     parts: Vec<Part>,
@@ -333,13 +301,16 @@ impl Read {
             let (wanted, step) = (relative(&range, &span), chunks.chunk_span(primary.code));
             for index in 0..primary.code.data_count() {
                 let start = index as u32 * step;
-                let live =
-                    stripe.live.within(wanted.start.max(start)..wanted.end.min(start + step));
-                let live: Vec<_> = live.map(|live| live.start - start..live.end - start).collect();
+                let mut live = Ranges::default();
+                for range in
+                    stripe.live.within(wanted.start.max(start)..wanted.end.min(start + step))
+                {
+                    live.insert(range.start - start..range.end - start);
+                }
                 if live.is_empty() {
                     continue;
                 }
-                live_bytes += live.iter().map(|live| u64::from(live.end - live.start)).sum::<u64>();
+                live_bytes += u64::from(live.bytes());
                 let position = primary.code.position_of(index) as u8;
                 let base = span.start + u64::from(start);
                 parts.push(Part { pin: primary.pins.pin(chunks), position, base, live });
@@ -347,7 +318,7 @@ impl Read {
         }
         let needs_overlay = live_bytes < range.end - range.start;
         let overlay = needs_overlay.then(|| primary.io.read(cx, object, range.clone()));
-        Self { range, overlay, parts, sent: None }
+        Self { object: object.clone(), range, overlay, parts, sent: None }
     }
 
     /// The chunk and its range, if they are all that the read needs.
@@ -371,7 +342,8 @@ impl Read {
     /// With `waits`, the read waits for chunks that are unfound.
     pub async fn finish(mut self, primary: &Rc<Primary>, waits: bool) -> Result<ReadData, Failure> {
         let mut sent = self.sent.take();
-        let reads = self.parts.iter().map(|part| part.read(primary, waits, sent.take()));
+        let reads =
+            self.parts.iter().map(|part| part.read(primary, &self.object, waits, sent.take()));
         let chunks = join(reads, IN_FLIGHT_MAX).await;
         let overlay = match self.overlay {
             Some(pending) => pending.data().await.map_err(Failure::Overlay)?,
@@ -380,7 +352,7 @@ impl Read {
         let mut merge = Merge::new(overlay, self.range.start);
         for (part, data) in self.parts.iter().zip(chunks) {
             let (data, first) = (data?, part.extent().start);
-            for live in &part.live {
+            for live in part.live.iter() {
                 let data = data.slice((live.start - first) as usize..(live.end - first) as usize);
                 merge.put(part.base + u64::from(live.start), data);
             }
@@ -404,12 +376,14 @@ impl Merge {
     }
 
     fn put(&mut self, offset: u64, data: Bytes) {
+        assert!(offset >= self.at, "a live range at {offset} follows one up to {}", self.at);
         self.advance(offset, true);
         self.advance(offset + data.len() as u64, false);
         self.merged.pieces.push(Piece::Data(data));
     }
 
     fn finish(mut self, end: u64) -> ReadData {
+        assert!(self.at <= end, "live ranges up to {} are laid over a read up to {end}", self.at);
         self.advance(end, true);
         self.merged
     }

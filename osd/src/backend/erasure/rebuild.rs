@@ -1,15 +1,16 @@
-//! Brings the chunks of one stripe to their positions and destinations, and verifies them.
+//! Brings the chunks of one stripe to their positions and destinations.
 //!
 //! A chunk that another OSD has is copied, and any other is decoded from k chunks. A copy on another
-//! OSD is released only once the chunk is durable at its position, so a move never loses one.
+//! OSD is released only once the chunk is durable and readable at its position, so a move never loses one.
 
+use super::gather::Gathered;
 use super::primary::Primary;
-use super::read::Gathered;
-use super::stripe::{Encoded, Positions, bit, decode};
+use super::repair::{Cause, Digests, Left, repair};
+use super::stripe::{Encoded, Positions, all_positions, bit};
 use crate::context::Context;
 use crate::context::task::join;
+use crate::ops::layout::Ranges;
 use crate::scheduler::Class;
-use kermes_erasure::Verdict;
 use maps::map_flags;
 use messenger::messages::peer::chunks::{Purpose, Reply, Request};
 use std::rc::Rc;
@@ -28,7 +29,7 @@ pub struct Copies<'a> {
 /// What is wrong with a stripe, or with any stripe of an object. The default is nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// Positions with an OSD whose chunk is nowhere.
+    /// Positions with an OSD whose chunk is nowhere, or is damaged.
     pub lost: Positions,
     /// Positions whose chunk exists, and is missing at the position or at its destination.
     pub misplaced: Positions,
@@ -36,11 +37,13 @@ pub struct Outcome {
     pub is_unmoved: bool,
     /// A chunk is at its destination and not at its position.
     pub is_ahead: bool,
-    /// Fewer than k chunks are known.
+    /// Some live bytes can be neither read nor decoded.
     pub is_unfound: bool,
     pub is_too_full: bool,
     /// A request has failed, and may work later.
     pub has_failed: bool,
+    /// A surplus copy stays, because its OSD cannot read its metadata.
+    pub has_leftover: bool,
     pub is_damaged: bool,
     pub is_repaired: bool,
 }
@@ -54,6 +57,7 @@ impl Outcome {
         self.is_unfound |= other.is_unfound;
         self.is_too_full |= other.is_too_full;
         self.has_failed |= other.has_failed;
+        self.has_leftover |= other.has_leftover;
         self.is_damaged |= other.is_damaged;
         self.is_repaired |= other.is_repaired;
     }
@@ -63,7 +67,7 @@ impl Outcome {
     }
 }
 
-fn bits(places: impl IntoIterator<Item = (u8, OsdId)>) -> Positions {
+pub fn bits(places: impl IntoIterator<Item = (u8, OsdId)>) -> Positions {
     places.into_iter().fold(0, |all, (position, _)| all | bit(position))
 }
 
@@ -77,7 +81,8 @@ impl Copies<'_> {
     }
 
     fn is_unfound(&self, primary: &Primary) -> bool {
-        (self.found().count_ones() as usize) < primary.code.data_count() && self.silent.is_empty()
+        let known = self.found() | self.stripe.ended_at(primary.code, 0);
+        (known.count_ones() as usize) < primary.code.data_count() && self.silent.is_empty()
     }
 
     /// The positions whose chunk is at a destination that has no other position, and so is as safe as at their own OSD.
@@ -150,44 +155,123 @@ fn surplus(
     held.iter().copied().filter(is_surplus).collect()
 }
 
-/// Stores the chunks that their positions and destinations are missing, releases copies elsewhere, and returns what is left.
-pub async fn restore(primary: &Rc<Primary>, copies: Copies<'_>) -> Outcome {
-    let (stripe, mut gaps) = (copies.stripe, copies.fillable(primary));
-    let (wanted, mut held, mut is_too_full) = (bits(gaps.clone()), copies.held.to_vec(), false);
-    let is_move = wanted & !copies.found() == 0;
-    if wanted != 0 && !is_held_back(primary, is_move).await {
-        // Stripes with the fewest spare chunks go first, and moves go last.
-        let spare = copies.found().count_ones().saturating_sub(primary.code.data_count() as u32);
-        let (class, rank) =
-            if is_move { (Class::Backfill, u32::MAX) } else { (Class::Recovery, spare) };
-        let _reservation = primary.rebuild_reservations.take(&primary.io, rank).await;
-        primary.io.take_turn(class, stripe.chunk_span(primary.code).into()).await;
-        let mut found = Gathered::default();
-        let part = (stripe, 0..stripe.chunk_span(primary.code));
-        found.add(primary, part.clone(), &copies.sources(primary, wanted), wanted).await;
-        if !found.suffices(primary, wanted) {
-            found.add_any(primary, part, 0, wanted).await;
-        }
-        let purpose = if is_move { Purpose::Move } else { Purpose::Rebuild };
-        gaps.extend(primary.present().filter(|(at, _)| found.unreadable & bit(*at) != 0));
-        let stored;
-        (stored, is_too_full) = put(primary, stripe, &found, gaps, purpose).await;
-        held.extend(stored.into_iter().map(|(position, osd)| (osd, position)));
-    }
+/// Stores the chunks that their positions and destinations are missing, repairs those that are known to be damaged,
+/// releases copies elsewhere, and returns what is left. `is_ordered` is as in [`Cause`].
+pub async fn restore(
+    primary: &Rc<Primary>,
+    copies: Copies<'_>,
+    object: &HObject,
+    is_ordered: bool,
+) -> Left {
+    let stripe = copies.stripe;
+    let filled = fill(primary, copies).await;
+    let stored = &filled.stored.places;
+    let mut held = copies.held.to_vec();
+    held.extend(stored.iter().map(|(position, osd)| (*osd, *position)));
+
     let copies = Copies { held: &held, ..copies };
-    let has_failed = !copies.fillable(primary).is_empty();
-    let mut left = Outcome { is_too_full, has_failed, ..copies.needs(primary) };
+    let mut unfilled = copies.fillable(primary);
+    unfilled.retain(|(position, _)| filled.undecodable & bit(*position) == 0);
+    let outcome = Outcome {
+        is_too_full: filled.stored.is_too_full,
+        has_failed: !unfilled.is_empty(),
+        is_unmoved: unfilled.iter().any(|(at, osd)| primary.osd_at(*at) != Some(*osd)),
+        ..copies.needs(primary)
+    };
+    let mut left = Left { outcome, lost: filled.lost };
+    if outcome.is_unfound {
+        let absent = all_positions(primary.code) & !copies.found();
+        left.merge(Left { lost: stripe.bytes_at(primary.code, absent), ..Left::default() });
+    }
+
+    let positions: Vec<_> = primary.present().collect();
+    let destinations: Vec<_> = primary.moves.destinations().collect();
+    let surplus = surplus(&held, &positions, &destinations);
+    let mut cause = Cause { unreadable: filled.damaged, wrong: 0, is_ordered };
+    let mut needs_repair = filled.damaged != 0 || primary.survey.borrow().is_damaged(stripe.id);
+
+    // A listing does not show whether the copies that stay can be read.
+    let unread = bits(surplus.iter().map(|(osd, at)| (*at, *osd))) & !bits(stored.iter().copied());
+    if unread != 0 {
+        primary.io.take_turn(Class::Backfill, stripe.chunk_span(primary.code).into()).await;
+        let Some(digests) = Digests::request(primary, stripe, unread).await else {
+            left.outcome.has_failed = true;
+            return left;
+        };
+        cause.unreadable |= digests.unreadable;
+        needs_repair |= !digests.are_sound();
+    }
+
+    if needs_repair {
+        let unrepaired = repair(primary, stripe, object, cause).await;
+        let is_repaired = unrepaired.is_nothing();
+        left.merge(unrepaired);
+        if !is_repaired {
+            return left;
+        }
+    }
+    left.outcome.merge(release(primary, copies, &surplus).await);
+    left
+}
+
+/// The result of an attempt to fill the gaps of a stripe.
+#[derive(Default)]
+struct Filled {
+    stored: Stored,
+    /// The positions whose chunks were read for it, and need a repair.
+    damaged: Positions,
+    /// The missing chunks of which some block cannot be decoded, and the bytes that are lost for that reason.
+    undecodable: Positions,
+    lost: Ranges,
+}
+
+async fn fill(primary: &Rc<Primary>, copies: Copies<'_>) -> Filled {
+    let stripe = copies.stripe;
+    let gaps = copies.fillable(primary);
+    let wanted = bits(gaps.iter().copied());
+    let is_move = wanted & !copies.found() == 0;
+    if wanted == 0 || is_held_back(primary, is_move).await {
+        return Filled::default();
+    }
+
+    // Stripes with the fewest spare chunks go first, and moves go last.
+    let spare = copies.found().count_ones().saturating_sub(primary.code.data_count() as u32);
+    let (class, rank, purpose) = match is_move {
+        true => (Class::Backfill, u32::MAX, Purpose::Move),
+        false => (Class::Recovery, spare, Purpose::Rebuild),
+    };
+    let _reservation = primary.rebuild_reservations.take(&primary.io, rank).await;
+    primary.io.take_turn(class, stripe.chunk_span(primary.code).into()).await;
+
+    let mut found = Gathered::whole(primary, stripe);
+    let is_done = |found: &Gathered| found.suffices(wanted);
+    found.add(primary, &copies.sources(primary, wanted), is_done).await;
+    if !is_done(&found) {
+        found.add_any(primary, 0, is_done).await;
+    }
+
+    let stored = put(primary, &found, gaps, purpose).await;
+    let undecodable = if found.has_silent_osd { 0 } else { stored.undecodable };
+    let lost = if undecodable == 0 { Ranges::default() } else { found.blocks.lost() };
+    Filled { stored, damaged: found.damaged(), undecodable, lost }
+}
+
+async fn release(primary: &Rc<Primary>, copies: Copies<'_>, surplus: &[(OsdId, u8)]) -> Outcome {
     let release = async |(holder, position): &(OsdId, u8)| {
+        let chunk = copies.stripe.chunk(*position);
+        let keeper = primary.osd_at(*position).filter(|osd| copies.has((*position, *osd)));
+        assert!(keeper.is_some_and(|osd| osd != *holder), "{chunk} is only on osd.{}", holder.0);
+
         let epoch = primary.wait_for(|primary, cx| Ok(primary.slot(cx).map(|slot| slot.epoch())));
         let Ok(epoch) = epoch.await else { return Reply::Failed };
-        primary.request(*holder, Request::Release { chunk: stripe.chunk(*position), epoch }).await
+        primary.request(*holder, Request::Release { chunk, epoch }).await
     };
-    let (positions, destinations): (Vec<_>, Vec<_>) =
-        (primary.present().collect(), primary.moves.destinations().collect());
-    let replies =
-        join(surplus(&held, &positions, &destinations).iter().map(release), usize::MAX).await;
-    left.has_failed |= replies.iter().any(|reply| *reply != Reply::Done);
-    left
+    let replies = join(surplus.iter().map(release), usize::MAX).await;
+    Outcome {
+        has_failed: replies.iter().any(|reply| !matches!(reply, Reply::Done | Reply::Unreadable)),
+        has_leftover: replies.contains(&Reply::Unreadable),
+        ..Outcome::default()
+    }
 }
 
 /// The flags of the cluster that stop rebuilds or moves.
@@ -201,98 +285,49 @@ async fn is_held_back(primary: &Primary, is_move: bool) -> bool {
     primary.io.with(move |cx| cx.view.map.flags & flags != 0).await
 }
 
-/// Stores the chunk of each position on an OSD, as far as they follow from `found`. Returns those that are
-/// durable, and whether an OSD had no space.
-async fn put(
+#[derive(Default)]
+pub struct Stored {
+    /// The positions and OSDs at which a chunk has become durable.
+    pub places: Vec<(u8, OsdId)>,
+    /// An OSD had no space.
+    pub is_too_full: bool,
+    undecodable: Positions,
+}
+
+/// Stores the chunk of each position on an OSD, if all of it follows from `found`.
+pub async fn put(
     primary: &Primary,
-    stripe: Encoded,
     found: &Gathered,
     places: Vec<(u8, OsdId)>,
     purpose: Purpose,
-) -> (Vec<(u8, OsdId)>, bool) {
+) -> Stored {
+    let stripe = found.blocks.stripe;
     let put = async |(position, osd): (u8, OsdId)| {
-        let len = stripe.chunk_len(primary.code, position);
-        let Some(data) = decode(primary.code, &found.chunks, position, len) else {
-            return Reply::Failed;
-        };
-        primary.request(osd, Request::Put { chunk: stripe.chunk(position), purpose, data }).await
+        let chunk = stripe.chunk(position);
+        let data = found.decode(position)?;
+        let len = stripe.chunk_len(primary.code, position) as usize;
+        assert_eq!(data.len(), len, "{chunk} is replaced by a part of it");
+        Some(primary.request(osd, Request::Put { chunk, purpose, data }).await)
     };
     let replies = join(places.iter().copied().map(put), usize::MAX).await;
-    let done = places.into_iter().zip(&replies).filter(|(_, reply)| **reply == Reply::Done);
-    let stored: Vec<_> = done.map(|(place, _)| place).collect();
-    let bytes: u32 = stored.iter().map(|(at, _)| stripe.chunk_len(primary.code, *at)).sum();
+
+    let mut stored = Stored::default();
+    for (place, reply) in places.into_iter().zip(replies) {
+        match reply {
+            Some(Reply::Done) => stored.places.push(place),
+            Some(reply) => stored.is_too_full |= reply == Reply::Full,
+            None => stored.undecodable |= bit(place.0),
+        }
+    }
+
+    let bytes: u32 = stored.places.iter().map(|(at, _)| stripe.chunk_len(primary.code, *at)).sum();
     let pg = primary.pg;
     primary.io.with(move |cx| count_recovered(cx, pg, 0, bytes.into())).await;
-    (stored, replies.contains(&Reply::Full))
+    stored
 }
 
 pub fn count_recovered(cx: &mut Context<'_>, pg: PgId, objects: u64, bytes: u64) {
     cx.with_pg(pg, |cx| cx.pg.count_recovered(objects, bytes));
-}
-
-/// The chunks of these positions and their OSDs, for the log.
-fn describe(primary: &Primary, stripe: Encoded, positions: Positions) -> String {
-    let meant = primary.present().filter(|(position, _)| positions & bit(*position) != 0);
-    let places: Vec<String> =
-        meant.map(|(at, osd)| format!("position {at} on osd.{}", osd.0)).collect();
-    format!("stripe {}: the chunk of {}", stripe.id, places.join(" and "))
-}
-
-/// Replaces the chunks of `bad` by decoding the others. Returns whether all are replaced.
-pub async fn repair(primary: &Primary, stripe: Encoded, bad: Positions, fault: &str) -> bool {
-    let mut found = Gathered::default();
-    found.add_any(primary, (stripe, 0..stripe.chunk_span(primary.code)), bad, bad).await;
-    let places = primary.present().filter(|(position, _)| bad & bit(*position) != 0).collect();
-    let stored = bits(put(primary, stripe, &found, places, Purpose::Rebuild).await.0);
-    let result = if stored == bad { "has been rebuilt" } else { "could not be rebuilt" };
-    primary.alarm(format!("{} {fault}, and {result}", describe(primary, stripe, bad))).await;
-    stored == bad
-}
-
-/// Has every position read its chunk, and verifies the parity. The code is linear, so the XORs of the
-/// blocks of each chunk form a valid stripe too, and only those cross the network.
-pub async fn verify(
-    primary: &Primary,
-    stripe: Encoded,
-    object: &HObject,
-    repairs: bool,
-) -> Outcome {
-    let code = primary.code;
-    primary.io.take_turn(Class::Scrub, stripe.chunk_span(code).into()).await;
-    let digest = |(at, osd)| primary.request(osd, Request::Digest { chunk: stripe.chunk(at) });
-    let replies = join(primary.present().map(digest), usize::MAX).await;
-    let (mut digests, mut unreadable) = (vec![&[][..]; code.chunk_count()], 0);
-    for ((position, _), reply) in primary.present().zip(&replies) {
-        let Reply::Data { chunks, .. } = reply else {
-            return Outcome { has_failed: true, ..Outcome::default() };
-        };
-        match chunks.first() {
-            Some((_, digest)) => digests[code.chunk_at(position.into())] = digest,
-            None => unreadable |= bit(position),
-        }
-    }
-    let is_repaired = match code.verify(&digests) {
-        _ if unreadable != 0 => {
-            repair(primary, stripe, unreadable, &format!("of {object} cannot be read")).await
-        }
-        // Without all chunks the parity proves nothing.
-        _ if primary.holes() > 0 => return Outcome::default(),
-        Verdict::Valid => return Outcome::default(),
-        Verdict::Wrong(index) => {
-            let wrong = bit(code.position_of(index) as u8);
-            let fault = format!("of {object} does not match the parity");
-            if !repairs {
-                primary.alarm(format!("{} {fault}", describe(primary, stripe, wrong))).await;
-            }
-            repairs && repair(primary, stripe, wrong, &fault).await
-        }
-        Verdict::Inconsistent => {
-            let text = "the parity does not match, and does not show which chunk is wrong";
-            primary.alarm(format!("stripe {} of {object}: {text}", stripe.id)).await;
-            false
-        }
-    };
-    Outcome { is_repaired, is_damaged: !is_repaired, ..Outcome::default() }
 }
 
 #[cfg(test)]

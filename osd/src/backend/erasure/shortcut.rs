@@ -5,12 +5,15 @@
 
 use super::hedge::PATIENCE_MIN;
 use super::holder::{data_reply, object_of};
+use super::manifest::{BLOCK_BYTES, Check, Checked, is_zeros};
 use super::primary::Primary;
 use super::read::{Read, Sent};
 use super::stripe::bit;
 use crate::context::task::{Answer, Io, READ_TIMEOUT, Token};
 use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadResult, ReadTarget};
-use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, Request, RequestId};
+use messenger::messages::peer::chunks::{
+    ChunkData, ChunkId, ChunkMessage, Reply, Request, RequestId, Zeros,
+};
 use seastore::{Piece, ReadData};
 use std::rc::Rc;
 use types::{Epoch, FixedMap, Instant, OsdId, PgId};
@@ -25,7 +28,10 @@ pub struct Shortcuts {
 struct InFlight {
     waiter: Waiter,
     chunk: ChunkId,
+    offset: u32,
     len: u32,
+    /// What the local store must return. Any other OSD verifies its own chunk.
+    check: Option<Check>,
     pg: PgId,
     osd: OsdId,
     epoch: Epoch,
@@ -70,10 +76,24 @@ impl InFlight {
                 read.complete(cx, data);
             }
             Waiter::Task(_) => {
-                let reply = data_reply([(self.chunk, Ok(data.into_bytes()))]);
+                let chunks = vec![ChunkData::sound(self.chunk.position, data.into_bytes())];
+                let reply = Reply::Data { chunks, unreadable: 0 };
                 self.pass_to_task(cx.tasks, reply);
             }
         }
+    }
+
+    /// Whether another OSD has sent the whole range, and nothing in it is in doubt.
+    fn is_served_by(&self, found: &ChunkData) -> bool {
+        let has_zeros = || {
+            let first = self.len.min(BLOCK_BYTES - self.offset % BLOCK_BYTES);
+            let (first, rest) = found.data.split_at(first as usize);
+            is_zeros(first) || rest.chunks(BLOCK_BYTES as usize).any(is_zeros)
+        };
+        found.position == self.chunk.position
+            && found.data.len() == self.len as usize
+            && found.bad.is_empty()
+            && (found.zeros == Zeros::Verified || !has_zeros())
     }
 
     fn pass_to_task(mut self, io: &Io, reply: Reply) {
@@ -120,15 +140,23 @@ impl Shortcuts {
         let (pg, token, epoch) =
             (read.primary.pg, read.primary.io.next_number(), cx.view.map.epoch);
         let (offset, len, position) = (range.start, range.end - range.start, chunk.position);
+        let mut local_check = None;
         if osd == cx.me {
-            let (object, target) = (object_of(pg.pool, chunk), ReadTarget::Call(token));
-            match cx.store.read(&object, offset.into(), len.into(), target, cx.out) {
-                Some(Ok(data)) if data.len() == u64::from(len) => return Some(data),
+            let object = object_of(pg.pool, chunk);
+            let check = Check::load(cx.store, &object, chunk, range).ok().flatten();
+            let Some(check) = check.filter(|check| check.wanted_bytes() == len) else {
+                read.continue_in_task();
+                return None;
+            };
+            let (start, bytes) = check.extent();
+            let result = cx.store.read(&object, start, bytes, ReadTarget::Call(token), cx.out);
+            match result.map(|result| result.map(|data| check.apply(data, Vec::new()))) {
+                Some(Ok(Checked::Sound(data))) => return Some(data),
                 Some(_) => {
                     read.continue_in_task();
                     return None;
                 }
-                None => {}
+                None => local_check = Some(check),
             }
         } else {
             let get = Request::Get { stripe: chunk.stripe, positions: bit(position), offset, len };
@@ -140,7 +168,8 @@ impl Shortcuts {
             );
         }
         let (waiter, since) = (Waiter::Read(read), cx.now.mono);
-        let sent = InFlight { waiter, chunk, len, pg, osd, epoch, since };
+        let sent =
+            InFlight { waiter, chunk, offset, len, check: local_check, pg, osd, epoch, since };
         self.check_at = self.check_at.into_iter().chain(sent.late_at()).min();
         self.in_flight.insert(token, sent);
         None
@@ -154,13 +183,17 @@ impl Shortcuts {
         result: ReadResult,
     ) -> Option<ReadResult> {
         let Some(sent) = self.in_flight.remove(&token) else { return Some(result) };
-        match result {
-            Ok(data) if data.len() == u64::from(sent.len) => sent.succeed(cx, data),
-            other => {
-                let reply = data_reply([(sent.chunk, other.map(ReadData::into_bytes))]);
-                sent.pass_to_task(cx.tasks, reply);
+        let check = sent.check.as_ref().expect("only a local read ends in the store");
+        let found = match result.map(|data| check.apply(data, Vec::new())) {
+            Ok(Checked::Sound(data)) => {
+                sent.succeed(cx, data);
+                return None;
             }
-        }
+            Ok(Checked::Flawed(flawed)) => Ok(flawed),
+            Err(error) => Err(error),
+        };
+        let reply = data_reply([(sent.chunk.position, found)]);
+        sent.pass_to_task(cx.tasks, reply);
         None
     }
 
@@ -179,11 +212,10 @@ impl Shortcuts {
             return Some(reply);
         }
         let sent = self.in_flight.remove(&id.number)?;
-        let is_wanted = |at: u8, len: usize| at == sent.chunk.position && len == sent.len as usize;
         match reply {
-            Reply::Data { mut chunks, .. } if matches!(&chunks[..], [(at, data)] if is_wanted(*at, data.len())) =>
+            Reply::Data { mut chunks, .. } if matches!(&chunks[..], [found] if sent.is_served_by(found)) =>
             {
-                let (_, data) = chunks.pop()?;
+                let data = chunks.pop()?.data;
                 sent.succeed(cx, ReadData { pieces: vec![Piece::Data(data)], crc: None });
             }
             other => sent.pass_to_task(cx.tasks, other),

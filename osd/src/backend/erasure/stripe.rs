@@ -3,7 +3,7 @@
 //! The data chunks are consecutive parts of the stripe, of equal length in whole blocks. The last
 //! ones may be shorter or empty: nothing is padded, and the code counts what is missing as zeros.
 
-use crate::ops::layout::BLOCK;
+use crate::ops::layout::{BLOCK, Ranges};
 use bytes::Bytes;
 use kermes_erasure::Code;
 use messenger::messages::peer::chunks::{ChunkId, StripeId};
@@ -19,7 +19,14 @@ pub struct Encoded {
 /// A set of positions, with one bit for each.
 pub type Positions = u32;
 
-pub const ALL_POSITIONS: Positions = Positions::MAX;
+pub fn all_positions(code: Code) -> Positions {
+    (1 << code.chunk_count()) - 1
+}
+
+pub fn positions_in(positions: Positions) -> impl Iterator<Item = u8> {
+    let end = (Positions::BITS - positions.leading_zeros()) as u8;
+    (0..end).filter(move |position| positions & bit(*position) != 0)
+}
 
 pub fn bit(position: u8) -> Positions {
     1u32.checked_shl(position.into()).unwrap_or(0)
@@ -42,6 +49,25 @@ impl Encoded {
         self.len.saturating_sub(start).min(span)
     }
 
+    /// The positions whose chunks have no bytes from `offset` on.
+    pub fn ended_at(self, code: Code, offset: u32) -> Positions {
+        let has_ended = |position: &u8| self.chunk_len(code, *position) <= offset;
+        positions_in(all_positions(code)).filter(has_ended).map(bit).sum()
+    }
+
+    /// The bytes of the stripe that the data chunks at these positions have.
+    pub fn bytes_at(self, code: Code, positions: Positions) -> Ranges {
+        let mut bytes = Ranges::default();
+        for position in positions_in(positions & all_positions(code)) {
+            let index = code.chunk_at(position.into());
+            if index < code.data_count() {
+                let start = index as u32 * self.chunk_span(code);
+                bytes.insert(start..start + self.chunk_len(code, position));
+            }
+        }
+        bytes
+    }
+
     /// The chunks of `data`, by position. The data chunks share its memory.
     pub fn encode(self, code: Code, data: &Bytes) -> Vec<Bytes> {
         let span = self.chunk_span(code) as usize;
@@ -53,47 +79,5 @@ impl Encoded {
         code.encode(&sources, &mut parity.iter_mut().map(Vec::as_mut_slice).collect::<Vec<_>>());
         chunks.extend(parity.into_iter().map(Bytes::from));
         (0..code.chunk_count()).map(|position| chunks[code.chunk_at(position)].clone()).collect()
-    }
-}
-
-/// Returns `len` bytes of the chunk at `position`, given the same range of that chunk or of any k
-/// others. Returns `None` if there are too few.
-pub fn decode(code: Code, found: &[(u8, Bytes)], position: u8, len: u32) -> Option<Bytes> {
-    let len = len as usize;
-    if let Some((_, data)) = found.iter().find(|(at, data)| *at == position && data.len() >= len) {
-        return Some(data.slice(..len));
-    }
-    let others = found.iter().filter(|(at, _)| *at != position);
-    let sources: Vec<(usize, &[u8])> = others
-        .map(|(at, data)| (code.chunk_at(usize::from(*at)), &data[..data.len().min(len)]))
-        .collect();
-    let mut out = vec![0; len];
-    code.reconstruct(&sources, code.chunk_at(position.into()), &mut out).ok()?;
-    Some(out.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn any_k_chunks_of_a_stripe_of_any_length_give_every_other() {
-        for (k, m, len) in [(2, 1, 1), (4, 2, 4097), (4, 2, 16384), (3, 2, 30000), (5, 3, 9000)] {
-            let code = Code::new(k, m).unwrap();
-            let data: Bytes = (0..len).map(|at: u32| (at * 31 + at / 251) as u8).collect();
-            let stripe = Encoded { id: StripeId::default(), len };
-            let chunks = stripe.encode(code, &data);
-            let in_order = (0..k).flat_map(|index| chunks[code.position_of(index)].clone());
-            assert_eq!(in_order.collect::<Bytes>(), data);
-            for kept in (0..1u32 << (k + m)).filter(|kept| kept.count_ones() as usize <= k) {
-                let all = (0..).zip(chunks.iter().cloned());
-                let found: Vec<_> = all.clone().filter(|(at, _)| kept & bit(*at) != 0).collect();
-                for (position, chunk) in all {
-                    let decoded = decode(code, &found, position, stripe.chunk_len(code, position));
-                    let is_known = found.len() == k || kept & bit(position) != 0;
-                    assert_eq!(decoded, is_known.then_some(chunk), "{k}+{m}, {kept:b}");
-                }
-            }
-        }
     }
 }

@@ -16,10 +16,11 @@
 //! their holders store a mark beside them, and only `mark_unfound_lost` removes a marked stripe.
 
 use super::holder::KEPT_MARK;
-use super::page::{Page, Scope};
+use super::page::{Listing, Named, Page, Scope};
 use super::pressure::Pressure;
-use super::primary::{Pin, Primary};
+use super::primary::Primary;
 use super::rebuild::{self, Copies, Outcome};
+use super::repair::{self, Cause};
 use super::stripe::{Encoded, Positions};
 use super::{garbage, ledger, lost, moves};
 use crate::context::task::join;
@@ -49,6 +50,12 @@ const RETRY_MAX: Duration = Duration::from_secs(16);
 /// The most unfound objects that are remembered by name.
 const UNFOUND_NAMED_MAX: usize = 1000;
 
+/// The most of them that one line of the log names.
+const UNFOUND_LOGGED_MAX: usize = 32;
+
+/// The most stripes that are remembered as damaged. Reads and deep scrubs find the others again.
+const DAMAGED_MAX: usize = 4096;
+
 /// The most stripes that are repaired at a time because reads have found them damaged.
 const REPAIRS_MAX: Bound = Bound { name: "osd.erasure_repairs", value: 16, least: 1 };
 
@@ -65,7 +72,7 @@ pub struct Findings {
     /// How many of them are still so.
     pub degraded_left: u64,
     pub misplaced_left: u64,
-    /// Objects with a stripe of which fewer than k chunks were found, and the first of their names.
+    /// Objects with live bytes that can be neither read nor decoded, and the first of their names.
     pub unfound: u64,
     pub unfound_names: Rc<Vec<HObject>>,
     /// Stripes that a deep scrub has found damaged: those that it has repaired, and the others.
@@ -77,6 +84,8 @@ pub struct Findings {
     pub has_undecided_orphans: bool,
     /// A read still needs a stripe that no object names any more. Its chunks may be on strays.
     pub has_pinned_orphans: bool,
+    /// An OSD cannot read some metadata, so it may have chunks that should be removed. No object depends on that.
+    pub has_leftovers: bool,
     /// The stripes of a lost log that are kept.
     pub kept: u64,
     /// An OSD had no space for a chunk.
@@ -112,6 +121,8 @@ pub struct Survey {
     pub current: Option<Findings>,
     /// The stripes that are being repaired because reads have found them damaged.
     repairing: BTreeSet<StripeId>,
+    /// The stripes whose repair has failed. Each pass tries again, because the fault may have passed.
+    damaged: BTreeSet<StripeId>,
 }
 
 /// Has the whole PG surveyed, because something is wrong that the receipts do not mention.
@@ -145,16 +156,32 @@ pub fn request_giving_up(primary: &Rc<Primary>) {
     }
 }
 
-/// Rebuilds chunks that their OSDs have failed to read.
-pub fn repair_soon(primary: &Rc<Primary>, stripe: Encoded, unreadable: Positions) {
+/// Repairs a stripe that a read of `object` has found damaged. If that fails, the survey takes over.
+pub fn repair_soon(
+    primary: &Rc<Primary>,
+    stripe: Encoded,
+    object: &HObject,
+    unreadable: Positions,
+) {
     let mut survey = primary.survey.borrow_mut();
-    if REPAIRS_MAX.is_reached_by(survey.repairing.len()) || !survey.repairing.insert(stripe.id) {
+    if REPAIRS_MAX.is_reached_by(survey.repairing.len())
+        || survey.is_damaged(stripe.id)
+        || !survey.repairing.insert(stripe.id)
+    {
         return;
     }
-    let (owner, pin) = (primary.clone(), primary.pins.pin(stripe));
+
+    let owner = primary.clone();
+    let object = object.clone();
+    let pin = primary.pins.pin(stripe);
     primary.spawn(async move {
-        rebuild::repair(&owner, pin.stripe, unreadable, "cannot be read").await;
+        let cause = Cause { unreadable, ..Cause::default() };
+        let left = repair::repair(&owner, stripe, &object, cause).await;
+        drop(pin);
         owner.survey.borrow_mut().repairing.remove(&stripe.id);
+        if !left.is_nothing() {
+            request(&owner);
+        }
     });
 }
 
@@ -167,9 +194,9 @@ async fn run(primary: Rc<Primary>) {
     while std::mem::take(&mut primary.survey.borrow_mut().is_wanted) {
         let orders = std::mem::take(&mut primary.survey.borrow_mut().orders);
         let findings = pass(&primary, orders).await;
-        let Findings {
-            is_incomplete, damaged, unfound, repaired, kept, has_pinned_orphans, ..
-        } = findings;
+        let Findings { is_incomplete, damaged, unfound, repaired, kept, .. } = findings;
+        let has_remains = findings.has_pinned_orphans || findings.has_leftovers;
+        log_unfound(&primary, &findings).await;
         if kept > primary.survey.borrow().last.as_ref().map_or(0, |last| last.kept) {
             let text = format!(
                 "the chunks of {kept} stripes are kept because the log that named them is lost; \
@@ -201,7 +228,7 @@ async fn run(primary: Rc<Primary>) {
         // Unfound objects may be deleted, and then the PG is clean again.
         // On a full OSD, a fold or a trim may have made the stripes of other clones worth folding.
         let is_full = primary.pressure.get() == Pressure::Full;
-        if is_incomplete || has_pinned_orphans || unfound > 0 || is_full {
+        if is_incomplete || has_remains || unfound > 0 || is_full {
             let until = primary.io.now() + pause;
             while !primary.survey.borrow().is_wanted && primary.io.now() < until {
                 primary.io.sleep(RETRY_MIN).await;
@@ -217,7 +244,44 @@ async fn run(primary: Rc<Primary>) {
     primary.survey.borrow_mut().is_running = false;
 }
 
+/// Names the objects that have become unfound since the last pass.
+async fn log_unfound(primary: &Primary, findings: &Findings) {
+    let last = primary.survey.borrow().last.as_ref().map(|last| last.unfound_names.clone());
+    let known: BTreeSet<&HObject> = last.iter().flat_map(|names| names.iter()).collect();
+    let new = findings.unfound_names.iter().filter(|object| !known.contains(object));
+    let names: Vec<String> = new.take(UNFOUND_LOGGED_MAX).map(HObject::to_string).collect();
+    if !names.is_empty() {
+        let text = format!(
+            "too few chunks can be read of {}; `ceph pg {} list_unfound` lists all {} unfound objects",
+            names.join(", "),
+            primary.pg,
+            findings.unfound
+        );
+        primary.alarm(text).await;
+    }
+}
+
 impl Survey {
+    pub fn is_damaged(&self, stripe: StripeId) -> bool {
+        self.damaged.contains(&stripe)
+    }
+
+    /// Takes the result of a repair. Returns whether the stripe was known to be damaged.
+    pub fn set_damaged(&mut self, stripe: StripeId, is_damaged: bool) -> bool {
+        let was_damaged = self.damaged.remove(&stripe);
+        if is_damaged && self.damaged.len() < DAMAGED_MAX {
+            self.damaged.insert(stripe);
+        }
+        was_damaged
+    }
+
+    /// Whether the operator can know that `object` is unfound: the last pass has named it, or has found too many to name.
+    pub fn has_reported(&self, object: &HObject) -> bool {
+        self.last.as_ref().is_some_and(|last| {
+            last.unfound > last.unfound_names.len() as u64 || last.unfound_names.contains(object)
+        })
+    }
+
     /// Returns whether a scrub is to be requested.
     fn finish(&mut self, findings: Findings) -> bool {
         let had_requested = std::mem::replace(&mut self.has_requested_scrub, findings.has_orphans);
@@ -261,21 +325,44 @@ async fn pass(primary: &Rc<Primary>, orders: Orders) -> Findings {
 /// The OSDs that have chunks of each stripe, with the positions of those chunks.
 type Held = BTreeMap<StripeId, Vec<(OsdId, u8)>>;
 
-/// Returns the chunks of a page, and the OSDs that have not listed theirs. The page is cut short if they have too many.
-async fn list(primary: &Primary, page: &mut Page, class: Class) -> (Held, Vec<OsdId>) {
+/// What the OSDs have of a page.
+#[derive(Default)]
+struct Listed {
+    held: Held,
+    /// The OSDs that have not said what they have.
+    silent: Vec<OsdId>,
+    /// The OSDs that cannot list their chunks, and have said only which of the page's stripes they have.
+    probed: Vec<OsdId>,
+}
+
+/// The page is cut short if the OSDs have too many chunks.
+async fn list(primary: &Primary, page: &mut Page, class: Class) -> Listed {
     let holders = primary.holders();
-    let lists = join(holders.iter().map(|osd| page.list(primary, *osd)), usize::MAX).await;
-    page.end_at(lists.iter().flatten().map(|(_, last)| *last).min().unwrap_or(page.last));
-    let (mut held, mut silent) = (Held::new(), Vec::new());
-    for (osd, listed) in holders.into_iter().zip(lists) {
-        silent.extend(listed.is_none().then_some(osd));
-        let chunks = listed.into_iter().flat_map(|(chunks, _)| chunks);
-        for (index, chunk) in chunks.filter(|c| c.stripe.reversed_hash <= page.last).enumerate() {
-            pace(primary, class, index).await;
-            held.entry(chunk.stripe).or_default().push((osd, chunk.position));
+    let listings = join(holders.iter().map(|osd| page.list(primary, *osd)), usize::MAX).await;
+    for listing in &listings {
+        if let Listing::Chunks { last, .. } = listing {
+            page.end_at(*last);
         }
     }
-    (held, silent)
+
+    let mut listed = Listed::default();
+    for (osd, listing) in holders.into_iter().zip(listings) {
+        let chunks = match listing {
+            Listing::Chunks { chunks, .. } => Some(chunks),
+            Listing::Unreadable => {
+                listed.probed.push(osd);
+                page.probe(primary, osd).await
+            }
+            Listing::Silent => None,
+        };
+        listed.silent.extend(chunks.is_none().then_some(osd));
+        let chunks = chunks.into_iter().flatten();
+        for (index, chunk) in chunks.filter(|c| c.stripe.reversed_hash <= page.last).enumerate() {
+            pace(primary, class, index).await;
+            listed.held.entry(chunk.stripe).or_default().push((osd, chunk.position));
+        }
+    }
+    listed
 }
 
 /// Ends the turn before each further [`STEP_STRIPES`] of a loop.
@@ -371,12 +458,15 @@ async fn remove_marks(primary: &Primary, named: &Held) {
 /// collector decides that.
 async fn compare(
     primary: &Rc<Primary>,
-    (page, (mut held, silent)): (&Page, (Held, Vec<OsdId>)),
+    (page, Listed { mut held, silent, probed }): (&Page, Listed),
     orders: Orders,
     findings: &mut Findings,
 ) {
     let orphans = held.extract_if(.., |stripe, _| !page.stripes.contains_key(stripe)).collect();
-    handle_orphans(primary, (orphans, &silent), orders, findings).await;
+    handle_orphans(primary, (orphans, &[&silent[..], &probed].concat()), orders, findings).await;
+    findings.has_leftovers |= !probed.is_empty();
+    let is_gone = |id: &StripeId| page.covers(id.reversed_hash) && !primary.pins.contains(*id);
+    primary.survey.borrow_mut().damaged.retain(|stripe| !is_gone(stripe));
     remove_marks(primary, &held).await;
     let copies = |stripe: Encoded| Copies {
         stripe,
@@ -389,9 +479,9 @@ async fn compare(
     findings.objects += page.objects.len() as u64;
     let mut needs = vec![Outcome::default(); page.objects.len()];
     let stripes = Vec::from_iter(page.stripes.values());
-    for (number, (pin, index)) in stripes.iter().enumerate() {
+    for (number, named) in stripes.iter().enumerate() {
         pace(primary, orders.class(), number).await;
-        needs[*index].merge(copies(pin.stripe).needs(primary));
+        needs[named.owner()].merge(copies(named.pin.stripe).needs(primary));
     }
     findings.degraded += needs.iter().map(|of| u64::from(of.lost.count_ones())).sum::<u64>();
     findings.misplaced += needs.iter().map(|of| u64::from(of.misplaced.count_ones())).sum::<u64>();
@@ -407,23 +497,12 @@ async fn compare(
         let pg = primary.pg;
         primary.io.with(move |cx| cx.with_pg(pg, |cx| cx.report_soon())).await;
     }
-    let restore = async |(pin, index): &&(Pin, usize)| {
-        let mut outcome = rebuild::restore(primary, copies(pin.stripe)).await;
-        if outcome.is_unfound && orders.gives_up && lost::give_up(primary, pin.stripe.id).await {
-            return (*index, Outcome::default());
-        }
-        if let Some(scrub) =
-            orders.scrub.filter(|scrub| scrub.is_deep && outcome == Outcome::default())
-        {
-            outcome =
-                rebuild::verify(primary, pin.stripe, &page.objects[*index], scrub.repairs).await;
-        }
-        (*index, outcome)
-    };
+    let restore =
+        async |named: &&Named| tend(primary, page, named, copies(named.pin.stripe), orders).await;
     let mut left = vec![Outcome::default(); page.objects.len()];
     for (number, part) in stripes.chunks(STEP_STRIPES).enumerate() {
         pace(primary, orders.class(), number * STEP_STRIPES).await;
-        for (index, outcome) in join(part.iter().map(restore), IN_FLIGHT_MAX).await {
+        for (index, outcome) in join(part.iter().map(restore), IN_FLIGHT_MAX).await.concat() {
             left[index].merge(outcome);
         }
     }
@@ -436,6 +515,43 @@ async fn compare(
     }
 }
 
+/// Does all that one stripe needs. Returns what is left, with the indexes of the objects for which it counts.
+async fn tend(
+    primary: &Rc<Primary>,
+    page: &Page,
+    named: &Named,
+    copies: Copies<'_>,
+    orders: Orders,
+) -> Vec<(usize, Outcome)> {
+    let object = &page.objects[named.owner()];
+    let repairs = orders.scrub.is_some_and(|scrub| scrub.repairs);
+    let is_deep = orders.scrub.is_some_and(|scrub| scrub.is_deep);
+    let mut left = rebuild::restore(primary, copies, object, repairs).await;
+    if is_deep && left.is_nothing() {
+        left.merge(repair::verify(primary, copies.stripe, object, repairs).await);
+    }
+    if left.lost.is_empty() {
+        return vec![(named.owner(), left.outcome)];
+    }
+
+    let mut outcomes = Vec::new();
+    let rescue = lost::rescue(primary, page, named, &left.lost, orders.gives_up).await;
+    let outcome = match rescue.unfound.is_empty() && !rescue.has_failed {
+        true => Outcome { is_repaired: true, ..Outcome::default() },
+        false => Outcome {
+            is_unfound: false,
+            // The next interval does not know of the damage otherwise.
+            is_damaged: is_deep && primary.survey.borrow().is_damaged(copies.stripe.id),
+            has_failed: left.outcome.has_failed || rescue.has_failed,
+            ..left.outcome
+        },
+    };
+    outcomes.push((named.owner(), outcome));
+    let unfound = Outcome { is_unfound: true, ..Outcome::default() };
+    outcomes.extend(rescue.unfound.into_iter().map(|index| (index, unfound)));
+    outcomes
+}
+
 impl Orders {
     fn class(self) -> Class {
         if self.scrub.is_some() { Class::Scrub } else { Class::Recovery }
@@ -446,7 +562,7 @@ impl Findings {
     /// Whether the pass has left nothing for a later one.
     fn is_clean(&self) -> bool {
         let has_orphans = self.has_orphans || self.has_undecided_orphans || self.has_pinned_orphans;
-        !self.is_incomplete && !has_orphans && self.unfound + self.kept == 0
+        !self.is_incomplete && !has_orphans && !self.has_leftovers && self.unfound + self.kept == 0
     }
 
     fn add_left(&mut self, outcome: &Outcome, object: &HObject) {
@@ -457,6 +573,7 @@ impl Findings {
         self.is_too_full |= outcome.is_too_full;
         self.is_unmoved |= outcome.is_unmoved;
         self.is_incomplete |= outcome.has_failed;
+        self.has_leftovers |= outcome.has_leftover;
         if outcome.is_unfound {
             self.unfound += 1;
             if self.unfound_names.len() < UNFOUND_NAMED_MAX {

@@ -38,6 +38,10 @@ impl Ranges {
         self.0[first..].iter().map(cut).take_while(|range| !range.is_empty())
     }
 
+    pub fn overlaps(&self, other: &Self) -> bool {
+        other.iter().any(|range| self.within(range).next().is_some())
+    }
+
     pub fn insert(&mut self, new: Range<u32>) {
         if new.is_empty() {
             return;

@@ -3,6 +3,9 @@
 //! Every store must mount and be consistent in itself; all members of a PG's last acting set must
 //! hold the same log head and the same objects, byte for byte, and no other OSD any; every block must match its checksum.
 
+#[cfg(test)]
+pub(crate) mod damage;
+
 use super::chunks::{self, Chunks};
 use crate::disk::Disk;
 use bytes::Bytes;
@@ -379,12 +382,13 @@ pub(crate) fn overlay_bytes_on(disk: Disk) -> u64 {
     mounted.store.statfs().data - chunk_bytes
 }
 
-/// Changes a byte of the longest chunk through the store, so that no checksum shows it.
+/// Changes a byte of the longest chunk through the store and removes its manifest, so that only the parity shows it.
 #[cfg(test)]
 pub(crate) fn spoil_chunk(disk: Disk) -> Disk {
     let (mut mounted, names) = mount_chunks(disk);
     let chunks = names.into_iter().map(|o| (mounted.read(&o, u32::MAX.into()).unwrap(), o));
     let (old, o) = chunks.max_by_key(|(data, _)| data.len()).unwrap();
+    let (mounted, _) = mount_chunks(apply(mounted, damage::remove_manifest(o.clone())));
     apply(mounted, TxnOp::Write { o, offset: 0, data: vec![!old[0]].into() })
 }
 

@@ -1,5 +1,6 @@
 //! Worlds with an erasure-coded pool in which one chosen thing happens.
 
+mod bad_blocks;
 mod degraded;
 mod losses;
 mod moves;
