@@ -243,6 +243,8 @@ impl Folded {
 
     /// Logs the new stripe, unless its object has been replaced since it was read.
     fn log(&self, cx: &mut Context<'_>, primary: &Rc<Primary>) -> Result<Outcome, Miss> {
+        primary.pins.assert_durable(self.pin.stripe.id);
+
         let Self { object, index, .. } = self;
         let (Some(info), Some(mut layout)) = (info_of(cx, object)?, primary.layout(cx, object)?)
         else {

@@ -201,6 +201,9 @@ fn verdict(
 async fn remove(primary: &Rc<Primary>, dead: Suspects) {
     let mut by_osd: BTreeMap<OsdId, BTreeSet<ChunkId>> = BTreeMap::new();
     for (stripe, copies) in dead {
+        assert!(stripe.tag.epoch <= primary.since, "stripe {stripe} is of a later interval");
+        assert_eq!(primary.pins.creation(stripe), None, "stripe {stripe} may yet be logged");
+
         let places = primary.present().chain(primary.moves.destinations());
         for (osd, position) in places.map(|(at, osd)| (osd, at)).chain(copies) {
             by_osd.entry(osd).or_default().insert(ChunkId { stripe, position });

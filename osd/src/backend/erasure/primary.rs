@@ -78,7 +78,22 @@ pub struct Primary {
 /// The stripes whose chunks must stay although no layout may name them: those that are being read or
 /// rebuilt, and new ones that are not in the log yet.
 #[derive(Clone, Default)]
-pub struct Pins(Rc<RefCell<BTreeMap<StripeId, u32>>>);
+pub struct Pins(Rc<RefCell<BTreeMap<StripeId, Pinned>>>);
+
+#[derive(Default)]
+struct Pinned {
+    count: u32,
+    /// `None` for a stripe that was pinned because a layout names it.
+    creation: Option<Creation>,
+}
+
+/// How far a new stripe has come. It serves only to assert the order of the steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Creation {
+    Tagged,
+    Sent,
+    Durable,
+}
 
 /// Keeps the chunks of one stripe until it is dropped.
 pub struct Pin {
@@ -88,12 +103,28 @@ pub struct Pin {
 
 impl Pins {
     pub fn pin(&self, stripe: Encoded) -> Pin {
-        *self.0.borrow_mut().entry(stripe.id).or_default() += 1;
+        self.0.borrow_mut().entry(stripe.id).or_default().count += 1;
         Pin { pins: self.clone(), stripe }
     }
 
     pub fn contains(&self, id: StripeId) -> bool {
         self.0.borrow().contains_key(&id)
+    }
+
+    pub fn creation(&self, id: StripeId) -> Option<Creation> {
+        self.0.borrow().get(&id)?.creation
+    }
+
+    /// A log entry names only durable chunks, so this precedes each entry with a new stripe.
+    pub fn assert_durable(&self, id: StripeId) {
+        assert_eq!(self.creation(id), Some(Creation::Durable), "stripe {id} is about to be logged");
+    }
+
+    /// A tag has one content, so a stripe takes each step once.
+    fn advance(&self, id: StripeId, from: Option<Creation>, to: Creation) {
+        let mut pins = self.0.borrow_mut();
+        let pinned = pins.get_mut(&id).expect("a new stripe is pinned until it is logged");
+        assert_eq!(pinned.creation.replace(to), from, "stripe {id} becomes {to:?}");
     }
 }
 
@@ -101,7 +132,7 @@ impl Drop for Pin {
     fn drop(&mut self) {
         let mut counts = self.pins.0.borrow_mut();
         match counts.get_mut(&self.stripe.id) {
-            Some(count) if *count > 1 => *count -= 1,
+            Some(pinned) if pinned.count > 1 => pinned.count -= 1,
             _ => drop(counts.remove(&self.stripe.id)),
         }
     }
@@ -307,12 +338,19 @@ impl Primary {
     pub fn new_stripe(&self, object: &HObject, len: u32) -> Pin {
         self.ledger.borrow_mut().on_new_stripe();
         let tag = self.new_tag();
-        self.pins.pin(Encoded { id: StripeId { reversed_hash: object.hash_reversed(), tag }, len })
+        let id = StripeId { reversed_hash: object.hash_reversed(), tag };
+        let pin = self.pins.pin(Encoded { id, len });
+        self.pins.advance(id, None, Creation::Tagged);
+        pin
     }
 
     /// Encodes `data` and stores the chunks. Returns [`Reply::Done`] once they are durable at every
     /// position that has an OSD. Only then may a log entry name the stripe.
     pub async fn store(&self, stripe: Encoded, data: &Bytes, purpose: Purpose) -> Reply {
+        assert_eq!(data.len(), stripe.len as usize, "the length of stripe {}", stripe.id);
+        assert!(self.holes() <= self.code.parity_count(), "pg {} has fewer than k OSDs", self.pg);
+        self.pins.advance(stripe.id, Some(Creation::Tagged), Creation::Sent);
+
         let chunks = stripe.encode(self.code, data);
         let put = |((position, osd), purpose): ((u8, OsdId), Purpose)| {
             let data = chunks[usize::from(position)].clone();
@@ -324,6 +362,25 @@ impl Primary {
         let places = self.present().map(|place| (place, purpose)).chain(copies);
         let mut replies = join(places.map(put), usize::MAX).await;
         self.moves.on_stored(&replies.split_off(self.present().count()));
-        replies.into_iter().find(|reply| *reply != Reply::Done).unwrap_or(Reply::Done)
+        if let Some(failure) = replies.into_iter().find(|reply| *reply != Reply::Done) {
+            return failure;
+        }
+
+        self.pins.advance(stripe.id, Some(Creation::Sent), Creation::Durable);
+        Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "is about to be logged")]
+    fn a_stripe_whose_chunks_are_in_flight_is_not_logged() {
+        let pins = Pins::default();
+        let pin = pins.pin(Encoded { id: StripeId::default(), len: 1 });
+        pins.advance(pin.stripe.id, None, Creation::Sent);
+        pins.assert_durable(pin.stripe.id);
     }
 }

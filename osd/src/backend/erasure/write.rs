@@ -37,7 +37,7 @@ struct StagedWrite {
     /// `None` once the write has been submitted to the log.
     request: Option<(Box<ClientOp>, Execution)>,
     /// They end only when the log has the write: until then no layout names the stripes.
-    _pins: Vec<Pin>,
+    pins: Vec<Pin>,
 }
 
 impl Staged {
@@ -293,8 +293,8 @@ fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, plan: P
     let (hash, reqid) = (op.hash, op.request.reqid);
     let stripes: Vec<_> =
         direct.stripes.iter().map(|(pin, data)| (pin.stripe, data.clone())).collect();
-    let _pins = direct.stripes.into_iter().map(|(pin, _)| pin).collect();
-    let write = StagedWrite { reqid, request: Some((op, execution)), _pins };
+    let pins = direct.stripes.into_iter().map(|(pin, _)| pin).collect();
+    let write = StagedWrite { reqid, request: Some((op, execution)), pins };
     primary.staged.borrow_mut().0.insert(hash, write);
     let owner = primary.clone();
     primary.spawn(async move {
@@ -325,6 +325,8 @@ fn commit(
         op.staging_failed = true;
         return cx.pass_on(op, Next::RunHeld);
     };
+
+    staged.0[&hash].pins.iter().for_each(|pin| primary.pins.assert_durable(pin.stripe.id));
     if let Disposition::Write(mutation) = &mut execution.disposition {
         *mutation.changes_mut() = changes;
     }
