@@ -184,6 +184,7 @@ pub fn bodies() -> Vec<Body> {
         )),
         Body::Scrubbed { record: b("record"), is_offer: true },
         Body::Info { info: Some(with_targets) },
+        Body::Unreadable,
         Body::Kept { head: 7 },
     ]
 }

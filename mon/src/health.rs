@@ -2,6 +2,7 @@
 //! the reports of OSDs when a client asks.
 
 mod hierarchy;
+mod metadata;
 mod pools;
 mod rdma;
 
@@ -31,6 +32,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     osds(s, map, &mut out);
     slow_ops(s, map, &mut out);
     rdma::check(s, &mut out);
+    metadata::check(s, &mut out);
     crate::sick::health::checks(&s.sick, map, &mut out);
     crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);

@@ -47,6 +47,8 @@ pub struct OsdStat {
     pub apply_latency_us: u32,
     pub slow: SlowOps,
     pub fallbacks: types::node::Fallbacks,
+    /// The pages of metadata and the logs of PGs that cannot be read.
+    pub lost_metadata: u32,
     /// What it has answered since it started.
     pub done: OpsDone,
 }

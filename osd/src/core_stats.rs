@@ -22,6 +22,8 @@ pub struct CoreStats {
     pub fullest_ppm: u64,
     pub slow: SlowOps,
     pub fallbacks: Fallbacks,
+    /// The pages of metadata and the logs of PGs that cannot be read.
+    pub lost_metadata: u32,
     /// Writes that became durable since the core's last report, and for how long the device had them.
     pub commits: Average,
     /// Since the core's start.
@@ -36,6 +38,7 @@ impl CoreStats {
         self.fullest_ppm = self.fullest_ppm.max(other.fullest_ppm);
         self.slow.merge(other.slow);
         self.fallbacks = self.fallbacks.with(other.fallbacks);
+        self.lost_metadata += other.lost_metadata;
         self.commits.merge(&other.commits);
         self.done = self.done.plus(other.done);
     }
@@ -80,6 +83,7 @@ mod tests {
             fullest_ppm: 0,
             slow: SlowOps { count: 2, oldest: Duration::from_secs(31) },
             fallbacks: Fallbacks::PEERS,
+            lost_metadata: 1,
             commits: Average { count: 3, sum_ns: 300_000 },
             done: OpsDone::default(),
         };
@@ -90,6 +94,7 @@ mod tests {
         sum.merge(&CoreStats {
             slow: other,
             fallbacks: Fallbacks::NONE,
+            lost_metadata: 2,
             commits: Average { count: 1, sum_ns: 500_000 },
             ..one
         });
@@ -97,6 +102,7 @@ mod tests {
         assert_eq!(sum.slow, SlowOps { count: 3, oldest: Duration::from_secs(40) });
         assert_eq!(sum.commit_latency_us(), 200);
         assert_eq!(sum.fallbacks, Fallbacks::PEERS);
+        assert_eq!(sum.lost_metadata, 3);
     }
 
     #[test]

@@ -89,7 +89,7 @@ pub enum StoreEvent {
     /// An inner page of a tree could not be read, and has been made again from its children. Nothing is lost.
     PageRebuilt { page: u32, device_offset: u64 },
     /// The background removal of garbage cannot read a page, which no object may lead to any more. It skips that
-    /// garbage until a later read succeeds or [`Store::drop_lost_pages`](crate::Store::drop_lost_pages) replaces the page.
+    /// garbage until a later read succeeds.
     GarbageUnreadable(ReadError),
     /// A mount that salvages: changes of the journal to this object need metadata that are damaged
     /// or cannot be read, or lie in or behind the record of [`StoreEvent::JournalDamaged`]; whose

@@ -38,7 +38,7 @@ impl RetryTimer {
 }
 
 /// No fetch for [`Waiter::Garbage`] may be in flight.
-pub(crate) fn retry_skipped(core: &mut Core) {
+fn retry_skipped(core: &mut Core) {
     core.claims.skipped_garbage = 0;
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn skip(core: &mut Core, error: &FetchError) {
 pub(crate) fn step(core: &mut Core) {
     // Queued transactions go first, unless they wait for the space that this frees.
     let queue = &core.claims.queue;
-    if queue.len > 0 && !queue.is_held || core.meta.pager.has_replaced() {
+    if queue.len > 0 && !queue.is_held {
         return;
     }
     // A fragmented object leaves many short entries, so a step goes on while they fit in it.
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(rig.core.next_garbage(), Some(1));
         rig.core.meta.has_versions = false;
         assert!(!rig.core.may_reach(i64::MAX));
-        assert!(crate::lost_page::replace_by_empty(&mut rig.core, std::iter::empty()));
+        retry_skipped(&mut rig.core);
         assert_eq!(rig.core.next_garbage(), Some(0));
     }
 }

@@ -73,7 +73,7 @@ pub use format::{
     MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,
     zoned_superblock_offsets,
 };
-pub use lost_page::{DependentSearch, HashPosition, LostPage};
+pub use lost_page::{HashPosition, LostPage};
 pub use miss::Miss;
 pub use onode_limits::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use report::{SpaceReport, UTILISATION_STEPS, Usage};

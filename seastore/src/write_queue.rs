@@ -108,11 +108,6 @@ impl WriteQueue {
         if self.is_halted {
             return Err(SubmitError::Busy);
         }
-        if core.meta.pager.has_replaced() {
-            // No replay could follow the replacement of a lost page, so a checkpoint has to come first.
-            core.claims.want_free_bytes(1);
-            return Err(SubmitError::Busy);
-        }
         let admitted = Admitted::new(core, txn)?;
         let mut wait = PageWait::default();
         if self.entries.is_empty() && !reads.must_precede(&txn.ops) {
@@ -514,21 +509,6 @@ mod tests {
         assert_eq!(submit(&mut queue, &mut rig, write(1, 0, 1, 1), 1), Err(SubmitError::Busy));
         rig.core.claims.queue.bytes = 0;
         rig.core.wake_space_waiter();
-        assert_eq!(rig.core.events, [StoreEvent::Room]);
-    }
-
-    /// A caller tries again at every `Room`. An early one would keep it from ever getting back to its device.
-    #[test]
-    fn a_write_that_waits_for_a_lost_page_to_be_dropped_is_woken_by_the_checkpoint() {
-        let (mut rig, mut queue) = (Rig::new(), WriteQueue::default());
-        rig.commit(vec![TxnOp::OmapSetHeader { o: name(1), header: "h".into() }]);
-        rig.checkpoint();
-        let mut rig = rig.remounted();
-        rig.core.meta.pager.replace(rig.core.meta.omap.root, Page::new(PageKind::Omap, 0));
-        assert_eq!(submit(&mut queue, &mut rig, write(2, 0, 1, 1), 1), Err(SubmitError::Busy));
-        rig.core.wake_space_waiter();
-        assert_eq!(rig.core.events, []);
-        rig.checkpoint();
         assert_eq!(rig.core.events, [StoreEvent::Room]);
     }
 }

@@ -2314,6 +2314,8 @@ mod root {
             pub images: ::core::option::Option<::planus::alloc::boxed::Box<self::ImageStats>>,
             /// The field `rdma_fallbacks` in the table `OsdStats`
             pub rdma_fallbacks: u8,
+            /// The field `lost_metadata` in the table `OsdStats`
+            pub lost_metadata: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -2337,6 +2339,7 @@ mod root {
                     read_writes: ::core::default::Default::default(),
                     images: ::core::default::Default::default(),
                     rdma_fallbacks: 0,
+                    lost_metadata: 0,
                 }
             }
         }
@@ -2370,6 +2373,7 @@ mod root {
                 field_read_writes: impl ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
                 field_images: impl ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
                 field_rdma_fallbacks: impl ::planus::WriteAsDefault<u8, u8>,
+                field_lost_metadata: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_osd = field_osd.prepare(builder, &0);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -2388,8 +2392,9 @@ mod root {
                 let prepared_read_writes = field_read_writes.prepare(builder);
                 let prepared_images = field_images.prepare(builder);
                 let prepared_rdma_fallbacks = field_rdma_fallbacks.prepare(builder, &0);
+                let prepared_lost_metadata = field_lost_metadata.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<38> =
+                let mut table_writer: ::planus::table_writer::TableWriter<40> =
                     ::core::default::Default::default();
                 if prepared_sequence.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -2439,6 +2444,9 @@ mod root {
                 }
                 if prepared_images.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::ImageStats>>(15);
+                }
+                if prepared_lost_metadata.is_some() {
+                    table_writer.write_entry::<u32>(17);
                 }
                 if prepared_rdma_fallbacks.is_some() {
                     table_writer.write_entry::<u8>(16);
@@ -2508,6 +2516,11 @@ mod root {
                         if let ::core::option::Option::Some(prepared_images) = prepared_images {
                             object_writer.write::<_, _, 4>(&prepared_images);
                         }
+                        if let ::core::option::Option::Some(prepared_lost_metadata) =
+                            prepared_lost_metadata
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_lost_metadata);
+                        }
                         if let ::core::option::Option::Some(prepared_rdma_fallbacks) =
                             prepared_rdma_fallbacks
                         {
@@ -2562,6 +2575,7 @@ mod root {
                     &self.read_writes,
                     &self.images,
                     self.rdma_fallbacks,
+                    self.lost_metadata,
                 )
             }
         }
@@ -3098,6 +3112,94 @@ mod root {
                 T16,
             )>
         {
+            /// Setter for the [`lost_metadata` field](OsdStats#structfield.lost_metadata).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn lost_metadata<T17>(
+                self,
+                value: T17,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+            )>
+            where
+                T17: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16) =
+                    self.0;
+                OsdStatsBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16,
+                    value,
+                ))
+            }
+
+            /// Sets the [`lost_metadata` field](OsdStats#structfield.lost_metadata) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn lost_metadata_as_default(
+                self,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                ::planus::DefaultValue,
+            )> {
+                self.lost_metadata(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16, T17>
+            OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdStats].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats>
@@ -3126,6 +3228,7 @@ mod root {
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
+            T17: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3145,6 +3248,7 @@ mod root {
                 T14,
                 T15,
                 T16,
+                T17,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3173,6 +3277,7 @@ mod root {
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
+            T17: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3192,6 +3297,7 @@ mod root {
                 T14,
                 T15,
                 T16,
+                T17,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3223,6 +3329,7 @@ mod root {
             T14: ::planus::WriteAsOptional<::planus::Offset<self::OpTotals>>,
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
+            T17: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOffset<OsdStats>
             for OsdStatsBuilder<(
                 T0,
@@ -3242,15 +3349,34 @@ mod root {
                 T14,
                 T15,
                 T16,
+                T17,
             )>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats> {
-                let (v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16) =
-                    &self.0;
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                ) = &self.0;
                 OsdStats::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
-                    v16,
+                    v16, v17,
                 )
             }
         }
@@ -3383,6 +3509,14 @@ mod root {
                     self.0.access(16, "OsdStats", "rdma_fallbacks")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`lost_metadata` field](OsdStats#structfield.lost_metadata).
+            #[inline]
+            pub fn lost_metadata(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(17, "OsdStats", "lost_metadata")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdStatsRef<'a> {
@@ -3417,6 +3551,7 @@ mod root {
                     f.field("images", &field_images);
                 }
                 f.field("rdma_fallbacks", &self.rdma_fallbacks());
+                f.field("lost_metadata", &self.lost_metadata());
                 f.finish()
             }
         }
@@ -3480,6 +3615,7 @@ mod root {
                         ::core::option::Option::None
                     },
                     rdma_fallbacks: ::core::convert::TryInto::try_into(value.rdma_fallbacks()?)?,
+                    lost_metadata: ::core::convert::TryInto::try_into(value.lost_metadata()?)?,
                 })
             }
         }
@@ -3553,7 +3689,7 @@ mod root {
         /// The table `ImageStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:78`
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:80`
         #[derive(
             Clone,
             Debug,
@@ -3985,7 +4121,7 @@ mod root {
         /// The table `ImageUse` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:85`
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:87`
         #[derive(
             Clone,
             Debug,
@@ -4447,7 +4583,7 @@ mod root {
         /// The table `ImageDirectory` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:93`
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:95`
         #[derive(
             Clone,
             Debug,
@@ -4869,7 +5005,7 @@ mod root {
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:100`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:102`
         #[derive(
             Clone,
             Debug,
@@ -5304,7 +5440,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:108`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:110`
         #[derive(
             Clone,
             Debug,
@@ -12782,7 +12918,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:165`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:167`
         #[derive(
             Clone,
             Debug,
@@ -13164,7 +13300,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:172`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:174`
         #[derive(
             Clone,
             Debug,
@@ -13462,7 +13598,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:173`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:175`
         #[derive(
             Clone,
             Debug,
@@ -13811,7 +13947,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:175`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:177`
         #[derive(
             Clone,
             Debug,
@@ -14168,7 +14304,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:178`
         #[derive(
             Clone,
             Debug,
@@ -14521,7 +14657,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:179`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:181`
         #[derive(
             Clone,
             Debug,
@@ -14883,7 +15019,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:180`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:182`
         #[derive(
             Clone,
             Debug,
@@ -15176,7 +15312,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:183`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:185`
         #[derive(
             Clone,
             Debug,
@@ -15540,7 +15676,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:185`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:187`
         #[derive(
             Clone,
             Debug,
@@ -15822,7 +15958,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:186`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:188`
         #[derive(
             Clone,
             Debug,
@@ -16161,7 +16297,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:187`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:189`
         #[derive(
             Clone,
             Debug,
@@ -16620,7 +16756,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:200`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:202`
         #[derive(
             Clone,
             Debug,
@@ -17329,7 +17465,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:219`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:221`
         #[derive(
             Clone,
             Debug,
@@ -17599,7 +17735,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:220`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:222`
         #[derive(
             Clone,
             Debug,
@@ -18037,7 +18173,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:230`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:232`
         #[derive(
             Clone,
             Debug,
@@ -18353,7 +18489,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:237`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:239`
         #[derive(
             Copy,
             Clone,
@@ -18576,7 +18712,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:243`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:245`
         #[derive(
             Copy,
             Clone,
@@ -18781,7 +18917,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:246`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:248`
         #[derive(
             Copy,
             Clone,
@@ -18954,7 +19090,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:248`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:250`
         #[derive(
             Clone,
             Debug,
@@ -19441,7 +19577,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:258`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:260`
         #[derive(
             Clone,
             Debug,
@@ -19902,7 +20038,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:261`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:263`
         #[derive(
             Clone,
             Debug,
@@ -20157,7 +20293,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:262`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:264`
         #[derive(
             Clone,
             Debug,
@@ -20463,7 +20599,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:265`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:267`
         #[derive(
             Clone,
             Debug,
@@ -20711,7 +20847,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:267`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:269`
         #[derive(
             Clone,
             Debug,
@@ -20993,7 +21129,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:269`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:271`
         #[derive(
             Clone,
             Debug,
@@ -21422,7 +21558,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:280`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:282`
         #[derive(
             Clone,
             Debug,
@@ -21439,6 +21575,8 @@ mod root {
             pub head: self::PgHead,
             /// The field `copy` in the table `PgInfo`
             pub copy: ::core::option::Option<::planus::alloc::boxed::Box<self::CopyInfo>>,
+            /// The field `unreadable` in the table `PgInfo`
+            pub unreadable: bool,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -21447,6 +21585,7 @@ mod root {
                 Self {
                     head: ::core::default::Default::default(),
                     copy: ::core::default::Default::default(),
+                    unreadable: false,
                 }
             }
         }
@@ -21463,15 +21602,20 @@ mod root {
                 builder: &mut ::planus::Builder,
                 field_head: impl ::planus::WriteAs<self::PgHead>,
                 field_copy: impl ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
+                field_unreadable: impl ::planus::WriteAsDefault<bool, bool>,
             ) -> ::planus::Offset<Self> {
                 let prepared_head = field_head.prepare(builder);
                 let prepared_copy = field_copy.prepare(builder);
+                let prepared_unreadable = field_unreadable.prepare(builder, &false);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<8> =
+                let mut table_writer: ::planus::table_writer::TableWriter<10> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::PgHead>(0);
                 if prepared_copy.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::CopyInfo>>(1);
+                }
+                if prepared_unreadable.is_some() {
+                    table_writer.write_entry::<bool>(2);
                 }
 
                 unsafe {
@@ -21479,6 +21623,11 @@ mod root {
                         object_writer.write::<_, _, 16>(&prepared_head);
                         if let ::core::option::Option::Some(prepared_copy) = prepared_copy {
                             object_writer.write::<_, _, 4>(&prepared_copy);
+                        }
+                        if let ::core::option::Option::Some(prepared_unreadable) =
+                            prepared_unreadable
+                        {
+                            object_writer.write::<_, _, 1>(&prepared_unreadable);
                         }
                     });
                 }
@@ -21510,7 +21659,7 @@ mod root {
         impl ::planus::WriteAsOffset<PgInfo> for PgInfo {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                PgInfo::create(builder, self.head, &self.copy)
+                PgInfo::create(builder, self.head, &self.copy, self.unreadable)
             }
         }
 
@@ -21554,6 +21703,26 @@ mod root {
         }
 
         impl<T0, T1> PgInfoBuilder<(T0, T1)> {
+            /// Setter for the [`unreadable` field](PgInfo#structfield.unreadable).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn unreadable<T2>(self, value: T2) -> PgInfoBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsDefault<bool, bool>,
+            {
+                let (v0, v1) = self.0;
+                PgInfoBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`unreadable` field](PgInfo#structfield.unreadable) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn unreadable_as_default(self) -> PgInfoBuilder<(T0, T1, ::planus::DefaultValue)> {
+                self.unreadable(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2> PgInfoBuilder<(T0, T1, T2)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgInfo].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo>
@@ -21567,7 +21736,8 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -21580,7 +21750,8 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -21596,12 +21767,13 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsDefault<bool, bool>,
+        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                let (v0, v1) = &self.0;
-                PgInfo::create(builder, v0, v1)
+                let (v0, v1, v2) = &self.0;
+                PgInfo::create(builder, v0, v1, v2)
             }
         }
 
@@ -21621,6 +21793,14 @@ mod root {
             pub fn copy(&self) -> ::planus::Result<::core::option::Option<self::CopyInfoRef<'a>>> {
                 self.0.access(1, "PgInfo", "copy")
             }
+
+            /// Getter for the [`unreadable` field](PgInfo#structfield.unreadable).
+            #[inline]
+            pub fn unreadable(&self) -> ::planus::Result<bool> {
+                ::core::result::Result::Ok(
+                    self.0.access(2, "PgInfo", "unreadable")?.unwrap_or(false),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgInfoRef<'a> {
@@ -21630,6 +21810,7 @@ mod root {
                 if let ::core::option::Option::Some(field_copy) = self.copy().transpose() {
                     f.field("copy", &field_copy);
                 }
+                f.field("unreadable", &self.unreadable());
                 f.finish()
             }
         }
@@ -21648,6 +21829,7 @@ mod root {
                     } else {
                         ::core::option::Option::None
                     },
+                    unreadable: ::core::convert::TryInto::try_into(value.unreadable()?)?,
                 })
             }
         }
@@ -21721,7 +21903,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:281`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:288`
         #[derive(
             Clone,
             Debug,
@@ -22111,7 +22293,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:288`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:295`
         #[derive(
             Clone,
             Debug,
@@ -22503,7 +22685,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:290`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:297`
         #[derive(
             Clone,
             Debug,
@@ -23857,7 +24039,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:321`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:328`
         #[derive(
             Clone,
             Debug,
@@ -24216,7 +24398,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:322`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:329`
         #[derive(
             Clone,
             Debug,
@@ -24606,7 +24788,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:323`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:330`
         #[derive(
             Clone,
             Debug,
@@ -24989,7 +25171,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:327`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:334`
         #[derive(
             Clone,
             Debug,
@@ -25556,7 +25738,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:339`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:346`
         #[derive(
             Clone,
             Debug,
@@ -25998,7 +26180,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:340`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:347`
         #[derive(
             Clone,
             Debug,
@@ -26544,7 +26726,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:352`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:359`
         #[derive(
             Clone,
             Debug,
@@ -26841,7 +27023,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:361`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:368`
         #[derive(
             Clone,
             Debug,
@@ -27186,7 +27368,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:364`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:371`
         #[derive(
             Clone,
             Debug,
@@ -28300,7 +28482,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:387`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:394`
         #[derive(
             Clone,
             Debug,
@@ -29063,7 +29245,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:389`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:396`
         #[derive(
             Clone,
             Debug,
@@ -29340,7 +29522,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:391`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:398`
         #[derive(
             Clone,
             Debug,
@@ -29779,7 +29961,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:393`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:400`
         #[derive(
             Clone,
             Debug,
@@ -30178,7 +30360,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:396`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:403`
         #[derive(
             Clone,
             Debug,
@@ -31126,7 +31308,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:413`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:420`
         #[derive(
             Clone,
             Debug,
@@ -31804,7 +31986,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:428`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:435`
         #[derive(
             Clone,
             Debug,

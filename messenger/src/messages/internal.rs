@@ -471,6 +471,8 @@ pub struct OsdStats {
     pub pgs: Vec<PgStat>,
     pub slow: SlowOps,
     pub fallbacks: types::node::Fallbacks,
+    /// The pages of metadata and the logs of PGs that cannot be read.
+    pub lost_metadata: u32,
     pub done: OpsDone,
     pub images: Option<ImageStats>,
 }
@@ -648,6 +650,7 @@ impl TypedMessage for OsdStats {
             apply_latency_us: self.apply_latency_us,
             pgs: Some(self.pgs.iter().map(pg_stat_to_table).collect()),
             rdma_fallbacks: self.fallbacks.0,
+            lost_metadata: self.lost_metadata,
             slow_ops: self.slow.count,
             slow_op_oldest_ms: self.slow.oldest.as_millis() as u64,
             reads: self.done.reads.to_table(),
@@ -669,6 +672,7 @@ impl TypedMessage for OsdStats {
             apply_latency_us: t.apply_latency_us,
             pgs: t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table).collect(),
             fallbacks: types::node::Fallbacks(t.rdma_fallbacks),
+            lost_metadata: t.lost_metadata,
             slow: SlowOps { count: t.slow_ops, oldest: Duration::from_millis(t.slow_op_oldest_ms) },
             images: t.images.map(|images| ImageStats::of_table(*images)),
             done: OpsDone {

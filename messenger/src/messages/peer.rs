@@ -207,6 +207,8 @@ pub enum Body {
     Info {
         info: Option<CopyInfo>,
     },
+    /// The reply of an OSD that has a copy and cannot load it. Releases up to 0.5.0 read it as `Info` without a copy.
+    Unreadable,
     GetLog,
     /// The same from an OSD that may have to replace its log. Releases before 0.5.0 take it for `GetLog`.
     GetLogAndExecuted,
@@ -326,7 +328,7 @@ impl Body {
             Self::RepOp(_) => kind::REP_OP,
             Self::RepAck(_) => kind::REP_ACK,
             Self::Query => kind::PG_QUERY,
-            Self::Info { .. } => kind::PG_INFO,
+            Self::Info { .. } | Self::Unreadable => kind::PG_INFO,
             Self::GetLog | Self::GetLogAndExecuted => kind::PG_GET_LOG,
             Self::Log { .. } => kind::PG_LOG,
             Self::Prepare { .. } => kind::PG_PREPARE,
@@ -512,7 +514,11 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
         }
         Body::Info { info } => {
             let copy = info.as_ref().map(|info| put_copy(b, info));
-            let root = schema::PgInfo::create(b, h, copy);
+            let root = schema::PgInfo::create(b, h, copy, false);
+            finish(b, root)
+        }
+        Body::Unreadable => {
+            let root = schema::PgInfo::create(b, h, (), true);
             finish(b, root)
         }
         Body::Log { info, entries, dirty, .. } => {
@@ -707,7 +713,11 @@ impl<'a> Front<'a> {
             kind::PG_INFO => {
                 let t: schema::PgInfoRef<'_> = self.root()?;
                 let copy = self.value(t.copy())?;
-                (t.head(), Body::Info { info: copy.map(|c| self.copy(c)).transpose()? })
+                let body = match self.value(t.unreadable())? {
+                    true => Body::Unreadable,
+                    false => Body::Info { info: copy.map(|c| self.copy(c)).transpose()? },
+                };
+                (t.head(), body)
             }
             kind::PG_LOG => {
                 let t: schema::PgLogRef<'_> = self.root()?;

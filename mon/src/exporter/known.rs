@@ -117,6 +117,8 @@ pub const KNOWN: &[Known] = &[
         "More than a tenth of a tenant's requests take longer than its `latency=` target. `ceph osd top` shows its latency. Raise the target, lower the tenant's queue depth, or look for a slow OSD. Ceph has no such check."),
     known("OSD_LINK_DOWN", Warn,
         "Two OSDs cannot reach each other, and one of them is set aside. Check the network between their hosts. Ceph has no such check."),
+    known("OSD_METADATA_DAMAGED", Warn,
+        "An OSD cannot read some of its store's metadata, and leaves the PGs that need them to other replicas. The warning ends if the reads succeed again. Otherwise mark the OSD out, and replace its disk. Ceph has no such check."),
     known("OSD_NEARFULL", Warn,
         "An OSD is above the nearfull ratio. Add OSDs or delete data before writes stop."),
     known("OSD_NOWHERE", Warn,

@@ -277,6 +277,7 @@ fn on_stats(cx: &mut Context, publisher: &Publisher, conn: ConnId, stats: intern
         apply_latency_us: stats.apply_latency_us,
         slow: stats.slow,
         fallbacks: stats.fallbacks,
+        lost_metadata: stats.lost_metadata,
         done: stats.done,
     };
     if let Some(images) = stats.images {

@@ -126,6 +126,7 @@ mod tests {
             pgs: seeds.map(active).collect(),
             slow: Default::default(),
             fallbacks: Default::default(),
+            lost_metadata: 0,
             done: Default::default(),
             images: None,
         }

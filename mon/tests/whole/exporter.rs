@@ -72,6 +72,7 @@ pub fn world() -> World {
             pgs: Vec::new(),
             slow: SlowOps { count: 3, oldest: Duration::from_secs(31) },
             fallbacks: Default::default(),
+            lost_metadata: 0,
             done: OpsDone {
                 reads: totals(sequence),
                 writes: totals(100 * sequence),

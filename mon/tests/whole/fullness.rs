@@ -83,6 +83,7 @@ impl Cluster {
             pgs: vec![pg],
             slow: Default::default(),
             fallbacks: Default::default(),
+            lost_metadata: 0,
             done: Default::default(),
         };
         self.w.send(self.osd, stats.into_message(0));

@@ -101,6 +101,7 @@ pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) 
         pgs: vec![stat],
         slow: Default::default(),
         fallbacks: Default::default(),
+        lost_metadata: 0,
         done: Default::default(),
         images: None,
     };

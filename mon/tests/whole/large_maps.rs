@@ -81,6 +81,7 @@ impl Cluster {
             pgs,
             slow: Default::default(),
             fallbacks: Default::default(),
+            lost_metadata: 0,
             done: Default::default(),
             images,
         };

@@ -59,6 +59,7 @@ fn cluster() -> (World, usize) {
         pgs: Vec::new(),
         slow: Default::default(),
         fallbacks: Default::default(),
+        lost_metadata: 0,
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

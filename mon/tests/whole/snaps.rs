@@ -95,6 +95,7 @@ pub fn report_state(
         pgs: trimmed.into_iter().enumerate().map(stat).collect(),
         slow: Default::default(),
         fallbacks: Default::default(),
+        lost_metadata: 0,
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

@@ -93,8 +93,6 @@ pub(crate) enum Event {
     PeerReset(OsdId),
     /// The shard's PGs have seen a new map.
     Map,
-    /// The store has dropped lost pages, and with them perhaps data of the back end.
-    PagesDropped,
 }
 
 /// The back ends of one shard.

@@ -1,6 +1,7 @@
 //! Continuations: the work that follows when a transaction is durable or a read has completed. They are plain data, which the
 //! shard routes back to the part that made them.
 
+use super::FailedRead;
 use crate::pg;
 use bytes::Bytes;
 use messenger::messages::peer::{Chunk, Look, Seen};
@@ -36,6 +37,16 @@ impl OnDurable {
     pub fn is_droppable(&self) -> bool {
         !matches!(self, Self::Nothing | Self::Pg { .. } | Self::SurplusRemoved(_))
     }
+
+    /// The PG that the transaction changes, if that is known.
+    pub fn pg(&self) -> Option<PgId> {
+        match self {
+            Self::Pg { pg, .. } | Self::Wiped(pg) => Some(*pg),
+            Self::SurplusRemoved(page) => Some(page.pg),
+            Self::ChunkStored { chunk, .. } => Some(chunk.pg),
+            Self::Nothing | Self::Optional | Self::Benched | Self::Call(_) => None,
+        }
+    }
 }
 
 /// One of the reads that a request waits for: the request's job, and the index of the read in it.
@@ -54,6 +65,7 @@ pub enum ReadTarget {
     OldBlock(Box<OldBlockRead>),
     /// The data of the object with this index in the result of a scan.
     Scan {
+        pg: PgId,
         id: u64,
         index: usize,
     },
@@ -66,6 +78,21 @@ pub enum ReadTarget {
     Cache,
     /// The page with this number could not be read, and is tried again.
     Probe(u32),
+}
+
+impl ReadTarget {
+    /// What the read was for, in case it has met a lost page.
+    pub fn as_failed(&self) -> FailedRead {
+        let pg = match self {
+            Self::Probe(_) => return FailedRead::Probe,
+            Self::Request(pg, _) | Self::Transfer((pg, ..)) | Self::HeldMessages(pg) => Some(*pg),
+            Self::Scan { pg, .. } => Some(*pg),
+            Self::OldBlock(read) => Some(read.id.pg),
+            Self::Task(task) => task.work.pg(),
+            Self::Call(_) | Self::Cache => None,
+        };
+        pg.map_or(FailedRead::Other, FailedRead::ForPg)
+    }
 }
 
 /// A read of an old block, with the chunk that waits for it.
@@ -113,8 +140,6 @@ pub enum Work {
         at: HObject,
     },
     Wipe(PgId),
-    /// The search for objects that depend on a lost page.
-    SearchDamaged,
     RemoveSurplus(Box<SurplusPage>),
     /// Stores a chunk that arrived in this interval.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
@@ -127,6 +152,20 @@ pub enum Work {
 }
 
 impl Work {
+    fn pg(&self) -> Option<PgId> {
+        match self {
+            Self::LoadMap => None,
+            Self::List { pg, .. }
+            | Self::FreeOld { pg, .. }
+            | Self::Wipe(pg)
+            | Self::Scrub { pg, .. } => Some(*pg),
+            Self::LoadPg(loading) => Some(loading.pg),
+            Self::RemoveSurplus(page) => Some(page.pg),
+            Self::Chunk(waiting) => Some(waiting.0.pg),
+            Self::Scan(request) => Some(request.pg),
+        }
+    }
+
     /// Whether it changes a PG by what was known of that PG when the work began.
     pub fn changes_pg(&self) -> bool {
         matches!(

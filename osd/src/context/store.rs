@@ -1,26 +1,29 @@
 //! One store shard as the OSD uses it: transactions are queued while the store is busy, and each transaction and read
 //! has a continuation.
 
-use super::{LostPages, OnDurable, Out, ReadTarget, Task, Work};
-use crate::pg::MetaChange;
+use super::{FailedRead, LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::replicate::WriteId;
+use crate::pg::{MetaChange, Token};
 use crate::space::{AMPLE, Space, Transfer, added_bytes};
 use maps::fullness::FullRatios;
 use messenger::messages::peer::SpaceReport;
 use seastore::{
     IoCompletion, Miss, ObjectName, ReadData, ReadError, ReadStart, Store, StoreConfig,
-    StoreEffect, StoreEvent, SubmitError, Transaction, TxnOp,
+    StoreEffect, StoreError, StoreEvent, SubmitError, Transaction, TxnOp,
 };
 use std::collections::VecDeque;
 use types::{FixedMap, HObject};
 
 pub type ReadResult = Result<ReadData, ReadError>;
 
+/// The reason of a [`Refusal`] whose transaction needs something that the device cannot read.
+pub const UNREADABLE: SubmitError = SubmitError::Failed(StoreError::TransactionRefused);
+
 /// The store has refused a transaction on which later ones depend. The shard has to reload its PGs.
 #[derive(Debug, Clone, Copy)]
 pub struct Refusal {
     pub token: u64,
-    /// `Full` or `Invalid`.
+    /// `Full`, `Invalid` or [`UNREADABLE`].
     pub error: SubmitError,
 }
 
@@ -275,19 +278,26 @@ impl LocalStore {
     }
 
     /// The store has refused a transaction that had waited in its queue. Returns false if the OSD cannot continue, because
-    /// the transaction has to be stored and needs something that the device cannot read.
+    /// a reload of its PGs would only lead to the same refusal.
     pub fn on_refused(&mut self, token: u64, error: &ReadError, out: &mut Vec<Out>) -> bool {
-        if matches!(error, ReadError::Metadata { .. }) {
-            self.note_lost_page(error, None, false, out);
-        }
+        let next = self.index_of(token).map(|index| &self.submitted[index].1);
+        let is_write = matches!(next, Some(OnDurable::Pg { token: Token::Entry { .. }, .. }));
+        let read = next.and_then(OnDurable::pg).map_or(FailedRead::Other, FailedRead::ForPg);
+        let was_lost = self.lost.is_lost(error) == Some(true);
+        self.note_lost_page(error, read, out);
         if self.try_drop(token) {
             return true;
         }
-        let is_full = matches!(error, ReadError::NoRoom { .. });
-        if is_full {
-            self.refusal = Some(Refusal { token, error: SubmitError::Full });
-        }
-        is_full
+
+        // After the reload a write's object is missing. The shard's own records can avoid only a page that is news to it.
+        let is_news = !was_lost && self.lost.is_lost(error).is_some();
+        let error = match error {
+            ReadError::NoRoom { .. } => SubmitError::Full,
+            _ if is_write || is_news => UNREADABLE,
+            _ => return false,
+        };
+        self.refusal = Some(Refusal { token, error });
+        true
     }
 
     /// Reads object data. Returns `None` if it has to come from the device: then it goes to `target`.
@@ -387,30 +397,13 @@ impl LocalStore {
         self.lost.retain(|page| self.store.is_still_lost(page));
     }
 
-    /// Has the store drop the lost pages. Returns false if it cannot yet.
-    pub fn drop_lost_pages(&mut self) -> bool {
-        self.store.drop_lost_pages(self.lost.pages())
-    }
-
-    /// A read of metadata has failed. `object` is known to depend on them.
-    pub fn note_lost_page(
-        &mut self,
-        error: &ReadError,
-        object: Option<HObject>,
-        is_probe: bool,
-        out: &mut Vec<Out>,
-    ) {
+    /// Notes the page of metadata that a read has failed on, if that is its error.
+    pub fn note_lost_page(&mut self, error: &ReadError, read: FailedRead, out: &mut Vec<Out>) {
         let Some(page) = self.store.locate_lost_page(error) else { return };
-        let is_of_onodes = page.onodes().is_some();
-        if self.lost.note(page, error, is_probe) {
-            let text = format!(
-                "store shard {}: {error}; its PGs are rebuilt from other replicas",
-                self.index
-            );
+        if self.lost.note(page, error, read) {
+            let shard = self.index;
+            let text = format!("store shard {shard}: {error}; replace this OSD unless that passes");
             out.push(Out::Alarm(text));
-        }
-        if self.lost.is_lost(error) == Some(true) && !is_of_onodes && !self.lost.is_past_return() {
-            object.into_iter().for_each(|object| self.lost.add_object(object));
         }
         // The next tick comes sooner.
         out.push(Out::StateChanged);

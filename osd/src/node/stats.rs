@@ -103,6 +103,7 @@ impl Reporter {
             slow,
             commits,
             done,
+            lost_metadata: shards.iter().map(|shard| shard.lost_metadata() as u32).sum(),
             ..CoreStats::default()
         }
     }

@@ -137,7 +137,7 @@ impl Survey<'_> {
         self.in_doubt().into_iter().filter(left).flat_map(targets).collect()
     }
 
-    /// The OSDs that are down, are not marked lost, and may have the only copy of an acknowledged write.
+    /// The OSDs that are down or cannot load their copy, are not marked lost, and may have the only copy of an acknowledged write.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
         let mut down: BTreeSet<OsdId> =
@@ -148,9 +148,12 @@ impl Survey<'_> {
                 Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
                 started => view.down_at(*osd) > started,
             }));
+            down.extend(&self.peering.unreadable);
         }
         down.extend(self.sole_holders(view));
-        down.retain(|osd| !view.is_up(*osd) && !view.is_lost(*osd));
+        down.retain(|osd| {
+            self.peering.unreadable.contains(osd) || (!view.is_up(*osd) && !view.is_lost(*osd))
+        });
         down
     }
 

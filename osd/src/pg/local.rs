@@ -338,13 +338,6 @@ impl LocalCopy {
         self.kept = mark.map(|mark| Epoch::from_slice(mark).unwrap_or(Epoch(0)));
     }
 
-    /// Makes this copy a backfill target. With `kept`, every object that it has is intact, though perhaps outdated.
-    pub fn become_incomplete(&mut self, kept: bool, fx: &mut Vec<Effect>) {
-        let mut meta = self.forget_log(kept);
-        meta.push(self.info_change());
-        fx.push(Effect::meta(meta, Token::Nothing));
-    }
-
     /// Whether this copy is being backfilled and keeps its objects.
     pub(super) fn is_kept(&self) -> bool {
         self.info.state == CopyState::Incomplete && self.kept.is_some()

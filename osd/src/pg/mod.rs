@@ -817,6 +817,7 @@ impl Pg {
             Body::Whole { complete } => self.on_whole(complete, fx),
             Body::Drop => self.on_drop(fx),
             Body::Info { info } => self.on_info(now, view, from, info.map(Into::into), fx),
+            Body::Unreadable => self.on_unreadable(now, view, from, fx),
             Body::Log { info, entries, dirty, executed } => {
                 let reply = peering::LogReply { info: info.into(), entries, dirty, executed };
                 self.on_log(view, from, reply, fx)

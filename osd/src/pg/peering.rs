@@ -44,6 +44,8 @@ use types::{EVersion, HObject, Instant, OsdId, ReqId};
 pub(super) struct Peering {
     /// What each OSD has reported about its copy of the PG; `None` if it has no copy.
     pub replies: BTreeMap<OsdId, Option<CopyInfo>>,
+    /// Those of them whose copy exists and cannot be loaded. Like an OSD that is down, each may have acknowledged writes.
+    pub unreadable: BTreeSet<OsdId>,
     /// The OSDs that have been queried since the last tick.
     pub asked: BTreeSet<OsdId>,
     /// When the last OSD was added to `replies`.
@@ -56,7 +58,7 @@ pub(super) enum Step {
     #[default]
     /// The primary waits for replies to its queries.
     Info,
-    /// An OSD that may have the only copy of an acknowledged write is down.
+    /// An OSD that may have the only copy of an acknowledged write is down, or cannot load it.
     Blocked,
     /// An OSD of an earlier interval has not replied, and may serve reads until its lease ends.
     OldLease,
@@ -232,6 +234,7 @@ impl Pg {
             _ => {
                 let before = p.replies.len();
                 p.replies.retain(|osd, _| view.is_up(*osd));
+                p.unreadable.retain(|osd| view.is_up(*osd));
                 if p.replies.len() < before {
                     p.step = Step::Info;
                 }
@@ -318,11 +321,28 @@ impl Pg {
             return;
         }
         if p.is_asking() {
+            if info.is_some() {
+                p.unreadable.remove(&from);
+            }
             if p.replies.insert(from, info).is_none() {
                 p.heard_at = now;
             }
             self.poll(now, view, fx);
         }
+    }
+
+    /// Handles the reply of an OSD that cannot load its copy.
+    pub(super) fn on_unreadable(
+        &mut self,
+        now: Instant,
+        view: &dyn MapView,
+        from: OsdId,
+        fx: &mut Vec<Effect>,
+    ) {
+        if let Some(p) = self.peering().filter(|p| p.is_asking()) {
+            p.unreadable.insert(from);
+        }
+        self.on_info(now, view, from, None, fx);
     }
 
     /// Handles the report of a stray: a copy on an OSD from which the PG has moved away. It is removed once the PG is
@@ -885,6 +905,9 @@ impl Pg {
         match &mut p.step {
             Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {
                 p.asked.clear();
+                fx.extend(
+                    p.unreadable.iter().map(|to| Effect::Send { to: *to, body: Body::Query }),
+                );
                 self.poll(now, view, fx);
             }
             // The OSDs of the requested `pg_temp` may have gone down, so the choice is made again.

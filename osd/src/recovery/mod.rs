@@ -4,12 +4,12 @@
 //! * [`Pushes`] sends objects chunk by chunk. `transfer.rs` makes the chunks, and `sharing.rs` keeps clones shared.
 //! * [`Receiver`] stores them, within the limits of `reservations.rs`. `old_blocks.rs` keeps what the sender has lost.
 //! * [`scan`] lists a PG for backfill, and removes the objects that should not be there.
-//! * [`Rebuild`] replaces the PGs that depend on a lost page of metadata.
+//! * [`Damage`] leaves the PGs that need a lost page of metadata to other replicas.
 
+pub mod damage;
 mod old_blocks;
 mod precheck;
 mod pushes;
-mod rebuild;
 mod receiver;
 mod reservations;
 pub mod scan;
@@ -19,8 +19,8 @@ pub mod unreadable;
 
 use crate::context::Context;
 use crate::pg::changed;
+pub use damage::Damage;
 pub use pushes::Pushes;
-pub use rebuild::Rebuild;
 pub use receiver::Receiver;
 
 /// Keeps the PGs' records of changes within this shard's part of their memory.

@@ -4,14 +4,14 @@ use super::full_waits::{FullWaits, Line};
 use super::refused::RefusedWrites;
 use super::write::Writes;
 use crate::client_op::{ClientOp, INTERNAL};
-use crate::context::{Context, PgContext, PgSlot};
+use crate::context::{Context, PgContext, PgSlot, acting_without};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
 use maps::pool_flags;
 use messenger::messages::osd_op::flag;
 use seastore::SubmitError;
-use types::errno::{E2BIG, EDQUOT, ENOSPC};
+use types::errno::{E2BIG, EDQUOT, EIO, ENOSPC};
 use types::node::BLOCK_SIZE;
 use types::{Instant, PgId};
 
@@ -43,6 +43,12 @@ impl Admission {
         execution: &Execution,
     ) -> Option<Box<ClientOp>> {
         let Disposition::Write(mutation) = &execution.disposition else { return Some(op) };
+        // Where there are enough other replicas, they are about to take the PG over.
+        if self.refused.is_unreadable(&op) && acting_without(cx.pg.mapping(), cx.me).is_none() {
+            cx.refuse_write(op, EIO);
+            return None;
+        }
+
         let removed = removal_bytes(mutation.changes())
             + rewritten_bytes(mutation.changes(), execution.usage.before);
         match self.refused.error_of(&op) {

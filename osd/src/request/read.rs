@@ -3,7 +3,7 @@
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{
-    Context, Next, PgContext, ReadId, ReadResult, ReadTarget, Status, acting_without,
+    Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, Status, acting_without,
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
@@ -267,7 +267,7 @@ impl Reads {
     /// A job that has met a lost page stays, until the new interval in which another replica serves it.
     fn on_complete(&mut self, cx: &mut PgContext<'_>, job: Job) {
         if let Some(error) = job.error() {
-            cx.store.note_lost_page(error, Some(job.op.request.object.clone()), false, cx.out);
+            cx.store.note_lost_page(error, FailedRead::ForPg(job.op.pg), cx.out);
             if cx.pg.is_primary() && may_fail_over(cx, error) {
                 let id = self.next_id();
                 self.failed_over.push((job.op.pg, id));

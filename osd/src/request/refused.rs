@@ -3,6 +3,7 @@
 //! The refusal makes the shard reload its PGs, and the client resends the write. Running it again at once would repeat that.
 
 use crate::client_op::ClientOp;
+use crate::context::UNREADABLE;
 use seastore::SubmitError;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +21,17 @@ impl RefusedWrites {
         self.0.insert((op.request.reqid, op.hash), (error, now + HOLD));
     }
 
+    /// Why the store had no space for the write, or could never take it.
     pub fn error_of(&self, op: &ClientOp) -> Option<SubmitError> {
+        self.get(op).filter(|error| *error != UNREADABLE)
+    }
+
+    /// Whether the write has needed something that the device could not read.
+    pub fn is_unreadable(&self, op: &ClientOp) -> bool {
+        self.get(op) == Some(UNREADABLE)
+    }
+
+    fn get(&self, op: &ClientOp) -> Option<SubmitError> {
         self.0.get(&(op.request.reqid, op.hash)).map(|(error, _)| *error)
     }
 

@@ -1,7 +1,7 @@
 //! Pulls: the primary fetches an object that it cannot read from another replica.
 //!
 //! The request that met the error waits behind all earlier writes, holds the object, and runs again when the other copy
-//! has arrived. Metadata that cannot be read belong to many objects: see `recovery/rebuild.rs`.
+//! has arrived. Metadata that cannot be read belong to many objects: see `recovery/damage.rs`.
 //!
 //! Both copies have the same version, so the other one's data are written over the local data. Nothing readable is given
 //! up, and two damaged copies can make an intact one.

@@ -156,7 +156,7 @@ impl Scanner {
             if !deep || offset >= object.size {
                 continue;
             }
-            let target = ReadTarget::Scan { id, index };
+            let target = ReadTarget::Scan { pg: cx.pg.id(), id, index };
             match cx.store.read(&object.object, offset, LOOK_BYTES.get() as u64, target, cx.out) {
                 Some(Ok(data)) => object.data = checksum(object.data, &data),
                 Some(Err(_)) => object.unreadable = true,

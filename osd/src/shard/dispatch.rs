@@ -9,11 +9,11 @@ use crate::backend::{Backends, Event};
 use crate::client_op::ClientOp;
 use crate::context::task::{Answer, Call};
 use crate::context::{
-    Action, ChunkId, Context, DAMAGE_REPORT, Next, OnDurable, Out, Page, PgContext, Progress,
-    Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work,
+    Action, ChunkId, Context, DAMAGE_REPORT, FailedRead, Next, OnDurable, Out, Page, PgContext,
+    Progress, Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
-use crate::recovery::{Pushes, Rebuild, Receiver, scan};
+use crate::recovery::{Damage, Pushes, Receiver, damage, scan};
 use crate::request::Requests;
 use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
 use crate::snaps::pruner::{self, RemovalQueues};
@@ -30,7 +30,7 @@ pub struct Parts {
     pub backends: Backends,
     pub pushes: Pushes,
     pub receiver: Receiver,
-    pub rebuild: Rebuild,
+    pub damage: Damage,
     pub scrubber: Scrubber,
     pub scanner: Scanner,
     pub repairs: Repairs,
@@ -290,17 +290,18 @@ impl Parts {
         if let Body::Chunks(message) = body {
             return self.on_backend_event(cx, Event::Message(pg, from, message));
         }
-        if self.rebuild.note_superseded(cx, pg, (from, epoch), &body) {
-            return;
-        }
         if let Some(cx) = &mut cx.resolve(pg) {
             return self.on_pg_message(cx, (from, epoch), body);
         }
-        // A copy that exists and is not loaded must not be reported as absent.
-        if matches!(body, Body::Query) && self.loader.holder_of(cx, pg).is_none() {
-            let absent =
-                PeerMessage { pg, epoch: cx.view.map.epoch, body: Body::Info { info: None } };
-            cx.out.push(Out::Peer { to: from, pg, message: absent.encode() });
+        if matches!(body, Body::Query) {
+            // A copy that exists and is not loaded must not be reported as absent.
+            let body = match self.loader.holder_of(cx, pg) {
+                None => Body::Info { info: None },
+                Some(_) if cx.store.lost.damages(cx.view, pg) => Body::Unreadable,
+                Some(_) => return,
+            };
+            let reply = PeerMessage { pg, epoch: cx.view.map.epoch, body };
+            cx.out.push(Out::Peer { to: from, pg, message: reply.encode() });
         }
     }
 
@@ -326,6 +327,7 @@ impl Parts {
             {
                 return;
             }
+            Body::Prepare { .. } | Body::Drop if damage::declines(cx, &body) => return,
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.
             Body::Prepare { .. } | Body::Activate { .. } => self.pushes.cancel_where(|of| of == pg),
@@ -391,10 +393,13 @@ impl Parts {
 
     /// Routes object data that has been read.
     pub fn on_read(&mut self, cx: &mut Context<'_>, token: u64, result: ReadResult) {
+        let target = cx.store.take_read(token);
         if let Err(error) = &result {
-            cx.store.note_lost_page(error, None, false, cx.out);
+            let read = target.as_ref().map_or(FailedRead::Other, ReadTarget::as_failed);
+            cx.store.note_lost_page(error, read, cx.out);
         }
-        match cx.store.take_read(token) {
+
+        match target {
             Some(ReadTarget::Request(pg, id)) => {
                 cx.with_pg(pg, |cx| self.requests.reads.on_read(cx, id, result))
             }
@@ -407,7 +412,9 @@ impl Parts {
                     self.receiver.on_old_block(cx, *read, result, repair)
                 })
             }
-            Some(ReadTarget::Scan { id, index }) => self.scanner.on_read(cx, (id, index), result),
+            Some(ReadTarget::Scan { id, index, .. }) => {
+                self.scanner.on_read(cx, (id, index), result)
+            }
             Some(ReadTarget::Call(token)) => self.on_task_read(cx, token, result),
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
             Some(ReadTarget::HeldMessages(_)) => {}
@@ -444,7 +451,6 @@ impl Parts {
     /// Resumes a task whose metadata is in memory now, or retries one that the device has failed.
     pub fn resume(&mut self, cx: &mut Context<'_>, Task { work, is_logged }: Task) {
         match work {
-            Work::SearchDamaged => self.rebuild.on_metadata(),
             Work::List { pg, since, after, to } => {
                 cx.with_interval(pg, since, |cx| scan::list(cx, after, to))
             }
@@ -479,8 +485,8 @@ impl Parts {
         error: &ReadError,
     ) {
         let failure = match work {
-            // The search continues at the next tick.
-            Work::SearchDamaged | Work::LoadMap | Work::LoadPg(_) => return,
+            // `Shard` handles these itself.
+            Work::LoadMap | Work::LoadPg(_) => return,
             // The listing is requested again, and meets the same error.
             Work::List { pg, .. } => {
                 if !cx.pgs.get_mut(&pg).is_some_and(|slot| slot.note_list_failure()) {

@@ -1,13 +1,12 @@
-//! The order in which a shard creates, splits, merges and rebuilds its PGs. Each step is settled before the next one,
+//! The order in which a shard creates, splits and merges its PGs. Each step is settled before the next one,
 //! because it may change which PGs exist.
 
 use super::dispatch::{Parts, start_chores};
 use super::loader::Late;
 use super::reshape::{self, target_of};
 use crate::backend::Event;
-use crate::context::{Context, Next, ScrubLevel};
+use crate::context::{Context, Next};
 use crate::pg::{Input as PgInput, MapView};
-use crate::recovery::Rebuild;
 use maps::fullness::FullRatios;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{PgId, PoolId};
@@ -133,46 +132,20 @@ impl Parts {
         groups.into_keys().collect()
     }
 
-    /// Advances the repair of lost pages, and gives up the damaged copies when no PG needs them any more.
-    pub fn rebuild_tick(&mut self, cx: &mut Context<'_>) {
-        let has_lost_pages = !cx.store.lost.is_empty();
-        if has_lost_pages {
-            self.rebuild.on_tick(cx);
-        }
+    /// Does the periodic work for lost pages, and resumes what has waited for those that can be read again.
+    pub fn on_damage_tick(&mut self, cx: &mut Context<'_>) {
+        self.damage.on_tick(cx);
         self.requests.reads.release_failed(cx);
         self.settle(cx);
-        if !has_lost_pages {
-            return;
-        }
-        self.step_rebuild(cx);
-        let is_unloaded = |id: &PgId| self.loader.unloaded().any(|unloaded| unloaded == *id);
-        if self.loader.is_mounted() && self.rebuild.may_give_up(cx, is_unloaded) {
-            for id in Rebuild::to_give_up(cx) {
-                cx.with_pg(id, |cx| self.end_interval(cx));
-            }
-            self.rebuild.give_up(cx);
-        }
-    }
 
-    /// When the store has dropped the lost pages, starts the PGs that depended on them again as backfill targets.
-    pub fn step_rebuild(&mut self, cx: &mut Context<'_>) {
-        if !self.rebuild.step(cx) {
+        if !self.loader.is_mounted() {
             return;
         }
-        let given_up = self.rebuild.finish(cx);
-        self.backends.handle(cx, Event::PagesDropped);
-        for (id, keeps_objects) in given_up {
-            if cx.pgs.contains_key(&id) {
-                continue;
+        for id in cx.store.lost.take_uncreated() {
+            if self.is_absent(cx, id) {
+                reshape::create_if_served(cx, id);
+                self.settle(cx);
             }
-            reshape::create_pg(cx, id, false);
-            self.settle(cx);
-            if let Some(cx) = &mut cx.resolve(id) {
-                cx.update(|pg, fx| pg.local.become_incomplete(keeps_objects, fx));
-                // A deep scrub clears the error, in case this OSD becomes the primary again.
-                self.scrubber.request(id, ScrubLevel::Repair);
-            }
-            self.create_children_of(cx, id);
         }
     }
 }

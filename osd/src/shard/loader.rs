@@ -47,7 +47,7 @@ pub struct Loader {
     mounted: bool,
     /// The store's mount report, unless this is a reload, and how many things are still to be loaded.
     loading: Option<(Option<MountReport>, usize)>,
-    /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears of them.
+    /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears what they hold.
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
     /// PGs that count as not loaded, because one that they are to be merged with is not.
     unmerged: Vec<PgSlot>,
@@ -182,15 +182,26 @@ impl Loader {
             }
             Ok(Loaded::Nothing) => {}
         }
+        shared.store.lost.note_loaded(id);
         self.finish(id, out)
     }
 
     /// The PG is loaded, or this copy counts as absent.
-    pub fn finish(&mut self, pg: PgId, out: &mut Vec<Out>) -> Option<Late> {
+    fn finish(&mut self, pg: PgId, out: &mut Vec<Out>) -> Option<Late> {
         let is_late = self.mounted;
         let waiting = self.unloaded.remove(&pg).unwrap_or_default();
         self.on_loaded(out);
         is_late.then_some(Late { pg, waiting })
+    }
+
+    /// The device cannot read a PG's log. The error may pass, so the copy never counts as absent, and is tried at each tick.
+    pub fn on_pg_unreadable(&mut self, shared: &mut Shared, loading: Loading, out: &mut Vec<Out>) {
+        let collection = shared.store.collections().find(|(pg, _)| *pg == loading.pg);
+        if let Some((pg, bits)) = collection {
+            shared.store.lost.note_load_failure(pg, bits.into());
+        }
+        shared.store.retry_later(Task { work: Work::LoadPg(loading), is_logged: true });
+        self.on_loaded(out);
     }
 
     pub fn on_map_unreadable(&mut self, out: &mut Vec<Out>) {

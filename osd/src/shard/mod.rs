@@ -14,9 +14,11 @@ pub(crate) mod tests;
 
 use crate::backend::{Event, Tuning};
 use crate::client_op::{ClientOp, Origin};
-use crate::context::{Action, Context, Next, OnDurable, Out, ReadTarget, Shared, Step, Task, Work};
+use crate::context::{
+    Action, Context, FailedRead, Next, OnDurable, Out, ReadTarget, Shared, Step, Task, Work,
+};
 use crate::map::View;
-use crate::pg::{Input as PgInput, Pg, Verdict, meta_object};
+use crate::pg::{Input as PgInput, Pg, Verdict};
 use crate::request::Requests;
 use crate::watch::Link;
 use bench::Bench;
@@ -29,7 +31,9 @@ use messenger::messages::internal::pg_state;
 use messenger::messages::peer::PeerMessage;
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use reload::{HeldMap, Reload};
-use seastore::{IoCompletion, ReadError, Store, StoreConfig, StoreError, StoreEvent, Transaction};
+use seastore::{
+    IoCompletion, ReadError, Store, StoreConfig, StoreError, StoreEvent, SubmitError, Transaction,
+};
 use std::time::Duration;
 use types::time::Now;
 use types::{Instant, OsdId, PgId, PoolId};
@@ -78,6 +82,11 @@ impl Shard {
 
     pub fn store(&self) -> &Store {
         &self.shared.store
+    }
+
+    /// How many pages of metadata and logs of PGs count as lost.
+    pub fn lost_metadata(&self) -> usize {
+        self.shared.store.lost.count()
     }
 
     pub(crate) fn store_mut(&mut self) -> &mut Store {
@@ -325,7 +334,7 @@ impl Shard {
         self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
         self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
-        self.with(now, view, out, |parts, cx| parts.rebuild_tick(cx));
+        self.with(now, view, out, |parts, cx| parts.on_damage_tick(cx));
         self.with(now, view, out, |parts, cx| parts.start_chores(cx));
         self.on_scrub_time(now, view, out);
         if self.is_mounted() {
@@ -378,7 +387,6 @@ impl Shard {
                 cx.store.retry_delayed();
                 parts.pushes.run_stalled(cx);
                 parts.settle(cx);
-                parts.step_rebuild(cx);
                 if parts.requests.waits_for_store() && cx.store.is_current() && cx.store.accepting()
                 {
                     parts.requests.on_store_ready(cx);
@@ -416,9 +424,11 @@ impl Shard {
     /// Begins a reload if the store has refused a transaction that had to be stored. Returns whether it has.
     fn try_unload(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) -> bool {
         let Some(refusal) = self.shared.store.refusal() else { return false };
-        // The repair of a lost page cannot be undone once it has given copies up.
-        let Some(view) = view.filter(|_| !self.shared.store.lost.is_past_return()) else {
-            out.push(Out::Failed(StoreError::ReserveExhausted));
+        let Some(view) = view else {
+            out.push(Out::Failed(match refusal.error {
+                SubmitError::Failed(error) => error,
+                _ => StoreError::ReserveExhausted,
+            }));
             return false;
         };
         let earlier = self.reload.take();
@@ -478,7 +488,7 @@ impl Shard {
                 "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
             ))),
             StoreEvent::GarbageUnreadable(error) => {
-                self.shared.store.note_lost_page(&error, None, false, out)
+                self.shared.store.note_lost_page(&error, FailedRead::Other, out)
             }
             // An OSD never opens a store to salvage it.
             StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => {}
@@ -494,7 +504,6 @@ impl Shard {
             {
                 self.try_unload(now, view, out);
             }
-            // The other replicas have the transaction or wait for it, so this store cannot continue without it.
             StoreEvent::Refused { error, .. } => {
                 out.push(Out::Alarm(error.to_string()));
                 out.push(Out::Failed(StoreError::TransactionRefused));
@@ -513,14 +522,7 @@ impl Shard {
     ) {
         let Some(target) = self.shared.store.take_read(token) else { return };
         if let Err(error) = &result {
-            let object = match &target {
-                ReadTarget::Task(Task { work: Work::LoadPg(loading), .. }) => {
-                    Some(meta_object(loading.pg))
-                }
-                _ => None,
-            };
-            let is_probe = matches!(target, ReadTarget::Probe(_));
-            self.shared.store.note_lost_page(error, object, is_probe, out);
+            self.shared.store.note_lost_page(error, target.as_failed(), out);
         }
         if let Err(ReadError::Undecodable(what)) = &result {
             self.shared.hints.add_suspect(&mut self.shared.store, &what.object);
@@ -563,22 +565,11 @@ impl Shard {
             }
             (Work::LoadPg(loading), Ok(())) => loader.load_pg(shared, now, loading, is_logged, out),
             (Work::LoadPg(loading), Err(error)) => {
-                let pg = loading.pg;
-                let is_permanent = matches!(
-                    error,
-                    ReadError::Metadata { error: None, .. } | ReadError::Corrupt(_)
-                ) || view
-                    .is_some_and(|view| shared.store.lost.blocks_creation(view, pg, shared.me));
-                let what = if is_permanent { ": its log cannot be read" } else { " is not loaded" };
-                out.extend((!is_logged).then(|| Out::Alarm(format!("pg {pg}{what}: {error}"))));
-                if is_permanent {
-                    loader.finish(pg, out)
-                } else {
-                    // It may be readable later. Until then no other OSD hears of this copy.
-                    shared.store.retry_later(Task { work: Work::LoadPg(loading), is_logged: true });
-                    loader.on_loaded(out);
-                    None
+                if !is_logged {
+                    out.push(Out::Alarm(format!("pg {} is not loaded: {error}", loading.pg)));
                 }
+                loader.on_pg_unreadable(shared, loading, out);
+                None
             }
             (work, _) => return Some(Task { work, is_logged }),
         };

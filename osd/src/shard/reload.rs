@@ -4,11 +4,12 @@
 //! that would free space cannot pass the refused write, because logs and acknowledgements depend on the order. None of these
 //! transactions has been acknowledged, so the shard discards them as a crash would, and loads its PGs from the store again.
 //! The OSD then boots again without a restart, and peering makes it a recovery target of each PG whose writes do not fit.
+//!
+//! The same follows a transaction that needs metadata which the device cannot read.
 
 use super::dispatch::Parts;
 use crate::context::{Context, Out, Refusal, Shared};
 use crate::map::View;
-use crate::recovery::Rebuild;
 use types::time::Now;
 use types::{PgId, PoolId};
 
@@ -46,7 +47,6 @@ impl Reload {
         }
         cx.pgs.clear();
         cx.drop_all(parts.loader.unload());
-        parts.rebuild = Rebuild::default();
         cx.store.discard_refused();
         let shard = cx.store.index;
         cx.alarm(format!(

@@ -32,15 +32,18 @@ pub fn create_if_served(cx: &mut Context<'_>, id: PgId) {
 }
 
 pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
-    if is_merged_here(cx, id) || cx.store.lost.blocks_creation(cx.view, id, cx.me) {
+    if is_merged_here(cx, id) {
         return;
+    }
+    if cx.store.lost.damages(cx.view, id) {
+        return cx.store.lost.note_uncreated(id);
     }
     let mut fx = Vec::new();
     let Some(pg) = Pg::create(id, cx.me, cx.now.mono, cx.view, known_new, &mut fx) else {
         return;
     };
     let bits = maps::pool::split_bits(id.seed, pg.mapping().pg_num) as u8;
-    // A crash in the repair of a lost page leaves a log without a collection, which must not be loaded again.
+    // Releases up to 0.5.0 may have left a log without a collection, which must not be loaded again.
     let has_leftovers = !known_new
         && cx.store.exists(&meta_object(id)) != Ok(false)
         && cx.store.collections().all(|(pg, _)| pg != id);

@@ -309,7 +309,6 @@ impl Core {
         self.is_ready()
             && !self.is_overloaded()
             && !self.format_upgrade.is_running()
-            && !self.meta.pager.has_replaced()
             && !self.has_used_allowance()
             && !self.claims.is_sweep_behind
             && !self.is_ahead_of_checkpoint()

@@ -3,7 +3,7 @@
 use super::Store;
 use crate::check::{Check, CheckStep, Finding};
 use crate::event::{ReadError, StatFs};
-use crate::lost_page::{self, DependentSearch, LostPage};
+use crate::lost_page::LostPage;
 use crate::miss::Miss;
 use crate::report::{self, SpaceReport, Usage};
 use crate::scan::{ObjectScan, Scanned};
@@ -120,28 +120,9 @@ impl Store {
         lost.is_still_lost(&self.core().meta)
     }
 
-    /// Visits the objects that may have omap keys or blocks below one of `pages`, from `search` on. After a miss it
-    /// continues where it was. Objects on a lost page of onodes are skipped.
-    pub fn find_dependents(
-        &self,
-        pages: &[&LostPage],
-        search: &mut DependentSearch,
-        visit: &mut dyn FnMut(HObject),
-    ) -> Result<(), Miss> {
-        search.run(&self.core().meta, pages, visit)
-    }
-
-    /// Replaces the pages by empty ones, after every transaction that was submitted. Returns false, and does nothing, if
-    /// the store is busy: call it again.
-    ///
-    /// The journal cannot describe this, and its replay would need the lost pages. So the change is made durable by a
-    /// checkpoint, and no transaction is accepted before that has ended.
-    pub fn drop_lost_pages<'a>(&mut self, pages: impl Iterator<Item = &'a LostPage>) -> bool {
-        lost_page::replace_by_empty(self.phase.core_mut(), pages)
-    }
-
-    /// Whether the checkpoint of [`Store::drop_lost_pages`] has yet to become durable.
-    pub fn is_dropping_pages(&self) -> bool {
-        self.core().meta.pager.has_replaced()
+    /// For tests: has the next turn begin a checkpoint.
+    #[doc(hidden)]
+    pub fn request_checkpoint(&mut self) {
+        self.phase.core_mut().checkpoint.is_requested = true;
     }
 }

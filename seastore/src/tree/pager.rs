@@ -104,8 +104,6 @@ pub(crate) struct Pager {
     /// Freed before the freeze of the checkpoint under way.
     freed_frozen: Vec<PageId>,
     checkpointing: bool,
-    /// An unreadable page was replaced, and the next checkpoint is not durable yet.
-    has_replaced: bool,
     /// Frozen pages not placed yet.
     unplaced: usize,
     generations: Generations,
@@ -150,7 +148,6 @@ impl Pager {
             frozen_blocks: 0,
             freed_frozen: Vec::new(),
             checkpointing: false,
-            has_replaced: false,
             unplaced: 0,
             generations: Generations::default(),
             aside_bytes: 0,
@@ -276,18 +273,6 @@ impl Pager {
         self.put(id, page);
         Ok(())
     }
-    /// Puts `page` in the place of one that cannot be read.
-    ///
-    /// # Panics
-    /// If a checkpoint is in progress.
-    pub fn replace(&mut self, id: PageId, page: Page) {
-        assert!(
-            !self.checkpointing,
-            "the checkpoint in progress would end the wait for the next one"
-        );
-        self.has_replaced = true;
-        self.restore(id, page);
-    }
     /// Puts `page` in the place of one that cannot be read and stood for the same contents.
     pub fn restore(&mut self, id: PageId, page: Page) {
         self.settle();
@@ -311,9 +296,6 @@ impl Pager {
     /// Whether a checkpoint is in progress.
     pub fn is_frozen(&self) -> bool {
         self.checkpointing
-    }
-    pub fn has_replaced(&self) -> bool {
-        self.has_replaced
     }
     fn put(&mut self, id: PageId, page: Page) {
         let slot = &mut self.slots[id.0 as usize];
@@ -464,7 +446,6 @@ impl Pager {
     pub fn thawed(&mut self) {
         assert!(self.checkpointing && self.unplaced == 0, "{} pages without place", self.unplaced);
         self.checkpointing = false;
-        self.has_replaced = false;
         self.changed -= std::mem::take(&mut self.changed_frozen);
         self.reusable.append(&mut self.freed_frozen);
     }

@@ -25,9 +25,6 @@ use types::{HObject, PgId, PoolId};
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
-/// The PGs whose placement is computed in one turn.
-const STEP_PGS: usize = 32;
-
 #[derive(Default)]
 pub struct Census {
     is_running: Cell<bool>,
@@ -156,25 +153,6 @@ fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {
     }
     let (_, last) = reversed_hash_range(seed, pool.pg_num);
     Ok(Found::Pg { is_stray, next: bound_after(chunk_pool(pool_id), last) })
-}
-
-/// Chunks may have been lost with a page of the store. Has the primaries of all PGs with a position here look for them.
-pub async fn notify_all(io: Io, map: Rc<OsdMap>) {
-    let pools = map.pools.iter().filter(|(_, pool)| !pool.is_replicated());
-    let pgs = pools.flat_map(|(id, _)| map.pgs_of_pool(*id));
-    for (count, pg) in (1usize..).zip(pgs) {
-        let notify = move |cx: &mut Context<'_>| {
-            let map = &cx.view.map;
-            let is_here = shard_of(map.shard_root_of(pg), cx.store.shards) == cx.store.index;
-            if is_here && position_of(map, pg, cx.me).is_some() {
-                notify_primary(cx, cx.tasks, pg);
-            }
-        };
-        io.with(notify).await;
-        if count.is_multiple_of(STEP_PGS) {
-            io.take_turn(Class::Recovery, 0).await;
-        }
-    }
 }
 
 /// Asks the primary of a PG to look at this OSD's chunks.

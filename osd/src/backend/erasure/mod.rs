@@ -296,7 +296,6 @@ impl Erasure {
             Event::Wake => self.shortcuts.hand_over_late_reads(cx),
             Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
             Event::Map => self.on_map(cx),
-            Event::PagesDropped => self.on_pages_dropped(cx),
         }
     }
 
@@ -397,14 +396,6 @@ impl Erasure {
 
     pub fn on_stored_map(&mut self, map: &maps::OsdMap, me: OsdId) {
         self.holder.receipts.on_map(map, me, false);
-    }
-
-    fn on_pages_dropped(&mut self, cx: &mut Context<'_>) {
-        if self.is_in_use {
-            self.holder.receipts.wipe(cx);
-            cx.tasks.spawn(None, census::notify_all(cx.tasks.clone(), cx.view.map.clone()));
-            cx.run_tasks_soon();
-        }
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {

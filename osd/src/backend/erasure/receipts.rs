@@ -91,7 +91,7 @@ impl Receipts {
         self.pgs.retain(|pg, _| map.pools.contains_key(&pg.pool));
     }
 
-    /// Removes all receipts once the store has lost a page. The shard gives pages up later in the same tick, or in another.
+    /// Removes all receipts once the store has lost a page. Chunks below it cannot be read.
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
         let has_lost_pages = !cx.store.lost.is_empty();
         if !std::mem::replace(&mut self.is_wiped, has_lost_pages) && has_lost_pages {
@@ -99,7 +99,7 @@ impl Receipts {
         }
     }
 
-    pub fn wipe(&mut self, cx: &mut Context<'_>) {
+    fn wipe(&mut self, cx: &mut Context<'_>) {
         self.pgs.clear();
         cx.store.submit(vec![TxnOp::Remove { o: object() }].into(), OnDurable::Optional);
     }

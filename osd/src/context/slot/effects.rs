@@ -9,7 +9,7 @@ use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
 use crate::pg::replicate::{NewWrite, WriteId};
-use crate::pg::{Effect, Input, MapView, Pg, PgState, PgTxn, Token};
+use crate::pg::{Effect, Input, Pg, PgState, PgTxn, Token};
 use messenger::messages::peer::{Body, Change};
 use seastore::ObjectName;
 use types::{HObject, OsdId};
@@ -168,8 +168,12 @@ impl PgContext<'_> {
                     // The stray reports again, and is removed once a scrub finds the errors gone.
                     Body::Drop if self.pg.may_have_lost_blocks() => return None,
                     Body::Activated => self.report_space_first(to),
-                    Body::Log { info, .. } if self.needs_backfill() => {
-                        info.state = CopyState::Incomplete
+                    // So the primary sends it no writes. One that fetches the authoritative log ignores the state.
+                    Body::Log { info, .. }
+                        if self.store.lost.is_left_out(self.view, pg, self.me) =>
+                    {
+                        info.state = CopyState::Incomplete;
+                        self.pg.interval.has_declined_recovery = true;
                     }
                     _ => {}
                 }
@@ -205,12 +209,5 @@ impl PgContext<'_> {
         add_meta_ops(&self.pg.meta, txn.meta, &mut ops);
         let (pg, since) = (self.pg.id(), self.recorder.now.mono);
         self.store.submit(ops.into(), OnDurable::Pg { pg, token, write_id, since });
-    }
-
-    /// A damaged copy outside the acting set reports itself as incomplete, so that its primary starts a backfill. A
-    /// primary that is peering and fetches the authoritative log does not look at this state.
-    fn needs_backfill(&self) -> bool {
-        self.store.lost.damages(self.view, self.pg.id())
-            && self.view.mapping(self.pg.id()).is_some_and(|mapping| !mapping.contains(self.me))
     }
 }

@@ -69,6 +69,8 @@ struct IntervalState {
     refuses_transfers: bool,
     refusal_logged: bool,
     list_failure_logged: bool,
+    /// This copy is damaged or was, and has therefore called itself incomplete to its primary.
+    has_declined_recovery: bool,
     chores: Chores,
     timed_write: crate::ack_times::TimedWrite,
 }
@@ -292,6 +294,9 @@ impl PgSlot {
 
     pub fn record(&self) -> &Record {
         &self.record
+    }
+    pub fn has_declined_recovery(&self) -> bool {
+        self.interval.has_declined_recovery
     }
     /// Whether a block may be unreadable on all replicas, so that an outdated copy may be the only one that has it.
     pub fn may_have_lost_blocks(&self) -> bool {

@@ -72,6 +72,7 @@ impl Leader {
             pgs,
             slow: all.slow,
             fallbacks: all.fallbacks,
+            lost_metadata: all.lost_metadata,
             done: all.done,
             images,
         };

@@ -80,7 +80,7 @@ fn a_receipt_that_arrives_after_its_revocation_is_refused() {
 }
 
 #[test]
-fn a_lost_page_ends_the_receipt_durably_before_it_is_dropped() {
+fn a_lost_page_ends_the_receipt_durably() {
     let mut w = World::with_lost_page(2).with_receipt();
     w.answer_scrub();
     let mut out = Vec::new();

@@ -1,4 +1,4 @@
-"""One bit flips in an omap page of the primary: clients get their data, health reports it, and the copy is rebuilt."""
+"""One bit flips in an omap page of the primary: clients get their data, health reports it, and all is back when the bit is."""
 
 import os
 import subprocess
@@ -21,16 +21,18 @@ def read(io, n):
         return dict(pairs)
 
 
-def flip(path, text):
-    """Flips a bit of `text` in every omap page that has it, and returns their number."""
-    count = 0
+def places_of(path, text):
+    """Where `text` is in omap pages."""
+    with open(path, "rb") as device:
+        pages = ((at, os.pread(device.fileno(), 4096, at)) for at in range(0, os.path.getsize(path), 4096))
+        return [at + page.index(text) for at, page in pages if page[:4] == b"KSpg" and page[8] == 3 and text in page]
+
+
+def flip(path, places):
     with open(path, "r+b") as device:
-        for at in range(0, os.path.getsize(path), 4096):
-            page = os.pread(device.fileno(), 4096, at)
-            if page[:4] == b"KSpg" and page[8] == 3 and text in page:
-                os.pwrite(device.fileno(), bytes([text[0] ^ 1]), at + page.index(text))
-                count += 1
-    return count
+        for at in places:
+            os.pwrite(device.fileno(), bytes([os.pread(device.fileno(), 1, at)[0] ^ 1]), at)
+        os.fsync(device.fileno())
 
 
 with cluster("p:3:1") as c:
@@ -50,14 +52,21 @@ with cluster("p:3:1") as c:
     command = c.kill(f"osd.{primary}")
     until("the OSD is down", lambda: not c.is_up(primary))
     device = f"{c.directory}/osd.{primary}/block"
-    assert flip(device, b"<value 030>") > 0
+    places = places_of(device, b"<value 030>")
+    assert places
+    flip(device, places)
     c.start(f"osd.{primary}", command)
     until("the OSD is up", lambda: c.is_up(primary))
     until("the OSD is the primary again", is_back)
 
     assert read(io, 30) == {"key": value(30)}
-    until("health reports the damage", lambda: "PG_DAMAGED" in c.checks())
-    until("the copy is rebuilt", lambda: is_back() and "PG_DAMAGED" not in c.checks())
+    until("health reports the damage", lambda: {"PG_DAMAGED", "OSD_METADATA_DAMAGED"} <= set(c.checks()))
+    assert all(read(io, n) == {"key": value(n)} for n in range(OBJECTS))
+    io.write_full("meanwhile", b"written")
+
+    flip(device, places)
+    until("the copy is back", lambda: is_back() and not {"PG_DAMAGED", "OSD_METADATA_DAMAGED"} & set(c.checks()))
+    assert io.read("meanwhile") == b"written"
     assert all(read(io, n) == {"key": value(n)} for n in range(OBJECTS))
     assert is_back(), "the primary has read them itself"
 

@@ -259,6 +259,7 @@ impl Member {
             pgs,
             slow: Default::default(),
             fallbacks: Default::default(),
+            lost_metadata: 0,
             done: Default::default(),
         };
         self.send(now, stats, fx);

@@ -2,14 +2,21 @@
 
 use super::*;
 use super::{NOW, PG, PRIMARY, World, activate};
+use crate::pg::Token;
 use bytes::Bytes;
-use messenger::messages::peer::{Look, PeerMessage, Place};
+use messenger::messages::peer::{CopyState, Look, PeerMessage, Place};
 use seastore::Miss;
 
 /// The byte of a page's header that says which tree it belongs to.
 const KINDS: [u8; 3] = [1, 2, 3];
 const OBJECTS: usize = 300;
 const DATA_BYTES: u64 = 16 << 10;
+
+#[derive(PartialEq)]
+enum Leaves {
+    Middle,
+    All,
+}
 
 fn object(n: usize) -> HObject {
     HObject::head(PG.pool, "", "", &format!("o{n}"))
@@ -31,18 +38,33 @@ impl World {
             w.shard.submit_raw(ops.into());
             w.settle();
         }
-        // Dropping no pages forces a checkpoint, after which a mount reads none of these pages.
-        assert!(w.shard.shared.store.inner_mut().drop_lost_pages(std::iter::empty()));
+        // After a checkpoint, a mount reads none of these pages.
+        w.shard.shared.store.inner_mut().request_checkpoint();
         w.settle();
         let mut w = w.restarted();
         w.told(activate(&[]));
+        w.flip_leaves(kind, Leaves::Middle);
+        w
+    }
+
+    /// Flips a bit in some leaves of one tree. A second call undoes that.
+    fn flip_leaves(&mut self, kind: u8, which: Leaves) {
         let number = |page: &[u8]| u32::from_le_bytes(page[4..8].try_into().unwrap());
         let is_leaf = |page: &&mut [u8]| page.starts_with(b"KSpg") && page[8..10] == [kind, 0];
-        let mut leaves: Vec<&mut [u8]> = w.disk.chunks_mut(4096).filter(is_leaf).collect();
+        let mut leaves: Vec<&mut [u8]> = self.disk.chunks_mut(4096).filter(is_leaf).collect();
         leaves.sort_by_key(|page| number(page));
         let middle = number(leaves[leaves.len() / 2]);
-        leaves.into_iter().filter(|page| number(page) == middle).for_each(|page| page[100] ^= 4);
-        w
+        leaves.retain(|page| which == Leaves::All || number(page) == middle);
+        leaves.into_iter().for_each(|page| page[100] ^= 4);
+    }
+
+    fn mend_page(&mut self, kind: u8) {
+        self.flip_leaves(kind, Leaves::Middle);
+        let later = Now { mono: NOW.mono + Duration::from_secs(60), ..NOW };
+        let mut out = Vec::new();
+        self.shard.on_tick(later, &self.view, &mut out);
+        self.take(out);
+        self.settle();
     }
 
     /// The primary scrubs the whole PG.
@@ -73,6 +95,7 @@ impl World {
     fn leave_acting_set(&mut self) {
         let map = Rc::make_mut(&mut self.view.map);
         map.epoch = map.epoch.next();
+        map.pg_upmap.insert(PG, vec![1, 0]);
         map.pg_temp.insert(PG, vec![1]);
         self.map();
     }
@@ -115,87 +138,91 @@ fn backfill() -> Body {
     Body::Prepare { wipe: true, objects: Vec::new(), keep: true }
 }
 
+fn state_in_log(w: &mut World) -> CopyState {
+    w.sent.clear();
+    match &w.hears(Body::GetLog)[..] {
+        [(PRIMARY, Body::Log { info, .. })] => info.state,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
-fn a_damaged_copy_is_reported_and_given_up_only_when_its_pg_serves_without_it() {
+fn a_damaged_copy_steps_aside_and_keeps_everything_until_its_page_can_be_read() {
     for kind in KINDS {
         let mut w = World::with_lost_page(kind);
         w.answer_scrub();
         w.tick();
-        assert_eq!(w.lent, [vec![PRIMARY]], "kind {kind}");
+        assert_eq!((&w.lent[..], w.shard.lost_metadata()), (&[vec![PRIMARY]][..], 1), "{kind}");
         assert!(w.sent.contains(&(PRIMARY, Body::Repair { object: meta_object(PG), number: 0 })));
-        w.leave_acting_set();
-        w.tick();
-        w.settle();
-        let (intact, unreadable) = w.survey();
-        assert!(
-            unreadable > 0 && intact + unreadable == OBJECTS,
-            "kind {kind}: nothing is dropped yet"
-        );
-        assert!(!w.shard.shared.pgs[&PG].is_being_copied(), "it can still be the only copy");
 
-        w.sent.clear();
-        assert_eq!(w.hears(backfill()), []);
-        for _ in 0..2 {
+        w.leave_acting_set();
+        w.lent.clear();
+        assert_eq!(state_in_log(&mut w), CopyState::Incomplete, "so it gets no writes");
+        for _ in 0..10 {
+            w.sent.clear();
+            assert_eq!(w.hears(backfill()), []);
             w.tick();
             w.settle();
         }
+        let (intact, unreadable) = w.survey();
+        assert!(unreadable > 0 && intact + unreadable == OBJECTS, "kind {kind}");
+        assert!(w.lent.is_empty() && !w.shard.shared.pgs[&PG].is_being_copied());
+
+        w.mend_page(kind);
         w.sent.clear();
-        assert_eq!(w.hears(backfill()), [(PRIMARY, Body::Prepared)]);
-        let mut w = w.restarted();
-        let (kept, unreadable) = w.survey();
-        assert!(unreadable == 0 && (1..OBJECTS).contains(&kept), "kind {kind}: {kept} are kept");
-        assert!(w.shard.shared.pgs[&PG].is_incomplete());
+        assert_eq!(w.hears(backfill()), []);
+        assert_eq!((&w.lent[..], w.shard.lost_metadata()), (&[vec![]][..], 0), "kind {kind}");
+        assert_eq!(state_in_log(&mut w), CopyState::Complete);
+        assert_eq!(w.survey(), (OBJECTS, 0));
     }
 }
 
-/// The primary had the copy's log before the damage was found, and names only the objects that have changed since.
 #[test]
-fn a_copy_that_is_given_up_is_not_recovered_by_its_old_log() {
+fn a_replicated_write_that_meets_a_lost_page_reloads_the_shard() {
+    let mut w = World::with_lost_page(1);
+    let exists = |w: &World, n: &usize| w.shard.shared.store.exists(&object(*n)).is_ok();
+    w.survey();
+    let lost = (0..OBJECTS).find(|n| !exists(&w, n)).expect("its onode is on the lost page");
+    let write = TxnOp::Touch { o: Rc::new(object(lost)) };
+    let token = Token::Entry { version: 1, since: w.view.map.epoch };
+    let next = OnDurable::Pg { pg: PG, token, write_id: None, since: NOW.mono };
+    w.shard.shared.store.submit(vec![write].into(), next);
+    w.settle();
+
+    assert!(w.alarms.iter().any(|alarm| alarm.contains("reloads its PGs")), "{:?}", w.alarms);
+    assert!(w.shard.shared.store.lost.damages(&w.view, PG));
+}
+
+#[test]
+fn a_copy_whose_log_cannot_be_read_is_never_reported_as_absent() {
     let mut w = World::with_lost_page(3);
-    w.answer_scrub();
-    w.leave_acting_set();
-    let prepare = || Body::Prepare { wipe: false, objects: vec![object(0)], keep: false };
-    w.hears(prepare());
-    for _ in 0..3 {
-        w.tick();
-        w.settle();
-    }
-    assert!(w.shard.shared.store.lost.is_empty());
-    w.sent.clear();
-    assert_eq!(w.hears(prepare()), []);
-    w.hears(Body::Follow {
-        keep: EVersion::default(),
-        reset: true,
-        entries: Vec::new(),
-        executed: Default::default(),
-    });
-    w.hears(Body::Whole { complete: 0 });
-    assert!(w.shard.shared.pgs[&PG].is_incomplete());
+    w.mend_page(3);
+    w.shard.shared.store.inner_mut().request_checkpoint();
+    w.settle();
+    w.flip_leaves(3, Leaves::All);
+    let mut w = w.restarted();
+    assert!(w.shard.shared.pgs.is_empty(), "{:?}", w.alarms);
+    assert_eq!(w.hears(Body::Query), [(PRIMARY, Body::Unreadable)]);
+
+    w.flip_leaves(3, Leaves::All);
+    w.tick();
+    w.settle();
+    assert!(w.shard.shared.pgs[&PG].last_started() > Epoch(0));
+    assert_eq!(w.survey(), (OBJECTS, 0));
 }
 
 #[test]
-fn no_crash_in_a_repair_leaves_a_copy_that_looks_complete_without_the_page() {
-    for requests in 0.. {
-        let mut w = World::with_lost_page(3);
-        w.answer_scrub();
-        w.leave_acting_set();
-        w.hears(backfill());
-        let is_done = (0..requests).any(|_| {
-            w.tick();
-            !w.step() && w.shard.shared.store.lost.is_empty()
-        });
-        let mut w = w.restarted();
-        // The map of the test creates the PG again if it is absent, as a copy that has never been active.
-        let counts = |pg: &Pg| !pg.is_being_copied() && pg.last_started() > Epoch(0);
-        if w.shard.shared.pgs.get(&PG).is_some_and(|slot| counts(slot)) {
-            let (intact, unreadable) = w.survey();
-            assert_eq!(intact + unreadable, OBJECTS, "after {requests} device requests");
-        }
-        if is_done {
-            assert!(requests > 4 && w.shard.shared.pgs[&PG].is_incomplete());
-            return;
-        }
-    }
+fn a_primary_waits_for_the_only_copy_while_that_cannot_be_loaded() {
+    let mut w = World::with_features(&[0, 1], 0, types::features::JOINS);
+    // This OSD has no copy of a PG that is older than its map.
+    w.shard.shared.pgs.clear();
+    w.with(NOW, |_, cx| reshape::create_pg(cx, PG, false));
+    w.told(Body::Unreadable);
+    assert_eq!(w.shard.shared.pgs[&PG].progress(&w.view).blocked_by, [PRIMARY]);
+
+    w.sent.clear();
+    w.tick();
+    assert!(w.sent.contains(&(PRIMARY, Body::Query)), "the error may pass: {:?}", w.sent);
 }
 
 #[test]
