@@ -10,34 +10,25 @@
 use super::unreadable::{BLOCK, READS};
 use crate::context::{ChunkId, OldBlockRead, ReadResult};
 use bytes::Bytes;
-use messenger::messages::peer::Chunk;
+use messenger::messages::peer::{Beginning, Chunk};
 use seastore::quarantine::LostBlock;
 use seastore::{Corrupt, Miss, ObjectName, Piece, ReadData, ReadError, Store, TxnOp};
 use std::collections::BTreeMap;
 use types::hash::crc32c;
 use types::{HObject, PgId, SnapId};
 
-/// The changes that begin to replace `object` and leave its data, if this first chunk allows that and there is any.
+/// The changes that begin to replace `object` by this first chunk, and leave its data.
 pub fn begin_in_place(
     store: &Store,
     object: &ObjectName,
     chunk: &Chunk,
-) -> Result<Option<Vec<TxnOp>>, Miss> {
-    // Holes are not sent, so they have to be named. Senders of earlier releases do not name them.
+) -> Result<Vec<TxnOp>, Miss> {
+    // The offer of a clone is declined, and then the holes arrive as zeros.
     let holes = match chunk.beginning.as_deref() {
-        None => &[][..],
-        Some(beginning) if beginning.clone.is_none() && !beginning.holes.is_empty() => {
-            &beginning.holes
-        }
-        Some(_) => return Ok(None),
+        Some(Beginning { clone: None, holes }) => &holes[..],
+        _ => &[],
     };
-    if !chunk.first
-        || chunk.keep
-        || chunk.size == 0
-        || store.stat(object)?.is_none_or(|o| o.size == 0)
-    {
-        return Ok(None);
-    }
+
     // Zeroing a partial last block would leave it allocated.
     let ends_in_hole = holes.iter().any(|(offset, len)| offset.saturating_add(*len) >= chunk.size);
     let kept = if ends_in_hole { chunk.size / BLOCK * BLOCK } else { chunk.size };
@@ -50,7 +41,7 @@ pub fn begin_in_place(
         ops.push(TxnOp::Zero { o: o(), offset, len: len.min(kept - offset) });
     }
     ops.push(TxnOp::Truncate { o: o(), size: chunk.size });
-    Ok(Some(ops))
+    Ok(ops)
 }
 
 /// The search for a lost block, after a read that has not found it in its own object.
@@ -84,8 +75,25 @@ impl OldBlocks {
         }
     }
 
-    /// What is known of the chunk's lost block.
-    pub fn lost_block(&self, id: &ChunkId, chunk: &Chunk) -> Option<Box<LostBlock>> {
+    /// Puts the old block into the chunk, if it was found and checksums are trusted. Otherwise returns what is known of
+    /// the chunk's lost block.
+    pub fn rescue(
+        &self,
+        id: &ChunkId,
+        chunk: &mut Chunk,
+        trusts_checksums: bool,
+    ) -> Option<Box<LostBlock>> {
+        let block = self.lost_block(id, chunk)?;
+        if block.candidate.is_empty() || !trusts_checksums {
+            return Some(block);
+        }
+
+        chunk.data = block.candidate;
+        chunk.lost.clear();
+        None
+    }
+
+    fn lost_block(&self, id: &ChunkId, chunk: &Chunk) -> Option<Box<LostBlock>> {
         let ([(offset, len)], Some(checksum)) = (&chunk.lost[..], chunk.lost_checksum) else {
             return None;
         };

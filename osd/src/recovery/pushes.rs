@@ -4,6 +4,7 @@
 //! target first, and the chunk must not overwrite it, so the chunk is read again. Each chunk names the last write that it
 //! contains, so that the target can refuse one that arrives late through an old session.
 
+use super::arrival::ChunkSeq;
 use super::pushes_max;
 use super::transfer::{Base, Transfer, keep_parts};
 use super::unreadable::{BLOCK, Found, READS, READS_OF_MORE, TRANSFERS};
@@ -269,7 +270,7 @@ impl Pushes {
         let data = match result {
             Ok(data) => data.into_bytes(),
             // It was removed after the last chunk, and the target knows.
-            Err(ReadError::NotFound) if t.seq & 0xffff > 0 => Bytes::new(),
+            Err(ReadError::NotFound) if !ChunkSeq::of(t.seq).is_first() => Bytes::new(),
             Err(e @ (ReadError::Io { .. } | ReadError::Corrupt(_))) => {
                 return cx.defer_recovery(RecoveryAction::PushUnreadable(Box::new((key, e))));
             }

@@ -6,29 +6,28 @@
 //! A chunk that has only changes needs the complete old contents of its object. If those were removed to free space, or
 //! a push of the whole object has begun, the receiver requests the whole object.
 
+use super::arrival::{self, Arrival, ChunkSeq, Place, Position};
+use super::chunk_ops::{self, Zeros};
 use super::old_blocks::OldBlocks;
 use super::reservations::{Held, Reservations, SENDERS};
+use super::start::{self, Offered, Old, Purpose, Room, Sent, Situation, Start};
 use super::unreadable::BLOCK;
-use super::{old_blocks, pushes_max, sharing};
+use super::{pushes_max, sharing};
 use crate::context::{
-    Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult,
-    ReadTarget, ScrubAction, Work,
+    Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, PgSlot, Queue, REMOVALS_MAX,
+    ReadResult, ReadTarget, ScrubAction, Work,
 };
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
-use crate::ops::{own_xattrs, sparse_write, txn_op};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::{RepairState, records};
 use crate::space::{Transfer, added_bytes};
-use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
-use seastore::{Miss, ObjectName, Transaction, TxnOp, VALUE_BYTES_MAX};
+use seastore::quarantine::LostBlock;
+use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::bound::Bound;
-use types::{Decode, HObject, PgId, SnapId};
-
-/// A longer lost range is invalid, because a sender reports single blocks.
-const LOST_BYTES_MAX: u64 = 1 << 20;
+use types::{Decode, HObject, OsdId, PgId, SnapId};
 
 /// The store shares data with a clone, and copies the omap. So an object with a larger omap gets a rollback clone only if it
 /// would otherwise lose its contents.
@@ -53,9 +52,23 @@ struct Receiving {
     is_trusted: bool,
 }
 
-/// Whether one transfer of an object began after another.
-fn is_later(transfer: u32, than: u32) -> bool {
-    (1..0x8000).contains(&(transfer.wrapping_sub(than) & 0xffff))
+/// How a transfer begins here.
+#[derive(Debug)]
+struct Opening {
+    start: Start,
+    ops: Vec<TxnOp>,
+    /// What becomes of the old contents. `None`: they have to be kept, and there is no space for that.
+    dirt: Option<Dirt>,
+}
+
+/// A chunk that is the next of its object, and what the receiver has found out for it.
+struct Accepted {
+    id: ChunkId,
+    chunk: Chunk,
+    purpose: Purpose,
+    /// For a first chunk.
+    opening: Option<Opening>,
+    lost_block: Option<Box<LostBlock>>,
 }
 
 /// The objects in flight to one shard.
@@ -77,217 +90,150 @@ impl Receiver {
         mut chunk: Chunk,
         repair: RepairState,
     ) {
-        let (key, from, seq) = ((id.pg, id.object.clone()), id.from, id.seq);
-        let since = cx.pg.since();
-        let is_repair = repair.source.is_some() && !repair.is_verified;
-        if chunk.first && is_repair && !is_as_ours(cx, &key.1, &chunk) {
+        let purpose = purpose_of(cx.pg, &id.object, repair);
+        if !is_wanted(cx, &id, &chunk, purpose, repair) {
             return;
         }
-        let expected = cx.pg.source() == Some(from)
-            || (!cx.pg.is_primary() && cx.pg.mapping().primary == Some(from))
-            || repair.source == Some(from);
-        let is_patch = is_repair && !cx.pg.replaced().contains(&key.1);
-        if !expected || !is_patch && !may_replace(cx.pg, &key.1) || is_late(cx.pg, &key.1, &chunk) {
-            return;
-        }
-        let known = self.receiving.get(&key).map(|r| r.next);
-        let stored = self.receiving.get(&key).map_or(0, |r| r.stored);
-        match known {
-            // Another transfer begins. Their numbers wrap around.
-            _ if chunk.first && known.is_none_or(|next| is_later(seq >> 16, next >> 16)) => {}
-            Some(next) if next == seq => {}
-            Some(next) if next >> 16 == seq >> 16 && seq < next => {
-                if seq >= stored {
-                    return;
-                }
-                let begun = self.receiving.get(&key).is_some_and(|r| r.begun);
+        match arrival::classify(self.position(cx.pg, &id), id.seq, place_of(&chunk)) {
+            Arrival::Store => {}
+            Arrival::Ignore => return,
+            Arrival::Acknowledge => {
+                let begun = self.receiving_of(&id).is_some_and(|r| r.begun);
                 return self.acknowledge_chunk(cx, id, begun, chunk.last);
             }
-            // The object is complete and forgotten, and the acknowledgement was lost.
-            None if chunk.last && cx.pg.is_recovery_target() && cx.pg.local.may_have(&key.1) => {
-                return self.acknowledge_chunk(cx, id, false, true);
+        }
+
+        let mut lost_block = None;
+        if purpose == Purpose::Replace {
+            if let Some(snap) = self.old_blocks.search(&id, &chunk) {
+                let read = OldBlockRead { id, chunk, since: cx.pg.since(), snap };
+                return self.read_old_block(cx, read, repair);
             }
-            _ => return,
-        }
-        if !is_repair && let Some(snap) = self.old_blocks.search(&id, &chunk) {
-            return self.read_old_block(cx, OldBlockRead { id, chunk, since, snap }, repair);
-        }
-        let mut lost_block = self.old_blocks.lost_block(&id, &chunk);
-        let has_candidate = lost_block.as_ref().is_some_and(|block| !block.candidate.is_empty());
-        if let Some(block) =
-            lost_block.take_if(|_| has_candidate && !is_repair && cx.settings.trusts_checksums)
-        {
-            chunk.data = block.candidate;
-            chunk.lost.clear();
+            lost_block = self.old_blocks.rescue(&id, &mut chunk, cx.settings.trusts_checksums);
         }
         let (now, view) = (cx.now.mono, cx.view);
         if !chunk.lost.is_empty() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
             return;
         }
-        let is_trusted = match chunk.first {
-            true => info_of(&chunk).is_none_or(|info| is_trusted(cx.pg, info)),
-            false => self.receiving.get(&key).is_some_and(|r| r.is_trusted),
-        };
-        let may_have = cx.pg.local.may_have(&key.1) && !cx.pg.replaced().contains(&key.1);
-        if chunk.first && is_trusted && may_have {
-            match has_same(cx, &key.1, &chunk) {
-                Ok(true) => {
-                    cx.send(from, Body::Have { object: id.object, seq });
-                    return cx.input(PgInput::Received { object: key.1 });
-                }
-                Ok(false) => {}
-                Err(miss) => return await_metadata(cx, &miss, id, chunk),
-            }
-        }
-        let o: ObjectName = Rc::new(key.1.clone());
-        // An object under repair may be damaged in any way, and an erasure-coded one arrives without its holes.
-        let keeps_holes = cx.pg.mapping().is_erasure_coded();
-        let is_plain = !repair.is_active() && !cx.pg.is_replica() && !keeps_holes;
-        let look = || {
-            let in_place = match is_plain && chunk.first && cx.store.space().fits(chunk.size) {
-                true => old_blocks::begin_in_place(cx.store, &o, &chunk)?,
-                false => None,
-            };
-            Ok((
-                becomes(cx, &o, &chunk)?,
-                // What is wrong with an object under repair may be wrong with its clones too.
-                if repair.is_active() || in_place.is_some() {
-                    in_place
-                } else {
-                    sharing::begin_with(cx.store, &o, &chunk, |clone, info| {
-                        self.is_usable(cx, clone, info)
-                    })?
-                },
-                xattrs_gone(cx, &o, &chunk)?,
-            ))
-        };
-        let (becomes, beginning, xattrs_gone) = match look() {
-            Ok(looked) => looked,
-            Err(miss) => return await_metadata(cx, &miss, id, chunk),
-        };
-        let Some(becomes) = becomes else { return cx.note_chunk_refused(&key.1, true) };
-        let last = chunk.last;
-        let pulled = (cx.pg.source() == Some(from)).then(|| chunk.clone());
-        let mut ops = Vec::new();
-        let is_begun = match chunk.first {
-            true => {
-                let is_taken = beginning.is_some() || chunk.kept_holes().is_some();
-                is_taken && chunk.beginning.is_some() || chunk.keys_follow
-            }
-            false => self.receiving.get(&key).is_some_and(|r| r.begun),
-        };
-        if let Some(beginning) = beginning {
-            cx.pg.begin_replacing(key.1.clone());
-            ops = beginning;
-        } else if is_patch {
-            // Only data blocks are damaged, and what the other one cannot read may be intact here. The store keeps large
-            // omap values in such blocks too, and any xattr that does not fit in the onode.
-            chunk.xattrs.retain(|(name, value)| own_xattrs::check(&o, name, value).is_ok());
-            chunk.omap.retain(|(_, value)| value.len() > VALUE_BYTES_MAX);
-            if chunk.omap_header.len() <= VALUE_BYTES_MAX {
-                chunk.omap_header.clear();
-            }
-            if !std::mem::take(&mut chunk.lost).is_empty() {
-                cx.defer_scrub(ScrubAction::PullIncomplete(Box::new(key.1.clone())));
-            }
-            ops.push(TxnOp::Touch { o: o.clone() });
-        } else if chunk.first && chunk.keep {
-            if cx.pg.replaced().contains(&key.1) || cx.store.exists(&key.1) == Ok(false) {
-                let body = Body::Pull { object: key.1, base: None };
-                return cx.send(from, body);
-            }
-            for (offset, len) in chunk.kept_holes().unwrap_or_default().iter().copied() {
-                ops.push(TxnOp::Zero { o: o.clone(), offset, len });
-            }
-            ops.push(TxnOp::Truncate { o: o.clone(), size: chunk.size });
-        } else if chunk.first {
-            cx.pg.begin_replacing(key.1.clone());
-            ops.push(TxnOp::Remove { o: o.clone() });
-            if !chunk.absent {
-                ops.push(TxnOp::Touch { o: o.clone() });
-                if chunk.size > 0 {
-                    ops.push(TxnOp::Truncate { o: o.clone(), size: chunk.size });
-                }
-            }
-        }
-        ops.extend(xattrs_gone.into_iter().map(|name| TxnOp::RemoveXattr { o: o.clone(), name }));
-        for (first, last) in chunk.omap_gone {
-            ops.push(TxnOp::OmapRemoveRange { o: o.clone(), first, last });
-        }
-        for (name, value) in chunk.xattrs {
-            ops.push(TxnOp::SetXattr { o: o.clone(), name, value });
-        }
-        if !chunk.omap_header.is_empty() || chunk.keys_follow {
-            ops.push(TxnOp::OmapSetHeader { o: o.clone(), header: chunk.omap_header });
-        }
-        if !chunk.omap.is_empty() {
-            ops.push(TxnOp::OmapSet { o: o.clone(), pairs: chunk.omap });
-        }
-        for (offset, len) in chunk.lost {
-            if len > LOST_BYTES_MAX {
-                return;
-            }
-            if has_candidate {
-                cx.alarm(format!(
-                    "pg {}: {o} has lost its block at {offset}; an older copy is quarantined here",
-                    key.0
-                ));
-            }
-            ops.push(TxnOp::Lose { o: o.clone(), offset, len, known: lost_block.take() });
-            records::note_lost_block(cx);
-        }
-        // The encoded ranges of an erasure-coded object are holes, and arrive as zeros.
 
-        let mut write = |offset, data: Bytes| match keeps_holes {
-            true => ops.extend(sparse_write(offset, &data).map(|change| txn_op(change, o.clone()))),
-            false => ops.push(TxnOp::Write { o: o.clone(), offset, data }),
-        };
-        if chunk.parts.is_empty() && !chunk.data.is_empty() {
-            write(chunk.offset, chunk.data);
-        } else {
-            let mut data = chunk.data;
-            for (offset, len) in chunk.parts {
-                if len > data.len() as u64 {
-                    // The chunk is invalid. The object stays incomplete without it.
-                    return;
-                }
-                write(offset, data.split_to(len as usize));
+        let opening = chunk.first.then(|| self.open(cx, &id.object, &chunk, purpose, repair));
+        match opening.transpose() {
+            Err(miss) => await_metadata(cx, &miss, id, chunk),
+            Ok(Some(Opening { start: Start::Decline, .. })) => {
+                cx.send(id.from, Body::Have { object: id.object.clone(), seq: id.seq });
+                cx.input(PgInput::Received { object: id.object })
             }
+            Ok(Some(Opening { start: Start::RequestWhole, .. })) => {
+                cx.send(id.from, Body::Pull { object: id.object, base: None })
+            }
+            Ok(Some(Opening { dirt: None, .. })) => cx.note_chunk_refused(&id.object, true),
+            Ok(opening) => self.store(cx, Accepted { id, chunk, purpose, opening, lost_block }),
         }
+    }
+
+    fn receiving_of(&self, id: &ChunkId) -> Option<&Receiving> {
+        self.receiving.get(&(id.pg, id.object.clone()))
+    }
+
+    fn position(&self, pg: &Pg, id: &ChunkId) -> Position {
+        match self.receiving_of(id) {
+            Some(r) => Position::Receiving { next: r.next, durable: r.stored },
+            None if pg.is_recovery_target() && pg.local.may_have(&id.object) => {
+                Position::MaybeComplete
+            }
+            None => Position::Unknown,
+        }
+    }
+
+    /// Looks at what is here of the object of a first chunk, and decides how its transfer begins.
+    fn open(
+        &self,
+        cx: &PgContext<'_>,
+        object: &HObject,
+        chunk: &Chunk,
+        purpose: Purpose,
+        repair: RepairState,
+    ) -> Result<Opening, Miss> {
+        let sent = Sent::of(chunk);
+        let old = old_of(cx, object, chunk, sent)?;
+        // What is wrong with an object that this primary repairs may be wrong with its clones too.
+        let is_usable =
+            |clone: &_, info: &_| !repair.is_active() && self.is_usable(cx, clone, info);
+        let offered = match sharing::has_offered(cx.store, object, chunk, is_usable)? {
+            true => Offered::Usable,
+            false => Offered::Unusable,
+        };
+        let room = if cx.store.space().fits(chunk.size) { Room::ForBoth } else { Room::Short };
+        let start = start::choose(Situation { purpose, sent, old, offered, room });
+
+        let dirt = match start {
+            Start::Decline | Start::RequestWhole => None,
+            _ => becomes(cx, object, chunk)?,
+        };
+        let ops = chunk_ops::of_start(cx.store, &Rc::new(object.clone()), chunk, start)?;
+        Ok(Opening { start, ops, dirt })
+    }
+
+    /// Submits the transaction of a chunk, unless there is no space for it.
+    fn store(&mut self, cx: &mut PgContext<'_>, accepted: Accepted) {
+        let Accepted { id, mut chunk, purpose, mut opening, lost_block } = accepted;
+        let object: ObjectName = Rc::new(id.object.clone());
+        let receiving = self.after(cx.pg, &id, &chunk, opening.as_ref());
+        let pulled = (cx.pg.source() == Some(id.from)).then(|| chunk.clone());
+        let last = chunk.last;
+
+        let mut ops = opening.as_mut().map_or(Vec::new(), |o| std::mem::take(&mut o.ops));
+        note_lost_ranges(cx, &id, &chunk, purpose, lost_block.as_deref());
+        if purpose == Purpose::FillBadBlocks {
+            chunk_ops::keep_blocks_only(&object, &mut chunk);
+            ops.push(TxnOp::Touch { o: object.clone() });
+        }
+        chunk_ops::add_contents(&mut ops, &object, chunk, lost_block, zeros_of(cx.pg));
         let txn = Transaction::from(ops);
-        if !self.admit_chunk(cx, &key.1, &txn, last) {
+        if !self.admit_chunk(cx, &object, &txn, last) {
             return;
         }
+
         if let Some(chunk) = pulled {
-            cx.pg.note_chunk(&key.1, &chunk);
+            cx.pg.note_chunk(&object, &chunk);
         }
-        if chunk.first {
-            let is_target = cx.pg.is_recovery_target();
-            cx.update(|pg, fx| pg.local.on_first_chunk(&key.1, becomes, is_target, fx));
+        if let Some(Opening { start, dirt: Some(dirt), .. }) = opening {
+            begin_transfer(cx, &object, start, dirt);
         }
-        let is_in_step = chunk.as_of == cx.pg.log().head().version;
-        if !is_in_step {
-            cx.pg.local.on_out_of_step(&key.1);
+        if !receiving.is_in_step {
+            cx.pg.local.on_out_of_step(&object);
         }
-        let begun = if seq & 0xffff == 0 { cx.pg.local.begin_object(&key.1) } else { None };
-        let ended = if last { cx.pg.local.end_change(&key.1) } else { None };
+
         let mut ops = txn.ops;
-        cx.index_received(&key.1, seq & 0xffff == 0, &mut ops);
-        ops.extend(
-            begun.into_iter().chain(ended).map(|change| change.into_op(cx.pg.meta().clone())),
-        );
+        let is_first = opening.is_some();
+        let begun = if is_first { cx.pg.local.begin_object(&object) } else { None };
+        let ended = if last { cx.pg.local.end_change(&object) } else { None };
+        cx.index_received(&object, is_first, &mut ops);
+        let meta = begun.into_iter().chain(ended);
+        ops.extend(meta.map(|change| change.into_op(cx.pg.meta().clone())));
         cx.pg.inventory.forget();
-        let stored = if seq & 0xffff == 0 { seq } else { stored };
-        let receiving = Receiving {
-            next: seq + 1,
-            stored,
-            begun: is_begun,
+
+        self.receiving.insert((id.pg, id.object.clone()), receiving);
+        let since = cx.pg.since();
+        cx.store.submit(ops.into(), OnDurable::ChunkStored { chunk: id, since, last });
+    }
+
+    /// The state of an object's transfer once `chunk` is submitted.
+    fn after(&self, pg: &Pg, id: &ChunkId, chunk: &Chunk, opening: Option<&Opening>) -> Receiving {
+        let next = id.seq.wrapping_add(1);
+        let is_in_step = chunk.as_of == pg.log().head().version;
+        let Some(opening) = opening else {
+            let before = self.receiving_of(id).expect("a later chunk continues a transfer");
+            return Receiving { next, is_in_step, is_complete: false, ..*before };
+        };
+        Receiving {
+            next,
+            stored: id.seq,
+            begun: chunk_ops::accepts_offer(chunk, opening.start),
             is_in_step,
             is_complete: false,
-            is_trusted,
-        };
-        self.receiving.insert(key, receiving);
-        cx.store.submit(ops.into(), OnDurable::ChunkStored { chunk: id, since, last });
+            is_trusted: info_of(chunk).is_none_or(|info| is_trusted(pg, info)),
+        }
     }
 
     /// Reads the block that a chunk names as lost. The chunk is sent again if that cannot be done now.
@@ -341,7 +287,7 @@ impl Receiver {
     pub fn on_chunk_stored(&mut self, cx: &mut PgContext<'_>, chunk: ChunkId, is_last: bool) {
         let (key, from) = ((chunk.pg, chunk.object.clone()), chunk.from);
         let mut begun = false;
-        let current = self.receiving.get_mut(&key).filter(|r| r.next == chunk.seq + 1);
+        let current = self.receiving.get_mut(&key).filter(|r| r.next == chunk.seq.wrapping_add(1));
         // A transfer that was given up completes nothing, because its successor may have emptied the object again.
         let is_complete = is_last && current.is_some();
         if let Some(r) = current {
@@ -475,9 +421,9 @@ impl Receiver {
         // A chunk may never fit, and then the PG has to serve without this OSD.
         cx.note_chunk_refused(&object, true);
         let key = (pg, object);
-        if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq + 1) {
+        if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq.wrapping_add(1)) {
             r.next = seq;
-            if r.next & 0xffff == 0 {
+            if ChunkSeq::of(seq).is_first() {
                 self.receiving.remove(&key);
             }
         }
@@ -512,6 +458,112 @@ impl Receiver {
     pub fn is_idle(&self) -> bool {
         self.receiving.is_empty()
     }
+}
+
+fn purpose_of(pg: &PgSlot, object: &HObject, repair: RepairState) -> Purpose {
+    match repair.is_unverified_pull() && !pg.replaced().contains(object) {
+        true => Purpose::FillBadBlocks,
+        false => Purpose::Replace,
+    }
+}
+
+fn place_of(chunk: &Chunk) -> Place {
+    match (chunk.first, chunk.last) {
+        (true, _) => Place::First,
+        (false, false) => Place::Middle,
+        (false, true) => Place::Last,
+    }
+}
+
+/// Whether a chunk is valid, comes from the OSD that is to send it, and undoes no write.
+fn is_wanted(
+    cx: &mut PgContext<'_>,
+    id: &ChunkId,
+    chunk: &Chunk,
+    purpose: Purpose,
+    repair: RepairState,
+) -> bool {
+    if !chunk_ops::is_valid(chunk) {
+        return false;
+    }
+
+    let is_other_version =
+        chunk.first && repair.is_unverified_pull() && !is_as_ours(cx, &id.object, chunk);
+    is_sender(cx.pg, id.from, repair)
+        && !is_other_version
+        && (purpose == Purpose::FillBadBlocks || may_replace(cx.pg, &id.object))
+        && !is_late(cx.pg, &id.object, chunk)
+}
+
+fn is_sender(pg: &Pg, from: OsdId, repair: RepairState) -> bool {
+    let primary = pg.mapping().primary.filter(|_| !pg.is_primary());
+    [pg.source(), primary, repair.source].contains(&Some(from))
+}
+
+/// What is here of the object of a first chunk.
+fn old_of(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk, sent: Sent) -> Result<Old, Miss> {
+    let is_mixed = cx.pg.replaced().contains(object);
+    let may_be_current = !is_mixed
+        && cx.pg.local.may_have(object)
+        && info_of(chunk).is_some_and(|info| is_trusted(cx.pg, info));
+    if may_be_current && cx.store.xattr(object, INFO_XATTR)? == info_of(chunk) {
+        return Ok(Old::Current);
+    }
+
+    let is_there = match sent {
+        // The logs say that it is. A wait for its onode would let writes overtake the chunk, and cost a whole push.
+        Sent::Changes => cx.store.exists(object) != Ok(false),
+        Sent::Whole => chunk.size > 0 && cx.store.stat(object)?.is_some_and(|stat| stat.size > 0),
+        Sent::Absence | Sent::WholeWithUnnamedHoles => false,
+    };
+    Ok(match (is_there, is_mixed) {
+        (false, _) => Old::Nothing,
+        (true, true) => Old::Mixed,
+        (true, false) => Old::Outdated,
+    })
+}
+
+/// The encoded ranges of an erasure-coded object are holes, which may arrive as zeros and must take no space. Elsewhere
+/// a client can tell written zeros from a hole.
+fn zeros_of(pg: &Pg) -> Zeros {
+    if pg.mapping().is_erasure_coded() { Zeros::AsHoles } else { Zeros::AsData }
+}
+
+/// Records that a first chunk is about to be submitted.
+fn begin_transfer(cx: &mut PgContext<'_>, object: &HObject, start: Start, dirt: Dirt) {
+    assert!(
+        start == Start::Patch || may_replace(cx.pg, object),
+        "pg {}: {object} is not recorded as missing before {start:?}",
+        cx.pg.id()
+    );
+    if start.gives_up_old_version() {
+        cx.pg.begin_replacing(object.clone());
+    }
+
+    let is_target = cx.pg.is_recovery_target();
+    cx.update(|pg, fx| pg.local.on_first_chunk(object, dirt, is_target, fx));
+}
+
+/// Has the ranges that the sender cannot read requested from the next replica, or repaired by a later scrub.
+fn note_lost_ranges(
+    cx: &mut PgContext<'_>,
+    id: &ChunkId,
+    chunk: &Chunk,
+    purpose: Purpose,
+    lost_block: Option<&LostBlock>,
+) {
+    let Some((offset, _)) = chunk.lost.first() else { return };
+    if purpose == Purpose::FillBadBlocks {
+        return cx.defer_scrub(ScrubAction::PullIncomplete(Box::new(id.object.clone())));
+    }
+
+    if lost_block.is_some_and(|block| !block.candidate.is_empty()) {
+        let ChunkId { pg, object, .. } = id;
+        cx.alarm(format!(
+            "pg {pg}: {object} has lost its block at {offset}; an older copy is quarantined here"
+        ));
+    }
+    records::note_lost_block(cx);
 }
 
 /// Whether this copy has recorded that `object` may be incomplete.
@@ -553,22 +605,12 @@ fn send_ack(cx: &mut PgContext<'_>, Held { chunk, begun, .. }: Held) {
     cx.send(from, Body::PushAck { object, seq, begun });
 }
 
-/// Xattrs that are here and that the sender has removed.
-fn xattrs_gone(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Vec<Bytes>, Miss> {
-    let mut names = Vec::new();
-    if chunk.keys_follow {
-        cx.store.xattr_lengths(object, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
-        names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
-    }
-    Ok(names)
-}
-
-/// What becomes of the old contents of `object` when this chunk is stored. `None`: they have to be kept, and there is no
+/// What becomes of the old contents of `object` when its first chunk is stored. `None`: they have to be kept, and there is no
 /// space for that.
 fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option<Dirt>, Miss> {
     let tears = !chunk.last && chunk.kept_holes().is_none();
     let unspared = if tears { Dirt::Torn } else { Dirt::Lacking };
-    let is_needed = tears && chunk.first && keeps_old_contents(cx.pg);
+    let is_needed = tears && keeps_old_contents(cx.pg);
     let spared = match cx.pg.local.dirt(object) {
         Some(Dirt::Untouched) => Dirt::Spared,
         Some(Dirt::Lacking) if is_needed => Dirt::Replacing,
@@ -598,12 +640,6 @@ fn info_of(chunk: &Chunk) -> Option<&[u8]> {
 /// Whether a local object with this info has the contents that go with it.
 fn is_trusted(pg: &Pg, info: &[u8]) -> bool {
     ObjectInfo::from_slice(info).is_ok_and(|info| pg.local.trusts(info.version))
-}
-
-/// Whether the object is here as the sender has it: its info names the change that made it so.
-fn has_same(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<bool, Miss> {
-    let ours = cx.store.xattr(object, INFO_XATTR)?;
-    Ok(ours.is_some() && ours == info_of(chunk))
 }
 
 /// Whether another replica's copy, of which this is the first chunk, is of the version that is here. If it is

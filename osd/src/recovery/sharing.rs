@@ -2,7 +2,7 @@
 //!
 //! They are sent one after the other, the oldest first. The first chunk of each names an older clone of which it has
 //! most of its data ([`find`]). A member that has the same clone makes the object from that and says so
-//! ([`begin_with`]); then only the rest is sent. A clone's data never change, so it does not matter what is
+//! ([`begin_with_clone`]); then only the rest is sent. A clone's data never change, so it does not matter what is
 //! written meanwhile. Of an object without clones, what it has never had is not sent either.
 //!
 //! A member that was away has an outdated head. A clone that was made meanwhile begins as a copy of that head, which is
@@ -161,38 +161,55 @@ pub fn find(
     }
 }
 
-/// The changes that make the beginning of `object` as `chunk` offers it; `None` if it offers none or that
-/// cannot be. `is_usable` tells whether a local object with this info may be copied.
-pub fn begin_with(
+/// The clone or outdated head from which a first chunk offers to make `object`, with the sender's info of a clone.
+fn offered<'a>(object: &HObject, chunk: &'a Chunk) -> Option<(HObject, &'a Bytes)> {
+    let beginning = chunk.beginning.as_deref().filter(|_| chunk.kept_holes().is_none())?;
+    let (snap, info) = beginning.clone.as_ref()?;
+    Some((HObject { snap: *snap, ..object.clone() }, info))
+}
+
+/// Whether what a first chunk offers is here. `is_usable` tells whether a local object with this info may be copied.
+pub fn has_offered(
+    store: &Store,
+    object: &HObject,
+    chunk: &Chunk,
+    is_usable: impl Fn(&HObject, &[u8]) -> bool,
+) -> Result<bool, Miss> {
+    let Some((clone, theirs)) = offered(object, chunk) else { return Ok(false) };
+    let is_meant = |ours: &&[u8]| clone.snap == SnapId::HEAD || ours == theirs;
+    let ours = store.xattr(&clone, INFO_XATTR)?.filter(is_meant);
+    Ok(ours.is_some_and(|ours| is_usable(&clone, ours)))
+}
+
+/// The changes that make `object` from what its first chunk offers, which [is here](has_offered).
+pub fn begin_with_clone(
     store: &Store,
     object: &ObjectName,
     chunk: &Chunk,
-    is_usable: impl Fn(&HObject, &[u8]) -> bool,
-) -> Result<Option<Vec<TxnOp>>, Miss> {
-    let is_offer = chunk.first && chunk.kept_holes().is_none();
-    let Some(beginning) = chunk.beginning.as_ref().filter(|_| is_offer) else { return Ok(None) };
-    let o = || object.clone();
-    let mut ops = Vec::new();
-    if let Some((snap, theirs)) = &beginning.clone {
-        let clone = HObject { snap: *snap, ..(**object).clone() };
+) -> Result<Vec<TxnOp>, Miss> {
+    let (clone, _) = offered(object, chunk).expect("the offer has been looked up");
+    let has_omap = store.stat(&clone)?.is_some_and(|stat| has_omap(&stat));
+    let removals = remove_other_xattrs(store, &clone, object, chunk)?;
 
-        let is_meant = |ours: &&[u8]| *snap == SnapId::HEAD || ours == theirs;
-        let ours = store.xattr(&clone, INFO_XATTR)?.filter(is_meant);
-        if !ours.is_some_and(|ours| is_usable(&clone, ours)) {
-            return Ok(None);
-        }
-        let has_omap = store.stat(&clone)?.is_some_and(|stat| has_omap(&stat));
-        let mut names = Vec::new();
-        store.xattr_lengths(&clone, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
-        names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
-        ops.push(TxnOp::Clone { o: Rc::new(clone), to: o() });
-        ops.extend(has_omap.then(|| TxnOp::OmapClear { o: o() }));
-        ops.extend(names.into_iter().map(|name| TxnOp::RemoveXattr { o: o(), name }));
-    } else {
-        ops.extend([TxnOp::Remove { o: o() }, TxnOp::Touch { o: o() }]);
-    }
-    let holes = beginning.holes.iter();
-    ops.extend(holes.map(|(offset, len)| TxnOp::Zero { o: o(), offset: *offset, len: *len }));
+    let o = || object.clone();
+    let mut ops = vec![TxnOp::Clone { o: Rc::new(clone), to: o() }];
+    ops.extend(has_omap.then(|| TxnOp::OmapClear { o: o() }));
+    ops.extend(removals);
+    let holes = chunk.beginning.iter().flat_map(|beginning| &beginning.holes);
+    ops.extend(holes.map(|&(offset, len)| TxnOp::Zero { o: o(), offset, len }));
     ops.push(TxnOp::Truncate { o: o(), size: chunk.size });
-    Ok(Some(ops))
+    Ok(ops)
+}
+
+/// The changes that take from `object` the xattrs that it has from `source`, and that a first chunk does not have.
+pub fn remove_other_xattrs(
+    store: &Store,
+    source: &HObject,
+    object: &ObjectName,
+    chunk: &Chunk,
+) -> Result<Vec<TxnOp>, Miss> {
+    let mut names = Vec::new();
+    store.xattr_lengths(source, &mut |name, _| names.push(Bytes::copy_from_slice(name)))?;
+    names.retain(|name| chunk.xattrs.iter().all(|(kept, _)| kept != name));
+    Ok(names.into_iter().map(|name| TxnOp::RemoveXattr { o: object.clone(), name }).collect())
 }

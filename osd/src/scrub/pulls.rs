@@ -36,13 +36,18 @@ pub struct RepairState {
     /// The replica from which the object is being pulled.
     pub source: Option<OsdId>,
     /// A scrub has compared all copies, so the one that arrives replaces the local one.
-    pub is_verified: bool,
+    is_verified: bool,
     is_planned: bool,
 }
 
 impl RepairState {
     pub fn is_active(&self) -> bool {
         self.source.is_some() || self.is_planned
+    }
+
+    /// Whether the object is pulled from a replica whose copy no scrub has compared with the others.
+    pub fn is_unverified_pull(&self) -> bool {
+        self.source.is_some() && !self.is_verified
     }
 }
 

@@ -31,7 +31,9 @@ impl World {
         for at in places {
             let byte = (at / BLOCK) as u8 + 100;
             let blocks = &mut self.disk.chunks_exact_mut(4096);
-            blocks.find(|block| block.iter().all(|b| *b == byte)).expect("it was written")[9] = 8;
+            blocks
+                .find(|block| block[..1000].iter().all(|b| *b == byte))
+                .expect("it was written")[9] = 8;
         }
         self.sent.clear();
         self
@@ -207,6 +209,30 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
         lost.extend(chunk.lost);
     }
     assert_eq!(lost, [(ROTTEN_TOO, BLOCK)]);
+}
+
+/// A scrub has found the two copies equal but for one block of the receiver. Then the sender loses another.
+#[test]
+fn a_repair_keeps_a_block_that_its_source_has_lost() {
+    let replica = |rotten| {
+        let mut w = World::with_acting(&[1, 0]);
+        w.told(activate(&[]));
+        w.with_rot_at(&[rotten])
+    };
+    let (mut sender, mut receiver) = (replica(ROTTEN), replica(9 * BLOCK));
+    receiver.shard.shared.settings.trusts_checksums = true;
+
+    let mut next = receiver.told(Body::Repair { object: object(), number: 1 }).pop();
+    while let Some((_, push)) = next.and_then(|(_, body)| sender.told(body).pop()) {
+        next = receiver.told(push).into_iter().find(|(_, b)| matches!(b, Body::PushAck { .. }));
+    }
+
+    let mut data = Vec::new();
+    for body in receiver.pull() {
+        let Body::Push { chunk, .. } = body else { panic!("{body:?}") };
+        data.extend(chunk.data);
+    }
+    assert!(data.into_iter().eq((0..BYTES).map(|at| (at / 4096) as u8 + 100)));
 }
 
 #[test]

@@ -1,0 +1,107 @@
+//! Where a chunk that has arrived belongs among those of its object. Sessions may repeat, delay or lose chunks.
+
+/// The number of a chunk. On the wire the transfer is the high half, and the index the low half.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChunkSeq {
+    /// Each sender numbers its transfers itself, and the numbers wrap around.
+    transfer: u16,
+    index: u16,
+}
+
+impl ChunkSeq {
+    pub fn of(seq: u32) -> Self {
+        Self { transfer: (seq >> 16) as u16, index: seq as u16 }
+    }
+
+    pub fn is_first(self) -> bool {
+        self.index == 0
+    }
+
+    fn is_of_later_transfer(self, than: Self) -> bool {
+        (1..0x8000).contains(&self.transfer.wrapping_sub(than.transfer))
+    }
+}
+
+/// How far the receiver has come with an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Position {
+    /// No transfer of it is remembered.
+    Unknown,
+    /// The same, and it may be here in full, because a backfill target forgets complete objects.
+    MaybeComplete,
+    /// The chunks before `next` are submitted, and those before `durable` are durable.
+    Receiving { next: u32, durable: u32 },
+}
+
+/// Which chunk of its object a chunk says that it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    /// It may be the last too.
+    First,
+    Middle,
+    Last,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Arrival {
+    /// It begins a transfer or continues the current one.
+    Store,
+    /// It is durable here, and the acknowledgement was lost.
+    Acknowledge,
+    /// It is out of order, of an earlier transfer, or about to become durable.
+    Ignore,
+}
+
+pub fn classify(position: Position, seq: u32, place: Place) -> Arrival {
+    let (next, durable) = match (position, place) {
+        (Position::Receiving { next, durable }, _) => (next, durable),
+        (_, Place::First) => return Arrival::Store,
+        (Position::MaybeComplete, Place::Last) => return Arrival::Acknowledge,
+        _ => return Arrival::Ignore,
+    };
+
+    let arrived = ChunkSeq::of(seq);
+    let expected = ChunkSeq::of(next);
+    if seq == next || (place == Place::First && arrived.is_of_later_transfer(expected)) {
+        Arrival::Store
+    } else if arrived.transfer == expected.transfer && seq < durable {
+        Arrival::Acknowledge
+    } else {
+        Arrival::Ignore
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arrival::{Acknowledge, Ignore, Store};
+    use super::Place::{First, Last, Middle};
+    use super::Position::{MaybeComplete, Receiving, Unknown};
+    use super::*;
+
+    #[test]
+    fn only_the_next_chunk_or_a_later_transfer_is_stored() {
+        let seq = |transfer: u32, index: u32| transfer << 16 | index;
+        let third = |transfer| Receiving { next: seq(transfer, 2), durable: seq(transfer, 1) };
+        let table = [
+            (Unknown, seq(5, 0), First, Store),
+            (Unknown, seq(5, 1), Middle, Ignore),
+            (Unknown, seq(5, 1), Last, Ignore),
+            (MaybeComplete, seq(5, 0), First, Store),
+            (MaybeComplete, seq(5, 1), Middle, Ignore),
+            (MaybeComplete, seq(5, 1), Last, Acknowledge),
+            (third(5), seq(5, 0), First, Acknowledge),
+            (third(5), seq(5, 1), Middle, Ignore),
+            (third(5), seq(5, 2), Middle, Store),
+            (third(5), seq(5, 3), Last, Ignore),
+            (third(5), seq(4, 0), First, Ignore),
+            (third(5), seq(4, 2), Middle, Ignore),
+            (third(5), seq(6, 0), First, Store),
+            (third(5), seq(6, 1), Middle, Ignore),
+            (third(0xffff), seq(1, 0), First, Store),
+            (third(1), seq(0xffff, 0), First, Ignore),
+        ];
+        for (position, seq, place, arrival) in table {
+            assert_eq!(classify(position, seq, place), arrival, "{position:?} {seq:#x} {place:?}");
+        }
+    }
+}
