@@ -9,7 +9,7 @@ use maps::pool::parent_seed;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::{Instant, PgId};
+use types::{Instant, OsdId, PgId};
 
 /// How often a page is read that counts as lost. A failing read can occupy a drive for seconds.
 const PROBE_EVERY: Duration = Duration::from_secs(10);
@@ -85,10 +85,24 @@ fn damaged_pgs(cx: &Context<'_>) -> BTreeSet<PgId> {
     ids
 }
 
-/// Reports the damage to the PG's primary, and asks for an interval without this copy.
+/// Asks for an interval in which the PG does not use this copy, if it has enough others.
 fn step_aside(cx: &mut Context<'_>, id: PgId) {
     let Some(mapping) = cx.view.mapping(id).filter(|m| m.names(cx.me)) else { return };
-    match mapping.primary {
+    let others = acting_without(&mapping, cx.me);
+    if mapping.contains(cx.me) {
+        report(cx, id, mapping.primary);
+        cx.out.extend(others.map(|acting| Out::PgTemp { pg: id, acting }));
+    } else if others.is_some()
+        && let Some(cx) = &mut cx.resolve(id).filter(|cx| cx.pg.is_recovery_target())
+    {
+        // Its primary sends it writes already, and asks for its log again only in a new interval.
+        ask_for_new_interval(cx);
+    }
+}
+
+/// Has the primary mark the PG as inconsistent. Only a member does, because no scrub would look at another copy.
+fn report(cx: &mut Context<'_>, id: PgId, primary: Option<OsdId>) {
+    match primary {
         Some(primary) if primary == cx.me => cx.with_pg(id, |cx| cx.note_lost_page()),
         Some(primary) => {
             let epoch = cx.pgs.get(&id).map_or(cx.view.map.epoch, |slot| slot.epoch());
@@ -96,13 +110,5 @@ fn step_aside(cx: &mut Context<'_>, id: PgId) {
             cx.send_as_of(epoch, id, primary, report)
         }
         None => {}
-    }
-
-    let Some(acting) = acting_without(&mapping, cx.me) else { return };
-    if mapping.contains(cx.me) {
-        cx.out.push(Out::PgTemp { pg: id, acting });
-    } else if let Some(cx) = &mut cx.resolve(id).filter(|cx| cx.pg.is_recovery_target()) {
-        // Its primary sends it writes already, and asks for its log again only in a new interval.
-        ask_for_new_interval(cx);
     }
 }
