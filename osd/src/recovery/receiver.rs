@@ -27,7 +27,7 @@ use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::bound::Bound;
-use types::{Decode, HObject, OsdId, PgId, SnapId};
+use types::{Decode, DecodeError, HObject, OsdId, PgId, SnapId};
 
 /// The store shares data with a clone, and copies the omap. So an object with a larger omap gets a rollback clone only if it
 /// would otherwise lose its contents.
@@ -484,6 +484,8 @@ fn is_wanted(
     repair: RepairState,
 ) -> bool {
     if !chunk_ops::is_valid(chunk) {
+        let value = chunk.data.len() as u64;
+        cx.undecodable(id.from, DecodeError::Invalid { what: "data length of a push", value });
         return false;
     }
 
