@@ -141,8 +141,8 @@ pub struct ClientOp {
     pub layout: Option<Box<Layout>>,
     /// Its chunks could not be stored, so its data go to the overlay.
     pub staging_failed: bool,
-    /// It has waited for its edge blocks, which it does only once.
-    pub has_awaited_edges: bool,
+    /// How often it has waited for its edge blocks.
+    pub edge_waits: u8,
     pub track: Track,
 }
 
@@ -246,7 +246,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
-            has_awaited_edges: false,
+            edge_waits: 0,
             track,
         }
     }
@@ -297,7 +297,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
-            has_awaited_edges: false,
+            edge_waits: 0,
             track: Track::new(now, Kind::Read),
         }
     }

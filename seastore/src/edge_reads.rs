@@ -3,15 +3,30 @@
 //! The blocks that are asked for in one turn are read at its end, and neighbours share a request. So the writes of an
 //! unaligned stream that are in flight together cost about one read.
 
-use crate::core::{Core, StoredBlock, Waiter};
+use crate::core::{Core, FetchError, StoredBlock, Waiter};
 use crate::device::{FetchKey, Io};
+use crate::miss::{Miss, MissKind};
 use crate::reads::GAP_BLOCKS_MAX;
 use crate::slots::Slots;
 use bytes::Bytes;
+use std::ops::Range;
+use std::rc::Rc;
+use types::HObject;
 use types::node::{BLOCK_SIZE, IoError};
+
+const BLOCK: u64 = BLOCK_SIZE as u64;
 
 /// The most wanted blocks of one request.
 const REQUEST_BLOCKS_MAX: usize = 64;
+
+/// Why the old bytes that a write leaves in its edge blocks are not in memory.
+#[derive(Debug)]
+pub enum EdgeMiss {
+    /// They, or the metadata that lead to them, have yet to be read.
+    Unread(Miss),
+    /// The device has refused to read them, so the write would lose them. The fetch of this miss fails with that error.
+    Refused(Miss),
+}
 
 #[derive(Default)]
 pub(crate) struct EdgeReads {
@@ -26,6 +41,28 @@ impl EdgeReads {
         if core.join_fetch(FetchKey::Block(block.place, block.crc), block.place, waiter) {
             self.wanted.push(block);
         }
+    }
+
+    /// Begins to read the first block that a write of `range` keeps a part of, and that is not in memory.
+    pub fn load_kept(
+        &mut self,
+        core: &mut Core,
+        o: &HObject,
+        range: Range<u64>,
+    ) -> Result<(), EdgeMiss> {
+        let mut unread = None;
+        for block in kept_blocks(core, o, range).map_err(EdgeMiss::Unread)?.into_iter().flatten() {
+            let error = core.fetcher.staged.get(block).and_then(|staged| staged.error);
+            if let Some(error @ FetchError::Io { .. }) = error {
+                let error = core.read_error(Some(Rc::new(o.clone())), &error);
+                return Err(EdgeMiss::Refused(Miss(MissKind::RefusedEdge(Box::new(error)))));
+            }
+            unread = unread.or((!core.has_block(block)).then_some(block));
+        }
+
+        let Some(block) = unread else { return Ok(()) };
+        self.fetch(core, block, Waiter::Nobody);
+        Err(EdgeMiss::Unread(Miss(MissKind::Edge(block))))
     }
 
     pub fn submit(&mut self, core: &mut Core) {
@@ -59,4 +96,20 @@ impl EdgeReads {
             (FetchKey::Block(place, crc), result.clone().map(|buf| buf.slice(at..at + BLOCK_SIZE)))
         })
     }
+}
+
+/// The stored blocks that have bytes of the object just before `range`, and just after it.
+fn kept_blocks(
+    core: &Core,
+    o: &HObject,
+    range: Range<u64>,
+) -> Result<[Option<StoredBlock>; 2], Miss> {
+    let Some(onode) = core.meta.onode_ref(o)? else { return Ok([None; 2]) };
+    let block_with = |edge: u64, first_kept: u64| {
+        let is_kept = !edge.is_multiple_of(BLOCK) && first_kept < onode.size();
+        let laddr = is_kept.then(|| onode.laddr_of((edge / BLOCK) as u32)).flatten();
+        let block = laddr.map(|laddr| core.meta.block(laddr)).transpose()?.flatten();
+        Ok::<_, Miss>(block.map(|(place, crc, _)| StoredBlock { place, crc }))
+    };
+    Ok([block_with(range.start, range.start / BLOCK * BLOCK)?, block_with(range.end, range.end)?])
 }

@@ -65,6 +65,7 @@ mod write_queue;
 
 pub use check::{Check, CheckStep, Finding};
 pub use config::{StoreConfig, StoreCounters};
+pub use edge_reads::EdgeMiss;
 pub use event::{
     BadCopy, CheckpointPart, Corrupt, IoCompletion, MountReport, ObjectInfo, Piece, ReadData,
     ReadError, ReadStart, StatFs, StoreEffect, StoreError, StoreEvent, SubmitError, Undecodable,

@@ -15,7 +15,7 @@ use crate::checkpointer::Checkpointer;
 use crate::config::{StoreConfig, StoreCounters};
 use crate::core::{Arrival, Core, FetchError, Status, StoredBlock, Waiter};
 use crate::device::{Completion, FetchKey, Io};
-use crate::edge_reads::EdgeReads;
+use crate::edge_reads::{EdgeMiss, EdgeReads};
 use crate::event::{
     IoCompletion, ReadError, ReadStart, StoreEffect, StoreError, StoreEvent, SubmitError,
 };
@@ -282,6 +282,15 @@ impl Store {
         miss
     }
 
+    /// Whether the old bytes that a write of `range` leaves in its edge blocks are in memory. A transaction that cannot
+    /// read them makes their block unreadable for good, so a caller that can still refuse the write asks first.
+    pub fn load_kept_edges(&mut self, o: &HObject, range: Range<u64>) -> Result<(), EdgeMiss> {
+        match self.phase.core_mut() {
+            core if core.is_ready() => self.edge_reads.load_kept(core, o, range),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads what an access has missed. [`StoreEvent::Fetched`] with `token` follows.
     pub fn fetch(&mut self, miss: &Miss, token: u64, fx: &mut Vec<StoreEffect>) {
         let core = self.phase.core_mut();
@@ -303,6 +312,9 @@ impl Store {
             }
             MissKind::Edge(block) if core.fetcher.is_reading_block(block.place) => {
                 self.edge_reads.fetch(core, block, Waiter::Caller(token))
+            }
+            MissKind::RefusedEdge(ref error) => {
+                core.events.push(StoreEvent::Fetched { token, result: Err((**error).clone()) })
             }
             MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),

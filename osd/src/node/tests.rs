@@ -439,7 +439,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
-            has_awaited_edges: false,
+            edge_waits: 0,
             track: Track::new(self.now.mono, Kind::Write),
         };
         let core = self.nodes[0].core.place_of(pg).0;

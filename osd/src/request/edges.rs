@@ -1,17 +1,25 @@
 //! An unaligned write needs the old contents of its first and last block. They are read when it arrives, together with
 //! those of the other writes to its object, and only that object waits for them.
+//!
+//! The store gives up an edge block that it cannot read, although the error may pass. So the primary does not commit such
+//! a write, and treats the error like that of a read.
 
 use crate::client_op::ClientOp;
 use crate::context::PgContext;
+use crate::ops::Change;
 use messenger::messages::op::OpCode;
-use seastore::Miss;
+use seastore::{EdgeMiss, Miss};
+use types::node::BLOCK_SIZE;
 
 /// The edges of further operations of one request are left to the store's queue.
 const OPS_MAX: usize = 16;
 
+/// What a write has waited for may leave the cache before it runs. After this many waits it is left to the store's queue.
+const WAITS_MAX: u8 = 8;
+
 /// Begins to read the edge blocks of `op`, and returns the miss of the last one.
 pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
-    if op.has_awaited_edges {
+    if op.edge_waits > 0 {
         return None;
     }
     let mut miss = None;
@@ -23,4 +31,48 @@ pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
         }
     }
     miss
+}
+
+/// Returns a miss unless the old bytes that `changes` leave in their edge blocks are in memory. Its fetch fails if the
+/// device cannot read them.
+pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> Result<(), Miss> {
+    let object = &op.request.object;
+    let is_aligned = |offset: u64| offset.is_multiple_of(BLOCK_SIZE as u64);
+    for (index, change) in changes.iter().enumerate() {
+        let range = match change {
+            Change::Write { offset, data } => *offset..offset.saturating_add(data.len() as u64),
+            Change::Zero { offset, len } => *offset..offset.saturating_add(*len),
+            Change::Truncate { size } if rewrites_end(&changes[index + 1..], *size) => break,
+            Change::Truncate { size } => *size..*size,
+            // Later changes find other blocks than those that are stored now.
+            Change::Remove | Change::CopyOf { .. } => break,
+            _ => continue,
+        };
+
+        if !is_aligned(range.start | range.end) {
+            match cx.store.inner_mut().load_kept_edges(object, range) {
+                Err(EdgeMiss::Refused(miss)) => return Err(miss),
+                Err(EdgeMiss::Unread(miss)) if op.edge_waits < WAITS_MAX => {
+                    op.edge_waits += 1;
+                    return Err(miss);
+                }
+                _ => {}
+            }
+        }
+        if matches!(change, Change::Truncate { .. }) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Whether one of `changes` replaces all of the last block of an object of this size, as in a `write_full`.
+fn rewrites_end(changes: &[Change], size: u64) -> bool {
+    let last_block = size - size % BLOCK_SIZE as u64;
+    changes.iter().any(|change| match change {
+        Change::Write { offset, data } => {
+            *offset <= last_block && offset.saturating_add(data.len() as u64) >= size
+        }
+        _ => false,
+    })
 }

@@ -151,7 +151,7 @@ impl Requests {
                 return cx.pass_on(op, Next::Trim);
             }
             if let Some(miss) = edges::prefetch(cx, &op) {
-                op.has_awaited_edges = true;
+                op.edge_waits += 1;
                 return self.await_metadata(cx, op, &miss);
             }
             snaps::set_context(&cx.view.map, &mut op);
@@ -206,6 +206,9 @@ impl Requests {
                 Ok(None) => {}
                 Ok(Some(result)) => return cx.refuse_write(op, result),
                 Err(miss) => return self.await_metadata(cx, op, &miss),
+            }
+            if let Err(miss) = edges::check(cx, &mut op, mutation.changes()) {
+                return self.await_metadata(cx, op, &miss);
             }
         }
         op.fetched.clear();

@@ -354,7 +354,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
-            has_awaited_edges: false,
+            edge_waits: 0,
             track: Track::new(NOW.mono, Kind::Write),
         })
     }

@@ -97,6 +97,38 @@ fn an_edge_whose_prefetch_has_failed_is_read_again_for_a_later_write() {
 }
 
 #[test]
+fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
+    let mut w = World::with_ones(2);
+    w.send(2, "x", Op::truncate(2 * BLOCK - 100));
+    w.settle();
+    let mut w = w.restarted();
+    assert_eq!(w.contents_of_x().len() as u64, 2 * BLOCK - 100);
+
+    w.replies.clear();
+    w.reads_fail = true;
+    let data = || filled(2, 512);
+    let writes =
+        [Op::write(0, data()), Op::write(512, data()), Op::append(data()), Op::truncate(9)];
+    for (tid, write) in (1000..).zip(writes) {
+        w.send(tid, "x", write);
+        w.settle();
+        assert_eq!(w.results().pop(), Some((tid, errno::EIO)));
+    }
+    w.send(1009, "x", Op::write(BLOCK, filled(3, BLOCK - 100)));
+    w.settle();
+    assert_eq!(w.results().pop(), Some((1009, 0)), "it keeps nothing of its block");
+
+    w.reads_fail = false;
+    assert_eq!(w.contents_of_x(), [filled(1, BLOCK), filled(3, BLOCK - 100)].concat());
+
+    w.reads_fail = true;
+    w.send(1010, "x", Op::write_full(filled(4, 100)));
+    w.settle();
+    w.reads_fail = false;
+    assert_eq!(w.contents_of_x(), filled(4, 100));
+}
+
+#[test]
 fn an_object_map_in_use_is_not_read_again() {
     // The objects of images of 1 and 16 TiB.
     for objects in [1u64 << 18, 1 << 22] {

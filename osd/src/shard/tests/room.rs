@@ -174,6 +174,8 @@ fn a_waiting_write_goes_back_to_its_client_and_is_never_applied_late() {
         let mut w = World::with_replica(FULL);
         w.sender = Some(SENDER);
         w.send(1, "x", append("b"));
+        // It reads the object's last block before it waits for space.
+        w.settle();
         w.send(2, "x", Op::truncate(0));
         end(&mut w);
         w.send(3, "x", Op::delete());
