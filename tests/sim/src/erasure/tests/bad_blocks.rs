@@ -234,3 +234,18 @@ fn a_read_that_waits_for_an_unfound_object_is_logged_and_ends_after_its_removal(
     assert_eq!([read.result, delete.result, stripe.read()], [EIO, 0, ENOENT]);
     assert!(stripe.has_logged("waits for chunks of stripe"));
 }
+
+#[test]
+fn the_copy_of_a_stray_repairs_its_position_before_it_is_released() {
+    let mut stripe = Stripe::new(4, &[]);
+    let stray = stripe.osds[2];
+    stripe.lose_osd(2);
+    wait_until_recovered(&mut stripe.pool);
+    stripe.osds = stripe.pool.locate("0").1;
+    [0, 2].into_iter().for_each(|position| stripe.lose(position, 2));
+
+    stripe.pool.cluster.away.clear();
+    stripe.pool.cluster.restart_some(1);
+    stripe.pool.wait_until("released", |pool| pool.positions_on(stray as usize).is_empty());
+    assert_eq!(stripe.read(), 0);
+}
