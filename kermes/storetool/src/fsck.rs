@@ -84,7 +84,7 @@ impl Fsck {
                 return self.say(Some(index), Finding::new(format!("cannot be mounted: {root}")));
             }
         };
-        for finding in shard.outdated() {
+        for finding in shard.outdated().into_iter().chain(shard.unreadable_last_writes()) {
             self.say(Some(index), finding)?;
         }
         // A shard whose journal could not be replayed in full may claim what it has released since.

@@ -110,6 +110,8 @@ pub struct Shard<'a> {
     pub outdated: BTreeMap<ObjectName, u64>,
     /// A damaged record, with which the journal ends: number and place.
     damaged: Option<(u64, u64)>,
+    /// The device offsets of unreadable data in records that are not confirmed.
+    unreadable_in_journal: Vec<u64>,
 }
 
 /// The next of the objects, or why some of them cannot be read.
@@ -174,6 +176,7 @@ impl<'a> Shard<'a> {
             report: MountReport::default(),
             outdated: BTreeMap::new(),
             damaged: None,
+            unreadable_in_journal: Vec::new(),
         };
         this.store.mount(&mut this.fx);
         loop {
@@ -190,6 +193,9 @@ impl<'a> Shard<'a> {
                     }
                     StoreEvent::JournalDamaged { sequence, device_offset } => {
                         this.damaged = Some((sequence, device_offset));
+                    }
+                    StoreEvent::Unreadable { device_offset, .. } => {
+                        this.unreadable_in_journal.push(device_offset);
                     }
                     _ => {}
                 }
@@ -211,6 +217,11 @@ impl<'a> Shard<'a> {
             _ => "what the journal changes in it needs metadata that are damaged",
         };
         Some(Finding::new(what).of(o.clone()).at(device_offset))
+    }
+    /// The unreadable blocks that keep an OSD from mounting the shard, although only their objects are damaged.
+    pub fn unreadable_last_writes(&self) -> impl Iterator<Item = Finding> {
+        let what = "data of the last writes cannot be read, so no OSD mounts the store";
+        self.unreadable_in_journal.iter().map(move |at| Finding::new(what).at(*at))
     }
     /// All objects are concerned, known or not.
     pub fn damaged_journal(&self) -> Option<Finding> {

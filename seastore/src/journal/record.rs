@@ -77,6 +77,11 @@ impl RecordHeader {
         self.header_blocks as u64 + self.data_blocks as u64
     }
 
+    /// The blocks that hold the header and the deltas. The rest of `header_blocks` is padding.
+    pub fn front_blocks(&self) -> u32 {
+        (HEADER_BYTES as u64 + u64::from(self.delta_bytes)).div_ceil(BLOCK) as u32
+    }
+
     /// Writes the header to the front of `out` and returns its checksum.
     pub fn encode(&self, location: &Location, out: &mut [u8]) -> u32 {
         let h = &mut out[..HEADER_BYTES];

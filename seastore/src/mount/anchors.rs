@@ -21,8 +21,8 @@ use types::node::BLOCK_SIZE;
 const TAIL_BLOCKS: u32 = 8;
 
 pub(super) struct AnchorReads {
-    /// The four anchors, or the tails of the two zones. One that cannot be read counts as damaged.
-    bufs: [Option<Bytes>; 4],
+    /// The four anchors, or the blocks of the tails of the two zones. One that cannot be read counts as damaged.
+    bufs: [Option<Bytes>; 2 * TAIL_BLOCKS as usize],
     in_flight: usize,
 }
 
@@ -38,20 +38,29 @@ pub(super) struct AnchorRepairs {
 impl AnchorReads {
     /// Submits the reads. On a zoned device the report of zones must have been taken.
     pub fn start(core: &mut Core) -> Self {
-        let ranges: Vec<(u64, u32)> = match &core.device.zones {
+        let mut offsets = [None; 2 * TAIL_BLOCKS as usize];
+        match &core.device.zones {
             None => {
-                core.config.superblock.anchor_offsets(core.config.shard).map(|at| (at, 1)).into()
+                let anchors = core.config.superblock.anchor_offsets(core.config.shard);
+                offsets[..4].copy_from_slice(&anchors.map(Some));
             }
-            Some(zones) => (0..ANCHOR_ZONES as u32).map(|zone| tail(zones, zone)).collect(),
-        };
-        let mut in_flight = 0;
-        for (index, (offset, blocks)) in
-            ranges.into_iter().enumerate().filter(|(_, range)| range.1 > 0)
-        {
-            core.device.read(Io::Mount { index }, offset, blocks as usize * BLOCK_SIZE);
-            in_flight += 1;
+            Some(zones) => {
+                for zone in 0..ANCHOR_ZONES as u32 {
+                    let (offset, blocks) = tail(zones, zone);
+                    for i in 0..blocks {
+                        offsets[tail_index(zone, i)] = Some(offset + u64::from(i) * BLOCK);
+                    }
+                }
+            }
         }
-        Self { bufs: Default::default(), in_flight }
+
+        // Each block has a request of its own, so that a bad sector costs one copy.
+        for (index, offset) in offsets.iter().enumerate() {
+            if let Some(offset) = offset {
+                core.device.read(Io::Mount { index }, *offset, BLOCK_SIZE);
+            }
+        }
+        Self { bufs: Default::default(), in_flight: offsets.iter().flatten().count() }
     }
 
     pub fn on_read(&mut self, index: usize, buf: Option<Bytes>) {
@@ -78,7 +87,7 @@ impl AnchorReads {
             return self.choose_in_zones(zones, &region, bad);
         }
         let offsets = sb.anchor_offsets(core.config.shard);
-        let chosen = anchor::choose(self.bufs.each_ref().map(|buf| buf.as_deref()), &region)
+        let chosen = anchor::choose(std::array::from_fn(|i| self.bufs[i].as_deref()), &region)
             .map_err(|damaged| StoreError::NoAnchor {
                 device_offsets: damaged.pair().map(|i| offsets[i]),
             })?;
@@ -109,11 +118,7 @@ impl AnchorReads {
         let mut ends_well = [true; ANCHOR_ZONES as usize];
         for zone in 0..ANCHOR_ZONES as u32 {
             let (offset, blocks) = tail(zones, zone);
-            let decode = |i: u32| {
-                let bytes =
-                    self.bufs[zone as usize].as_deref()?.chunks(BLOCK_SIZE).nth(i as usize)?;
-                Anchor::decode_any(bytes, region)
-            };
+            let decode = |i| Anchor::decode_any(self.bufs[tail_index(zone, i)].as_deref()?, region);
             let mut bad_at_end = 0;
             for i in 0..blocks {
                 let Some(anchor) = decode(i) else {
@@ -147,6 +152,10 @@ impl AnchorReads {
         let append = (!goes_on || !has_two_copies).then_some(anchor);
         Ok((anchor, AnchorRepairs { blocks: Vec::new(), append }))
     }
+}
+
+fn tail_index(zone: u32, block: u32) -> usize {
+    (zone * TAIL_BLOCKS + block) as usize
 }
 
 /// The device offset and the blocks of what is read from a zone of anchors.

@@ -117,7 +117,7 @@ impl Behind {
         let Some(header) = RecordHeader::decode(&first, &location).filter(fits) else {
             return Ok(Found::Nothing);
         };
-        let bytes = match chain.read(core, (segment, block), header.header_blocks) {
+        let bytes = match chain.read(core, (segment, block), header.front_blocks()) {
             Ok(None) => return Ok(Found::Pending),
             Ok(bytes) => bytes,
             Err(_) => None,

@@ -6,12 +6,14 @@
 //! crash, are verified in full. If a record after the end confirms the missing one, the journal is damaged; otherwise
 //! a crash has cut it there.
 //!
+//! An unreadable block is never taken for the end. Where it may hide a record, it raises a [`Doubt`].
+//!
 //! Memory is bounded by the windows (`window`), the deltas that wait for the replay ([`PIECES_BYTES`] and one group of
 //! records), and the records that are not confirmed yet, which are about as many as a run has in flight.
 
 use super::window::{AHEAD_MAX, AHEAD_MIN, JournalReader, PART_BLOCKS};
-use crate::core::Core;
-use crate::event::{MountReport, StoreError};
+use crate::core::{Core, StoredBlock, no_object};
+use crate::event::{MountReport, StoreError, StoreEvent};
 use crate::format::BLOCK;
 use crate::journal::Head;
 use crate::journal::digest::Digest;
@@ -73,6 +75,30 @@ impl Record {
         }
         Ok(extents)
     }
+
+    /// Its blocks of data as its deltas describe them, the last one first.
+    fn blocks(&self, core: &Core) -> Vec<StoredBlock> {
+        let changes = ChangeReader::new(self.deltas.clone(), core.segments.end(), None);
+        let mut blocks = Vec::new();
+        for change in changes.map_while(Result::ok) {
+            let Change::Write { runs, crcs, .. } = change else { continue };
+            let places = runs.iter().flat_map(|run| run.place..run.place + run.blocks);
+            blocks.extend(places.zip(crcs).map(|(place, crc)| StoredBlock { place, crc }));
+        }
+        blocks.reverse();
+        blocks
+    }
+}
+
+/// An unreadable block that may be a part of the record `sequence`, or may confirm it.
+///
+/// The doubt ends when that record counts without the block. If it remains, acknowledged writes may lie there and the error
+/// may pass, so the mount fails, and a salvaging one reports a damaged journal.
+#[derive(Debug, Clone, Copy)]
+struct Doubt {
+    sequence: u64,
+    device_offset: u64,
+    error: IoError,
 }
 
 /// What is found where the next record may be.
@@ -87,8 +113,14 @@ enum Found {
 #[derive(Debug, Clone, Copy)]
 enum Break {
     NoRecord,
-    BadDeltas { segment: u32, block: u32 },
-    BadData,
+    BadDeltas {
+        segment: u32,
+        block: u32,
+    },
+    /// The record is of the run with this nonce.
+    BadData {
+        nonce: u64,
+    },
 }
 
 enum Step {
@@ -106,6 +138,11 @@ enum Step {
         why: Break,
         done: u32,
         digest: Digest,
+    },
+    /// In a salvaging mount, verifies the data of that record block by block, because some of it is unreadable.
+    VerifyReadable {
+        why: Break,
+        blocks: Vec<StoredBlock>,
     },
     /// On a zoned device, looks whether the run after a crash has continued in the next zone.
     Resumed {
@@ -164,8 +201,7 @@ pub(super) struct Chain {
     pieces_bytes: usize,
     /// The device offset of the damaged record at which a salvaging mount has ended the chain.
     damage: Option<u64>,
-    /// The device offset of an unreadable block that may begin the next record. Only a salvaging mount passes it.
-    unreadable: Option<u64>,
+    doubt: Option<Doubt>,
     /// The places that the search reads one by one, because one of them is unreadable.
     suspect: Range<u32>,
     /// The place behind the last record that the search has found beyond the chain's end.
@@ -187,7 +223,7 @@ impl Chain {
             pieces: VecDeque::new(),
             pieces_bytes: 0,
             damage: None,
-            unreadable: None,
+            doubt: None,
             suspect: 0..0,
             successor: None,
             report: MountReport::default(),
@@ -244,16 +280,15 @@ impl Chain {
         while self.pieces_bytes < PIECES_BYTES {
             let Head { segment, block, next, .. } = self.head;
             let next = match std::mem::replace(&mut self.step, Step::Ended) {
-                Step::Follow => {
-                    self.try_append(core, (segment, block), Step::Follow, Step::Cross)?
-                }
+                Step::Follow => self.try_append(core, (segment, block), Step::Follow, Step::Cross),
                 Step::Cross => {
                     let otherwise = Step::Superseded { why: Break::NoRecord, index: 0 };
-                    self.try_append(core, (next, 0), Step::Cross, otherwise)?
+                    self.try_append(core, (next, 0), Step::Cross, otherwise)
                 }
-                Step::Superseded { why, index } => self.find_replacement(core, why, index)?,
+                Step::Superseded { why, index } => self.find_replacement(core, why, index),
                 Step::Verify { why, done, digest } => self.verify_data(core, why, done, digest)?,
-                Step::Resumed { why } => match self.examine(core, next, 0)? {
+                Step::VerifyReadable { why, blocks } => self.verify_readable(core, why, blocks),
+                Step::Resumed { why } => match self.examine(core, next, 0) {
                     None => Next::AfterRead(Step::Resumed { why }),
                     Some(Found::Record(record)) if record.header.flags & RESUMED != 0 => {
                         self.append(core, record)
@@ -283,45 +318,37 @@ impl Chain {
         (segment, block): (u32, u32),
         again: Step,
         otherwise: Step,
-    ) -> Result<Next, StoreError> {
-        Ok(match self.examine(core, segment, block)? {
+    ) -> Next {
+        match self.examine(core, segment, block) {
             None => Next::AfterRead(again),
             Some(Found::Record(record)) => self.append(core, record),
             Some(Found::Damaged) => {
                 Next::Now(Step::Superseded { why: Break::BadDeltas { segment, block }, index: 0 })
             }
             Some(Found::Nothing) => Next::Now(otherwise),
-        })
+        }
     }
 
     /// Looks for the successor of the last record at one place. Returns `None` while that is read.
-    fn examine(
-        &mut self,
-        core: &mut Core,
-        segment: u32,
-        block: u32,
-    ) -> Result<Option<Found>, StoreError> {
+    fn examine(&mut self, core: &mut Core, segment: u32, block: u32) -> Option<Found> {
         let readable = core.readable_blocks(segment);
         if block >= readable {
-            return Ok(Some(Found::Nothing));
+            return Some(Found::Nothing);
         }
         let may_be_here = segment == self.head.segment
             || core.device.is_zoned()
             || core.journal.may_skip(core.segments.blocks().saturating_sub(self.head.block));
         let first = match self.read(core, (segment, block), 1) {
-            Ok(None) => return Ok(None),
-            Ok(Some(first)) => first,
-            Err(_) if !may_be_here => return Ok(Some(Found::Nothing)),
-            Err(StoreError::ReadFailed { device_offset, .. }) if core.config.salvage => {
-                self.unreadable = Some(device_offset);
-                return Ok(Some(Found::Nothing));
+            Ok(first) => first?,
+            Err(_) if !may_be_here => return Some(Found::Nothing),
+            Err(error) => {
+                self.raise_doubt(self.head.sequence, error);
+                return Some(Found::Nothing);
             }
-            // Nothing tells whether this is free space or the last acknowledged record.
-            Err(error) => return Err(error),
         };
         let location = core.journal.location(core.segments.start(segment) + block);
         let Some(header) = RecordHeader::decode(&first, &location) else {
-            return Ok(Some(Found::Nothing));
+            return Some(Found::Nothing);
         };
         let is_successor = header.sequence == self.head.sequence
             && header.previous == self.head.previous
@@ -330,24 +357,36 @@ impl Chain {
             && header.header_blocks > 0
             && (header.next as usize) < core.segments.count();
         if !is_successor || !fits {
-            return Ok(Some(Found::Nothing));
+            return Some(Found::Nothing);
         }
-        let Some(bytes) = self.read(core, (segment, block), header.header_blocks)? else {
-            return Ok(None);
+        let bytes = match self.read(core, (segment, block), header.front_blocks()) {
+            Ok(bytes) => bytes?,
+            Err(error) => {
+                self.raise_doubt(header.sequence, error);
+                return Some(Found::Damaged);
+            }
         };
         let deltas = &bytes[HEADER_BYTES..HEADER_BYTES + header.delta_bytes as usize];
         if crc32c(!0, deltas) != header.delta_crc {
-            return Ok(Some(Found::Damaged));
+            return Some(Found::Damaged);
         }
         // A slice would keep the whole read in memory.
         let deltas = Bytes::copy_from_slice(deltas);
-        Ok(Some(Found::Record(Record { header, segment, block, deltas })))
+        Some(Found::Record(Record { header, segment, block, deltas }))
+    }
+
+    /// Keeps the doubt about the latest record, which is the last to end.
+    fn raise_doubt(&mut self, sequence: u64, error: StoreError) {
+        if let StoreError::ReadFailed { device_offset, error } = error
+            && self.doubt.is_none_or(|doubt| doubt.sequence < sequence)
+        {
+            self.doubt = Some(Doubt { sequence, device_offset, error });
+        }
     }
 
     /// Makes a record the last of the chain, and accepts the earlier ones that it confirms.
     fn append(&mut self, core: &mut Core, record: Record) -> Next {
         self.head = record.next_head();
-        self.unreadable = None;
         if record.header.data_blocks >= FAR_BLOCKS {
             self.reader.set_ahead(AHEAD_MIN);
         }
@@ -363,6 +402,7 @@ impl Chain {
     /// The first unconfirmed record counts. Its deltas go to the replay when its group is complete.
     fn accept_first(&mut self, core: &mut Core) {
         let Some(record) = self.unconfirmed.pop_front() else { return };
+        self.doubt.take_if(|doubt| doubt.sequence <= record.header.sequence);
         core.segments.mount_record(record.segment, record.header.sequence);
         self.report.records += 1;
         self.report.journal_bytes += record.header.total_blocks() * BLOCK;
@@ -395,33 +435,28 @@ impl Chain {
     ///
     /// A crash may leave the write pointer within a block, whose start then cannot be read until the zone is finished.
     /// If that completes a record, the run after the crash has not seen it, and has written another in the next zone.
-    fn find_replacement(
-        &mut self,
-        core: &mut Core,
-        why: Break,
-        index: usize,
-    ) -> Result<Next, StoreError> {
+    fn find_replacement(&mut self, core: &mut Core, why: Break, index: usize) -> Next {
         let doubtful = self.unconfirmed.get(index).filter(|_| core.device.is_zoned());
         let Some(segment) = doubtful.map(|record| record.segment) else {
-            return Ok(Next::Now(Step::verify(why)));
+            return Next::Now(Step::verify(why));
         };
         let before =
             index.checked_sub(1).map_or(self.settled, |index| self.unconfirmed[index].next_head());
         let step = |index| Step::Superseded { why, index };
         if before.segment != segment || before.next == segment {
-            return Ok(Next::Now(step(index + 1)));
+            return Next::Now(step(index + 1));
         }
         let end = std::mem::replace(&mut self.head, before);
-        let found = self.examine(core, before.next, 0)?;
+        let found = self.examine(core, before.next, 0);
         self.head = end;
-        Ok(match found {
+        match found {
             Some(Found::Record(record)) if record.header.flags & RESUMED != 0 => {
                 self.unconfirmed.truncate(index);
                 self.append(core, record)
             }
             Some(_) => Next::Now(step(index + 1)),
             None => Next::AfterRead(step(index)),
-        })
+        }
     }
 
     /// Verifies the next part of the data of the first unconfirmed record.
@@ -448,8 +483,20 @@ impl Chain {
             let (place, segment) = (extent.start + skipped, core.segments.of(extent.start));
             let (at, blocks) =
                 (place - core.segments.start(segment), PART_BLOCKS.min(extent.end - place));
-            let Some(data) = self.read(core, (segment, at), blocks)? else {
-                return Ok(Next::AfterRead(Step::Verify { why, done, digest }));
+            let data = match self.read(core, (segment, at), blocks) {
+                Ok(Some(data)) => data,
+                Ok(None) => return Ok(Next::AfterRead(Step::Verify { why, done, digest })),
+                Err(failure @ StoreError::ReadFailed { device_offset, error })
+                    if core.config.salvage =>
+                {
+                    let object = no_object();
+                    core.events.push(StoreEvent::Unreadable { object, device_offset, error });
+                    self.raise_doubt(header.sequence, failure);
+                    let blocks = self.unconfirmed[0].blocks(core);
+                    return Ok(Next::Now(Step::VerifyReadable { why, blocks }));
+                }
+                // Nothing tells whether the record is torn or acknowledged.
+                Err(error) => return Err(error),
             };
             for block in data.chunks_exact(BLOCK_SIZE) {
                 digest.add_block(block);
@@ -467,10 +514,35 @@ impl Chain {
             self.accept_first(core);
             return Ok(Next::Now(Step::verify(why)));
         }
-        // The chain ends before this record, unless a later one confirms it.
+        Ok(self.reject_first())
+    }
+
+    /// The first unconfirmed record counts if all `blocks` that can be read are intact. Reads report the others.
+    fn verify_readable(
+        &mut self,
+        core: &mut Core,
+        why: Break,
+        mut blocks: Vec<StoredBlock>,
+    ) -> Next {
+        while let Some(&StoredBlock { place, crc }) = blocks.last() {
+            let segment = core.segments.of(place);
+            let block = place - core.segments.start(segment);
+            match self.read(core, (segment, block), 1) {
+                Ok(None) => return Next::AfterRead(Step::VerifyReadable { why, blocks }),
+                Ok(Some(data)) if crc32c(!0, &data) != crc => return self.reject_first(),
+                Ok(Some(_)) | Err(_) => blocks.pop(),
+            };
+        }
+        self.accept_first(core);
+        Next::Now(Step::verify(why))
+    }
+
+    /// Ends the chain before the first unconfirmed record, whose data is bad, unless a later one confirms it.
+    fn reject_first(&mut self) -> Next {
+        let nonce = self.unconfirmed[0].header.nonce;
         self.head = self.settled;
         self.unconfirmed.clear();
-        Ok(Next::Now(Step::verify(Break::BadData)))
+        Next::Now(Step::verify(Break::BadData { nonce }))
     }
 
     fn begin_search(&mut self, why: Break) -> Next {
@@ -509,13 +581,10 @@ impl Chain {
                     continue;
                 }
                 // A record here could have confirmed the missing one.
-                Err(StoreError::ReadFailed { device_offset, .. })
-                    if self.successor == Some(start) && core.config.salvage =>
-                {
-                    self.unreadable.get_or_insert(device_offset);
+                Err(error) if self.successor == Some(start) => {
+                    self.raise_doubt(head.sequence, error);
                     Bytes::new()
                 }
-                Err(error) if self.successor == Some(start) => return Err(error),
                 // The block is behind the journal's end, unless a readable record proves otherwise.
                 Err(_) => Bytes::new(),
             };
@@ -528,34 +597,50 @@ impl Chain {
                     self.successor = place.checked_add(h.total_blocks() as u32);
                 }
                 if h.sequence > head.sequence && h.durable >= head.sequence {
-                    return self.on_damage(core, why).map(Next::Now);
+                    return self.on_damage(core, why, &h).map(Next::Now);
                 }
             }
         }
         if segment == head.segment && head.next != segment {
             return Ok(Next::Now(Step::Search { why, segment: head.next, block: 0, saw_later }));
         }
-        self.damage = self.unreadable;
+        if let Some(Doubt { device_offset, error, .. }) = self.doubt {
+            if !core.config.salvage {
+                return Err(StoreError::ReadFailed { device_offset, error });
+            }
+            self.damage = Some(device_offset);
+        }
         self.report.tail_cut = saw_later || !self.group.is_empty() || !self.raw.is_empty();
         Ok(Next::Now(Step::Ended))
     }
 
-    /// The record at the head was durable, and is damaged.
-    fn on_damage(&mut self, core: &Core, why: Break) -> Result<Step, StoreError> {
+    /// The record at the head is damaged, and `witness` says that it was durable.
+    fn on_damage(
+        &mut self,
+        core: &Core,
+        why: Break,
+        witness: &RecordHeader,
+    ) -> Result<Step, StoreError> {
         let (segment, block) = match why {
             // The record counts. Reads of its objects report the bad blocks.
-            Break::BadData => {
+            Break::BadData { nonce } if nonce == witness.nonce => {
                 self.confirmed = self.confirmed.max(self.head.sequence);
                 return Ok(Step::Follow);
             }
             Break::BadDeltas { segment, block } => (segment, block),
-            Break::NoRecord => (self.head.segment, self.head.block),
+            // A later run has replaced a torn record, and the replacement is what is damaged.
+            Break::BadData { .. } | Break::NoRecord => (self.head.segment, self.head.block),
         };
         let device_offset = core.device_offset(core.segments.start(segment) + block);
         if core.config.salvage {
             self.damage = Some(device_offset);
             return Ok(Step::Ended);
         }
-        Err(StoreError::JournalCorrupt { device_offset, sequence: self.head.sequence })
+        Err(match self.doubt {
+            Some(Doubt { device_offset, error, sequence }) if sequence == self.head.sequence => {
+                StoreError::ReadFailed { device_offset, error }
+            }
+            _ => StoreError::JournalCorrupt { device_offset, sequence: self.head.sequence },
+        })
     }
 }

@@ -9,7 +9,7 @@
 
 use super::chain::Chain;
 use super::left_out::LeftOutWrites;
-use crate::core::{Core, Waiter};
+use crate::core::{Core, FetchError, Waiter};
 use crate::event::{StoreError, StoreEvent};
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
@@ -84,6 +84,8 @@ pub(super) struct Replay {
     /// The objects with changes that were left out, and the device offset of the damage that caused it.
     outdated: BTreeMap<ObjectName, u64>,
     left_out: LeftOutWrites,
+    /// The pages that a salvaging mount has failed to read, and does not ask for again.
+    lost: BTreeMap<PageId, FetchError>,
 }
 
 impl Replay {
@@ -94,6 +96,9 @@ impl Replay {
 
     /// Records that the fetch of a page has ended, successfully or not.
     pub fn on_page(&mut self, core: &Core, id: PageId) {
+        if let Some(error) = core.fetcher.page_error(id).filter(|_| core.config.salvage) {
+            self.lost.insert(id, error);
+        }
         let requesters = self.requesters.remove(&id).unwrap_or_default();
         // An inner page refers to its children, and an onode to its blocks and its omap.
         let page = core.meta.pager.get(id);
@@ -195,6 +200,7 @@ impl Replay {
     fn request(&mut self, core: &mut Core, index: usize, mut pages: Vec<PageId>) {
         pages.sort_unstable();
         pages.dedup();
+        pages.retain(|id| !self.lost.contains_key(id));
         core.fetch_pages(pages.iter().copied(), Waiter::Mount);
         pages.retain(|id| core.fetcher.is_reading_page(*id));
         for id in &pages {
@@ -228,26 +234,21 @@ impl Replay {
         let needs = needs_of(core, change);
         if needs.is_empty() {
             let change = self.take_first();
-            match &change {
-                Change::Write { o, runs, crcs, .. } if is_checksum_only => {
-                    core.meta.replace_checksum(o, &runs[0], crcs[0], &mut core.segments)
-                }
-                _ => core.meta.apply(&change, &mut core.segments),
-            }
-            core.meta.close();
-            let checksum_only = |change| Pending::new(change, true);
-            self.changes
-                .extend(self.left_out.follow(&change, &core.meta).into_iter().map(checksum_only));
-            self.is_eviction_due = true;
+            self.apply(core, &change, is_checksum_only);
             return Ok(true);
         }
-        if let Some(error) = core.fetcher.error_of(&needs) {
+        let lost = || needs.pages.iter().find_map(|id| self.lost.get(id).copied());
+        if let Some(error) = core.fetcher.error_of(&needs).or_else(lost) {
             if !core.config.salvage {
                 return Err(error.as_store_error());
             }
-            let change = self.take_first();
-            self.leave_out(core, &change, error.device_offset());
-            return Ok(true);
+            let is_move = matches!(change, Change::Move { .. });
+            if !is_move || needs.pages.iter().all(|id| self.lost.contains_key(id)) {
+                let change = self.take_first();
+                self.leave_out(core, &change, error.device_offset());
+                self.apply_possible_moves(core, &change);
+                return Ok(true);
+            }
         }
         // The change may need more pages than the cache holds, so this is the last eviction until it is applied.
         self.evict(core);
@@ -255,6 +256,32 @@ impl Replay {
         self.hits_left = HITS_MAX;
         self.request(core, 0, needs.pages);
         Ok(false)
+    }
+
+    fn apply(&mut self, core: &mut Core, change: &Change, is_checksum_only: bool) {
+        match change {
+            Change::Write { o, runs, crcs, .. } if is_checksum_only => {
+                core.meta.replace_checksum(o, &runs[0], crcs[0], &mut core.segments)
+            }
+            _ => core.meta.apply(change, &mut core.segments),
+        }
+        core.meta.close();
+
+        let checksum_only = |change| Pending::new(change, true);
+        self.changes
+            .extend(self.left_out.follow(change, &core.meta).into_iter().map(checksum_only));
+        self.is_eviction_due = true;
+    }
+
+    /// Follows the blocks of a move that do not depend on a lost page, because their old places may have been reused.
+    fn apply_possible_moves(&mut self, core: &mut Core, change: &Change) {
+        let Change::Move { to, moves } = change else { return };
+        for (to, moved) in (*to..).zip(moves) {
+            let single = Change::Move { to, moves: vec![*moved] };
+            if needs_of(core, &single).is_empty() {
+                self.apply(core, &single, false);
+            }
+        }
     }
 
     fn take_first(&mut self) -> Change {

@@ -2,12 +2,15 @@
 //!
 //! One window is around the block that is being examined. The other has the start of the segment in which the journal
 //! continues, or the previous window: after the journal's end both are searched again.
+//!
+//! A request that fails says nothing about any one of its blocks, so those that are needed are read again one by one.
+//! The window keeps those results, which bounds the tries of each block.
 
 use crate::core::Core;
 use crate::device::Io;
 use crate::event::StoreError;
 use crate::journal::Head;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::node::{BLOCK_SIZE, IoError};
 
@@ -17,12 +20,26 @@ pub(super) const AHEAD_MAX: u32 = 1024;
 /// The most blocks of one read.
 pub(super) const PART_BLOCKS: u32 = 256;
 
-/// One read.
+enum Contents {
+    /// The index of the request in flight.
+    Awaited(usize),
+    Read(Bytes),
+    /// A request for these blocks and perhaps others has failed.
+    Suspect,
+    /// The request for this single block has failed.
+    Unreadable(IoError),
+}
+
+/// One read, or what is left of one that has failed.
 struct Part {
     blocks: u32,
-    /// The index of its request.
-    index: usize,
-    result: Option<Result<Bytes, IoError>>,
+    contents: Contents,
+}
+
+/// An unreadable block, counted from the start of its segment.
+struct BadBlock {
+    block: u32,
+    error: IoError,
 }
 
 /// Consecutive blocks of one segment.
@@ -49,32 +66,50 @@ impl Window {
             && block <= self.end() + AHEAD_MIN
     }
 
-    /// The blocks, if their reads have ended. They are copied if they span parts.
-    fn get(&self, at: u32, blocks: u32) -> Option<Result<Bytes, IoError>> {
-        let (first, part) = self.parts.range(..=at).next_back()?;
-        let skip = (at - first) as usize * BLOCK_SIZE;
-        if at + blocks <= first + part.blocks {
-            return Some(match part.result.as_ref()? {
-                Ok(buf) => Ok(buf.slice(skip..skip + blocks as usize * BLOCK_SIZE)),
-                Err(error) => Err(*error),
-            });
-        }
-        let mut out = BytesMut::with_capacity(blocks as usize * BLOCK_SIZE);
-        for (from, part) in self.parts.range(*first..at + blocks) {
-            let buf = match part.result.as_ref()? {
-                Ok(buf) => buf,
-                Err(error) => return Some(Err(*error)),
-            };
-            let skip = at.saturating_sub(*from) as usize * BLOCK_SIZE;
-            let take = (at + blocks - from).min(part.blocks) as usize * BLOCK_SIZE;
-            out.extend_from_slice(&buf[skip.min(take)..take]);
-        }
-        (out.len() == blocks as usize * BLOCK_SIZE).then(|| Ok(out.freeze()))
+    /// The parts that hold some of these blocks.
+    fn parts_of(&self, at: u32, blocks: u32) -> impl Iterator<Item = (u32, &Part)> {
+        let first = self.parts.range(..=at).next_back().map_or(at, |(from, _)| *from);
+        let parts = self.parts.range(first..at + blocks).map(|(from, part)| (*from, part));
+        parts.filter(move |(from, part)| from + part.blocks > at)
     }
 
-    /// Whether these blocks, and no others, were read with one request.
-    fn is_part(&self, at: u32, blocks: u32) -> bool {
-        self.parts.get(&at).is_some_and(|part| part.blocks == blocks)
+    /// The blocks, if their reads have ended. They are copied if they span parts.
+    fn get(&self, at: u32, blocks: u32) -> Result<Option<Bytes>, BadBlock> {
+        let mut pieces = Vec::new();
+        for (from, part) in self.parts_of(at, blocks) {
+            let buf = match &part.contents {
+                Contents::Awaited(_) | Contents::Suspect => return Ok(None),
+                Contents::Unreadable(error) => return Err(BadBlock { block: from, error: *error }),
+                Contents::Read(buf) => buf,
+            };
+            let skip = at.saturating_sub(from) as usize * BLOCK_SIZE;
+            let take = (at + blocks - from).min(part.blocks) as usize * BLOCK_SIZE;
+            pieces.push(buf.slice(skip..take));
+        }
+
+        let bytes = if pieces.len() == 1 { pieces.remove(0) } else { pieces.concat().into() };
+        Ok((bytes.len() == blocks as usize * BLOCK_SIZE).then_some(bytes))
+    }
+
+    /// Takes these blocks out of the suspect parts, and returns those that were there.
+    fn take_suspects(&mut self, at: u32, blocks: u32) -> Vec<u32> {
+        let is_suspect = |(_, part): &(u32, &Part)| matches!(part.contents, Contents::Suspect);
+        let suspects = self.parts_of(at, blocks).filter(is_suspect);
+        let suspects: Vec<_> = suspects.map(|(from, part)| from..from + part.blocks).collect();
+
+        let mut taken = Vec::new();
+        for suspect in suspects {
+            let needed = suspect.start.max(at)..suspect.end.min(at + blocks);
+            self.parts.remove(&suspect.start);
+            for rest in [suspect.start..needed.start, needed.end..suspect.end] {
+                if !rest.is_empty() {
+                    let part = Part { blocks: rest.len() as u32, contents: Contents::Suspect };
+                    self.parts.insert(rest.start, part);
+                }
+            }
+            taken.extend(needed);
+        }
+        taken
     }
 }
 
@@ -103,13 +138,19 @@ impl JournalReader {
     /// Takes the result of a read, unless its window has been dropped.
     pub fn on_read(&mut self, index: usize, result: Result<Bytes, IoError>) {
         let mut parts = self.current.parts.values_mut().chain(self.other.parts.values_mut());
-        if let Some(part) = parts.find(|part| part.index == index) {
-            part.result = Some(result);
+        let is_awaited =
+            |part: &&mut Part| matches!(part.contents, Contents::Awaited(i) if i == index);
+        if let Some(part) = parts.find(is_awaited) {
+            part.contents = match result {
+                Ok(buf) => Contents::Read(buf),
+                Err(error) if part.blocks == 1 => Contents::Unreadable(error),
+                Err(_) => Contents::Suspect,
+            };
         }
     }
 
     /// Returns `blocks` blocks from this segment and block on, or `None` while they are read. `head` says in which
-    /// segment to read ahead next.
+    /// segment to read ahead next. An error names the first unreadable block.
     pub fn get(
         &mut self,
         core: &mut Core,
@@ -124,17 +165,14 @@ impl JournalReader {
             }
         }
         self.read_ahead(core, head, block, blocks);
-        if let Some(Err(error)) = self.current.get(block, blocks) {
-            if self.current.is_part(block, blocks) {
-                let device_offset = core.device_offset(core.segments.start(segment) + block);
-                return Err(StoreError::ReadFailed { device_offset, error });
-            }
-            // The unreadable block may be data, which the mount does not need, so these blocks are read by themselves.
-            self.current.parts.clear();
-            self.ahead = 0;
-            self.read_ahead(core, head, block, blocks);
+        for suspect in self.current.take_suspects(block, blocks) {
+            self.read_parts(core, segment, suspect, suspect + 1);
         }
-        Ok(self.current.get(block, blocks).and_then(Result::ok))
+
+        self.current.get(block, blocks).map_err(|BadBlock { block, error }| {
+            let device_offset = core.device_offset(core.segments.start(segment) + block);
+            StoreError::ReadFailed { device_offset, error }
+        })
     }
 
     /// Drops the parts before `block`, and submits reads of these blocks and of those that will be examined soon.
@@ -173,7 +211,7 @@ impl JournalReader {
         for from in (from..until).step_by(PART_BLOCKS as usize) {
             let (blocks, index) = (PART_BLOCKS.min(until - from), self.next_index);
             self.next_index += 1;
-            window.parts.insert(from, Part { blocks, index, result: None });
+            window.parts.insert(from, Part { blocks, contents: Contents::Awaited(index) });
             core.read_blocks(Io::Mount { index }, core.segments.start(segment) + from, blocks);
         }
     }
