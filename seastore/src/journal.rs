@@ -221,6 +221,7 @@ impl Journal {
 
     /// Opens a record with room for `header_bytes` of deltas and at least one block of data.
     fn open(&mut self, header_bytes: usize, raw: bool, segments: &mut Segments) {
+        assert!(self.open.is_none(), "record {} is still open", self.head.sequence);
         let wanted = ((HEADER_BYTES + header_bytes) as u64).div_ceil(BLOCK) as u32;
         let header_blocks = if raw { wanted } else { wanted.max(self.header_guess) };
         let left = segments.blocks() - self.head.block;
@@ -250,6 +251,8 @@ impl Journal {
             self.head.block = 0;
             return;
         };
+        let following = segments.get(self.head.next);
+        assert_eq!(following.usage(), Use::Next, "the journal enters segment {}", self.head.next);
         segments.seal(self.head.segment, Use::Closed, self.head.block);
         self.head.segment = self.head.next;
         segments.claim(self.head.segment, Use::Journal);
@@ -296,6 +299,9 @@ impl Journal {
         segments: &mut Segments,
     ) -> (u32, u32) {
         self.make_room(bytes, segments);
+        let last = segments.of(hole.end - 1);
+        assert_eq!(segments.of(hole.start), last, "the hole {hole:?} leaves its segment");
+        assert_eq!(segments.get(last).usage(), Use::Closed, "the segment of the hole {hole:?}");
         segments.add_fill(segments.of(hole.start), self.newest());
         let (place, blocks) = (hole.start + 1, hole.end - hole.start - 1);
         let label = Label { laddr, blocks }.encode(&self.location(hole.start));
@@ -317,10 +323,12 @@ impl Journal {
     /// Takes whole blocks for the place that was reserved last, and appends their checksums.
     pub fn put_data(&mut self, data: Bytes, crcs: &mut Vec<u32>) {
         let open = self.open.as_mut().expect("a place was reserved");
+        assert!(data.len().is_multiple_of(BLOCK_SIZE), "{} bytes are no whole blocks", data.len());
         let blocks = (data.len() / BLOCK_SIZE) as u32;
         crcs.extend(data.chunks_exact(BLOCK_SIZE).map(|block| open.digest.add_block(block)));
         let place = match open.fills.last_mut().filter(|fill| !fill.left.is_empty()) {
             Some(fill) => {
+                assert!(blocks as usize <= fill.left.len(), "{blocks} blocks for {:?}", fill.left);
                 fill.data.push(data.clone());
                 fill.left.start += blocks;
                 fill.left.start - blocks
@@ -385,6 +393,7 @@ impl Journal {
     /// Ends the open record. `more`: its group goes on in the next one.
     pub fn close(&mut self, more: bool, segments: &mut Segments) {
         let Some(open) = self.open.take() else { return };
+        self.check_record(&open, segments);
         let device_offset = self.device_offset(open.place);
         let used = ((HEADER_BYTES + self.deltas.len()) as u64).div_ceil(BLOCK) as u32;
         let mut flags = if self.group_goes_on { 0 } else { FIRST };
@@ -451,6 +460,35 @@ impl Journal {
         });
     }
 
+    /// Asserts that a record overwrites nothing, and that a mount will find it.
+    fn check_record(&self, open: &OpenRecord, segments: &Segments) {
+        let Head { segment, block, sequence, .. } = self.head;
+        let front_bytes = HEADER_BYTES + self.deltas.len();
+        let end = block + open.header_blocks + open.data_blocks;
+
+        assert_eq!(
+            open.place,
+            segments.start(segment) + block,
+            "record {sequence} is not at the head"
+        );
+        assert_eq!(segments.get(segment).usage(), Use::Journal, "the segment of record {sequence}");
+        assert!(end <= segments.blocks(), "record {sequence} ends at block {end} of its segment");
+        assert!(
+            front_bytes <= open.header_blocks as usize * BLOCK_SIZE,
+            "the {front_bytes} bytes of the front of record {sequence} reach into its data"
+        );
+        assert!(
+            open.fills.iter().all(|fill| fill.left.is_empty()),
+            "a label of record {sequence} names blocks that it does not write"
+        );
+        // A mount trusts the data of every record that this one calls durable.
+        assert_eq!(
+            self.durable + self.in_flight.len() as u64 + 1,
+            sequence,
+            "each earlier record is durable or in flight"
+        );
+    }
+
     /// Writes an empty record where the mount found the journal's end, if its segment has room: a
     /// record that a crash left there, whole but for some sectors, must not stay when the first
     /// record of this run goes to the next segment.
@@ -473,9 +511,23 @@ impl Journal {
 
     /// One device write of a record ended. Returns records that are durable now, in order.
     pub fn written(&mut self, sequence: u64, segments: &mut Segments, tokens: &mut Vec<u64>) {
-        let Some(first) = self.in_flight.front().map(|f| f.sequence) else { return };
+        let first = self.durable + 1;
+        let is_awaited = sequence >= first
+            && self.in_flight.get((sequence - first) as usize).is_some_and(|f| f.waiting > 0);
+        assert!(is_awaited, "record {sequence} has no write in flight");
         self.in_flight[(sequence - first) as usize].waiting -= 1;
         while let Some(flight) = self.in_flight.pop_front_if(|f| f.waiting == 0) {
+            assert_eq!(flight.sequence, self.durable + 1, "records become durable in order");
+            assert!(
+                flight.confirms <= self.durable,
+                "record {} confirms too much",
+                flight.sequence
+            );
+            assert!(
+                flight.ends_group || flight.tokens.is_empty() && flight.kills.is_empty(),
+                "record {} acknowledges or frees something before its group has ended",
+                flight.sequence
+            );
             self.durable = flight.sequence;
             self.confirmed = flight.confirms;
             segments.confirm(flight.confirms);
