@@ -123,6 +123,8 @@ struct Checkpoint {
     places: RootPlaces,
     /// The extents that only the previous checkpoint refers to: place and blocks.
     superseded: Vec<(u32, u32)>,
+    /// The blocks to which nothing refers, and that only the previous checkpoint counts: segment and blocks.
+    leaks: Vec<(u32, u32)>,
     in_flight: u32,
     writes_max: u32,
     /// The journal blocks and the replay steps that a mount saves once the checkpoint is durable.
@@ -184,6 +186,7 @@ impl Checkpoint {
             table_writes: VecDeque::new(),
             places: core.checkpoint.places.clone(),
             superseded: frozen.freed_places.iter().map(|p| (p.addr, p.blocks as u32)).collect(),
+            leaks: core.segments.take_leaks(),
             in_flight: 0,
             writes_max,
             journal_blocks: core.journal.blocks,
@@ -399,6 +402,7 @@ impl Checkpoint {
                 core.segments.meta_kill(place, blocks);
             }
         }
+        core.segments.release_kills(&self.leaks);
         core.checkpoint.chains = self.root.chains;
         core.meta.pager.thawed();
         core.segments.changed();

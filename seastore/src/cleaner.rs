@@ -3,14 +3,18 @@
 //! It reads the segments that it has chosen (`victim`), and appends their live blocks to cold segments (`cold`). Once that
 //! is durable, a `Move` in the journal gives up their old places. A crash at any moment therefore finds each block in one
 //! of the two places. docs/design/0003-seastore.md#cleaner
+//!
+//! A segment that it could not empty is left to the `prober` until that has found it readable.
 
 mod cold;
-
+mod prober;
+mod search;
 mod victim;
 
-use crate::cold_stream::{ColdStream, RECORD_BLOCKS};
+use crate::cold_stream::{ColdStream, LiveBlock, RECORD_BLOCKS};
 use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter};
 use crate::device::Completion;
+use crate::event::StoreEvent;
 use crate::format::BLOCK;
 use crate::meta::change::{Change, Moved};
 use crate::meta::touch::{Needs, Toucher};
@@ -18,7 +22,8 @@ use crate::segments::Choice;
 use crate::tree::pages::PageId;
 use bytes::Bytes;
 use cold::{ColdRecord, ColdWriter};
-
+use prober::Prober;
+use types::Instant;
 use types::node::IoError;
 use victim::Victim;
 
@@ -32,6 +37,7 @@ const IN_TRANSIT_MAX: u32 = 4 * RECORD_BLOCKS;
 enum Step {
     Lookup { segment: u32 },
     Moves,
+    Search,
 }
 
 /// Lets one step at a time fetch pages. A step needs its pages together, which may be more than the cache holds, so
@@ -64,6 +70,16 @@ impl PageWait {
         !self.awaited.is_empty() && !core.fetcher.has_failed()
     }
 
+    /// Returns the live blocks of the part of `victim` that has been read, or `None` while their pages are fetched.
+    fn look_up(&mut self, core: &mut Core, victim: &mut Victim) -> Option<Vec<LiveBlock>> {
+        if self.is_reading(core) {
+            return None;
+        }
+        let step = Step::Lookup { segment: victim.segment() };
+        let blocks = victim.take_live_blocks(core).map_err(|pages| self.fetch(core, step, pages));
+        blocks.ok().inspect(|_| self.end(step))
+    }
+
     fn end(&mut self, step: Step) {
         if self.waiting.take_if(|waiting| *waiting == step).is_some() {
             self.awaited.clear();
@@ -75,7 +91,7 @@ impl PageWait {
 #[derive(Default)]
 pub(crate) struct Cleaner {
     victims: Vec<Victim>,
-
+    prober: Prober,
     cold: ColdWriter,
     pages: PageWait,
     /// The moves of the durable records wait for the rest of their victim; see [`Cleaner::due_records`].
@@ -94,14 +110,24 @@ impl Cleaner {
             if std::mem::take(&mut self.pages.is_eviction_due) {
                 self.evict_pages(core);
             }
-            while core.is_ready() && self.run_round(core) {}
-            if !self.pages.is_eviction_due {
+            while core.is_ready() && (self.step_probe(core) | self.run_round(core)) {}
+            let has_searched = core.is_ready() && self.prober.step_search(core, &mut self.pages);
+            if !self.pages.is_eviction_due && !has_searched {
                 break;
             }
         }
         if core.is_ready() {
             core.wake_space_waiter();
         }
+    }
+
+    /// When a segment that could not be emptied is looked at again.
+    pub fn retry_at(&self, core: &Core) -> Instant {
+        self.prober.wake_at(core)
+    }
+
+    fn step_probe(&mut self, core: &mut Core) -> bool {
+        self.prober.step_probe(core, &mut self.pages)
     }
 
     /// Trims the page cache, unless a step of the cleaner is collecting its pages.
@@ -113,10 +139,14 @@ impl Cleaner {
 
     /// Resumes the step that waits, after a fetch for [`Waiter::Cleaner`] has ended.
     pub fn on_fetched(&mut self, core: &mut Core) {
+        if let Some(error) = core.fetcher.failure() {
+            core.events.push(StoreEvent::GarbageUnreadable(core.read_error(None, &error)));
+        }
         core.rewrite_fetched_pages();
         match self.pages.waiting {
             Some(Step::Moves) => drop(self.apply_moves(core)),
-            Some(Step::Lookup { .. }) => drop(self.step_victims(core)),
+            Some(Step::Lookup { .. }) => drop(self.step_victims(core) | self.step_probe(core)),
+            Some(Step::Search) => drop(self.prober.step_search(core, &mut self.pages)),
             None => {}
         }
     }
@@ -127,8 +157,11 @@ impl Cleaner {
         segment: u32,
         result: Result<Bytes, IoError>,
     ) {
+        if !core.is_ready() {
+            return;
+        }
         let index = self.victims.iter().position(|victim| victim.segment() == segment);
-        let Some(index) = index.filter(|_| core.is_ready()) else { return };
+        let Some(index) = index else { return self.prober.on_read(core, result) };
         let mut victim = self.victims.swap_remove(index);
         victim.on_read(core, result);
         self.victims.push(victim);
@@ -201,21 +234,9 @@ impl Cleaner {
     /// `victim` is not in `self.victims` meanwhile.
     fn step_victim(&mut self, core: &mut Core, victim: &mut Victim) -> bool {
         if victim.needs_lookup() {
-            if self.pages.is_reading(core) {
-                return false;
-            }
-            let step = Step::Lookup { segment: victim.segment() };
-            return match victim.take_live_blocks(core) {
-                Err(pages) => {
-                    self.pages.fetch(core, step, pages);
-                    false
-                }
-                Ok(blocks) => {
-                    self.pages.end(step);
-                    self.cold.push_read(victim.stream(core), blocks);
-                    true
-                }
-            };
+            let Some(blocks) = self.pages.look_up(core, victim) else { return false };
+            self.cold.push_read(victim.stream(core), blocks);
+            return true;
         }
         victim.read_next(core, |core, blocks| {
             let in_hand: u32 = self.victims.iter().filter_map(Victim::blocks_in_hand).sum();
@@ -251,7 +272,10 @@ impl Cleaner {
         let segment = core.segments.victim(core.journal.start, core.journal.newest(), choice);
         let Some(segment) = segment.filter(|segment| self.has_output_for(core, *segment)) else {
             if self.victims.is_empty() {
-                let is_waiting = request_checkpoint(core) || has_pinned || !core.journal.is_idle();
+                let is_waiting = request_checkpoint(core)
+                    || has_pinned
+                    || !core.journal.is_idle()
+                    || core.segments.has_failing();
                 core.claims.cleaner.is_stalled = !is_waiting && !core.segments.has_appends();
             }
             return false;
@@ -292,7 +316,7 @@ impl Cleaner {
             return wanted <= free
                 && core.can_journal(journal_blocks(core.segments.blocks()), wanted);
         }
-        if core.device.is_zoned() {
+        if core.device.is_zoned() || core.segments.has_setbacks() {
             // Only a single victim can journal all its moves in one group.
             return false;
         }
@@ -321,7 +345,7 @@ impl Cleaner {
         }
         // Damage keeps the victim in use, so its output is given back.
         while let Some(record) = self.cold.pop_durable() {
-            victim.on_moved(record.moves.len() as u32, false);
+            victim.on_dropped(record.moves.len() as u32);
             core.segments.end_append(core.segments.of(record.to));
         }
         self.cold.close(&mut core.segments);
@@ -629,6 +653,42 @@ mod tests {
             rig.core.reap_segments();
             assert_eq!(rig.core.segments.free_count(), 1);
         }
+    }
+
+    /// Release 0.5.0 replaces a lost leaf by an empty one.
+    #[test]
+    fn blocks_to_which_nothing_refers_are_freed_by_a_checkpoint() {
+        let mut rig = Rig::new();
+        let mut cleaner = Cleaner::default();
+        rig.commit(vec![write(1, 0, 4, 1), write(3, 0, 5, 3), write(2, 0, 300, 2)]);
+        rig.commit(vec![TxnOp::Remove { o: crate::testing::name(2) }]);
+        let key = crate::meta::key::lba_key(rig.locate(3, 0).0 / crate::meta::GROUP);
+        let meta = &mut rig.core.meta;
+        meta.lba.remove(&mut meta.pager, &Default::default(), &key);
+        rig.checkpoint();
+        let mut rig = rig.remounted();
+        cleaner.victims.push(Victim::begin(&mut rig.core, 0));
+
+        for _ in 0..50 {
+            cleaner.step(&mut rig.core);
+            rig.core.commit();
+            for done in rig.run_device() {
+                let Io::Fetch { key } = done.io else {
+                    complete(&mut cleaner, &mut rig, done);
+                    continue;
+                };
+                rig.core.on_fetched(key, done.result);
+                cleaner.on_fetched(&mut rig.core);
+            }
+            rig.core.reap_segments();
+        }
+        assert_eq!((rig.core.meta.data_blocks, rig.core.segments.get(0).usage()), (4, Use::Closed));
+        assert_eq!(rig.remounted().core.segments.get(0).live(), 5);
+
+        rig.checkpoint();
+        assert_eq!(rig.core.segments.get(0).usage(), Use::Free);
+        assert_eq!(rig.core.segments.written_off_blocks(), 0);
+        assert_eq!(rig.remounted().core.meta.data_blocks, 4);
     }
 
     #[test]

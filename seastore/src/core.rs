@@ -25,13 +25,14 @@ use crate::format::upgrade::{FormatUpgrade, SuperblockWrite};
 use crate::journal::Journal;
 use crate::meta::Meta;
 use crate::meta::change::{self, Change};
-use crate::segments::Segments;
+use crate::segments::{Obstacle, Segments};
 use crate::tree::pager::Pager;
 use bytes::Bytes;
 use evacuation::Evacuation;
 use fetch::Fetcher;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use types::Instant;
 use types::node::BLOCK_SIZE;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub(crate) struct Core {
     pub client_blocks: u64,
     /// Something has happened since the last step of the store's parts.
     pub has_changed: bool,
+    /// The time to within a tenth of a second; `None` if the caller passes none.
+    pub now: Option<Instant>,
     status: Status,
     format_upgrade: FormatUpgrade,
 }
@@ -95,6 +98,7 @@ impl Core {
             counters: StoreCounters::default(),
             client_blocks: 0,
             has_changed: true,
+            now: None,
             status: Status::Unmounted,
             format_upgrade: FormatUpgrade::default(),
         }
@@ -190,6 +194,14 @@ impl Core {
         let mut freed = Vec::new();
         self.segments.reap(self.journal.start, |places| freed.push(places));
         freed.into_iter().for_each(|places| self.forget_blocks(places));
+    }
+
+    /// Records that a segment could not be emptied, and reports it once that lasts.
+    pub fn set_back(&mut self, segment: u32, obstacle: Obstacle) {
+        if self.segments.set_back(segment, obstacle, self.now) {
+            let device_offset = self.device_offset(self.segments.start(segment));
+            self.events.push(StoreEvent::Uncleanable { device_offset });
+        }
     }
 
     /// Drops the copies in memory of places that get new contents.

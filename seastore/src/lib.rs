@@ -20,6 +20,7 @@
 //!    `checkpointer`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`, `discard` and `check`.
 //! 4. `store`, which owns the core and the parts, and calls them in order.
 
+mod backoff;
 mod blob;
 mod check;
 mod checkpointer;

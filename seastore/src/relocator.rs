@@ -59,6 +59,11 @@ impl Relocator {
         self.sweeper.wake_at()
     }
 
+    /// When the cleaner tries again what has failed.
+    pub fn retry_at(&self, core: &Core) -> Instant {
+        self.cleaner.retry_at(core)
+    }
+
     /// The blocks that wait to be rewritten in place.
     pub fn backlog_blocks(&self) -> u64 {
         self.sweeper.blocks()

@@ -3,9 +3,14 @@
 //! Places are block numbers from the start of the first segment of the shard's own region. The table
 //! has an entry for every segment of the shard's group; `layout` says where each lies.
 
+mod setbacks;
+
+pub(crate) use setbacks::{Candidate, Obstacle};
+
 use crate::holes::Holes;
 use crate::root::SegmentState;
 use crate::tree::table::Place;
+use setbacks::{Setbacks, Standing};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +59,7 @@ pub(crate) struct Segment {
     cold: bool,
     /// The number of pins; see [`Segments::pin`].
     readers: u32,
-    /// The cleaner has been here so often and found what it could not move.
-    visits: u8,
+    standing: Standing,
     /// The cleaner is here.
     cleaning: bool,
     /// Never free again: its zone takes no writes.
@@ -87,10 +91,6 @@ impl Segment {
     pub fn pins(&self) -> u32 {
         self.readers
     }
-    /// Whether the cleaner gives the segment up if its present visit fails too.
-    pub fn is_last_visit(&self) -> bool {
-        self.visits + 1 >= VISITS_MAX
-    }
     /// What a root records of it.
     pub fn state(&self) -> SegmentState {
         let meta = matches!(self.usage, Use::Meta | Use::MetaClosed);
@@ -121,8 +121,6 @@ pub(crate) fn segment_gain(segment_blocks: u32) -> i64 {
     segment_blocks as i64 / 32 * 31
 }
 
-/// Tries to clean a segment with rotten data, or that the device refuses to read.
-const VISITS_MAX: u8 = 8;
 /// A choice of victim compares this many segments, and the best [`SHORTLIST`] of earlier choices.
 const VICTIM_WINDOW: usize = 4096;
 const SHORTLIST: usize = 64;
@@ -156,6 +154,7 @@ pub(crate) struct Segments {
     /// Blocks that died since the last [`Segments::take_kills`]: (segment, blocks).
     kills: Vec<(u32, u32)>,
     pub holes: Holes,
+    setbacks: Setbacks,
     /// The sequence of the record and the segment of each write that [`Segment::fills`] counts.
     fills: VecDeque<(u64, u32)>,
     /// The segment of each cold record whose moves are not in the journal yet.
@@ -184,7 +183,7 @@ impl Segments {
             last_sequence: 0,
             cold: false,
             readers: 0,
-            visits: 0,
+            standing: Standing::Sound,
             cleaning: false,
             broken: false,
             owned: false,
@@ -204,6 +203,7 @@ impl Segments {
             stale: VecDeque::new(),
             kills: Vec::new(),
             holes: Holes::default(),
+            setbacks: Setbacks::default(),
             fills: VecDeque::new(),
             appends: Vec::new(),
             may_reap: false,
@@ -258,6 +258,7 @@ impl Segments {
     pub fn allocate(&mut self, usage: Use) -> Option<u32> {
         let segment = self.free.pop_front().or_else(|| self.stale.pop_front())?;
         let s = self.get_mut(segment);
+        assert!(s.usage == Use::Free && s.is_dead(), "segment {segment} is allocated as {s:?}");
         s.usage = usage;
         s.cold = usage == Use::Cold;
         s.last_sequence = 0;
@@ -393,15 +394,25 @@ impl Segments {
 
     /// A block of data is live there.
     pub fn birth(&mut self, place: u32) {
-        self.all[(place >> self.shift) as usize].live += 1;
+        let s = &mut self.all[(place >> self.shift) as usize];
+        assert!(s.standing == Standing::Sound, "a block enters {place}, in the segment {s:?}");
+        s.live += 1;
+    }
+    fn lower_live(&mut self, segment: u32, blocks: u32) {
+        let s = &mut self.all[segment as usize];
+        assert!(s.live >= blocks, "segment {segment}: more blocks die than live");
+        s.live -= blocks;
+        if s.standing == Standing::WrittenOff {
+            self.setbacks.dead_blocks += u64::from(blocks);
+        }
     }
     /// Whether a dead block may become live again at `place`.
     ///
     /// The cleaner recognises an outdated move by the block's place, so no block may return to a victim. An empty
-    /// segment is about to be freed.
+    /// segment is about to be freed. One that could not be emptied has damage that new data should not depend on.
     pub fn may_revive(&self, place: u32) -> bool {
         let s = &self.all[self.of(place) as usize];
-        !s.cleaning && s.live > 0
+        !s.cleaning && s.live > 0 && s.standing == Standing::Sound
     }
     /// Records that blocks have returned to their homes at `place`, in the record `sequence`.
     pub fn note_return(&mut self, place: u32, sequence: u64) {
@@ -416,10 +427,10 @@ impl Segments {
     /// Whether a hole at `place` may be written now.
     ///
     /// A read in flight may want the old contents, and a batch of the sweep, which counts as a reader, may still write
-    /// to a former home. A segment that the cleaner could not empty has damage that new data should not depend on.
+    /// to a former home.
     pub fn may_fill(&self, place: u32) -> bool {
         let s = &self.all[self.of(place) as usize];
-        self.may_revive(place) && s.usage == Use::Closed && s.readers == 0 && s.visits == 0
+        self.may_revive(place) && s.usage == Use::Closed && s.readers == 0
     }
     /// Keeps a segment from being cleaned or freed until the record `sequence`, which has data there, is confirmed.
     pub fn add_fill(&mut self, segment: u32, sequence: u64) {
@@ -441,9 +452,8 @@ impl Segments {
     /// A block of data is of no more use.
     pub fn kill(&mut self, place: u32) {
         let segment = place >> self.shift;
+        self.lower_live(segment, 1);
         let s = &mut self.all[segment as usize];
-        assert!(s.live > 0, "segment {segment}: more blocks die than live");
-        s.live -= 1;
         if self.replaying {
             return;
         }
@@ -473,7 +483,11 @@ impl Segments {
     }
     /// Pages of a checkpoint lie there.
     pub fn meta_birth(&mut self, place: u32, blocks: u32) {
-        self.all[(place >> self.shift) as usize].live += blocks;
+        let s = &mut self.all[(place >> self.shift) as usize];
+        s.live += blocks;
+        if s.standing == Standing::WrittenOff {
+            self.setbacks.dead_blocks -= u64::from(blocks);
+        }
     }
     /// Counts pages of the checkpoint that is being mounted.
     ///
@@ -497,9 +511,8 @@ impl Segments {
     }
     /// The newest durable checkpoint has no use for them.
     pub fn meta_kill(&mut self, place: u32, blocks: u32) {
-        let s = &mut self.all[(place >> self.shift) as usize];
-        assert!(s.live >= blocks, "segment of place {place}: more pages die than live");
-        s.live -= blocks;
+        self.lower_live(self.of(place), blocks);
+        let s = &self.all[(place >> self.shift) as usize];
         self.may_reap |= s.is_dead();
         if s.live == 0 {
             self.index(self.of(place));
@@ -534,13 +547,8 @@ impl Segments {
     pub fn begin_cleaning(&mut self, segment: u32) {
         self.get_mut(segment).cleaning = true;
     }
-    /// A segment that still has live blocks may be tried again, up to [`VISITS_MAX`] times.
-    pub fn end_cleaning(&mut self, segment: u32, has_failures: bool) {
-        let s = self.get_mut(segment);
-        s.cleaning = false;
-        if has_failures || s.live > 0 {
-            s.visits += 1;
-        }
+    pub fn end_cleaning(&mut self, segment: u32) {
+        self.get_mut(segment).cleaning = false;
         self.changed();
     }
     /// A segment changed its use, or the journal's start moved.
@@ -554,20 +562,21 @@ impl Segments {
         if !std::mem::take(&mut self.may_reap) {
             return;
         }
+        let mut reaped = Vec::new();
         for &i in &self.empty {
             let s = &mut self.all[i as usize];
             if s.is_reapable(journal_start) {
-                s.visits = 0;
-
                 s.usage = if s.broken { Use::Broken } else { Use::Free };
                 if !s.broken {
                     self.stale.push_back(i);
                 }
                 self.holes.forget(self.places(i));
                 self.meta.remove(&i);
+                reaped.push(i);
                 freed(self.places(i));
             }
         }
+        reaped.into_iter().for_each(|segment| self.forget_setback(segment));
         self.empty.retain(|i| self.all[*i as usize].is_empty());
     }
 
@@ -576,7 +585,8 @@ impl Segments {
     pub fn dying(&self, journal_start: u64) -> impl Iterator<Item = u32> + '_ {
         let passed = move |s: &Segment| s.cold || s.last_sequence < journal_start;
         let dying = move |s: &Segment| s.usage == Use::Closed && s.live == 0 && passed(s);
-        self.empty.iter().copied().filter(move |i| dying(self.get(*i)) && !self.get(*i).cleaning)
+        let is_waiting = |i: &u32| self.get(*i).cleaning || self.setbacks.leaks.contains_key(i);
+        self.empty.iter().copied().filter(move |i| dying(self.get(*i)) && !is_waiting(i))
     }
 
     /// The number of segments that only the journal from `journal_start` on keeps in use.
@@ -640,7 +650,7 @@ impl Segments {
         let passed = s.cold || s.last_sequence < journal_start;
         let dead = s.live == 0;
         // What is dead is freed without the cleaner, once that is durable.
-        if s.usage != Use::Closed || dead || !passed || s.visits >= VISITS_MAX || s.cleaning {
+        if s.usage != Use::Closed || dead || !passed || s.is_set_back() || s.cleaning {
             return None;
         }
         let u = s.live as f64 / self.blocks() as f64;
@@ -668,7 +678,7 @@ impl Segments {
     pub fn sparse_meta(&self, blocks: u32) -> Vec<u32> {
         let limit = self.blocks() / 4 * 3;
         let mut sparse = self.used_meta();
-        sparse.retain(|(live, _)| *live < limit);
+        sparse.retain(|(live, i)| *live < limit && !self.get(*i).is_set_back());
         let first = sparse.first().map_or(0, |(live, _)| *live);
         Self::fill(sparse, blocks.max(first))
     }
@@ -685,6 +695,7 @@ impl Segments {
         }
         let mut sparse: Vec<_> = live.into_iter().map(|(i, live)| (live, i)).collect();
         sparse.retain(|(live, _)| (1..self.blocks() / 4 * 3).contains(live));
+        sparse.retain(|(_, i)| !self.get(*i).is_set_back());
         sparse.sort_unstable();
         Self::fill(sparse, blocks)
     }

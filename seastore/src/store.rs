@@ -150,10 +150,15 @@ impl Store {
         self.phase.core_mut().journal.memory = memory;
     }
 
-    /// Passes the time, before [`Store::end_of_turn`]. Without it the store never considers itself idle.
+    /// Passes the time, before [`Store::end_of_turn`]. Without it the store never considers itself idle, and does not
+    /// wait between the tries of a read.
     #[inline]
     pub fn on_time(&mut self, now: Instant) {
         if now >= self.relocator.period_end() {
+            self.phase.core_mut().now = Some(now);
+            if self.core().is_ready() {
+                self.phase.core_mut().retry_fetches();
+            }
             self.relocator.on_time(self.phase.core_mut(), now);
             self.garbage_retry.on_time(self.phase.core_mut(), now);
         }
@@ -161,7 +166,17 @@ impl Store {
 
     /// When [`Store::end_of_turn`] is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
-        self.relocator.wake_at()
+        self.relocator.wake_at().min(self.retry_at())
+    }
+
+    /// When a read that has failed is tried again, or a search for blocks goes on.
+    pub fn retry_at(&self) -> Instant {
+        let core = self.core();
+        if !core.is_ready() {
+            return Instant::NEVER;
+        }
+        let due = core.fetcher.retry_at().min(self.relocator.retry_at(core));
+        due.max(self.relocator.period_end())
     }
 
     /// Whether now is a good time to start an operation that writes. While it is not, hold new operations back until
@@ -395,7 +410,9 @@ impl Store {
         core.release_sets();
         core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
-        if core.claims.queue.is_held && !core.device.has_requests() && !core.waits_for_space() {
+        let may_get_space =
+            || core.device.has_requests() || core.waits_for_space() || core.segments.has_failing();
+        if core.claims.queue.is_held && !may_get_space() {
             if core.segments.free_count() == free {
                 self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
             }

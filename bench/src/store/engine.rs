@@ -205,6 +205,9 @@ impl Engine {
                 StoreEvent::Outdated { .. } | StoreEvent::JournalDamaged { .. } => continue,
                 StoreEvent::Refused { error, .. } => News::Failed(error.to_string()),
                 StoreEvent::CorruptFound(c) => News::Failed(c.to_string()),
+                StoreEvent::Uncleanable { device_offset } => {
+                    News::Failed(format!("the segment at {device_offset:#x} cannot be cleaned"))
+                }
                 StoreEvent::BadCopy(bad) => News::Failed(bad.to_string()),
                 StoreEvent::GarbageUnreadable(error) => News::Failed(error.to_string()),
                 StoreEvent::PageRebuilt { page, device_offset } => {

@@ -483,6 +483,9 @@ impl Shard {
                 let text = format!("object {object}: read at {device_offset:#x}: {error}");
                 out.push(Out::Alarm(text));
             }
+            StoreEvent::Uncleanable { device_offset } => out.push(Out::Alarm(format!(
+                "the segment at {device_offset:#x} cannot be cleaned, and its dead space counts as used"
+            ))),
             StoreEvent::BadCopy(bad) => out.push(Out::Alarm(bad.to_string())),
             StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
                 "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"

@@ -2,6 +2,8 @@
 //!
 //! The segment is read from its start, a step at a time. Its records and labels say which logical addresses were written
 //! there, and the LBA tree says which of them are still there. Those blocks are verified and passed on.
+//! If a [search](super::search) has listed its blocks, only those are read. A visit ends at its first obstacle, because
+//! the segment would stay in use whatever else is moved.
 
 use crate::cold_stream::{LiveBlock, RECORD_BLOCKS};
 use crate::core::{Core, no_object};
@@ -12,19 +14,13 @@ use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::address::base_of;
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
+use crate::segments::{Candidate, Obstacle};
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId};
 use bytes::Bytes;
+use std::rc::Rc;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
-
-/// A block that was written to the victim, and may still be live.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate {
-    /// Without its version.
-    laddr: u64,
-    place: u32,
-}
 
 enum State {
     /// The next part is to be read, if there is one.
@@ -35,7 +31,7 @@ enum State {
     /// The blocks from the place `start` on have been read, and their candidates are to be looked up.
     Lookup {
         start: u32,
-        buf: Bytes,
+        buf: Result<Bytes, IoError>,
         candidates: Vec<Candidate>,
     },
 }
@@ -55,8 +51,13 @@ pub(super) struct Victim {
     gain: u32,
     /// Live blocks that have been passed on, and whose moves are not in the journal yet.
     in_transit: u32,
-    /// Something in it could not be read or moved.
-    has_failures: bool,
+    /// The live blocks that have been found.
+    found: u32,
+    obstacle: Option<Obstacle>,
+    /// Its blocks according to a search, ascending by place.
+    listed: Option<Rc<[Candidate]>>,
+    /// The most listed blocks of one read. It is 1 after an error, which a block may have caused that has died since.
+    run_max: usize,
 }
 
 impl Victim {
@@ -71,7 +72,10 @@ impl Victim {
             dead: core.segments.blocks() - core.segments.get(segment).live(),
             gain: 0,
             in_transit: 0,
-            has_failures: false,
+            found: 0,
+            obstacle: None,
+            listed: core.segments.listed_blocks(segment),
+            run_max: RECORD_BLOCKS as usize,
         }
     }
 
@@ -97,7 +101,9 @@ impl Victim {
         match &self.state {
             State::Idle => None,
             State::Reading { blocks } => Some(*blocks),
-            State::Lookup { buf, .. } => Some((buf.len() / BLOCK_SIZE) as u32),
+            State::Lookup { buf, .. } => {
+                Some(buf.as_ref().map_or(0, |buf| buf.len() / BLOCK_SIZE) as u32)
+            }
         }
     }
 
@@ -115,16 +121,58 @@ impl Victim {
         matches!(self.state, State::Idle) && self.next >= core.segments.blocks()
     }
 
-    /// Records that the moves of `blocks` blocks are in the journal, or without `all` that some were dropped.
+    /// Records that the moves of `blocks` blocks have been dropped, because the segment would stay in use anyway.
+    pub fn on_dropped(&mut self, blocks: u32) {
+        self.in_transit -= blocks;
+    }
+
+    /// Records that the moves of `blocks` blocks are in the journal, or without `all` that some lacked a page.
     pub fn on_moved(&mut self, blocks: u32, all: bool) {
         self.in_transit -= blocks;
-        self.has_failures |= !all;
+        if !all {
+            self.obstacle.get_or_insert(Obstacle::Page);
+        }
     }
 
     pub fn end(self, core: &mut Core) {
         core.counters.segments_cleaned += 1;
-        core.segments.end_cleaning(self.segment, self.has_failures);
+        core.segments.end_cleaning(self.segment);
+        if core.segments.get(self.segment).live() > 0 {
+            core.set_back(self.segment, self.obstacle.unwrap_or(Obstacle::Hidden));
+        }
         core.reap_segments();
+    }
+
+    /// Ends a visit that was to move nothing.
+    pub fn end_probe(self, core: &mut Core) {
+        core.segments.end_cleaning(self.segment);
+        let live = core.segments.get(self.segment).live();
+        match self.obstacle.or((self.found < live).then_some(Obstacle::Hidden)) {
+            Some(obstacle) if live > 0 => core.set_back(self.segment, obstacle),
+            _ => core.segments.reinstate(self.segment),
+        }
+        core.reap_segments();
+    }
+
+    fn give_up(&mut self, core: &Core, obstacle: Obstacle) {
+        self.obstacle = Some(obstacle);
+        self.next = core.segments.blocks();
+        self.state = State::Idle;
+    }
+
+    fn give_up_unreadable(&mut self, core: &mut Core, place: u32, error: IoError) {
+        let device_offset = core.device_offset(place);
+        core.events.push(StoreEvent::Unreadable { object: no_object(), device_offset, error });
+        self.give_up(core, Obstacle::Unreadable);
+    }
+
+    /// The next listed blocks that lie side by side.
+    fn next_run(&self, core: &Core) -> Option<&[Candidate]> {
+        let listed = self.listed.as_deref()?;
+        let place = core.segments.start(self.segment) + self.next;
+        let rest = &listed[listed.partition_point(|block| block.place < place)..];
+        let rest = &rest[..rest.len().min(self.run_max)];
+        Some(rest.chunk_by(|a, b| a.place + 1 == b.place).next().unwrap_or_default())
     }
 
     /// Reads the next part if `may_read` allows that many blocks. Returns true if it skipped the rest of the segment
@@ -139,12 +187,19 @@ impl Victim {
             return false;
         }
         let left = core.readable_blocks(self.segment).saturating_sub(self.next);
-        if left == 0 || core.segments.get(self.segment).live() == 0 {
+        let (first, blocks) = match self.next_run(core) {
+            None => (self.next, RECORD_BLOCKS.max(self.next_read_min).min(left)),
+            Some([]) => (end, 0),
+            Some(run) => (run[0].place - core.segments.start(self.segment), run.len() as u32),
+        };
+        if blocks == 0 || core.segments.get(self.segment).live() == 0 {
             self.gain += end - self.next;
             self.next = end;
             return true;
         }
-        let blocks = RECORD_BLOCKS.max(self.next_read_min).min(left);
+
+        self.gain += first - self.next;
+        self.next = first;
         if may_read(core, blocks) {
             let io = Io::Relocation(RelocationIo::VictimRead { segment: self.segment });
             core.read_blocks(io, core.segments.start(self.segment) + self.next, blocks);
@@ -155,14 +210,17 @@ impl Victim {
 
     pub fn on_read(&mut self, core: &mut Core, result: Result<Bytes, IoError>) {
         let start = core.segments.start(self.segment) + self.next;
-        match result {
-            Ok(buf) => self.parse_records(core, start, buf),
-            Err(error) => {
-                let (object, device_offset) = (no_object(), core.device_offset(start));
-                core.events.push(StoreEvent::Unreadable { object, device_offset, error });
-                self.has_failures = true;
-                self.next = core.segments.blocks();
+        match (self.next_run(core).map(<[Candidate]>::to_vec), result) {
+            (None, Ok(buf)) => self.parse_records(core, start, buf),
+            (None, Err(error)) => self.give_up_unreadable(core, start, error),
+            (Some(run), Err(_)) if run.len() > 1 => {
+                self.run_max = 1;
                 self.state = State::Idle;
+            }
+            (Some(candidates), buf) => {
+                self.gain += candidates.len() as u32;
+                self.next += candidates.len() as u32;
+                self.state = State::Lookup { start, buf, candidates };
             }
         }
     }
@@ -191,9 +249,7 @@ impl Victim {
             self.sequence = header.sequence;
             let deltas = bytes.slice(HEADER_BYTES..HEADER_BYTES + header.delta_bytes as usize);
             let mut own = Vec::new();
-            if crc32c(!0, &deltas) != header.delta_crc || header.flags & RAW != 0 {
-                self.has_failures |= header.flags & RAW == 0;
-            } else {
+            if crc32c(!0, &deltas) == header.delta_crc && header.flags & RAW == 0 {
                 self.add_candidates(core, deltas, header.flags & COLD != 0, &mut own);
             }
             let data = header.header_blocks as usize * BLOCK_SIZE..total as usize * BLOCK_SIZE;
@@ -207,7 +263,7 @@ impl Victim {
         if at > 0 {
             self.next_read_min = 1;
         }
-        self.state = State::Lookup { start, buf, candidates };
+        self.state = State::Lookup { start, buf: Ok(buf), candidates };
     }
 
     /// Appends the data blocks of one record. A move describes them only in a cold record: in the journal it
@@ -239,22 +295,50 @@ impl Victim {
     /// Returns the verified live blocks of the part that has been read, or else the pages that are needed first.
     pub fn take_live_blocks(&mut self, core: &mut Core) -> Result<Vec<LiveBlock>, Vec<PageId>> {
         let State::Lookup { start, buf, candidates } = &self.state else { return Ok(Vec::new()) };
-        let (mut live, mut missing) = (Vec::new(), Vec::new());
+        let (start, buf) = (*start, buf.clone());
+        let mut live = Vec::new();
+        let mut missing = Vec::new();
+        let mut has_bad_page = false;
         for candidate in candidates {
             match core.meta.block_at(candidate.laddr, candidate.place) {
                 Ok(block) => live.extend(block.map(|block| (*candidate, block.crc))),
                 Err(TreeError::Missing(MissingPage(id))) => missing.push(id),
-                Err(TreeError::Corrupt { .. }) => self.has_failures = true,
+                Err(TreeError::Corrupt { .. }) => has_bad_page = true,
             }
         }
-        if missing.iter().any(|id| core.fetcher.page_error(*id).is_some()) {
-            // The blocks that depend on an unreadable page stay where they are.
-            self.has_failures = true;
-        } else if !missing.is_empty() {
+        if has_bad_page || missing.iter().any(|id| core.fetcher.page_error(*id).is_some()) {
+            self.give_up(core, Obstacle::Page);
+            return Ok(Vec::new());
+        }
+        if !missing.is_empty() {
             return Err(missing);
         }
         live.sort_unstable_by_key(|(candidate, _)| *candidate);
         live.dedup_by_key(|(candidate, _)| *candidate);
+
+        self.state = State::Idle;
+        let blocks = match buf {
+            Ok(buf) => self.verify(core, start, &buf, live),
+            Err(_) if live.is_empty() => Vec::new(),
+            Err(error) => {
+                self.give_up_unreadable(core, start, error);
+                Vec::new()
+            }
+        };
+        self.found += blocks.len() as u32;
+        self.in_transit += blocks.len() as u32;
+        self.gain = self.gain.saturating_sub(blocks.len() as u32);
+        Ok(blocks)
+    }
+
+    /// Returns the blocks to move, given the checksum of each. `buf` was read from the place `start`.
+    fn verify(
+        &mut self,
+        core: &mut Core,
+        start: u32,
+        buf: &Bytes,
+        live: Vec<(Candidate, u32)>,
+    ) -> Vec<LiveBlock> {
         let mut blocks = Vec::with_capacity(live.len());
         for (Candidate { laddr, place }, crc) in live {
             let from = (place - start) as usize * BLOCK_SIZE;
@@ -265,19 +349,16 @@ impl Victim {
                 let corrupt =
                     Corrupt { object, device_offset, expected: crc, found, candidate: None };
                 core.events.push(StoreEvent::CorruptFound(corrupt));
-                // A later read may succeed. At the last visit the block is moved as it is, or it would pin its whole
-                // segment. The tree keeps the original checksum, so readers still get an error.
-                if !core.segments.get(self.segment).is_last_visit() {
-                    self.has_failures = true;
-                    continue;
+                // A later read may be right. In the end the block is moved as it is, or it would pin its whole segment.
+                // The tree keeps the original checksum, so readers still get an error.
+                if !core.segments.is_known_corrupt(self.segment) {
+                    self.give_up(core, Obstacle::Corrupt);
+                    return Vec::new();
                 }
             }
             blocks.push(LiveBlock { moved: Moved { laddr, from: place }, crc: found, data });
         }
-        self.state = State::Idle;
-        self.in_transit += blocks.len() as u32;
-        self.gain = self.gain.saturating_sub(blocks.len() as u32);
-        Ok(blocks)
+        blocks
     }
 }
 

@@ -1,6 +1,7 @@
 //! Empties metadata segments: makes their pages dirty, so that the next checkpoint writes them elsewhere.
 
 use super::fetch::Fetcher;
+use crate::segments::Segments;
 use crate::tree::pager::Pager;
 use crate::tree::pages::{PageId, Pages};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,7 @@ pub(crate) struct Evacuation {
     /// The blocks of each page that has not been requested, and their sum.
     unread: BTreeMap<PageId, u64>,
     unread_blocks: u64,
-    /// The pages in flight, and those that could not be read.
+    /// The pages in flight.
     requested: Vec<PageId>,
     blocks_in_flight: u64,
     /// The journal's newest record and the dead blocks of all metadata segments, at the last compaction.
@@ -68,12 +69,26 @@ impl Evacuation {
         }
     }
 
-    /// Makes the pages dirty that have arrived, and returns those to read next.
-    pub(super) fn step(&mut self, pager: &mut Pager, fetcher: &Fetcher) -> Vec<PageId> {
+    /// Makes the pages dirty that have arrived. Gives up those that could not be read, and returns their segments.
+    pub(super) fn take_arrived(
+        &mut self,
+        pager: &mut Pager,
+        fetcher: &Fetcher,
+        segments: &Segments,
+    ) -> Vec<u32> {
         self.requested.retain(|id| !try_rewrite(pager, *id));
-        let in_flight = self.requested.iter().filter(|id| fetcher.is_reading_page(**id));
-        self.blocks_in_flight = in_flight.clone().map(|id| blocks_of(pager, *id)).sum();
-        let (reads, mut next) = (in_flight.count(), Vec::new());
+        let failed = self.requested.extract_if(.., |id| !fetcher.is_reading_page(*id));
+        let places = failed.filter_map(|id| pager.place_of(id));
+        let failed: Vec<u32> = places.map(|place| segments.of(place.addr)).collect();
+        self.segments.retain(|segment| !failed.contains(segment));
+        failed
+    }
+
+    /// Returns the pages to read next.
+    pub(super) fn step(&mut self, pager: &mut Pager) -> Vec<PageId> {
+        self.blocks_in_flight = self.requested.iter().map(|id| blocks_of(pager, *id)).sum();
+        let reads = self.requested.len();
+        let mut next = Vec::new();
         while reads + next.len() < READS_MAX
             && let Some((id, blocks)) = self.unread.pop_first()
         {

@@ -11,11 +11,13 @@ mod staged;
 pub(crate) use staged::{Staged, StoredBlock};
 
 use super::{Core, Status};
+use crate::backoff::Backoff;
 use crate::device::{FetchKey, Gather, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
 use crate::meta::touch::Needs;
 use crate::meta::{is_group, is_onode};
 use crate::root::ChunkPlace;
+use crate::segments::Obstacle;
 use crate::tree::page::PageKind;
 use crate::tree::pager::PageError;
 use crate::tree::pages::{PageId, Pages};
@@ -27,11 +29,7 @@ use staged::StagedBlocks;
 use std::collections::{BTreeMap, BTreeSet};
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
-use types::{HObject, PoolId};
-
-/// A block that is overwritten in part is fetched this often before its rest counts as lost, because that loss is
-/// permanent. In each round the device layer retries as it does for any read.
-const BLOCK_ROUNDS: u8 = 4;
+use types::{HObject, Instant, PoolId};
 
 /// The name that stands in an error whose object is not known.
 pub(crate) fn no_object() -> ObjectName {
@@ -107,6 +105,12 @@ impl FetchError {
     }
 }
 
+/// A write in part gives the rest of an unreadable block up for good, so it waits until the error counts as lasting.
+struct Retry {
+    backoff: Backoff,
+    is_in_flight: bool,
+}
+
 /// The fetches in flight.
 #[derive(Default)]
 pub(crate) struct Fetcher {
@@ -115,8 +119,8 @@ pub(crate) struct Fetcher {
     waiters: BTreeMap<FetchKey, Vec<Waiter>>,
     /// The fetch that has failed, while its waiters are resumed. A later access reads the device again.
     failed: Option<(FetchKey, FetchError)>,
-    /// How many rounds have failed for each data block, by its place.
-    failed_rounds: BTreeMap<u32, u8>,
+    /// The data blocks whose reads have failed, and are tried again.
+    retries: BTreeMap<FetchKey, Retry>,
     /// Unreadable pages that may be inner ones, and are being rebuilt from their children.
     rebuilds: BTreeMap<PageId, PageRebuild>,
     /// The device offsets of corrupt pages that could not be rebuilt. Each attempt reads a whole tree.
@@ -142,6 +146,17 @@ impl Fetcher {
         self.failed.is_some()
     }
 
+    /// The error of that fetch.
+    pub fn failure(&self) -> Option<FetchError> {
+        self.failed.map(|(_, error)| error)
+    }
+
+    /// When [`Core::retry_fetches`] has something to do.
+    pub fn retry_at(&self) -> Instant {
+        let waiting = self.retries.values().filter(|retry| !retry.is_in_flight);
+        waiting.map(|retry| retry.backoff.due()).min().unwrap_or(Instant::NEVER)
+    }
+
     pub fn end_arrival(&mut self) {
         self.failed = None;
     }
@@ -157,6 +172,11 @@ impl Fetcher {
     /// Whether `waiter` will be resumed for `key`. What it once asked for may be in flight again for another one.
     pub fn is_reading_for(&self, key: FetchKey, waiter: Waiter) -> bool {
         self.waiters.get(&key).is_some_and(|waiters| waiters.contains(&waiter))
+    }
+
+    /// Whether nothing waits for the fetch.
+    fn is_prefetch(&self, key: FetchKey) -> bool {
+        self.waiters.get(&key).is_some_and(|waiters| waiters[..] == [Waiter::Nobody])
     }
 
     pub fn is_reading_page(&self, id: PageId) -> bool {
@@ -248,16 +268,15 @@ impl Core {
             FetchKey::Page(id) => self.meta.pager.place_of(id).map(|place| place.addr),
             FetchKey::Block(place, _) => Some(place),
         };
-        if let (FetchKey::Block(place, _), Err(_), Status::Ready) = (key, &result, self.status) {
-            let rounds = self.fetcher.failed_rounds.entry(place).or_default();
-            *rounds += 1;
-            if *rounds < BLOCK_ROUNDS {
-                self.read_blocks(Io::Fetch { key }, place, 1);
-                return None;
-            }
+        let is_abandoned = result.is_err() && self.fetcher.is_prefetch(key);
+        if let (FetchKey::Block(..), Err(_), Status::Ready) = (key, &result, self.status)
+            && !is_abandoned
+            && self.schedule_retry(key)
+        {
+            return None;
         }
+        self.fetcher.retries.remove(&key);
         if let Some(place) = place {
-            self.fetcher.failed_rounds.remove(&place);
             self.segments.unpin(self.segments.of(place));
         }
         if self.has_failed() {
@@ -269,6 +288,8 @@ impl Core {
         };
         let error = match key {
             FetchKey::Page(id) => self.install_page(id, place, result).err(),
+            // The write that needs the block reads it again.
+            FetchKey::Block(..) if is_abandoned => None,
             FetchKey::Block(_, crc) => {
                 self.stage_block(place, crc, result);
                 None
@@ -283,6 +304,37 @@ impl Core {
             return self.continue_rebuild(id, rebuild);
         }
         self.fetcher.arrive(key, error)
+    }
+
+    /// Has a data block read again. Returns false if its error counts as lasting.
+    fn schedule_retry(&mut self, key: FetchKey) -> bool {
+        // The first request may have failed for a neighbour's sake, so the second follows at once.
+        let mut backoff = Backoff::default();
+        if let Some(earlier) = self.fetcher.retries.get(&key) {
+            backoff = earlier.backoff;
+            backoff.fail(self.now);
+        }
+        if backoff.is_lasting() {
+            return false;
+        }
+
+        self.fetcher.retries.insert(key, Retry { backoff, is_in_flight: false });
+        self.retry_fetches();
+        true
+    }
+
+    /// Reads the data blocks again whose time has come.
+    pub fn retry_fetches(&mut self) {
+        let now = self.now.unwrap_or_default();
+        for (&key, retry) in &mut self.fetcher.retries {
+            if let FetchKey::Block(place, _) = key
+                && !retry.is_in_flight
+                && retry.backoff.due() <= now
+            {
+                retry.is_in_flight = true;
+                self.device.read(Io::Fetch { key }, self.journal.device_offset(place), BLOCK_SIZE);
+            }
+        }
     }
 
     /// Verifies a page and every value in it, and puts it into the cache.
@@ -430,7 +482,13 @@ impl Core {
 
     /// Makes the pages dirty that have arrived for [`Core::evacuate_meta_segments`], and reads the next ones.
     pub fn rewrite_fetched_pages(&mut self) {
-        for id in self.evacuation.step(&mut self.meta.pager, &self.fetcher) {
+        let pager = &mut self.meta.pager;
+        for segment in self.evacuation.take_arrived(pager, &self.fetcher, &self.segments) {
+            if !self.segments.get(segment).is_set_back() {
+                self.set_back(segment, Obstacle::Page);
+            }
+        }
+        for id in self.evacuation.step(&mut self.meta.pager) {
             self.fetch(FetchKey::Page(id), Waiter::Cleaner);
         }
     }

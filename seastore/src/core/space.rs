@@ -177,7 +177,8 @@ impl Core {
         // Further dirty pages, such as a victim's, last only until a checkpoint, and must get no write refused.
         let dirty = self.dirty_bytes_max(0, 2).min(2 * self.dirty_bytes_limit() as u64);
         let meta = self.meta_footprint(more_meta);
-        self.data_capacity_beside(self.segments.sound_count(), meta, dirty)
+        let written_off = self.segments.written_off_blocks();
+        self.data_capacity_beside(self.segments.sound_count(), meta + written_off, dirty)
     }
 
     /// The blocks that are left for data beside `meta` blocks of metadata and checkpoints of `dirty_bytes`.
@@ -386,8 +387,11 @@ impl Core {
     }
 
     /// Whether a crash amid the moves of a victim, which leaves two segments in use for one, would leave enough free.
+    /// Damage has the same effect for good, so where some is known the reserves of transactions must be left too.
     pub fn may_split_victim(&self) -> bool {
-        let least = if self.device.is_zoned() {
+        let least = if self.segments.has_setbacks() {
+            self.free_target()
+        } else if self.device.is_zoned() {
             self.checkpoint_segments() + RESERVE_CLEANER
         } else {
             self.cleaner_reserve()
