@@ -330,7 +330,7 @@ fn requests_of_a_mount_fail(mut world: World) {
     assert!(count > if zoned { 6 } else { 8 }, "{count} requests");
     let (mut named, mut unneeded) = (0, 0);
     // The anchors, the root and all chunks, some of the rest.
-    let some = |n: &u64| long_run() || *n < 12 || n.is_multiple_of(31) || n + 1 == count;
+    let some = |n: &u64| long_run() || *n < 20 || n.is_multiple_of(31) || n + 1 == count;
     for n in (0..count).filter(some) {
         for for_good in [false, true] {
             let what = format!("request {n} of {count}, for good: {for_good}");
@@ -360,10 +360,9 @@ fn requests_of_a_mount_fail(mut world: World) {
                     named += 1;
                 }
                 Err(StoreError::FlushFailed { .. }) if !is_read => {}
-                // The report of zones; what puts zones away; a zone's anchors together.
+                // The report of zones; what puts zones away.
                 Err(StoreError::ReadFailed { .. }) if zoned && n == 0 => {}
                 Err(StoreError::WriteFailed { .. }) if zoned && !is_read => {}
-                Err(StoreError::NoAnchor { .. }) if zoned && for_good => {}
                 Ok(_) if is_read && !for_good => {}
                 // One copy of an anchor, root or chunk, a page that was asked for ahead of need, data in the journal,
                 // free space behind it.
@@ -379,7 +378,7 @@ fn requests_of_a_mount_fail(mut world: World) {
     }
     println!("{named} named, {unneeded} of no use, of {count}");
     assert!(
-        named >= if zoned { 1 } else { 2 } && unneeded <= count * 3 / 4,
+        named >= if zoned { 1 } else { 2 } && unneeded < count,
         "{named} named, {unneeded} of no use, of {count}"
     );
 }

@@ -1,6 +1,7 @@
 //! What a mount reads of the journal, and how much of it at a time.
 
 use crate::common::{BLOCK, Rng, name};
+use crate::flaws::{Flaw, Flaws};
 use crate::world::World;
 use bytes::Bytes;
 use seastore::*;
@@ -269,6 +270,81 @@ fn a_corrupt_record_is_no_cut_if_its_successor_is_unreadable() {
             if (*offset..*offset + *len as u64).contains(&unreadable))
     }));
     assert!(matches!(after.mount(), Err(StoreError::ReadFailed { .. })));
+}
+
+/// Mounts a copy of the store in which one block is unreadable.
+fn mount_without(world: &World, block: u64, salvage: bool) -> Result<World, StoreError> {
+    let mut after = World::opened(world.disk.clone(), StoreConfig { salvage, ..world.config });
+    let blocks = [(block, Flaw::Unreadable { until: types::Instant::NEVER })].into();
+    after.flaws = Some(Flaws { blocks, ..Flaws::default() });
+    after.mount()?;
+    assert!(after.io_count < 1500, "{} requests", after.io_count);
+    Ok(after)
+}
+
+/// The records have several blocks of deltas, padding and data, and leave the end of the first segment unused.
+#[test]
+fn an_unreadable_block_stops_only_a_mount_that_needs_it_and_no_salvage() {
+    let mut world = World::new(32 << 20, 1 << 20);
+    write(&mut world, 0, 0, 230 * BLOCK);
+    for n in 1..4 {
+        world.submit(vec![omap_set(n, 30_000)], 0).unwrap();
+        world.run();
+    }
+    write(&mut world, 4, 0, BLOCK);
+    let last = [5, 6].map(|n| TxnOp::Write { o: name(n), offset: 0, data: Rng(n).bytes(BLOCK) });
+    world.submit(last.into(), 0).unwrap();
+    world.run();
+    let headers: Vec<_> = world.journal_headers().collect();
+    let end = headers.last().unwrap().end();
+    assert!(headers.windows(2).any(|pair| pair[0].end() < pair[1].block));
+    assert!(
+        headers.iter().any(|header| header.front().end + 1 < header.end() && header.sequence > 2)
+    );
+
+    for block in headers[1].end()..end {
+        let is_front = headers.iter().any(|header| header.front().contains(&block));
+        let is_last_data = block + 2 >= end;
+        let device_offset = block * BLOCK as u64;
+        match mount_without(&world, block, false) {
+            Ok(_) => assert!(!is_front && !is_last_data, "block {block}"),
+            Err(StoreError::ReadFailed { device_offset: named, .. }) => {
+                assert!(named == device_offset && (is_front || is_last_data), "block {block}")
+            }
+            Err(error) => panic!("block {block}: {error}"),
+        }
+
+        let mut salvaged = mount_without(&world, block, true).unwrap();
+        let is_damage = |event: &StoreEvent| matches!(event, StoreEvent::JournalDamaged { .. });
+        assert_eq!(salvaged.events.iter().any(is_damage), is_front, "block {block}");
+        assert_eq!(salvaged.read(&name(0), 0, 1), Ok(Rng(0).bytes(1)));
+        if is_last_data {
+            let readable = [5, 6].map(|n| salvaged.read(&name(n), 0, u64::MAX).is_ok());
+            assert_eq!(readable, [block + 1 == end, block + 2 == end]);
+        }
+    }
+}
+
+/// A crash tears the first record of a segment, and the next run replaces it at the end of the previous one.
+#[test]
+fn a_torn_record_does_not_stand_in_for_its_damaged_replacement() {
+    let mut world = World::new(32 << 20, 1 << 20);
+    write(&mut world, 0, 0, 248 * BLOCK);
+    let data = TxnOp::Write { o: name(1), offset: 0, data: Rng(1).bytes(BLOCK) };
+    world.submit(vec![omap_set(1, 40_000), data], 0).unwrap();
+    world.run();
+    let torn = world.journal_headers().last().unwrap();
+    world.disk.blocks.remove(&(torn.end() - 1));
+
+    let mut world = world.remounted();
+    write(&mut world, 2, 0, BLOCK);
+    let mut headers = world.journal_headers();
+    let replacement = headers.find(|header| header.sequence == torn.sequence).unwrap().block;
+    drop(headers);
+    assert!(replacement < torn.block);
+    world.disk.blocks.remove(&replacement);
+    let mounted = World::opened(world.disk, world.config).mount();
+    assert!(matches!(mounted, Err(StoreError::JournalCorrupt { .. })), "{mounted:?}");
 }
 
 /// The segment in which a mount continues the journal may have been a cold one at the last checkpoint.

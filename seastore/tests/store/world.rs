@@ -5,10 +5,12 @@ use crate::common::{
     BLOCK, Disk, Model, ModelObject, Rng, collection_pair, collections_object, format,
     format_oldest, format_zoned, name,
 };
+use crate::flaws::Flaws;
 use bytes::Bytes;
 use seastore::*;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 use types::node::IoError;
 use types::{HObject, Instant, PgId, PoolId};
@@ -28,6 +30,45 @@ pub fn offset_of(effect: &StoreEffect) -> Option<u64> {
     }
 }
 
+/// The header of a record of the journal: docs/formats.md.
+pub struct Header {
+    pub block: u64,
+    pub sequence: u64,
+    pub durable: u64,
+    pub has_fills: bool,
+    delta_bytes: u64,
+    blocks: u64,
+}
+
+impl Header {
+    fn decode(block: u64, bytes: &[u8]) -> Option<Self> {
+        const COLD: u8 = 8;
+        const FILLS: u8 = 32;
+        let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().unwrap());
+        let u32_at = |at: usize| u64_at(at) & u64::from(u32::MAX);
+        let is_of_journal = bytes.starts_with(b"KSr2") && bytes[42] & COLD == 0;
+        let is_whole = || u32_at(4) == u64::from(types::hash::crc32c(!0, &bytes[8..96]));
+        (is_of_journal && is_whole() && u64_at(32) == block * BLOCK as u64).then(|| Self {
+            block,
+            sequence: u64_at(8),
+            durable: u64_at(48),
+            has_fills: bytes[42] & FILLS != 0,
+            delta_bytes: u32_at(64),
+            blocks: u32_at(72) + u32_at(84),
+        })
+    }
+
+    /// The blocks of the header and the deltas, without padding.
+    pub fn front(&self) -> Range<u64> {
+        self.block..self.block + (96 + self.delta_bytes).div_ceil(BLOCK as u64)
+    }
+
+    /// The block after the record.
+    pub fn end(&self) -> u64 {
+        self.block + self.blocks
+    }
+}
+
 pub struct World {
     pub disk: Disk,
     pub store: Store,
@@ -39,11 +80,14 @@ pub struct World {
     /// Numbers of those that were reads.
     pub read_ios: Vec<u64>,
     pub fault: Option<Fault>,
+    pub flaws: Option<Flaws>,
+    /// The highest sequence of a record that has been written.
+    pub newest_sequence: u64,
     /// How many writes had ended when each flush began: what ended later it need not reach.
     flushes: BTreeMap<u64, u64>,
     /// The store is told in each turn that it has been idle, so that its sweep meets everything else.
     pub sweeps: bool,
-    now: Instant,
+    pub now: Instant,
 }
 
 impl World {
@@ -83,10 +127,32 @@ impl World {
             io_count: 0,
             read_ios: Vec::new(),
             fault: None,
+            flaws: None,
+            newest_sequence: 0,
             flushes: BTreeMap::new(),
             sweeps: false,
             now: Instant::default(),
         }
+    }
+    /// Not mounted, on the same drive at the same time. `disk` is what a power cut has left.
+    pub fn reopened(&self, disk: Disk, config: StoreConfig) -> Self {
+        let mut flaws = self.flaws.clone();
+        flaws.iter_mut().for_each(|flaws| flaws.on_power_cut(&self.disk, &disk));
+        let mut world = Self { flaws, ..Self::opened(disk, config) };
+        world.pass(self.now - Instant::ZERO);
+        world
+    }
+    /// All that the disk holds, including outdated ones.
+    pub fn journal_headers(&self) -> impl Iterator<Item = Header> {
+        let blocks = self.disk.blocks.iter().chain(&self.disk.cached);
+        blocks.filter_map(|(block, bytes)| Header::decode(*block, bytes))
+    }
+    /// Whether the block is the header of a record, or holds data of the newest one.
+    pub fn is_in_journal(&self, device_offset: u64) -> bool {
+        let block = device_offset / BLOCK as u64;
+        let newest = self.journal_headers().max_by_key(|header| header.sequence);
+        newest.is_some_and(|header| (header.block..header.end()).contains(&block))
+            || self.journal_headers().any(|header| header.block == block)
     }
     pub fn mount(&mut self) -> Result<MountReport, StoreError> {
         self.store.mount(&mut self.waiting);
@@ -110,11 +176,22 @@ impl World {
         let done = match effect {
             StoreEffect::Read { io, offset, len } => {
                 self.read_ios.push(self.io_count - 1);
-                let result = answer(()).map(|()| self.disk.read(offset, len));
+                let result = answer(()).and_then(|()| match &mut self.flaws {
+                    Some(flaws) => {
+                        flaws.read(&self.disk, self.now, offset, len).ok_or(IoError::Os(5))
+                    }
+                    None => Ok(self.disk.read(offset, len)),
+                });
                 IoCompletion::Read { io, result }
             }
             StoreEffect::Write { io, offset, buf, durable } => {
                 assert_eq!(buf.as_ptr() as usize % BLOCK, 0);
+                if let Some(flaws) = &mut self.flaws {
+                    flaws.on_write(&self.disk, offset, &buf);
+                    let header = Header::decode(offset / BLOCK as u64, &buf);
+                    let sequence = header.map_or(0, |header| header.sequence);
+                    self.newest_sequence = self.newest_sequence.max(sequence);
+                }
                 let result = answer(());
                 match result {
                     Ok(()) if durable => self.disk.write(offset, &buf),
@@ -181,7 +258,10 @@ impl World {
     }
     /// Ends a period in which the store measures its load.
     pub fn tick(&mut self) {
-        self.now = self.now + Duration::from_millis(100);
+        self.pass(Duration::from_millis(100));
+    }
+    pub fn pass(&mut self, time: Duration) {
+        self.now = self.now + time;
         self.store.on_time(self.now);
     }
     pub fn turn(&mut self) {
@@ -214,12 +294,22 @@ impl World {
     pub fn run(&mut self) {
         for _ in 0..1_000_000 {
             self.turn();
-            if self.waiting.is_empty() {
+            if !self.waiting.is_empty() {
+                self.perform(0);
+            } else if self.store.is_idle() || !self.sleep() {
                 return;
             }
-            self.perform(0);
         }
         panic!("the store never comes to rest");
+    }
+    /// Waits until the store tries a failed read again. Returns false if it will not, or a day has passed.
+    pub fn sleep(&mut self) -> bool {
+        let due = self.store.retry_at().max(self.now);
+        let is_soon = due < Instant::ZERO + Duration::from_secs(86_400);
+        if is_soon {
+            self.pass(due - self.now);
+        }
+        is_soon
     }
     /// `Busy` waits; anything else is the answer.
     pub fn submit(&mut self, ops: Vec<TxnOp>, token: u64) -> Result<(), SubmitError> {
@@ -244,7 +334,8 @@ impl World {
         self.turn();
         let said = room(self) > before;
         let waits = !self.waiting.is_empty();
-        assert!(waits || said, "busy, and nothing under way: {}", self.store.space_line());
+        let goes_on = waits || said || self.sleep();
+        assert!(goes_on, "busy, and nothing under way: {}", self.store.space_line());
         waits
     }
     /// Tries an access again until nothing is missing.
