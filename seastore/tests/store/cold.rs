@@ -394,7 +394,7 @@ fn an_unreadable_page_of_garbage_is_tried_again_every_ten_seconds() {
 /// No object leads to such a page, so no read and no scrub would find it.
 #[test]
 fn an_unreadable_page_of_garbage_is_reported() {
-    let mut world = with_unreadable_garbage();
+    let world = with_unreadable_garbage();
     let lost = world.events.iter().find_map(|event| match event {
         StoreEvent::GarbageUnreadable(error) => world.store.locate_lost_page(error),
         _ => None,
