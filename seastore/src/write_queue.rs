@@ -411,7 +411,7 @@ fn objects_of(ops: &[TxnOp]) -> Vec<ObjectName> {
 /// Finds what the operations need that is not in memory. It also counts what they take, with `counting` or if they
 /// may dirty more pages than the estimate leaves room for.
 fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Needs, Touched) {
-    let at_hand = |place, crc| core.has_block(StoredBlock { place, crc });
+    let at_hand = |place, crc| core.has_block_to_apply(StoredBlock { place, crc });
     let mut toucher = Toucher::new(&core.meta, &at_hand);
     if counting {
         toucher = toucher.counting();

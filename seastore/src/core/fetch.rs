@@ -174,11 +174,6 @@ impl Fetcher {
         self.waiters.get(&key).is_some_and(|waiters| waiters.contains(&waiter))
     }
 
-    /// Whether nothing waits for the fetch.
-    fn is_prefetch(&self, key: FetchKey) -> bool {
-        self.waiters.get(&key).is_some_and(|waiters| waiters[..] == [Waiter::Nobody])
-    }
-
     pub fn is_reading_page(&self, id: PageId) -> bool {
         self.waiters.contains_key(&FetchKey::Page(id))
     }
@@ -248,6 +243,11 @@ impl Core {
             || self.data_cache.get(block.place, block.crc).is_some()
     }
 
+    /// The same for a transaction, which does not give the block up for an error that may pass.
+    pub fn has_block_to_apply(&self, block: StoredBlock) -> bool {
+        self.has_block(block) && !self.fetcher.staged.is_provisional(block)
+    }
+
     /// Reads blocks that may be a page in a chain of segments.
     fn read_extent(&mut self, io: Io, place: u32, blocks: u32) {
         let Some(starts) = self.checkpoint.chains.get(place) else {
@@ -268,9 +268,7 @@ impl Core {
             FetchKey::Page(id) => self.meta.pager.place_of(id).map(|place| place.addr),
             FetchKey::Block(place, _) => Some(place),
         };
-        let is_abandoned = result.is_err() && self.fetcher.is_prefetch(key);
         if let (FetchKey::Block(..), Err(_), Status::Ready) = (key, &result, self.status)
-            && !is_abandoned
             && self.schedule_retry(key)
         {
             return None;
@@ -288,10 +286,12 @@ impl Core {
         };
         let error = match key {
             FetchKey::Page(id) => self.install_page(id, place, result).err(),
-            // The write that needs the block reads it again.
-            FetchKey::Block(..) if is_abandoned => None,
             FetchKey::Block(_, crc) => {
+                let may_pass = result.is_err() && !self.fetcher.is_reading_for(key, Waiter::Queue);
                 self.stage_block(place, crc, result);
+                if may_pass {
+                    self.fetcher.staged.mark_provisional(StoredBlock { place, crc });
+                }
                 None
             }
         };
@@ -306,11 +306,15 @@ impl Core {
         self.fetcher.arrive(key, error)
     }
 
-    /// Has a data block read again. Returns false if its error counts as lasting.
+    /// Has a data block read again. Returns false if its error counts as lasting, or if no transaction waits for
+    /// it: other callers have better remedies than waiting.
     fn schedule_retry(&mut self, key: FetchKey) -> bool {
         // The first request may have failed for a neighbour's sake, so the second follows at once.
         let mut backoff = Backoff::default();
         if let Some(earlier) = self.fetcher.retries.get(&key) {
+            if !self.fetcher.is_reading_for(key, Waiter::Queue) {
+                return false;
+            }
             backoff = earlier.backoff;
             backoff.fail(self.now);
         }

@@ -167,6 +167,15 @@ fn a_write_in_part_waits_for_a_block_whose_error_passes() {
         let outage_until = world.now + Duration::from_secs(seconds);
         world.flaws = Some(Flaws { outage_until, ..Flaws::default() });
 
+        // An early read of the block ends at once, and its error does not count for the write.
+        let miss = world.store.prefetch_edges(&name(0), 1..2).unwrap();
+        world.store.fetch(&miss, 1, &mut world.waiting);
+        world.turn();
+        while !world.waiting.is_empty() {
+            world.perform(0);
+        }
+        assert!(world.events.contains(&StoreEvent::Fetched { token: 1, result: Ok(()) }));
+
         world.submit(vec![TxnOp::Write { o: name(0), offset: 1, data: "x".into() }], 0).unwrap();
         world.run();
         rest(&mut world, 20);

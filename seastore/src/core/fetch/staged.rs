@@ -31,6 +31,8 @@ pub(crate) struct StagedBlocks {
     /// The oldest first. It may name blocks that have been forgotten.
     order: VecDeque<StoredBlock>,
     unreadable: Vec<StoredBlock>,
+    /// Those of the unreadable blocks whose error may yet pass.
+    provisional: Vec<StoredBlock>,
 }
 
 impl StagedBlocks {
@@ -40,8 +42,17 @@ impl StagedBlocks {
 
     pub fn insert(&mut self, stored: StoredBlock, staged: Staged) {
         self.unreadable.extend(staged.error.map(|_| stored));
+        self.provisional.retain(|other| *other != stored);
         self.blocks.insert(stored, staged);
         self.order.push_back(stored);
+    }
+
+    pub fn mark_provisional(&mut self, stored: StoredBlock) {
+        self.provisional.push(stored);
+    }
+
+    pub fn is_provisional(&self, stored: StoredBlock) -> bool {
+        self.provisional.contains(&stored)
     }
 
     pub fn forget(&mut self, places: Range<u32>) {
@@ -60,6 +71,7 @@ impl StagedBlocks {
 
     /// Drops the blocks that could not be read, so that a later write tries the device again.
     pub fn forget_unreadable(&mut self) {
+        self.provisional.clear();
         while let Some(stored) = self.unreadable.pop() {
             self.blocks.remove(&stored);
         }
