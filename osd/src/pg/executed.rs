@@ -2,13 +2,16 @@
 //! docs/design/0008-failover.md#resent-writes
 //!
 //! Each replica derives them from the entries that it trims, so they travel only with a log that replaces another.
+//!
+//! The *age* of a record is the number of *counted* requests after it, and only its age makes it expire. Nobody knows in
+//! which order two PGs took their writes, so a merge stops counting as many requests as it takes for no record to age.
 
 mod batch;
 #[cfg(test)]
 mod tests;
 
 use super::MetaChange;
-use super::log::Entry;
+use super::log::{self, Entry};
 use super::marks::Mark;
 use batch::Batch;
 pub use batch::Record;
@@ -21,7 +24,7 @@ use types::{EntityKind, FixedMap, ReqId};
 /// Batches are stored under this byte and their big-endian number.
 pub const EXECUTED_PREFIX: &[u8] = b"r";
 
-/// The newest requests, which are all kept.
+/// A request is remembered for at least this many further writes.
 pub const WINDOW: Bound = Bound { name: "osd.remembered_requests", value: 30_000, least: 16 };
 /// The older requests that are kept because they are among the last of their client, which may be cut off.
 pub const LAST_KEPT: Bound = Bound { name: "osd.remembered_last_requests", value: 2048, least: 8 };
@@ -32,6 +35,9 @@ const HORIZONS_MAX: usize = 2048;
 
 /// The store needs this many times their size to write batches: for its journal, its pages, and the ends of segments.
 const REWRITE_FACTOR: u64 = 3;
+
+/// The most that a split or a merge writes again. It holds the records of about 50 PGs whose windows are all full.
+const REWRITE_BYTES_MAX: u64 = 24 << 20;
 
 const BATCH_RECORDS_MAX: usize = 128;
 /// A batch with fewer records is rewritten with the next ones.
@@ -55,8 +61,8 @@ pub struct Executed {
     batches: VecDeque<Batch>,
     /// The number of the oldest batch. The others follow without a gap.
     first: u64,
-    /// The records of all batches, without the horizons.
-    len: usize,
+    /// The counted requests of all batches.
+    counted: usize,
 }
 
 impl Default for Executed {
@@ -67,8 +73,8 @@ impl Default for Executed {
 
 impl Executed {
     fn of(batches: VecDeque<Batch>) -> Self {
-        let len = batches.iter().map(Batch::requests).sum();
-        Self { batches, first: FIRST_NUMBER, len }
+        let counted = batches.iter().map(Batch::counted).sum();
+        Self { batches, first: FIRST_NUMBER, counted }
     }
 
     /// Restores them from the stored keys and values, in order.
@@ -140,7 +146,7 @@ impl Executed {
         if records.is_empty() {
             return;
         }
-        self.len += records.len();
+        self.counted += records.len();
         if let Some(short) = self.batches.pop_back_if(|last| last.len() < BATCH_RECORDS_MIN) {
             records.splice(..0, short.records());
         }
@@ -153,36 +159,77 @@ impl Executed {
     /// Forgets most requests beyond the window, once they are several times as many as it has to write again. `log`
     /// shows which clients have gone on.
     pub fn expire<'a>(&mut self, log: impl Iterator<Item = &'a Entry>, meta: &mut Vec<MetaChange>) {
-        if !WINDOW.is_reached_by(self.len.saturating_sub(3 * LAST_KEPT.get())) {
+        if self.counted < counted_max() {
             return;
         }
-        let (first, mut old) = (key(self.first), Vec::new());
-        while let Some(batch) =
-            self.batches.pop_front_if(|oldest| self.len - oldest.requests() >= WINDOW.get())
-        {
+        WINDOW.note_reached();
+
+        let mut age = self.counted;
+        let is_expired = |batch: &&Batch| {
+            age -= batch.counted();
+            age >= age_max()
+        };
+        let expired = self.batches.iter().take_while(is_expired).count();
+        self.forget_oldest(expired, log, meta);
+    }
+
+    /// Replaces the oldest `count` batches with what [`condense`] keeps of them.
+    fn forget_oldest<'a>(
+        &mut self,
+        count: usize,
+        log: impl Iterator<Item = &'a Entry>,
+        meta: &mut Vec<MetaChange>,
+    ) {
+        if count == 0 {
+            return;
+        }
+        let mut old = Vec::new();
+        for batch in self.batches.drain(..count) {
             old.extend(batch.records());
-            self.len -= batch.requests();
-            self.first += 1;
+            self.counted -= batch.counted();
         }
-        if old.is_empty() {
-            return;
-        }
+        let first = key(self.first);
+        self.first += count as u64;
         meta.push(MetaChange::RemoveRange { first, last: key(self.first) });
+
         for batch in batches_of(&condense(old, log)).rev() {
-            self.len += batch.requests();
+            self.counted += batch.counted();
             self.first -= 1;
             self.batches.push_front(batch);
             meta.push(self.store(0));
         }
     }
 
-    /// Drops all outputs if a store with `available_bytes` may be unable to write the records again, and returns whether
-    /// there were any. That transaction would block the deletes behind it. Records without outputs fit in the store's reserve.
-    pub fn shrink_for(&mut self, available_bytes: u64) -> bool {
-        let bytes: usize = self.batches.iter().map(|batch| batch.bytes().len()).sum();
-        if REWRITE_FACTOR * bytes as u64 <= available_bytes {
+    /// Prepares a transaction that writes the records of `pgs` PGs again, on a store with `available_bytes`. One that is too
+    /// large would block the deletes behind it. So this drops all outputs if need be, and then the oldest records, down to
+    /// what fits in the store's reserve. Returns whether anything was dropped.
+    pub fn shrink_for(&mut self, available_bytes: u64, pgs: usize) -> bool {
+        let bytes_max = (available_bytes / REWRITE_FACTOR).min(REWRITE_BYTES_MAX) as usize / pgs;
+        if self.size_bytes() <= bytes_max {
             return false;
         }
+        let has_dropped_outputs = self.drop_outputs();
+
+        let records_min = (counted_max() + HORIZONS_MAX + BATCH_RECORDS_MAX) / pgs;
+        let mut records: usize = self.batches.iter().map(Batch::len).sum();
+        let mut bytes = self.size_bytes();
+        let is_excess = |batch: &&Batch| {
+            let is_too_large = bytes > bytes_max;
+            bytes -= batch.bytes().len();
+            records -= batch.len();
+            is_too_large && records >= records_min
+        };
+        let excess = self.batches.iter().take_while(is_excess).count();
+        self.forget_oldest(excess, std::iter::empty(), &mut Vec::new());
+        has_dropped_outputs || excess > 0
+    }
+
+    fn size_bytes(&self) -> usize {
+        self.batches.iter().map(|batch| batch.bytes().len()).sum()
+    }
+
+    /// Returns whether there were any.
+    fn drop_outputs(&mut self) -> bool {
         let mut has_dropped = false;
         for batch in &mut self.batches {
             let mut records = batch.records();
@@ -201,7 +248,8 @@ impl Executed {
     /// Splits off the requests of `count` new PGs. `child_of` returns the index of the one that has a placement hash.
     /// All PGs keep the horizons.
     pub fn split(&mut self, count: usize, child_of: impl Fn(u32) -> Option<usize>) -> Vec<Self> {
-        let (mut ours, mut children) = (Vec::new(), vec![Vec::new(); count]);
+        let mut ours = Builder::default();
+        let mut children = vec![Builder::default(); count];
         for record in self.batches.iter().flat_map(Batch::records) {
             if record.is_horizon() {
                 children.iter_mut().for_each(|child| child.push(record.clone()));
@@ -212,28 +260,88 @@ impl Executed {
                 ours.push(record);
             }
         }
-        *self = Self::of(batches_of(&ours).collect());
-        children.iter().map(|records| Self::of(batches_of(records).collect())).collect()
+        *self = ours.finish();
+        children.into_iter().map(Builder::finish).collect()
     }
 
-    /// The requests of two PGs that are merged, interleaved by age. Each client keeps one horizon, because a split has
-    /// given it to both.
-    pub fn merged(mut both: [Self; 2]) -> Self {
-        let (mut batches, mut horizons) = (VecDeque::new(), Vec::new());
-        while both.iter().any(|one| !one.batches.is_empty()) {
-            for batch in both.iter_mut().filter_map(|one| one.batches.pop_back()) {
-                if batch.requests() == batch.len() {
-                    batches.push_front(batch);
-                    continue;
+    /// The requests of two PGs that are merged, in the order of their ages. No record becomes older by that, nor by the
+    /// `logged` entries of the merged log, which are counted when they are trimmed.
+    ///
+    /// Each client keeps one horizon, because a split has given it to both.
+    pub fn merged(both: [Self; 2], logged: usize) -> Self {
+        let mut horizons = Vec::new();
+        let mut newest_first = Vec::new();
+        for one in both {
+            let mut age = 0;
+            for mut batch in one.batches.into_iter().rev() {
+                if batch.has_horizons() {
+                    let mut records = batch.records();
+                    horizons.splice(..0, records.extract_if(.., |record| record.is_horizon()));
+                    if records.is_empty() {
+                        continue;
+                    }
+                    batch = Batch::new(&records);
                 }
-                let mut records = batch.records();
-                horizons.splice(..0, records.extract_if(.., |record| record.is_horizon()));
-                batches_of(&records).rev().for_each(|batch| batches.push_front(batch));
+                let counted = batch.counted();
+                newest_first.push(Aged { batch, age });
+                age += counted;
             }
         }
+        newest_first.sort_by_key(|aged| aged.age);
+
+        let mut batches = VecDeque::new();
+        let mut counted = logged;
+        let mut newest_first = newest_first.into_iter().peekable();
+        while let Some(Aged { mut batch, .. }) = newest_first.next() {
+            if newest_first.peek().is_some_and(|older| counted + batch.counted() > older.age) {
+                batch = batch.into_concurrent();
+            }
+            counted += batch.counted();
+            batches.push_front(batch);
+        }
+
         let horizons = condense(horizons, std::iter::empty());
         Self::of(batches_of(&horizons).chain(batches).collect())
     }
+}
+
+/// A batch, and the age of its newest record.
+struct Aged {
+    batch: Batch,
+    age: usize,
+}
+
+/// Encodes records as they come, because a decoded one is several times as large.
+#[derive(Clone, Default)]
+struct Builder {
+    batches: VecDeque<Batch>,
+    records: Vec<Record>,
+}
+
+impl Builder {
+    fn push(&mut self, record: Record) {
+        self.records.push(record);
+        if self.records.len() == BATCH_RECORDS_MAX {
+            self.batches.push_back(Batch::new(&self.records));
+            self.records.clear();
+        }
+    }
+
+    fn finish(mut self) -> Executed {
+        self.batches.extend(batches_of(&self.records));
+        Executed::of(self.batches)
+    }
+}
+
+/// The age at which a record expires. A merged log has the entries of two logs, and all of them are counted, although they
+/// may be older than the newest records.
+fn age_max() -> usize {
+    WINDOW.get() + 2 * log::KEPT.get()
+}
+
+/// The number of counted requests at which the oldest expire.
+fn counted_max() -> usize {
+    age_max() + 3 * LAST_KEPT.get()
 }
 
 /// Returns what is kept of the records beyond the window, oldest first: the last requests of each client, and a horizon

@@ -57,10 +57,10 @@ impl LocalCopy {
         let mut meta = Vec::new();
         match &sources[..] {
             [source] if has_all && self.was_sealed(merge) && source.was_sealed(merge) => {
-                self.executed = Executed::merged([&*self, source].map(Self::executed_before_merge));
-                self.executed.expire(self.log.after(0), &mut Vec::new());
-                meta.extend(self.executed.store_all());
+                let executed = [&*self, source].map(Self::executed_before_merge);
                 self.log = PgLog::merged([&self.log, &source.log], merge.ready_epoch.0);
+                self.executed = Executed::merged(executed, self.log.len());
+                meta.extend(self.executed.store_all());
                 meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
                 meta.extend(self.log.after(0).map(set_entry));
             }

@@ -63,7 +63,7 @@ pub fn split(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId) -> Vec<PgI
     let pg_num = pool.pg_num;
     let before = slot.mapping().pg_num;
     if before < pg_num && child_seeds(id.seed, before, pg_num).next().is_some() {
-        shrink_executed(slot, cx.store.device_usage().available, cx.out);
+        shrink_executed(slot, cx.store.device_usage().available, 1, cx.out);
     }
     let (children, meta) = slot.split(cx.view.map.epoch, pg_num);
     if children.is_empty() {
@@ -115,7 +115,7 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, mut source
         return cx.store.submit_all(ops);
     }
     for half in sources.iter_mut().chain([&mut *slot]) {
-        shrink_executed(half, cx.store.device_usage().available / 2, cx.out);
+        shrink_executed(half, cx.store.device_usage().available, 2, cx.out);
     }
     let meta = slot.merge(sources.into_iter().map(PgSlot::into_pg).collect(), epoch, pool);
     add_meta_ops(slot.meta(), meta, &mut ops);
@@ -128,12 +128,12 @@ pub fn merge(cx: &mut Context<'_>, watchers: &mut Watchers, id: PgId, mut source
     cx.out.push(Out::StateChanged);
 }
 
-/// Makes the executed requests of a PG fit in the transaction of its split or merge.
-fn shrink_executed(pg: &mut Pg, available_bytes: u64, out: &mut Vec<Out>) {
-    if pg.local.executed.shrink_for(available_bytes) {
+/// Makes the executed requests of a PG fit in the transaction of its split or merge, which has those of `pgs` PGs.
+fn shrink_executed(pg: &mut Pg, available_bytes: u64, pgs: usize, out: &mut Vec<Out>) {
+    if pg.local.executed.shrink_for(available_bytes, pgs) {
         let id = pg.id();
         out.push(Out::Alarm(format!(
-            "pg {id} forgets the outputs of old writes, because its store is full"
+            "pg {id} forgets old writes or their outputs, because it has no room to store them again"
         )));
     }
 }

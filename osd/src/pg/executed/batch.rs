@@ -16,6 +16,9 @@ const HORIZON: i32 = i32::MIN + 3;
 /// The most bytes of encoded outcomes that outlast their log entry. Ceph returns at most 64 for an operation.
 const OUTCOMES_BYTES_MAX: usize = 256;
 
+/// The bit of the first number that marks a concurrent record. 0.5.0 ignores it.
+const CONCURRENT: u64 = 1 << 40;
+
 /// The numbers of a record, each of which tends to be like that of the record before.
 type Fields = [u64; 8];
 
@@ -29,12 +32,22 @@ pub struct Record {
     pub user_version: u64,
     pub result: i32,
     pub outcomes: Vec<StoredOutcome>,
+    /// A merge has put it here, and it may be older than the records before it. So it does not add to their age.
+    pub(super) is_concurrent: bool,
 }
 
 impl Record {
     pub fn of(entry: &Entry) -> Self {
         let Entry { reqid, hash, version, user_version, result, .. } = *entry;
-        Self { reqid, hash, version, user_version, result, outcomes: entry.outcomes() }
+        Self {
+            reqid,
+            hash,
+            version,
+            user_version,
+            result,
+            outcomes: entry.outcomes(),
+            is_concurrent: false,
+        }
     }
 
     /// A record of bounded size. A request whose output does not fit gets an error if it is resent.
@@ -60,6 +73,7 @@ impl Record {
             user_version: self.user_version.min(other.user_version),
             result: HORIZON,
             outcomes: Vec::new(),
+            is_concurrent: false,
         }
     }
 
@@ -70,8 +84,9 @@ impl Record {
 
     fn encode(&self, previous: &mut Fields, out: &mut Vec<u8>) {
         let ReqId { name, tid, inc } = self.reqid;
+        let flags = if self.is_concurrent { CONCURRENT } else { 0 };
         let fields: Fields = [
-            u64::from(inc as u32) << 8 | u64::from(name.kind),
+            flags | u64::from(inc as u32) << 8 | u64::from(name.kind),
             name.num as u64,
             tid,
             self.version.epoch.into(),
@@ -111,6 +126,7 @@ impl Record {
             user_version,
             result: result as i32,
             outcomes: if has_outcomes != 0 { r.get()? } else { Vec::new() },
+            is_concurrent: kind_and_inc & CONCURRENT != 0,
         })
     }
 }
@@ -122,6 +138,8 @@ pub(super) struct Batch {
     /// Of each record's key.
     fingerprints: Box<[u16]>,
     horizons: usize,
+    /// See [`Batch::counted`].
+    counted: usize,
 }
 
 impl Batch {
@@ -141,6 +159,7 @@ impl Batch {
             bytes: Bytes::copy_from_slice(bytes),
             fingerprints: records.iter().map(|record| fingerprint(record.key())).collect(),
             horizons: records.iter().filter(|record| record.is_horizon()).count(),
+            counted: records.iter().filter(|r| !r.is_horizon() && !r.is_concurrent).count(),
         }
     }
 
@@ -152,9 +171,23 @@ impl Batch {
         self.fingerprints.len()
     }
 
-    /// The number of records that are not horizons.
-    pub fn requests(&self) -> usize {
-        self.len() - self.horizons
+    pub fn has_horizons(&self) -> bool {
+        self.horizons > 0
+    }
+
+    /// The number of its requests that are known to be later than all records before them.
+    pub fn counted(&self) -> usize {
+        self.counted
+    }
+
+    /// The same requests, of which none is counted.
+    pub fn into_concurrent(self) -> Self {
+        if self.counted == 0 {
+            return self;
+        }
+        let mut records = self.records();
+        records.iter_mut().for_each(|record| record.is_concurrent = true);
+        Self::new(&records)
     }
 
     /// All records, oldest first.

@@ -68,7 +68,7 @@ impl Copy {
     fn restart(&mut self) {
         let loaded = Executed::load(&Vec::from_iter(self.stored.clone())).unwrap();
         assert_eq!(loaded.to_message(true), self.executed.to_message(true));
-        assert_eq!((loaded.first, loaded.len), (self.executed.first, self.executed.len));
+        assert_eq!((loaded.first, loaded.counted), (self.executed.first, self.executed.counted));
         self.executed = loaded;
     }
 }
@@ -111,8 +111,8 @@ fn clients_that_come_and_go_take_bounded_memory() {
     let mut copy = Copy::default();
     copy.run((1..=50_000).map(|client| reqid(client, 1)));
     let records: usize = copy.executed.batches.iter().map(Batch::len).sum();
-    assert!(records <= WINDOW.value + 3 * LAST_KEPT.value + HORIZONS_MAX);
-    let oldest = 50_001 - copy.executed.len as u64;
+    assert!(records <= counted_max() + HORIZONS_MAX);
+    let oldest = 50_001 - copy.executed.counted as u64;
     assert!(has(&copy.executed, oldest, 1));
     let horizon = find(&copy.executed, oldest - HORIZONS_MAX as u64, 1);
     assert!(matches!(horizon, Earlier::Forgotten(_)));
@@ -127,7 +127,7 @@ fn requests_follow_their_objects_through_a_split_and_a_merge() {
     assert_eq!([&even, &odd].map(|pg| has(pg, 1, 20_000)), [true, false]);
     assert_eq!([&even, &odd].map(|pg| has(pg, 1, 20_001)), [false, true]);
     assert!([&even, &odd].iter().all(|pg| matches!(find(pg, 1, 1), Earlier::Forgotten(_))));
-    let merged = Executed::merged([even, odd]);
+    let merged = Executed::merged([even, odd], 0);
     assert!(has(&merged, 1, 20_000) && has(&merged, 1, 20_001));
 }
 
@@ -159,11 +159,79 @@ fn splits_and_merges_do_not_multiply_the_horizons() {
     let mut pg = of(&[horizon(1, 5), horizon(2, 5), record(1, 6), record(1, 7)]);
     for _ in 0..8 {
         let odd = pg.split(1, |hash| (hash % 2 == 1).then_some(0)).remove(0);
-        pg = Executed::merged([pg, odd]);
+        pg = Executed::merged([pg, odd], 0);
     }
-    let pg = Executed::merged([pg, of(&[horizon(2, 9)])]);
+    let pg = Executed::merged([pg, of(&[horizon(2, 9)])], 0);
     assert_eq!(pg.batches.iter().map(Batch::len).sum::<usize>(), 4);
     assert!(has(&pg, 1, 6) && has(&pg, 1, 7));
     assert_eq!(find(&pg, 1, 5), Earlier::Forgotten(horizon(1, 5)));
     assert_eq!(find(&pg, 2, 9), Earlier::Forgotten(horizon(2, 9).horizon_with(&horizon(2, 5))));
+}
+
+/// Merges pairs of PGs until one is left, and restarts that.
+fn merge_all(mut pgs: Vec<Executed>, logged: usize) -> Copy {
+    while pgs.len() > 1 {
+        let pair = [pgs.remove(0), pgs.remove(0)];
+        pgs.push(Executed::merged(pair, logged));
+    }
+    let executed = Executed::from_message(&pgs[0].to_message(true)).unwrap();
+    let stored = executed.store_all().filter_map(|change| match change {
+        MetaChange::Set { key, value } => Some((key, value)),
+        _ => None,
+    });
+    let mut copy = Copy { stored: stored.collect(), executed, ..Copy::default() };
+    copy.restart();
+    copy
+}
+
+/// A PG that has taken `count` requests of one client.
+fn after_requests(client: u64, count: u64) -> Executed {
+    let mut copy = Copy::default();
+    copy.run((1..=count).map(|tid| reqid(client, tid)));
+    copy.executed
+}
+
+#[test]
+fn merges_and_splits_make_no_request_older() {
+    // Any of these PGs may have been the last to take writes.
+    let counts = [35_000, 7001, 29_000, 1, 33_333, 12_345, 36_000, 500];
+    let pgs = (0..).zip(counts).map(|(client, count)| after_requests(client, count));
+    let mut even = merge_all(pgs.collect(), 0).executed;
+    let odd = even.split(1, |hash| (hash % 2 == 1).then_some(0)).remove(0);
+    let mut copy = merge_all(vec![even, odd], 0);
+
+    for later in (0..30_000).step_by(5000) {
+        for (client, count) in (0..).zip(counts) {
+            let oldest = (count + later).saturating_sub(30_000).max(1);
+            assert!(has(&copy.executed, client, oldest), "{client} after {later} writes");
+        }
+        copy.run((later..later + 5000).map(|tid| reqid(9, tid)));
+    }
+
+    copy.run((30_000..40_000).map(|tid| reqid(9, tid)));
+    let records: usize = copy.executed.batches.iter().map(Batch::len).sum();
+    assert!(records <= 2 * counted_max(), "{records} records stay");
+    copy.restart();
+}
+
+#[test]
+fn the_entries_of_a_merged_log_make_no_request_older() {
+    let mut copy = Copy { executed: after_requests(1, 29_000), ..Copy::default() };
+    for round in 0..5 {
+        copy = merge_all(vec![copy.executed, Executed::default()], 2000);
+        copy.run((0..2000).map(|tid| reqid(2 + round, tid)));
+    }
+    assert!(has(&copy.executed, 1, 1));
+}
+
+#[test]
+fn a_full_store_writes_no_more_records_after_merges_than_before() {
+    let pgs = (0..4).map(|client| after_requests(client, 30_000));
+    let mut executed = merge_all(pgs.collect(), 0).executed;
+    assert!(!executed.shrink_for(1 << 30, 2) && has(&executed, 0, 1));
+
+    assert!(executed.shrink_for(0, 2));
+    assert!(executed.batches.iter().map(Batch::len).sum::<usize>() < 25_000);
+    assert!(has(&executed, 0, 30_000));
+    assert!(matches!(find(&executed, 0, 1), Earlier::Forgotten(_)));
 }
