@@ -31,5 +31,5 @@ mod space;
 mod varint;
 pub mod watch;
 
-pub use node::leader::{boot, heartbeat};
+pub use node::leader::{boot, heartbeat, misplaced};
 pub use node::{Addresses, OsdConfig, OsdHop, OsdNode};

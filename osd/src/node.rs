@@ -43,6 +43,7 @@ use crate::shard::Shard;
 use crate::watch::WatchMessage;
 use clients::{Came, Clients, Closed};
 use leader::Leader;
+use leader::misplaced::StoredPg;
 use map_requests::MapRequests;
 use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
@@ -131,7 +132,10 @@ pub enum OsdHop {
     /// OSD's weight when it boots for the first time.
     Mounted {
         space: Space,
+        pgs: Vec<StoredPg>,
     },
+    /// To core 0: chunks of this PG are in the wrong shard.
+    Misplaced(types::PgId),
     /// To core 0: a store shard's message for the broker of free segments.
     ToBroker {
         shard: u16,
@@ -488,6 +492,7 @@ impl OsdNode {
                 }
                 Out::PgTemp { pg, acting } => drop(self.map_requests.pg_temp.insert(pg, acting)),
                 Out::Mounted(report) => self.on_mounted(now, slot, report, fx),
+                Out::Misplaced(pg) => self.on_misplaced(pg, fx),
                 Out::Unloaded => self.core.view.iter_mut().for_each(|view| view.booted = false),
                 Out::Reloaded => self.boot_again(now, self.epoch().next(), fx),
                 Out::Failed(e) => {
@@ -526,10 +531,15 @@ impl OsdNode {
             return;
         }
         let space = stats::space_of(&self.shards);
+        let mut pgs = Vec::new();
+        for shard in &self.shards {
+            let stored = |(pg, bits)| StoredPg { pg, bits, shard: shard.index() };
+            pgs.extend(shard.shared.store.collections().map(stored));
+        }
         if self.core.is_leader() {
-            self.on_core_mounted(now, CoreId(0), space, fx);
+            self.on_core_mounted(now, CoreId(0), space, pgs, fx);
         } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Mounted { space } });
+            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Mounted { space, pgs } });
         }
     }
 
@@ -613,7 +623,8 @@ impl OsdNode {
         }
         match msg {
             OsdHop::DeviceFailed => self.on_device_failed(now, fx),
-            OsdHop::Mounted { space } => self.on_core_mounted(now, from, space, fx),
+            OsdHop::Mounted { space, pgs } => self.on_core_mounted(now, from, space, pgs, fx),
+            OsdHop::Misplaced(pg) => self.on_misplaced(pg, fx),
             OsdHop::ToBroker { shard, message } => {
                 _ = self.route_to_broker(now, shard, *message, fx)
             }

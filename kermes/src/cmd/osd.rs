@@ -159,7 +159,10 @@ pub fn run(args: &OsdArgs) -> anyhow::Result<i32> {
     match &args.command {
         Some(OsdCommand::Mkfs(args)) => mkfs(args).map(|()| 0),
         Some(OsdCommand::Provision(command)) => command.run().map(|()| 0),
-        None => serve(&args.run),
+        None => match serve(&args.run)? {
+            osd::misplaced::EXIT_MISPLACED => Err(resources::restart_to_move_pgs()),
+            code => Ok(code),
+        },
     }
 }
 
@@ -179,7 +182,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         }
     };
     let path = path.as_path();
-    let (mut device, superblock) = open_store(path, cluster)?;
+    let (mut device, superblock) = resources::await_own_release(|| open_store(path, cluster))?;
     if let Some(id) = args.id {
         let found = superblock.osd;
         ensure!(found.0 == id, "{} holds the store of osd.{found}, not osd.{id}", path.display());
@@ -198,6 +201,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     daemon::remark(&conf, &entity, &mut log);
     let host = storetool::Host::current();
     let cores = resources::cores(args.cores, host.default_cores(path), superblock.shards);
+    let superblock = resources::move_pgs_if_asked(&device, superblock, &mut log)?;
     let superblock = resources::provide_shards(&device, superblock, cores, &mut log)?;
     if args.cpu_first.is_none() {
         resources::choose_numa_node((&conf, &entity), &host, path, cores, &mut log)?;

@@ -3,7 +3,7 @@
 use super::chunks::{bits_in, is_chunk, range_of_chunks, stored_map};
 use super::file::{Begin, Frame, Lost, Writer};
 use super::fsck::finding_of;
-use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
+use super::shard::{Mode, Next, Readers, Shard, copies_of, shard_by};
 use super::show::{find, omap_part};
 use super::{DeviceArgs, Range, What, print_json, range_of};
 use anyhow::{Context, Result, anyhow, bail};
@@ -48,7 +48,13 @@ struct Export {
     progress: Progress,
 }
 
-pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -> Result<i32> {
+pub fn export(
+    args: &DeviceArgs,
+    what: &What,
+    shard: Option<u16>,
+    path: &Path,
+    skip_damaged: bool,
+) -> Result<i32> {
     let (device, sb) = args.open()?;
     let readers = Readers::new(device);
     let open = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
@@ -63,9 +69,10 @@ pub fn export(args: &DeviceArgs, what: &What, path: &Path, skip_damaged: bool) -
         lost: 0,
         progress: Progress::new("export"),
     };
-    let begin = Begin { cluster: sb.cluster, osd: sb.osd.0, store: sb.store_uuid, pg: None };
+    let begin =
+        Begin { cluster: sb.cluster, osd: sb.osd.0, store: sb.store_uuid, pg: None, root: None };
     match (&what.pg, &what.object) {
-        (Some(pg), _) => export.pg(&readers, sb, begin, *pg)?,
+        (Some(pg), _) => export.pg(&readers, sb, begin, *pg, shard)?,
         (None, Some(name)) => {
             let (mut shard, o, info) = find(&readers, sb, Mode::Look, name)?;
             if let Some(finding) = shard.outdated_one(&o) {
@@ -131,24 +138,61 @@ impl Export {
         sb: seastore::Superblock,
         begin: Begin,
         pg: PgId,
+        wanted_shard: Option<u16>,
     ) -> Result<()> {
         let map = stored_map(readers, sb).unwrap_or_default();
-        let mapped = bits_in(map.as_ref(), pg);
-        let mut shard = Shard::mount(readers, sb, shard_of_pg(readers, sb, pg)?, Mode::Look)?;
-        let held = shard.store.collections().find(|(held, _)| *held == pg).map(|(_, bits)| bits);
+        let expected = wanted_shard.unwrap_or(shard_by(map.as_ref(), pg, sb.shards));
+        let mut copies = copies_of(readers, sb, pg, expected)?;
+        copies.retain(|copy| wanted_shard.is_none_or(|wanted| copy.shard == wanted));
+        // The copies that resharding makes are equal.
+        if let [one, other, ..] = copies[..]
+            && !sb.is_resharding()
+        {
+            bail!(
+                "PG {pg} is in the shards {} and {}; --shard chooses one",
+                one.shard,
+                other.shard
+            );
+        }
         let absent = || {
             anyhow!("no placement group {pg} here: `kermes store info --format json` lists them")
         };
+        if wanted_shard.is_some() && copies.is_empty() {
+            return Err(absent());
+        }
+
         // The stored map and the collection may be on different sides of a split. The wider range has all chunks.
+        let held = copies.first().map(|copy| copy.bits);
+        let mapped = bits_in(map.as_ref(), pg);
         let chunk_bits = held.into_iter().chain(mapped).min().ok_or_else(absent)?;
-        self.put(&Frame::Begin(Begin { pg: Some((pg, held.unwrap_or(chunk_bits))), ..begin }))?;
+        let root =
+            map.as_ref().map(|map| map.shard_root_of(pg).seed).filter(|root| *root != pg.seed);
+        self.put(&Frame::Begin(Begin {
+            pg: Some((pg, held.unwrap_or(chunk_bits))),
+            root,
+            ..begin
+        }))?;
+
+        let index = copies.first().map_or(expected, |copy| copy.shard);
+        let mut shard = Shard::mount(readers, sb, index, Mode::Look)?;
         if let Some(bits) = held {
             self.range(&mut shard, range_of(pg, bits))?;
         }
+
         let (start, end) = range_of_chunks(pg, chunk_bits);
-        let first = shard.look(|store| store.list(&start, &end, 1));
-        if mapped.is_some() || first.is_ok_and(|first| !first.is_empty()) {
-            self.range(&mut shard, (start, end))?;
+        let has_chunks = |shard: &mut Shard<'_>| {
+            shard.look(|store| store.list(&start, &end, 1)).is_ok_and(|first| !first.is_empty())
+        };
+        if mapped.is_some() || has_chunks(&mut shard) {
+            self.range(&mut shard, (start.clone(), end.clone()))?;
+            drop(shard);
+            // An import may have put chunks into any shard.
+            let others = (0..sb.shards).filter(|other| *other != index);
+            for mut shard in others.flat_map(|other| Shard::mount(readers, sb, other, Mode::Look)) {
+                if has_chunks(&mut shard) {
+                    self.range(&mut shard, (start.clone(), end.clone()))?;
+                }
+            }
         }
         if held.is_none() && self.objects == 0 { Err(absent()) } else { Ok(()) }
     }

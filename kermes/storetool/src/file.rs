@@ -32,6 +32,8 @@ pub struct Begin {
     pub store: Fsid,
     /// The placement group and its bits; `None` for one object.
     pub pg: Option<(PgId, u8)>,
+    /// The seed of the PG whose store shard this one shares, if that is another PG.
+    pub root: Option<u32>,
 }
 
 /// What could not be read when the file was made.
@@ -81,6 +83,9 @@ impl Frame {
                     b.put_i64_le(pg.pool.0);
                     b.put_u32_le(pg.seed);
                     b.put_u8(bits);
+                }
+                if let Some(root) = begin.root {
+                    b.put_u32_le(root);
                 }
                 BEGIN
             }
@@ -164,7 +169,8 @@ impl Frame {
                 {
                     return Err(DecodeError::Invalid { what: "bits", value: bits as u64 });
                 }
-                Self::Begin(Begin { cluster, osd, store, pg })
+                let root = if pg.is_none() || r.is_empty() { None } else { Some(r.u32()?) };
+                Self::Begin(Begin { cluster, osd, store, pg, root })
             }
             OBJECT => {
                 let pool = PoolId(i64::from_le_bytes(r.array("pool")?));
@@ -312,8 +318,14 @@ mod tests {
         let cluster = Fsid([1; 16]);
         let name = HObject::head(PoolId(3), "space", "key", "na:me");
         vec![
-            Frame::Begin(Begin { cluster, osd: 7, store: Fsid([2; 16]), pg: Some((pg, 5)) }),
-            Frame::Begin(Begin { cluster, osd: 7, store: Fsid([2; 16]), pg: None }),
+            Frame::Begin(Begin {
+                cluster,
+                osd: 7,
+                store: Fsid([2; 16]),
+                pg: Some((pg, 5)),
+                root: Some(1),
+            }),
+            Frame::Begin(Begin { cluster, osd: 7, store: Fsid([2; 16]), pg: None, root: None }),
             Frame::Object { name, size: 1 << 30 },
             Frame::Data { offset: 4096, data: Bytes::from_static(b"data") },
             Frame::Xattr { name: Bytes::from_static(b"_"), value: Bytes::new() },

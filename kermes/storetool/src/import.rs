@@ -1,8 +1,9 @@
 //! `kermes store import`.
 
-use super::chunks::is_chunk;
+use super::chunks::{is_chunk, stored_map};
 use super::file::{Begin, Frame, Frames, Lost};
-use super::shard::{Mode, Next, Readers, Shard, shard_of_pg};
+use super::reshard::remove_copy;
+use super::shard::{Mode, Next, Readers, Shard, copies_of, shard_by};
 use super::writer::Writer;
 use super::{DeviceArgs, print_json, range_of, shown};
 use anyhow::{Context, Result, bail, ensure};
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
 use osd::backend::erasure::chunk_of;
+use osd::misplaced::StoredPg;
 use osd::ops::layout::STRIPE_BYTES_MAX;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
@@ -55,9 +57,12 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     let readers = Readers::new(device);
     let mut import = match begin.pg {
         Some((pg, _)) if verified.chunks > 0 && verified.chunks == verified.objects => {
-            Import::of_chunks(&readers, sb, pg)?
+            Import::of_chunks(&readers, sb, shard_for(&readers, sb, pg, begin.root)?)?
         }
-        Some((pg, bits)) => Import::of_pg(&readers, sb, pg, bits, force)?,
+        Some((pg, bits)) => {
+            let shard = shard_for(&readers, sb, pg, begin.root)?;
+            Import::of_pg(&readers, sb, StoredPg { pg, bits, shard }, force)?
+        }
         None => {
             let name = verified.names.first().context("the file holds no object")?;
             Import::of_object(&readers, sb, name, force)?
@@ -93,6 +98,13 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
         })),
     }
     Ok((verified.lost > 0) as i32)
+}
+
+/// The shard in which an OSD will look for a PG, by the file's `root` or else by the stored map. With neither this may be
+/// wrong, and the OSD then moves the PG.
+fn shard_for(readers: &Readers, sb: Superblock, pg: PgId, root: Option<u32>) -> Result<u16> {
+    let pg = PgId { seed: root.unwrap_or(pg.seed), ..pg };
+    Ok(shard_by(stored_map(readers, sb)?.as_ref(), pg, sb.shards))
 }
 
 /// Reads the whole file and checks that it is one.
@@ -192,11 +204,11 @@ impl<'a> Import<'a> {
     fn of_pg(
         readers: &'a Readers,
         sb: Superblock,
-        pg: PgId,
-        bits: u8,
+        StoredPg { pg, bits, shard: index }: StoredPg,
         force: bool,
     ) -> Result<Self> {
-        let index = shard_of_pg(readers, sb, pg)?;
+        let copies = copies_of(readers, sb, pg, index)?;
+        ensure!(copies.is_empty() || force, "placement group {pg} is there; --force replaces it");
         let mut writer = Writer::mount(readers, sb, index)?;
         let mask = (1u64 << bits) as u32 - 1;
         let is_part = |(held, _): &(PgId, u8)| {
@@ -207,9 +219,14 @@ impl<'a> Import<'a> {
                 "the file was exported before {pg} was split, and has objects of {part}, which this store also has; import it on another OSD"
             );
         }
+        for copy in copies.iter().filter(|copy| copy.shard != index) {
+            drop(writer);
+            remove_copy(&mut Writer::mount(readers, sb, copy.shard)?, copy)?;
+            writer = Writer::mount(readers, sb, index)?;
+        }
+
         let held = writer.shard(index).store.collections().find(|(held, _)| *held == pg);
         let mut this = Self::new(writer, index, Some((pg, bits)));
-        ensure!(held.is_none() || force, "placement group {pg} is there; --force replaces it");
         if held.is_some() {
             this.push(TxnOp::RemoveCollection { pg }, 64)?;
             this.commit()?;
@@ -221,8 +238,7 @@ impl<'a> Import<'a> {
     }
 
     /// A chunk never changes, so chunks are added to whatever the store has of their PG.
-    fn of_chunks(readers: &'a Readers, sb: Superblock, pg: PgId) -> Result<Self> {
-        let index = shard_of_pg(readers, sb, pg)?;
+    fn of_chunks(readers: &'a Readers, sb: Superblock, index: u16) -> Result<Self> {
         Ok(Self::new(Writer::mount(readers, sb, index)?, index, None))
     }
 

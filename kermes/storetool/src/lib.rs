@@ -35,7 +35,7 @@ pub use grow::unused_space;
 pub use host::{Host, parse_cpu_list};
 pub use label::Label;
 pub use mkfs::{Blank, MkfsArgs, check_unused, mkfs};
-pub use reshard::{Moved, reshard};
+pub use reshard::{Moved, move_misplaced, reshard};
 pub use scan::{device_of, disks_of, labelled_disks, must_not_be_read};
 pub use upgrade::upgrade_store;
 
@@ -120,6 +120,9 @@ enum StoreCommand {
         device: DeviceArgs,
         #[command(flatten)]
         what: What,
+        /// The store shard to take the placement group from, if several have it
+        #[arg(long, value_name = "N", requires = "pg")]
+        shard: Option<u16>,
         /// File to create; it must not exist
         #[arg(long, value_name = "FILE")]
         file: PathBuf,
@@ -232,8 +235,8 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
         StoreCommand::Info { device } => show::info(device),
         StoreCommand::List { device, pg } => show::list(device, *pg),
         StoreCommand::Dump { device, object } => show::dump(device, object),
-        StoreCommand::Export { device, what, file, skip_damaged } => {
-            export::export(device, what, file, *skip_damaged)
+        StoreCommand::Export { device, what, shard, file, skip_damaged } => {
+            export::export(device, what, *shard, file, *skip_damaged)
         }
         StoreCommand::Import { device, file, force } => import::import(device, file, *force),
         StoreCommand::AcceptBlocks { device, object } => accept::command(device, object),

@@ -2,6 +2,8 @@
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
+use maps::OsdMap;
+use osd::misplaced::{StoredPg, shard_in};
 use runtime::device::Device;
 use seastore::{
     Finding, IoCompletion, Miss, MountReport, ObjectInfo, ObjectName, ObjectScan, ReadData,
@@ -121,18 +123,30 @@ pub enum Next {
     Done,
 }
 
-/// The shard in which an OSD looks for a placement group, by the last map that it stored.
-pub fn shard_of_pg(readers: &Readers, superblock: Superblock, pg: PgId) -> Result<u16> {
-    // While resharding is unfinished, the map does not say where a PG is.
-    for index in (0..superblock.shards).filter(|_| superblock.is_resharding()) {
-        let shard = Shard::mount(readers, superblock, index, Mode::Look)?;
-        if shard.store.collections().any(|(held, _)| held == pg) {
-            return Ok(index);
+/// Finds the copies of a PG. A shard that cannot be mounted is an error only if it is the `expected` one.
+pub fn copies_of(
+    readers: &Readers,
+    superblock: Superblock,
+    pg: PgId,
+    expected: u16,
+) -> Result<Vec<StoredPg>> {
+    let mut copies = Vec::new();
+    for index in 0..superblock.shards {
+        match Shard::mount(readers, superblock, index, Mode::Look) {
+            Ok(shard) => {
+                let held = shard.store.collections().find(|(held, _)| *held == pg);
+                copies.extend(held.map(|(_, bits)| StoredPg { pg, bits, shard: index }));
+            }
+            Err(error) if index == expected => return Err(error),
+            Err(_) => {}
         }
     }
-    let mut first = Shard::mount(readers, superblock, 0, Mode::Look)?;
-    let root = first.look(osd::boot::stored_map)?.map_or(pg, |map| map.shard_root_of(pg));
-    Ok(shard_of(root, superblock.shards))
+    Ok(copies)
+}
+
+/// The shard in which an OSD with this map looks for a PG. Without a map, that is a guess.
+pub fn shard_by(map: Option<&OsdMap>, pg: PgId, shards: u16) -> u16 {
+    map.map_or(shard_of(pg, shards), |map| shard_in(map, pg, shards))
 }
 
 impl<'a> Shard<'a> {

@@ -76,6 +76,8 @@ pub enum Out {
         acting: Vec<OsdId>,
     },
     Mounted(MountReport),
+    /// The shard has chunks of a PG that belongs to another shard.
+    Misplaced(PgId),
     /// The shard has given up what it knew of its PGs. The core must not take part in their intervals any more.
     Unloaded,
     /// It has loaded them again. The OSD has to boot again, so that each PG begins a new interval.

@@ -255,11 +255,12 @@ impl OsdNode {
         now: Now,
         from: CoreId,
         space: messenger::messages::internal::Space,
+        pgs: Vec<super::StoredPg>,
         fx: &mut Fx,
     ) {
         let Some(leader) = &mut self.leader else { return };
         leader.note_space(from, space);
-        if !leader.on_core_mounted(self.core.config.cores) {
+        if !leader.on_core_mounted(self.core.config.cores, pgs) {
             return;
         }
         if let Some(bytes) = self.shards[0].take_stored_map() {
@@ -437,9 +438,18 @@ impl OsdNode {
     fn leader_upkeep(&mut self, now: Now, store_now: bool, fx: &mut Fx) {
         let Some(leader) = &mut self.leader else { return };
         leader.store_map(&mut self.core, now, store_now, &mut self.shards[0]);
+        leader.stop_if_misplaced(&mut self.core, now, &mut self.shards, fx);
         let (heartbeats, mut links) = leader.watch(&mut self.peers);
         heartbeats.on_tick(&mut self.core, &mut links, now, fx);
         leader.try_exit(&mut self.core, now, &self.shards, fx);
+    }
+
+    /// Core 0 stops the OSD with its next tick.
+    pub(super) fn on_misplaced(&mut self, pg: PgId, fx: &mut Fx) {
+        match &mut self.leader {
+            Some(leader) => leader.on_misplaced(pg),
+            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Misplaced(pg) }),
+        }
     }
 
     pub(super) fn on_stop(&mut self, now: Now, fx: &mut Fx) {

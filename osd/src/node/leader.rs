@@ -4,6 +4,7 @@
 pub mod boot;
 mod cpu_waits;
 pub mod heartbeat;
+pub mod misplaced;
 pub mod probe;
 pub mod relay;
 pub mod sickness;

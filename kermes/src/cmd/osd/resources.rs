@@ -8,6 +8,7 @@ use runtime::LogSink;
 use runtime::device::Device;
 use seastore::Superblock;
 use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use storetool::Host;
@@ -16,6 +17,8 @@ use types::options::{By, Settings};
 
 /// How often the progress of resharding is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// The variable by which an OSD tells its next program to move misplaced PGs.
+const MOVE_PGS: &str = "KERMES_MOVE_PGS";
 const MEMORY_TARGET: &str = "osd_memory_target";
 
 fn info(log: &mut LogSink, text: &str) {
@@ -47,16 +50,64 @@ pub fn provide_shards(
         log,
         &format!("resharding the store for {shards} shards; this copies PGs within the device"),
     );
+    storetool::reshard(device, superblock, shards, &mut log_progress("resharding", log))
+        .with_context(|| format!("{cores} cores need {shards} store shards"))
+}
+
+/// Replaces this process with one that first moves the misplaced PGs. Only the map shows them, so only a running OSD can find
+/// them, and its cores cannot be started twice. Returns only if that fails.
+pub fn restart_to_move_pgs() -> anyhow::Error {
+    if std::env::var_os(MOVE_PGS).is_some() {
+        return anyhow::anyhow!("a PG is still in the wrong store shard; start the OSD again");
+    }
+    let error = match std::env::current_exe() {
+        Ok(program) => {
+            let mut command = std::process::Command::new(program);
+            let mut words = std::env::args_os();
+            command.arg0(words.next().unwrap_or_default()).args(words).env(MOVE_PGS, "1").exec()
+        }
+        Err(error) => error,
+    };
+    anyhow::Error::new(error).context("cannot restart to move PGs; start the OSD again")
+}
+
+/// Opens the store. After [`restart_to_move_pgs`] it is still in use until the kernel has closed the former program's rings.
+pub fn await_own_release<T>(open: impl Fn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let retries = if std::env::var_os(MOVE_PGS).is_some() { 100 } else { 0 };
+    for _ in 0..retries {
+        match open() {
+            Ok(opened) => return Ok(opened),
+            Err(_) => std::thread::sleep(Duration::from_millis(100)),
+        }
+    }
+    open()
+}
+
+/// The second half of [`restart_to_move_pgs`]. Returns the superblock to mount.
+pub fn move_pgs_if_asked(
+    device: &Device,
+    superblock: Superblock,
+    log: &mut LogSink,
+) -> anyhow::Result<Superblock> {
+    if std::env::var_os(MOVE_PGS).is_none() {
+        return Ok(superblock);
+    }
+    info(log, "moving PGs to their store shards; this copies them within the device");
+    storetool::move_misplaced(device, superblock, &mut log_progress("moving", log))
+        .context("PGs are in the wrong store shards (docs/rescue.md#pgs-in-the-wrong-shard)")
+}
+
+/// Returns a function that logs how far a move of PGs has come.
+fn log_progress(what: &str, log: &mut LogSink) -> impl FnMut(&storetool::Moved) {
     let mut logged = Instant::now();
-    let mut on_progress = |moved: &storetool::Moved| {
+    move |moved| {
         if logged.elapsed() >= PROGRESS_INTERVAL {
             logged = Instant::now();
-            info(log, &format!("resharding: {moved}"));
-            notify::extend_start(&format!("Resharding: {moved}"));
+            let text = format!("{what}: {moved}");
+            info(log, &text);
+            notify::extend_start(&text);
         }
-    };
-    storetool::reshard(device, superblock, shards, &mut on_progress)
-        .with_context(|| format!("{cores} cores need {shards} store shards"))
+    }
 }
 
 /// Confines the process to the CPUs of one NUMA node. Linux then allocates its memory on that node too.

@@ -94,14 +94,14 @@ fn a_pg_moves_with_its_chunks_whether_or_not_the_store_has_its_log() {
     }
     for id in [WITH_LOG, WITHOUT_LOG] {
         let file = scratch.0.path().join(id.to_string());
-        assert_eq!(export(&source, &pg(id), &file, false).unwrap(), 0);
+        assert_eq!(export(&source, &pg(id), None, &file, false).unwrap(), 0);
         assert_eq!(import(&target, &file, false).unwrap(), 0);
     }
     assert_eq!(contents(&source).1.len(), 4);
     assert_eq!(contents(&target), contents(&source));
 
     let file = scratch.0.path().join("refused");
-    let refusal = |what| export(&source, &what, &file, false).unwrap_err().to_string();
+    let refusal = |what| export(&source, &what, None, &file, false).unwrap_err().to_string();
     assert!(refusal(pg(PgId { pool: POOL, seed: 2 })).contains("no placement group"));
     assert!(refusal(What { pg: None, object: Some(shown(&head())) }).contains("is erasure-coded"));
     assert!(!file.exists());
@@ -122,7 +122,7 @@ fn a_damaged_chunk_is_left_out_entirely() {
     }
     device.write_all_at(b"x", block as u64 * 4096).unwrap();
     let file = scratch.0.path().join("export");
-    assert_eq!(export(&source, &pg(WITHOUT_LOG), &file, true).unwrap(), 1);
+    assert_eq!(export(&source, &pg(WITHOUT_LOG), None, &file, true).unwrap(), 1);
     assert_eq!(import(&target, &file, false).unwrap(), 1);
     assert_eq!(contents(&target), (vec![], [(chunk(1), bytes_of(1).into())].into()));
 }

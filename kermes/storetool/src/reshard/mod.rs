@@ -7,8 +7,11 @@
 //! One invariant makes this safe against a crash at any point: a shard that lists a PG has all of that PG. Step 2
 //! needs to know nothing else, so it can be repeated, towards any number of shards. The chunks of erasure-coded
 //! pools belong to no collection; each is copied in one transaction, so a shard that has a chunk has all of it.
+//!
+//! The same steps, with the same number of shards, move the PGs that an import has put into a wrong shard.
 
 mod copy;
+mod duplicates;
 mod placement;
 mod segments;
 
@@ -21,6 +24,7 @@ use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
 use copy::{copy_objects, move_each, remove_objects};
 use osd::backend::erasure::CHUNK_POOLS;
+use osd::misplaced::StoredPg;
 use placement::Placement;
 use runtime::device::Device;
 use seastore::{Superblock, TxnOp};
@@ -87,13 +91,44 @@ pub fn reshard(
     if shards == sb.shards && !sb.is_resharding() {
         return Ok(sb);
     }
+    move_pgs(device, sb, shards, on_progress)
+}
+
+/// Moves each PG to the shard that the stored map gives it, and returns the new superblock. It fails as [`reshard`] does.
+pub fn move_misplaced(
+    device: &Device,
+    sb: Superblock,
+    on_progress: &mut dyn FnMut(&Moved),
+) -> Result<Superblock> {
+    move_pgs(device, sb, sb.shards, on_progress)
+}
+
+/// Where [`finish`] puts PGs and chunks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// In their places among this many shards.
+    Shards(u16),
+    /// They stay where they are, and only what an interrupted move has left is removed.
+    Stay,
+}
+
+fn move_pgs(
+    device: &Device,
+    sb: Superblock,
+    shards: u16,
+    on_progress: &mut dyn FnMut(&Moved),
+) -> Result<Superblock> {
     sb.check_shard_count(shards)?;
     let readers = Readers::new(device.try_clone()?);
+    // Under the mark, two copies of a PG are taken to be equal.
+    if !sb.is_resharding() {
+        duplicates::remove_empty(&readers, sb, &Placement::read(&readers, sb)?)?;
+    }
     let placement = Placement::read(&readers, sb)?;
     placement.check(sb, shards)?;
     placement.check_chunks(&readers, sb)?;
     let moving = begin(&readers, sb, shards)?;
-    let Err(error) = finish(&readers, moving, shards, on_progress) else {
+    let Err(error) = finish(&readers, moving, Goal::Shards(shards), on_progress) else {
         return Ok(moving.end_reshard(shards));
     };
     let unfinished =
@@ -102,8 +137,9 @@ pub fn reshard(
         return Err(error.context(unfinished));
     }
     // The failed write may have been one of the last superblock's, so the mark is set again first.
+    let goal = if shards == sb.shards { Goal::Stay } else { Goal::Shards(sb.shards) };
     let undone = write_superblock(device, &moving)
-        .and_then(|()| finish(&readers, moving, sb.shards, &mut |_| {}));
+        .and_then(|()| finish(&readers, moving, goal, &mut |_| {}));
     Err(match undone {
         Ok(()) => error.context(format!("the store keeps its {} shards", sb.shards)),
         Err(second) => error.context(format!("{unfinished} (undoing it failed: {second:#})")),
@@ -125,13 +161,17 @@ fn begin(readers: &Readers, sb: Superblock, shards: u16) -> Result<Superblock> {
     Ok(moving)
 }
 
-/// Moves every PG to its place among `shards` shards, and clears the mark.
+/// Moves every PG to its goal, and clears the mark.
 fn finish(
     readers: &Readers,
     sb: Superblock,
-    shards: u16,
+    goal: Goal,
     on_progress: &mut dyn FnMut(&Moved),
 ) -> Result<()> {
+    let shards = match goal {
+        Goal::Shards(shards) => shards,
+        Goal::Stay => sb.shards,
+    };
     let placement = Placement::read(readers, sb)?;
     let mut writer = Writer::mount_all(readers, sb)?;
     // What an interrupted move has left goes first, as its space may be needed.
@@ -141,12 +181,15 @@ fn finish(
             remove_objects(&mut writer, shard, &range)?;
         }
     }
-    let is_misplaced =
-        |(pg, held): &(_, &placement::Held)| held.shards != [placement.shard_of(*pg, shards)];
+    let target_of = |pg, held: &placement::Held| match goal {
+        Goal::Shards(shards) => placement.shard_of(pg, shards),
+        Goal::Stay => held.shards[0],
+    };
+    let is_misplaced = |(pg, held): &(_, &placement::Held)| held.shards != [target_of(*pg, held)];
     let misplaced: Vec<_> = placement.pgs().filter(is_misplaced).collect();
     let mut moved = Moved { pgs_total: misplaced.len(), ..Moved::default() };
     for (pg, held) in misplaced {
-        let (range, target) = (range_of(pg, held.bits), placement.shard_of(pg, shards));
+        let (range, target) = (range_of(pg, held.bits), target_of(pg, held));
         if !held.shards.contains(&target) {
             let mut on_object = |data_bytes| {
                 moved.add_object(data_bytes);
@@ -156,16 +199,15 @@ fn finish(
                 .with_context(|| format!("cannot move PG {pg}"))?;
             writer.commit(target, vec![TxnOp::CreateCollection { pg, bits: held.bits }])?;
         }
-        for &source in held.shards.iter().filter(|shard| **shard != target) {
-            writer.commit(source, vec![TxnOp::RemoveCollection { pg }])?;
-            remove_objects(&mut writer, source, &range)?;
+        for &shard in held.shards.iter().filter(|shard| **shard != target) {
+            remove_copy(&mut writer, &StoredPg { pg, bits: held.bits, shard })?;
         }
         moved.pgs += 1;
         on_progress(&moved);
     }
     let chunk_pools = [CHUNK_POOLS.start, CHUNK_POOLS.end];
     let chunks = chunk_pools.map(|pool| HObject::lower_bound(PoolId(pool), 0)).into();
-    for source in 0..sb.shards {
+    for source in (0..sb.shards).filter(|_| goal != Goal::Stay) {
         let target_of = |chunk: &HObject| placement.shard_of_chunk(chunk, source, shards);
         move_each(&mut writer, source, &chunks, &target_of, &mut |data_bytes| {
             moved.add_object(data_bytes);
@@ -180,6 +222,12 @@ fn finish(
     }
     drop(writer);
     write_superblock(&readers.device, &sb.end_reshard(shards))
+}
+
+/// Removes a PG from one shard. Its collection goes first, so that no shard lists a part of it.
+pub(crate) fn remove_copy(writer: &mut Writer<'_>, copy: &StoredPg) -> Result<()> {
+    writer.commit(copy.shard, vec![TxnOp::RemoveCollection { pg: copy.pg }])?;
+    remove_objects(writer, copy.shard, &range_of(copy.pg, copy.bits))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Which shards hold each PG, and in which shard an OSD will look for it.
 
 use crate::range_of;
-use crate::shard::{Mode, Readers, Shard};
+use crate::shard::{Mode, Readers, Shard, shard_by};
 use anyhow::{Result, bail, ensure};
 use maps::OsdMap;
 use osd::backend::erasure::CHUNK_POOLS;
@@ -48,7 +48,7 @@ impl Placement {
 
     /// Returns the shard in which an OSD with this many shards looks for the PG.
     pub fn shard_of(&self, pg: PgId, shards: u16) -> u16 {
-        types::shard::shard_of(self.map.as_ref().map_or(pg, |map| map.shard_root_of(pg)), shards)
+        shard_by(self.map.as_ref(), pg, shards)
     }
 
     /// Returns the shard in which an OSD with this many shards looks for a chunk that is in the shard `source`.
@@ -90,11 +90,6 @@ impl Placement {
             ensure!(end <= start, "PGs {first} and {second} are being split or merged; {remedy}");
         }
         for (pg, held) in self.pgs() {
-            ensure!(
-                sb.is_resharding() || held.shards.len() == 1,
-                "PG {pg} is in several shards: {:?}",
-                held.shards
-            );
             // Fewer shards keep together whatever is together now.
             let pool = self.map.as_ref().and_then(|map| map.pools.get(&pg.pool));
             let Some(pool) = pool.filter(|_| shards > sb.shards) else { continue };

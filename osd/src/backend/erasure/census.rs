@@ -147,6 +147,9 @@ fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {
     };
     let seed = pool.seed_of_hash(chunk.stripe.reversed_hash.reverse_bits());
     let pg = PgId { pool: pool_id, seed };
+    if types::shard::shard_of(map.shard_root_of(pg), cx.store.shards) != cx.store.index {
+        cx.out.push(crate::context::Out::Misplaced(pg));
+    }
     let is_stray = position_of(map, pg, cx.me).is_none();
     if is_stray {
         notify_primary(cx, io, pg);

@@ -5,6 +5,7 @@
 //! address. A map that shows it as down (marked wrongly, or while it was away) begins that anew.
 
 use super::Leader;
+use super::misplaced::{EXIT_MISPLACED, StoredPg};
 use crate::crush_place::Place;
 use crate::node::{Core, Fx, OsdHop, log};
 use crate::shard::{MAP_KEY, Shard, osd_object};
@@ -21,7 +22,7 @@ use std::time::Duration;
 use types::bound::Bound;
 use types::node::{Effect, LogLevel};
 use types::time::Now;
-use types::{EntityKind, Epoch, Fsid, Instant, PoolId, features};
+use types::{EntityKind, Epoch, Fsid, Instant, PgId, PoolId, features};
 
 const BOOT_AGAIN: Duration = Duration::from_secs(1);
 /// The map is stored so often while it changes; at once when there are more PGs.
@@ -46,6 +47,10 @@ fn release_feature(superblock: &seastore::Superblock) -> u64 {
 #[derive(Debug, Default)]
 pub struct Boot {
     started: bool,
+    /// The PGs that the store had at its mount. They are forgotten when the OSD is up.
+    mounted_pgs: Vec<StoredPg>,
+    /// A PG for which the OSD has to stop, because it is in the wrong shard.
+    misplaced: Option<PgId>,
     /// The newest epoch that the monitor spoke of.
     newest: Epoch,
     /// The leader's epoch, if it was asked.
@@ -79,8 +84,9 @@ pub fn stored_map(store: &Store) -> Result<Option<OsdMap>, Miss> {
 }
 
 impl Leader {
-    /// One more core has mounted its shards. Returns true when the last one has.
-    pub fn on_core_mounted(&mut self, cores: u16) -> bool {
+    /// One more core has mounted its shards, and found these PGs. Returns true when the last one has.
+    pub fn on_core_mounted(&mut self, cores: u16, pgs: Vec<StoredPg>) -> bool {
+        self.boot.mounted_pgs.extend(pgs);
         self.cores_mounted += 1;
         self.cores_mounted >= cores && !std::mem::replace(&mut self.boot.started, true)
     }
@@ -161,6 +167,7 @@ impl Leader {
         if booted && !was_up {
             self.boot.sent_at = None;
             self.boot.is_placed = true;
+            self.boot.mounted_pgs = Vec::new();
             log(fx, LogLevel::Info, format!("osd.{} is up at epoch {epoch}", core.me));
         } else if !booted && was_up {
             log(fx, LogLevel::Warn, format!("map {epoch} shows osd.{} as down", core.me));
@@ -219,6 +226,15 @@ impl Leader {
         if !core.auth.has_keys() || !self.mon.is_ready() || self.sickness.is_unfit(core) {
             return;
         }
+        if let Some(map) = core.history.map()
+            && let Some(stored) = boot
+                .mounted_pgs
+                .iter()
+                .find(|stored| stored.is_misplaced(map, core.config.superblock.shards))
+        {
+            boot.misplaced = Some(stored.pg);
+            return;
+        }
         boot.sent_at = Some(now.mono);
         let place = if boot.is_placed { Ok(Place::unchanged()) } else { Place::of(&core.settings) };
         let place = place.unwrap_or_else(|why| {
@@ -257,6 +273,26 @@ impl Leader {
         };
         let middle = types::enc::Encode::to_vec(&core.host).into();
         self.send_mon(core, now, Message { middle, ..message.into_message(0) }, fx);
+    }
+
+    /// A shard has found chunks of a PG that belongs to another shard.
+    pub fn on_misplaced(&mut self, pg: PgId) {
+        self.boot.misplaced = Some(pg);
+    }
+
+    /// Stops the OSD if a PG is misplaced. The stored map then says where it belongs.
+    pub fn stop_if_misplaced(
+        &mut self,
+        core: &mut Core,
+        now: Now,
+        shards: &mut [Shard],
+        fx: &mut Fx,
+    ) {
+        let Some(pg) = self.boot.misplaced.filter(|_| self.boot.stop_at.is_none()) else { return };
+        let text = format!("pg {pg} is in the wrong store shard; osd.{} stops to move it", core.me);
+        log(fx, LogLevel::Warn, text);
+        self.store_map(core, now, true, &mut shards[0]);
+        self.go_down(core, now, EXIT_MISPLACED, shards, fx);
     }
 
     /// Stores the newest map, so that a restart asks only for what came since.
