@@ -125,11 +125,13 @@ impl Kept {
     }
 
     fn promise(&mut self, ballot: Ballot) {
+        assert!(Some(ballot) >= self.promise, "{ballot:?} breaks the promise {:?}", self.promise);
         self.promise = Some(ballot);
         self.changes.push(kv::put(SECTION, "promise", encode_ballot(ballot)));
     }
 
     fn accept(&mut self, ballot: Ballot) {
+        assert!(Some(ballot) >= self.promise, "{ballot:?} breaks the promise {:?}", self.promise);
         self.accepted = Some(ballot);
         self.changes.push(kv::put(SECTION, "accepted", encode_ballot(ballot)));
     }

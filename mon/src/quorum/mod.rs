@@ -257,6 +257,7 @@ impl Quorum {
 
     /// Puts an entry into the log. The caller leads.
     pub fn propose(&mut self, now: Instant, changes: &[KvChange]) {
+        assert!(self.is_settled(), "an entry is made for the state after all earlier ones");
         // Refused only after a stop sign, which this log never has.
         let _ = self.paxos.append(Entry::new(changes));
         self.collect(now);
@@ -323,6 +324,13 @@ impl Quorum {
     }
 
     fn take(&mut self, now: Instant, mut message: LogMessage) -> Result<(), DecodeError> {
+        // A leader counts itself among those that have an entry, so it hears nothing of the log before its disk has that.
+        let is_heartbeat = matches!(
+            message.body,
+            LogBody::HeartbeatRequest { .. } | LogBody::HeartbeatReply { .. }
+        );
+        assert!(is_heartbeat || !self.must_write(), "a message overtakes the disk");
+
         // A lease may have been granted while the message waited for the disk.
         if let LogBody::Prepare { ballot, .. } = message.body
             && self.leases.forbids(now, ballot)

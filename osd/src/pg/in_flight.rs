@@ -119,6 +119,10 @@ impl Writes {
         fx: &mut Vec<Effect>,
     ) {
         let version = write.version.version;
+        // Acknowledgements are cumulative, so a gap would be acknowledged with the next write.
+        let previous = self.in_flight.back().map_or(local.complete, |write| write.version);
+        assert_eq!(version, previous + 1, "pg {}: the writes in flight have a gap", local.id);
+
         let (following, lacking) = targets.places_for(local, write);
         let (mapping, members) = (&local.info.mapping, local.info.mapping.acting.len());
         assert!(members + targets.osds().count() <= 32, "one bit for each");
@@ -186,6 +190,12 @@ impl Writes {
             if write.waiting & needed != 0 {
                 break;
             }
+            assert!(
+                write.version <= local.durable,
+                "pg {}: {} is not durable here",
+                local.id,
+                write.version
+            );
             local.complete = write.version;
             let write_ids = write.write_id.into_iter().chain(write.joined.drain(..));
             fx.extend(write_ids.map(|write_id| Effect::Reply { write_id }));

@@ -332,6 +332,14 @@ impl LocalCopy {
         meta
     }
 
+    /// Asserts what a primary needs before it serves: it has adopted the log in this interval, and has all its objects.
+    pub(super) fn assert_activated(&self) {
+        let id = self.id;
+        assert_eq!(self.info.last_started, self.info.since, "pg {id}: its log is not adopted");
+        assert_ne!(self.info.state, CopyState::Incomplete, "pg {id}");
+        assert_eq!(self.durable, self.log.head().version, "pg {id}: its log is not durable");
+    }
+
     /// Restores the stored value of [`KEPT_KEY`].
     pub fn set_kept(&mut self, mark: Option<&[u8]>) {
         // Earlier releases store no epoch.

@@ -700,6 +700,7 @@ impl Pg {
             self.role = Role::Primary(Primary::Sealed);
             return;
         }
+        self.local.assert_activated();
         self.role = Role::Primary(Primary::Active);
         self.targets.start(&self.local, fx);
         // Strays are kept until the PG is clean, because they may still be needed.

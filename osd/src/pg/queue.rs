@@ -53,7 +53,7 @@ impl<T> ObjectQueues<T> {
     }
     pub fn write_done(&mut self, hash: u32) {
         let slot = self.slots.get_mut(&hash).expect("a write that ends has started");
-        slot.writes -= 1;
+        slot.writes = slot.writes.checked_sub(1).expect("a write ends once");
         self.tidy(hash);
     }
     /// Blocks all operations on this object until [`ObjectQueues::release`].

@@ -136,6 +136,7 @@ impl Pg {
     /// Logs, stores and replicates a write. The PG is active, and the write has passed [`Self::await_targets`].
     pub fn submit(&mut self, mut write: NewWrite, fx: &mut Vec<Effect>) {
         assert!(self.is_active(), "only an active primary takes writes");
+        assert_eq!(write.version, self.next_version(), "pg {}", self.local.id);
         self.unexecuted.remove(&write.reqid);
 
         let fields = EntryFields {
@@ -309,7 +310,14 @@ impl Pg {
         if !std::mem::take(&mut self.ack_due) {
             return None;
         }
-        Some((self.local.info.mapping.primary?, self.local.durable))
+        let durable = self.local.durable;
+        let head = self.local.log.head();
+        assert!(
+            durable <= head.version,
+            "pg {}: {durable} is beyond the log's head {head}",
+            self.local.id
+        );
+        Some((self.local.info.mapping.primary?, durable))
     }
 
     /// Has the last acknowledgement repeated. Returns false if this OSD follows no primary.
@@ -320,6 +328,10 @@ impl Pg {
     }
 
     pub(super) fn on_rep_ack(&mut self, from: OsdId, version: u64, fx: &mut Vec<Effect>) {
+        // Only the store says what is durable here.
+        if from == self.local.me {
+            return;
+        }
         if self.is_active() {
             self.writes.on_ack(&mut self.local, &self.targets, from, version, fx);
             self.targets.on_ack(from, fx);

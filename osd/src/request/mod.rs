@@ -296,13 +296,19 @@ impl Requests {
             // The reply would show a later write of the same client.
             return cx.reply(op, errno::EIO);
         }
+        // Only the reply to a plain read waits for the writes before it, which a crash could still undo.
+        let in_flight = cx.pg.queues().writes_in_flight(op.hash);
+        let may_overlap = op.is_plain_read() || op.is_write();
+        assert!(may_overlap || in_flight == 0, "pg {}: a read overtakes {in_flight} writes", op.pg);
+        assert!(op.is_write() || has_lease(cx), "pg {}: a read runs without a lease", op.pg);
+
         cx.pg.counters_mut().reads += 1;
         let versions = match result {
             errno::ENOENT => floor_versions(cx.pg),
             _ => ReplyVersions { user: user_version, ..ReplyVersions::default() },
         };
         self.watchers.apply(cx, &op, versions.user, events);
-        let count = if op.is_plain_read() { cx.pg.queues().writes_in_flight(op.hash) } else { 0 };
+        let count = if op.is_plain_read() { in_flight } else { 0 };
         let earlier = EarlierWrites { count, before: self.writes.next_id() };
         self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions }, earlier);
     }

@@ -118,6 +118,13 @@ impl Writes {
         mut op: Box<ClientOp>,
         execution: Execution,
     ) {
+        let earlier = cx.pg.earlier(&op.request.reqid, &op.request.object, false);
+        assert!(
+            matches!(earlier, Earlier::NotExecuted),
+            "pg {}: a write runs twice: {earlier:?}",
+            op.pg
+        );
+
         let bytes = op.input_bytes();
         op.track.in_bytes = bytes;
         op.copied.clear();
@@ -216,6 +223,13 @@ impl Writes {
         id: WriteId,
     ) -> Option<u32> {
         let InFlight { mut op, reply } = self.in_flight.remove(&id)?;
+        let version = reply.versions.replay;
+        assert!(
+            version.version <= cx.pg.complete(),
+            "pg {}: {version} is not durable everywhere",
+            op.pg
+        );
+
         let hash = op.hash;
         cx.recorder.mark(&mut op.track, Stage::Replicated);
         cx.pg.queues().write_done(hash);
