@@ -19,7 +19,7 @@ ADDRESS = "10.0.2.15:21200"
 WAYS = ("cm", "tcp")
 # The guest does not see the host's temporary directory.
 CARDS = pathlib.Path(KERMES).with_name("cards.so")
-RELEASES = [pathlib.Path(os.environ["KERMES_RELEASES"], commit, "kermes") for commit in ("3076fe0", "11dc4f2")]
+RELEASES = [pathlib.Path(os.environ["KERMES_RELEASES"], commit, "kermes") for commit in ("3076fe0", "11dc4f2", "20f9ce1")]
 HUGE_PAGES = pathlib.Path("/sys/kernel/mm/hugepages")
 # Two NUMA nodes, and a drive with native multipath.
 MACHINE = (

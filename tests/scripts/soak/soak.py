@@ -22,7 +22,7 @@ from _client import create_template
 from _levels import judge
 from _rig import MONS, OSD_BYTES, OSDS, Rig
 
-RELEASE = Path(os.environ["KERMES_RELEASES"]) / "11dc4f2/kermes"
+RELEASE = Path(os.environ["KERMES_RELEASES"]) / "20f9ce1/kermes"
 MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
 SAMPLE_SECONDS = 5
 PR_SET_THP_DISABLE = 41

@@ -37,6 +37,7 @@ RELEASES = [
     Release("d67eeb7", mons=3, has_rbd=True, has_erasure=True, has_old_store=False),
     Release("3076fe0", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
     Release("11dc4f2", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
+    Release("20f9ce1", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
 ]
 NEW = os.environ["KERMES"]
 PORT = int(os.environ["PORT"])
