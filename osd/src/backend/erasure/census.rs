@@ -6,7 +6,7 @@
 use super::holder::{CHUNK_POOLS, chunk_of, chunk_pool, position_of};
 use super::receipts;
 use crate::context::task::Io;
-use crate::context::{Context, OBJECT_BYTES, REMOVALS_MAX};
+use crate::context::{Context, OBJECT_BYTES, Out, REMOVALS_MAX};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::OsdMap;
@@ -147,8 +147,8 @@ fn step(cx: &mut Context<'_>, io: &Io, from: &HObject) -> Result<Found, Miss> {
     };
     let seed = pool.seed_of_hash(chunk.stripe.reversed_hash.reverse_bits());
     let pg = PgId { pool: pool_id, seed };
-    if types::shard::shard_of(map.shard_root_of(pg), cx.store.shards) != cx.store.index {
-        cx.out.push(crate::context::Out::Misplaced(pg));
+    if shard_of(map.shard_root_of(pg), cx.store.shards) != cx.store.index {
+        cx.out.push(Out::Misplaced(pg));
     }
     let is_stray = position_of(map, pg, cx.me).is_none();
     if is_stray {
