@@ -96,6 +96,14 @@ fn an_edge_whose_prefetch_has_failed_is_read_again_for_a_later_write() {
     assert_eq!(w.contents_of_x(), [filled(2, 512), filled(1, BLOCK - 512)].concat());
 }
 
+/// Passes these seconds on the store's clock. A transaction tries an edge block for 15 s, even if it keeps none of it.
+fn outlast_retries(w: &mut World, seconds: std::ops::Range<u64>) {
+    for second in seconds {
+        w.shard.shared.store.inner_mut().on_time(NOW.mono + std::time::Duration::from_secs(second));
+        w.settle();
+    }
+}
+
 #[test]
 fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
     let mut w = World::with_ones(2);
@@ -115,7 +123,7 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
         assert_eq!(w.results().pop(), Some((tid, errno::EIO)));
     }
     w.send(1009, "x", Op::write(BLOCK, filled(3, BLOCK - 100)));
-    w.settle();
+    outlast_retries(&mut w, 0..20);
     assert_eq!(w.results().pop(), Some((1009, 0)), "it keeps nothing of its block");
 
     w.reads_fail = false;
@@ -123,7 +131,7 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
 
     w.reads_fail = true;
     w.send(1010, "x", Op::write_full(filled(4, 100)));
-    w.settle();
+    outlast_retries(&mut w, 20..40);
     w.reads_fail = false;
     assert_eq!(w.contents_of_x(), filled(4, 100));
 }
