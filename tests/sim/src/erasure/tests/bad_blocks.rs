@@ -3,7 +3,7 @@
 use super::scripted::{KIB, Scripted, patient};
 use super::*;
 use crate::check::stores::damage::{
-    change_chunks, flip_blocks_with, have_manifests, remove_manifest,
+    change_chunks, flip_blocks_with, have_manifests, remove_manifest, spoil_page_of_chunks,
 };
 use crate::disk::Disk;
 use bytes::Bytes;
@@ -248,4 +248,26 @@ fn the_copy_of_a_stray_repairs_its_position_before_it_is_released() {
     stripe.pool.cluster.restart_some(1);
     stripe.pool.wait_until("released", |pool| pool.positions_on(stray as usize).is_empty());
     assert_eq!(stripe.read(), 0);
+}
+
+#[test]
+fn an_osd_with_an_unreadable_page_of_chunks_delays_neither_clients_nor_its_drain() {
+    const OBJECTS: usize = 400;
+    let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning: patient() }, 4, 64 << 20);
+    let read_all = |pool: &mut Scripted| -> Vec<Vec<u8>> {
+        let reads = (0..OBJECTS).map(|n| pool.spec(&n.to_string(), Op::read(0, 0))).collect();
+        pool.run(reads).into_iter().map(|(_, data)| data.into()).collect()
+    };
+    let mut objects = pool.write_objects(OBJECTS, 2 * BLOCK);
+    restart_with(&mut pool, 3, spoil_page_of_chunks);
+    assert!(read_all(&mut pool) == objects);
+    assert!(pool.cluster.world.alarms.iter().any(|line| line.contains("could not be rebuilt")));
+
+    objects.splice(..OBJECTS / 2, pool.write_objects(OBJECTS / 2, 2 * BLOCK));
+    pool.order(json!({ "prefix": "osd out", "ids": ["3"] }));
+    pool.wait_until("drained", |pool| pool.report.borrow().clean);
+
+    pool.cluster.crash(pool.cluster.osds[3].host);
+    pool.cluster.crash(pool.cluster.osds[0].host);
+    assert!(read_all(&mut pool) == objects);
 }
