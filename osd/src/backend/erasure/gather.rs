@@ -31,6 +31,8 @@ pub struct Gathered {
     /// Positions of which any OSD has a chunk, readable or not.
     held: Positions,
     pub has_silent_osd: bool,
+    /// Some OSD cannot read a block now, which might yet disprove doubtful zeros.
+    has_bad_block: bool,
 }
 
 impl Gathered {
@@ -39,7 +41,15 @@ impl Gathered {
         let start = needed.iter().next().map_or(0, |first| first.start);
         let blocks = Blocks::new(primary.code, stripe, start..needed.end());
         let held = stripe.ended_at(primary.code, start);
-        Self { blocks, needed, unreadable: 0, doubtful: 0, held, has_silent_osd: false }
+        Self {
+            blocks,
+            needed,
+            unreadable: 0,
+            doubtful: 0,
+            held,
+            has_silent_osd: false,
+            has_bad_block: false,
+        }
     }
 
     pub fn whole(primary: &Primary, stripe: Encoded) -> Self {
@@ -101,6 +111,7 @@ impl Gathered {
 
         let own = primary.present().find(|(_, osd)| *osd == from).map_or(0, |(at, _)| bit(at));
         self.held |= unreadable;
+        self.has_bad_block |= unreadable != 0;
         self.unreadable |= unreadable & own;
         self.doubtful |= doubtful & own;
     }
@@ -110,11 +121,17 @@ impl Gathered {
         self.blocks.suffice(wanted, &self.needed)
     }
 
-    /// The range of the chunk at `position`. Zeros that cannot be checked count only once every OSD has replied.
+    /// The range of the chunk at `position`. Zeros that cannot be checked count only if no further block can turn up.
     pub fn decode(&self, position: u8) -> Option<Bytes> {
-        let is_early =
-            self.has_silent_osd && !self.suffices(bit(position)) && self.blocks.rests_on_doubt();
+        let is_early = (self.has_silent_osd || self.has_bad_block)
+            && !self.suffices(bit(position))
+            && self.blocks.rests_on_doubt();
         if is_early { None } else { self.blocks.decode(position, &self.needed) }
+    }
+
+    /// Takes the blocks that could not be read as gone for good, because the operator has ordered their repair.
+    pub fn give_up_bad_blocks(&mut self) {
+        self.has_bad_block = false;
     }
 
     /// The positions whose chunks have turned out to need a repair.

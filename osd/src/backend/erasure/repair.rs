@@ -58,6 +58,9 @@ fn describe(primary: &Primary, stripe: Encoded, object: &HObject, positions: Pos
 pub async fn repair(primary: &Primary, stripe: Encoded, object: &HObject, cause: Cause) -> Left {
     let mut found = Gathered::whole(primary, stripe);
     found.add_any(primary, cause.wrong, |_| false).await;
+    if cause.is_ordered {
+        found.give_up_bad_blocks();
+    }
 
     let damaged = (cause.unreadable | cause.wrong | found.damaged()) & bits(primary.present());
     let replaced = match found.blocks.rests_on_doubt() {
