@@ -39,14 +39,14 @@ pub struct Rescue {
     pub has_failed: bool,
 }
 
-/// Encodes the stripe anew for each object that does not need its `lost` bytes. With `gives_up`, this also removes the
-/// others, as far as they have been reported as unfound.
+/// Encodes the stripe anew for each object that does not need its `lost` bytes, and removes those of the others that
+/// the operator has given up.
 pub async fn rescue(
     primary: &Rc<Primary>,
     page: &Page,
     named: &Named,
     lost: &layout::Ranges,
-    gives_up: bool,
+    is_given_up: impl Fn(&HObject) -> bool,
 ) -> Rescue {
     let stripe = named.pin.stripe.id;
     let mut rescue = Rescue::default();
@@ -54,7 +54,7 @@ pub async fn rescue(
         let object = &page.objects[user.object];
         if !user.live.overlaps(lost) {
             rescue.has_failed |= !fold::replace(primary, object, stripe).await;
-        } else if gives_up && primary.survey.borrow().has_reported(object) {
+        } else if is_given_up(object) {
             rescue.has_failed |= !give_up(primary, object, stripe, lost).await;
         } else {
             rescue.unfound.push(user.object);

@@ -123,6 +123,8 @@ pub struct Survey {
     repairing: BTreeSet<StripeId>,
     /// The stripes whose repair has failed. Each pass tries again, because the fault may have passed.
     damaged: BTreeSet<StripeId>,
+    /// What the last pass had found when the operator gave the latest verdict.
+    judged: Option<Findings>,
 }
 
 /// Has the whole PG surveyed, because something is wrong that the receipts do not mention.
@@ -150,10 +152,14 @@ pub fn request_scrub(primary: &Rc<Primary>, order: BackendScrub) {
 
 /// The same for `mark_unfound_lost`, if the last pass has found anything to give up.
 pub fn request_giving_up(primary: &Rc<Primary>) {
-    if primary.survey.borrow().last.as_ref().is_some_and(|last| last.unfound + last.kept > 0) {
-        primary.survey.borrow_mut().orders.gives_up = true;
-        request(primary);
-    }
+    let mut survey = primary.survey.borrow_mut();
+    let Some(last) = survey.last.clone().filter(|last| last.unfound + last.kept > 0) else {
+        return;
+    };
+    survey.judged = Some(last);
+    survey.orders.gives_up = true;
+    drop(survey);
+    request(primary);
 }
 
 /// Repairs a stripe that a read of `object` has found damaged. If that fails, the survey takes over.
@@ -275,10 +281,12 @@ impl Survey {
         was_damaged
     }
 
-    /// Whether the operator can know that `object` is unfound: the last pass has named it, or has found too many to name.
-    pub fn has_reported(&self, object: &HObject) -> bool {
-        self.last.as_ref().is_some_and(|last| {
-            last.unfound > last.unfound_names.len() as u64 || last.unfound_names.contains(object)
+    /// Whether the verdict covers an unfound object. It does if the object was listed when the verdict was given. If there
+    /// were too many to list, it also covers those that have lost whole chunks, which is no error that passes.
+    fn is_given_up(&self, object: &HObject, has_too_few_chunks: bool) -> bool {
+        self.judged.as_ref().is_some_and(|judged| {
+            let has_unlisted = judged.unfound > judged.unfound_names.len() as u64;
+            (has_unlisted && has_too_few_chunks) || judged.unfound_names.contains(object)
         })
     }
 
@@ -535,7 +543,10 @@ async fn tend(
     }
 
     let mut outcomes = Vec::new();
-    let rescue = lost::rescue(primary, page, named, &left.lost, orders.gives_up).await;
+    let is_given_up = |object: &HObject| {
+        orders.gives_up && primary.survey.borrow().is_given_up(object, left.outcome.is_unfound)
+    };
+    let rescue = lost::rescue(primary, page, named, &left.lost, is_given_up).await;
     let outcome = match rescue.unfound.is_empty() && !rescue.has_failed {
         true => Outcome { is_repaired: true, ..Outcome::default() },
         false => Outcome {
@@ -580,5 +591,26 @@ impl Findings {
                 Rc::make_mut(&mut self.unfound_names).push(object.clone());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::PoolId;
+
+    #[test]
+    fn a_verdict_covers_only_what_was_unfound_when_it_was_given() {
+        let [listed, other] = ["a", "b"].map(|name| HObject::head(PoolId(1), "", "", name));
+        let findings = |unfound, names: &[&HObject]| {
+            let unfound_names = Rc::new(names.iter().copied().cloned().collect());
+            Some(Findings { unfound, unfound_names, ..Findings::default() })
+        };
+        let last = findings(2, &[&listed, &other]);
+        let mut survey = Survey { judged: findings(1, &[&listed]), last, ..Survey::default() };
+        assert!(survey.is_given_up(&listed, false) && !survey.is_given_up(&other, true));
+
+        survey.judged = findings(UNFOUND_NAMED_MAX as u64 + 1, &[&listed]);
+        assert!(survey.is_given_up(&other, true) && !survey.is_given_up(&other, false));
     }
 }
