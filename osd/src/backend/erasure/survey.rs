@@ -210,6 +210,8 @@ async fn run(primary: Rc<Primary>) {
             );
             primary.alarm(text).await;
         }
+        let had_unfound =
+            primary.survey.borrow().last.as_ref().is_some_and(|last| last.unfound > 0);
         let is_moved = primary.moves.positions() != 0 && !findings.is_unmoved;
         if !findings.is_clean() || !primary.survey.borrow().is_wanted {
             primary.ledger.borrow_mut().set_surveyed(findings.is_clean());
@@ -220,6 +222,10 @@ async fn run(primary: Rc<Primary>) {
             cx.report_soon();
             if needs_scrub {
                 cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Light));
+            }
+            // Only a deep scrub clears the errors that one has counted for them.
+            if had_unfound && unfound == 0 && cx.pg.record().deep_errors > 0 {
+                cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Deep));
             }
             if let Some(BackendScrub { number, .. }) = orders.scrub {
                 let errors = (!is_incomplete).then_some(damaged);

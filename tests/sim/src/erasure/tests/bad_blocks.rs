@@ -184,8 +184,11 @@ fn an_object_is_unfound_while_two_blocks_of_a_row_cannot_be_read() {
     [2, 8 + 2].into_iter().for_each(|index| stripe.flip(index));
     assert_eq!(stripe.read(), EIO);
     stripe.wait_until_unfound();
+    stripe.deep_scrub();
+    assert!(stripe.pool.has_state("inconsistent"));
 
     [2, 8 + 2].into_iter().for_each(|index| stripe.flip(index));
+    stripe.pool.wait_until("consistent", |pool| !pool.has_state("inconsistent"));
     stripe.pool.assert_stores_agree();
     assert_eq!(stripe.read(), 0);
 }
