@@ -28,7 +28,7 @@ pub fn stored_bytes(usage: Usage, (k, m): (usize, usize)) -> u64 {
 }
 
 impl Health {
-    /// The first objects that have a stripe with fewer than k chunks.
+    /// The first objects with bytes that can be neither read nor decoded.
     pub fn unfound(&self) -> Vec<HObject> {
         self.last.as_ref().map(|last| last.unfound_names.to_vec()).unwrap_or_default()
     }

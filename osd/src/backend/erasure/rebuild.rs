@@ -4,6 +4,7 @@
 //! OSD is released only once the chunk is durable and readable at its position, so a move never loses one.
 
 use super::gather::Gathered;
+use super::manifest::BLOCK_BYTES;
 use super::primary::Primary;
 use super::repair::{Cause, Digests, Left, repair};
 use super::stripe::{Encoded, Positions, all_positions, bit};
@@ -83,6 +84,23 @@ impl Copies<'_> {
     fn is_unfound(&self, primary: &Primary) -> bool {
         let known = self.found() | self.stripe.ended_at(primary.code, 0);
         (known.count_ones() as usize) < primary.code.data_count() && self.silent.is_empty()
+    }
+
+    /// The bytes of the absent chunks, except in the last rows, where short chunks count as zeros and may make up k.
+    fn undecodable_bytes(&self, primary: &Primary) -> Ranges {
+        let code = primary.code;
+        let span = self.stripe.chunk_span(code);
+        let is_decodable = |offset: &u32| {
+            let known = self.found() | self.stripe.ended_at(code, *offset);
+            known.count_ones() as usize >= code.data_count()
+        };
+        let end = (0..span).step_by(BLOCK_BYTES as usize).find(is_decodable).unwrap_or(span);
+
+        let mut bytes = self.stripe.bytes_at(code, all_positions(code) & !self.found());
+        for index in (0..code.data_count() as u32).filter(|_| end < span) {
+            bytes.remove(index * span + end..(index + 1) * span);
+        }
+        bytes
     }
 
     /// The positions whose chunk is at a destination that has no other position, and so is as safe as at their own OSD.
@@ -180,8 +198,7 @@ pub async fn restore(
     };
     let mut left = Left { outcome, lost: filled.lost };
     if outcome.is_unfound {
-        let absent = all_positions(primary.code) & !copies.found();
-        left.merge(Left { lost: stripe.bytes_at(primary.code, absent), ..Left::default() });
+        left.merge(Left { lost: copies.undecodable_bytes(primary), ..Left::default() });
     }
 
     let positions: Vec<_> = primary.present().collect();
