@@ -3,13 +3,13 @@
 //! It changes nothing in the store, because the error may pass, and because what is left may be the last copy. It reads
 //! the pages again from time to time, and leaves each PG that needs them to the other replicas, if there are enough.
 
-use crate::context::{Context, DAMAGE_REPORT, Out, PgContext, ReadTarget, acting_without};
-use crate::pg::{MapView, meta_object};
+use crate::context::{Context, Out, PgContext, ReadTarget, acting_without};
+use crate::pg::MapView;
 use maps::pool::parent_seed;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::{Instant, OsdId, PgId};
+use types::{Instant, PgId};
 
 /// How often a page is read that counts as lost. A failing read can occupy a drive for seconds.
 const PROBE_EVERY: Duration = Duration::from_secs(10);
@@ -88,27 +88,11 @@ fn damaged_pgs(cx: &Context<'_>) -> BTreeSet<PgId> {
 /// Asks for an interval in which the PG does not use this copy, if it has enough others.
 fn step_aside(cx: &mut Context<'_>, id: PgId) {
     let Some(mapping) = cx.view.mapping(id).filter(|m| m.names(cx.me)) else { return };
-    let others = acting_without(&mapping, cx.me);
+    let Some(acting) = acting_without(&mapping, cx.me) else { return };
     if mapping.contains(cx.me) {
-        report(cx, id, mapping.primary);
-        cx.out.extend(others.map(|acting| Out::PgTemp { pg: id, acting }));
-    } else if others.is_some()
-        && let Some(cx) = &mut cx.resolve(id).filter(|cx| cx.pg.is_recovery_target())
-    {
+        cx.out.push(Out::PgTemp { pg: id, acting });
+    } else if let Some(cx) = &mut cx.resolve(id).filter(|cx| cx.pg.is_recovery_target()) {
         // Its primary sends it writes already, and asks for its log again only in a new interval.
         ask_for_new_interval(cx);
-    }
-}
-
-/// Has the primary mark the PG as inconsistent. Only a member does, because no scrub would look at another copy.
-fn report(cx: &mut Context<'_>, id: PgId, primary: Option<OsdId>) {
-    match primary {
-        Some(primary) if primary == cx.me => cx.with_pg(id, |cx| cx.note_lost_page()),
-        Some(primary) => {
-            let epoch = cx.pgs.get(&id).map_or(cx.view.map.epoch, |slot| slot.epoch());
-            let report = Body::Repair { object: meta_object(id), number: DAMAGE_REPORT };
-            cx.send_as_of(epoch, id, primary, report)
-        }
-        None => {}
     }
 }

@@ -41,7 +41,7 @@ impl PgContext<'_> {
         }
     }
 
-    /// This OSD or a replica has lost a page of the PG's metadata. The error stands until a deep scrub.
+    /// A replica of a release up to 0.5.0 has lost a page of the PG's metadata. The error stands until a deep scrub.
     pub fn note_lost_page(&mut self) {
         if self.pg.is_primary() && self.pg.record.errors() == 0 {
             // This is not stored, because the PG's own metadata may be on the lost page.

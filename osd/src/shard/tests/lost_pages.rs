@@ -153,7 +153,6 @@ fn a_damaged_copy_steps_aside_and_keeps_everything_until_its_page_can_be_read() 
         w.answer_scrub();
         w.tick();
         assert_eq!((&w.lent[..], w.shard.lost_metadata()), (&[vec![PRIMARY]][..], 1), "{kind}");
-        assert!(w.sent.contains(&(PRIMARY, Body::Repair { object: meta_object(PG), number: 0 })));
 
         w.leave_acting_set();
         w.lent.clear();

@@ -60,12 +60,12 @@ with cluster("p:3:1") as c:
     until("the OSD is the primary again", is_back)
 
     assert read(io, 30) == {"key": value(30)}
-    until("health reports the damage", lambda: {"PG_DAMAGED", "OSD_METADATA_DAMAGED"} <= set(c.checks()))
+    until("health reports the damage", lambda: "OSD_METADATA_DAMAGED" in c.checks())
     assert all(read(io, n) == {"key": value(n)} for n in range(OBJECTS))
     io.write_full("meanwhile", b"written")
 
     flip(device, places)
-    until("the copy is back", lambda: is_back() and not {"PG_DAMAGED", "OSD_METADATA_DAMAGED"} & set(c.checks()))
+    until("the copy is back", lambda: is_back() and "OSD_METADATA_DAMAGED" not in c.checks())
     assert io.read("meanwhile") == b"written"
     assert all(read(io, n) == {"key": value(n)} for n in range(OBJECTS))
     assert is_back(), "the primary has read them itself"
