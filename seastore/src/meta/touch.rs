@@ -76,6 +76,8 @@ pub(crate) struct Toucher<'a> {
     runs_shrink: bool,
     /// The most omap keys that earlier operations remove, which may have the same effect.
     removed_keys: u64,
+    /// No earlier operation makes its object larger than this.
+    grown_to: u64,
     /// The stored size of the largest onode that was looked at.
     pub onode_bytes_max: usize,
     /// The most large values that one of those onodes has.
@@ -123,6 +125,7 @@ impl<'a> Toucher<'a> {
             omap_reset: false,
             runs_shrink: false,
             removed_keys: 0,
+            grown_to: 0,
             onode_bytes_max: 0,
             large_values_max: 0,
             leaf_blocks_max: 0,
@@ -384,7 +387,15 @@ impl<'a> Toucher<'a> {
             TxnOp::Write { o, offset, data } => {
                 let onode = self.object(o);
                 let end = offset + data.len() as u64;
-                self.range(o, onode, *offset, end);
+                // The last block keeps nothing beyond the object's end.
+                let is_to_end = end >= self.size_max(onode) && !data.is_empty();
+                self.range(
+                    o,
+                    onode,
+                    *offset,
+                    if is_to_end { end.next_multiple_of(BLOCK) } else { end },
+                );
+                self.grown_to = self.grown_to.max(end);
                 if let Some(onode) = onode {
                     self.new_versions(onode, (offset / BLOCK) as u32, end.div_ceil(BLOCK) as u32);
                 }
@@ -392,15 +403,17 @@ impl<'a> Toucher<'a> {
             TxnOp::Zero { o, offset, len } | TxnOp::Lose { o, offset, len, .. } => {
                 let onode = self.object(o);
                 self.range(o, onode, *offset, offset + len);
+                self.grown_to = self.grown_to.max(offset + len);
             }
             TxnOp::Truncate { o, size } => {
                 let onode = self.object(o);
                 if let Some(onode) = onode {
                     self.blocks(onode, (size / BLOCK) as u32, BLOCKS_MAX);
                 }
-                if !size.is_multiple_of(BLOCK) {
+                if !size.is_multiple_of(BLOCK) && *size < self.size_max(onode) {
                     self.partial(o, (size / BLOCK) as u32);
                 }
+                self.grown_to = self.grown_to.max(*size);
                 self.new_blocks();
             }
             TxnOp::Remove { o } => {
@@ -441,8 +454,10 @@ impl<'a> Toucher<'a> {
                 let (from, to) = (o.clone(), to.clone());
                 let all = Copied { to, to_block: 0, from, from_block: 0, blocks: BLOCKS_MAX };
                 self.copies.push(all);
+                self.grown_to = u64::MAX;
             }
             TxnOp::CloneRange { o, to, from_offset, to_offset, len } => {
+                self.grown_to = u64::MAX;
                 let target = self.object(to);
                 self.range(to, target, *to_offset, to_offset + len);
                 let (first, end) = (from_offset / BLOCK, (from_offset + len).div_ceil(BLOCK));
@@ -463,6 +478,11 @@ impl<'a> Toucher<'a> {
                 });
             }
         }
+    }
+
+    /// An upper bound on the size of an object after the earlier operations.
+    fn size_max(&self, onode: Option<OnodeRef<'a>>) -> u64 {
+        onode.map_or(0, |onode| onode.size()).max(self.grown_to)
     }
 
     fn range(&mut self, o: &ObjectName, onode: Option<OnodeRef<'a>>, start: u64, end: u64) {

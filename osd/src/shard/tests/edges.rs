@@ -96,7 +96,7 @@ fn an_edge_whose_prefetch_has_failed_is_read_again_for_a_later_write() {
     assert_eq!(w.contents_of_x(), [filled(2, 512), filled(1, BLOCK - 512)].concat());
 }
 
-/// Passes these seconds on the store's clock. A transaction tries an edge block for 15 s, even if it keeps none of it.
+/// Passes these seconds on the store's clock. A transaction tries an edge block for 15 s, also if a later operation overwrites it.
 fn outlast_retries(w: &mut World, seconds: std::ops::Range<u64>) {
     for second in seconds {
         w.shard.shared.store.inner_mut().on_time(NOW.mono + std::time::Duration::from_secs(second));
@@ -123,7 +123,7 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
         assert_eq!(w.results().pop(), Some((tid, errno::EIO)));
     }
     w.send(1009, "x", Op::write(BLOCK, filled(3, BLOCK - 100)));
-    outlast_retries(&mut w, 0..20);
+    w.settle();
     assert_eq!(w.results().pop(), Some((1009, 0)), "it keeps nothing of its block");
 
     w.reads_fail = false;
