@@ -11,6 +11,8 @@ use messenger::messages::op::OpCode;
 use seastore::{EdgeMiss, Miss};
 use types::node::BLOCK_SIZE;
 
+const BLOCK: u64 = BLOCK_SIZE as u64;
+
 /// The edges of further operations of one request are left to the store's queue.
 const OPS_MAX: usize = 16;
 
@@ -37,18 +39,28 @@ pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
 /// device cannot read them.
 pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> Result<(), Miss> {
     let object = &op.request.object;
-    let is_aligned = |offset: u64| offset.is_multiple_of(BLOCK_SIZE as u64);
+    let is_aligned = |offset: u64| offset.is_multiple_of(BLOCK);
+    // The stored bytes from here on have been cut off.
+    let mut kept_end = u64::MAX;
     for (index, change) in changes.iter().enumerate() {
         let range = match change {
             Change::Write { offset, data } => *offset..offset.saturating_add(data.len() as u64),
             Change::Zero { offset, len } => *offset..offset.saturating_add(*len),
-            Change::Truncate { size } if rewrites_end(&changes[index + 1..], *size) => break,
-            Change::Truncate { size } => *size..*size,
+            Change::Truncate { size } => {
+                let is_rewritten = rewrites_end(&changes[index + 1..], *size);
+                let end = if is_rewritten { size - size % BLOCK } else { *size };
+                kept_end = kept_end.min(end);
+                end..end
+            }
             // Later changes find other blocks than those that are stored now.
             Change::Remove | Change::CopyOf { .. } => break,
             _ => continue,
         };
 
+        // An edge at 0 needs no block.
+        let start = if range.start - range.start % BLOCK < kept_end { range.start } else { 0 };
+        let end = if range.end < kept_end { range.end } else { 0 };
+        let range = start..end;
         if !is_aligned(range.start | range.end) {
             match cx.store.inner_mut().load_kept_edges(object, range) {
                 Err(EdgeMiss::Refused(miss)) => return Err(miss),
@@ -59,16 +71,13 @@ pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> R
                 _ => {}
             }
         }
-        if matches!(change, Change::Truncate { .. }) {
-            break;
-        }
     }
     Ok(())
 }
 
 /// Whether one of `changes` replaces all of the last block of an object of this size, as in a `write_full`.
 fn rewrites_end(changes: &[Change], size: u64) -> bool {
-    let last_block = size - size % BLOCK_SIZE as u64;
+    let last_block = size - size % BLOCK;
     changes.iter().any(|change| match change {
         Change::Write { offset, data } => {
             *offset <= last_block && offset.saturating_add(data.len() as u64) >= size

@@ -122,6 +122,9 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
         w.settle();
         assert_eq!(w.results().pop(), Some((tid, errno::EIO)));
     }
+    w.send_ops(7, 1008, "x", vec![Op::truncate(4 * BLOCK), Op::write(512, data())]);
+    w.settle();
+    assert_eq!(w.results().pop(), Some((1008, errno::EIO)));
     w.send(1009, "x", Op::write(BLOCK, filled(3, BLOCK - 100)));
     w.settle();
     assert_eq!(w.results().pop(), Some((1009, 0)), "it keeps nothing of its block");
