@@ -24,6 +24,8 @@ struct Suspect {
     failures: u32,
     /// The PGs whose reads or writes have needed it.
     users: BTreeSet<PgId>,
+    /// Those of them that cannot keep their own state without it, and so stay unloaded.
+    parked: BTreeSet<PgId>,
 }
 
 impl Suspect {
@@ -78,7 +80,7 @@ impl LostPages {
             return false;
         }
 
-        let new = Suspect { page, failures: 0, users: BTreeSet::new() };
+        let new = Suspect { page, failures: 0, users: BTreeSet::new(), parked: BTreeSet::new() };
         let suspect = self.suspects.entry(number).or_insert(new);
         let was_lost = suspect.is_lost();
         match read {
@@ -90,6 +92,16 @@ impl LostPages {
             suspect.failures = FAILURES_MIN;
         }
         suspect.is_lost() && !was_lost
+    }
+
+    /// Keeps `pg` from being loaded while the page that `error` names is lost. Returns false if that is not tracked.
+    pub fn park(&mut self, pg: PgId, error: &ReadError) -> bool {
+        let ReadError::Metadata { page, .. } = error else { return false };
+        self.suspects.get_mut(page).is_some_and(|suspect| suspect.parked.insert(pg))
+    }
+
+    pub fn is_parked(&self, pg: PgId) -> bool {
+        self.suspects.values().any(|suspect| suspect.parked.contains(&pg))
     }
 
     /// Forgets the pages that can be read after all.

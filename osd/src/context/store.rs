@@ -282,18 +282,20 @@ impl LocalStore {
     pub fn on_refused(&mut self, token: u64, error: &ReadError, out: &mut Vec<Out>) -> bool {
         let next = self.index_of(token).map(|index| &self.submitted[index].1);
         let is_write = matches!(next, Some(OnDurable::Pg { token: Token::Entry { .. }, .. }));
-        let read = next.and_then(OnDurable::pg).map_or(FailedRead::Other, FailedRead::ForPg);
+        let pg = next.and_then(OnDurable::pg);
         let was_lost = self.lost.is_lost(error) == Some(true);
-        self.note_lost_page(error, read, out);
+        self.note_lost_page(error, pg.map_or(FailedRead::Other, FailedRead::ForPg), out);
         if self.try_drop(token) {
             return true;
         }
 
-        // After the reload a write's object is missing. The shard's own records can avoid only a page that is news to it.
+        // After the reload a write's object is missing. Any other transaction may come again, unless the shard has
+        // only now learned of the page, or leaves that PG unloaded.
         let is_news = !was_lost && self.lost.is_lost(error).is_some();
         let error = match error {
             ReadError::NoRoom { .. } => SubmitError::Full,
             _ if is_write || is_news => UNREADABLE,
+            _ if pg.is_some_and(|pg| self.lost.park(pg, error)) => UNREADABLE,
             _ => return false,
         };
         self.refusal = Some(Refusal { token, error });

@@ -369,7 +369,7 @@ impl Receiver {
 
     /// Removes the old contents of some objects. The search continues where the last one ended, or after `after`.
     pub fn free_old(&mut self, cx: &mut PgContext<'_>, after: Option<HObject>) {
-        if !cx.store.is_current() {
+        if !cx.store.is_current() || cx.store.lost.damages(cx.view, cx.pg.id()) {
             return;
         }
         let meta = cx.pg.local.give_up_old();
@@ -618,6 +618,10 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
         Some(Dirt::Lacking) if is_needed => Dirt::Replacing,
         _ => return Ok(Some(unspared)),
     };
+    // A clone may need the lost page, and unlike a chunk it cannot be dropped.
+    if cx.store.lost.damages(cx.view, cx.pg.id()) && cx.store.exists(object)? {
+        return Ok((!is_needed).then_some(unspared));
+    }
     let Some(stat) = cx.store.stat(object)? else {
         return Ok(Some(if spared == Dirt::Spared { Dirt::Added } else { unspared }));
     };

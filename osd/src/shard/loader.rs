@@ -153,6 +153,11 @@ impl Loader {
         out: &mut Vec<Out>,
     ) -> Option<Late> {
         let id = loading.pg;
+        if shared.store.lost.is_parked(id) {
+            self.on_pg_unreadable(shared, loading, out);
+            return None;
+        }
+
         match try_load(shared, &mut loading) {
             Err(miss) => {
                 shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);

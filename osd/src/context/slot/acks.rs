@@ -91,7 +91,10 @@ impl PgContext<'_> {
     pub fn note_chunk_refused(&mut self, object: &HObject, is_refused: bool) {
         let (id, primary) = (self.pg.id(), self.pg.mapping().primary);
         if is_refused && !std::mem::replace(&mut self.pg.interval.refusal_logged, true) {
-            self.alarm(format!("pg {id}: no free space for a copy of {object}"));
+            self.alarm(match self.store.lost.damages(self.view, id) {
+                true => format!("pg {id}: a copy of {object} cannot be stored beside a lost page"),
+                false => format!("pg {id}: no free space for a copy of {object}"),
+            });
         }
         if std::mem::replace(&mut self.pg.interval.refuses_transfers, is_refused) == is_refused {
             return;

@@ -193,6 +193,27 @@ fn a_replicated_write_that_meets_a_lost_page_reloads_the_shard() {
 }
 
 #[test]
+fn a_pg_whose_own_transaction_needs_a_lost_page_stays_unloaded_until_that_can_be_read() {
+    let mut w = World::with_lost_page(1);
+    w.survey();
+    let exists = |n: &usize| w.shard.shared.store.exists(&object(*n)).is_ok();
+    let lost = (0..OBJECTS).find(|n| !exists(n)).expect("its onode is on the lost page");
+    let touch = TxnOp::Touch { o: Rc::new(object(lost)) };
+    let next = OnDurable::Pg { pg: PG, token: Token::Nothing, write_id: None, since: NOW.mono };
+    w.shard.shared.store.submit(vec![touch].into(), next);
+    w.settle();
+    w.tick();
+    w.settle();
+    assert!(w.failure.is_none() && w.shard.shared.pgs.is_empty(), "{:?}", w.alarms);
+    assert_eq!(w.hears(Body::Query).pop(), Some((PRIMARY, Body::Unreadable)));
+
+    w.mend_page(1);
+    w.tick();
+    w.settle();
+    assert!(w.shard.shared.pgs.contains_key(&PG));
+}
+
+#[test]
 fn a_copy_whose_log_cannot_be_read_is_never_reported_as_absent() {
     let mut w = World::with_lost_page(3);
     w.mend_page(3);
