@@ -1,18 +1,19 @@
 //! A disk that loses, keeps or tears what was not made durable before a crash.
 
+mod defects;
 mod zones;
 
 use crate::chance::Chance;
 use bytes::Bytes;
+use defects::Defects;
+pub use defects::{DATA_MAGIC, Defect, Harm, Kind, Trap};
 use seastore::{ProbeError, Superblock};
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::collections::BTreeMap;
 use types::node::{BLOCK_SIZE, aligned_buf};
 use types::zone::{Zone, ZoneOp, ZoneTraits};
 use zones::Zones;
 
 const SECTOR: usize = 512;
-const NEWEST: usize = 64;
 
 /// One write that has not become durable.
 #[derive(Debug, Clone)]
@@ -30,8 +31,7 @@ pub struct Disk {
     size: u64,
     stable: BTreeMap<u64, Bytes>,
     pending: Vec<Pending>,
-    /// Where the last [`NEWEST`] writes went.
-    newest: VecDeque<Range<u64>>,
+    defects: Defects,
     /// Of a zoned disk.
     zones: Option<Zones>,
 }
@@ -42,7 +42,7 @@ impl Disk {
             size,
             stable: BTreeMap::new(),
             pending: Vec::new(),
-            newest: VecDeque::new(),
+            defects: Defects::default(),
             zones: None,
         }
     }
@@ -76,7 +76,10 @@ impl Disk {
         for (i, block) in data.chunks(BLOCK_SIZE).enumerate() {
             let at = offset + (i * BLOCK_SIZE) as u64;
             if block.len() == BLOCK_SIZE {
-                self.stable.insert(at, data.slice_ref(block));
+                let old = self.stable.insert(at, data.slice_ref(block));
+                if let Some((overwritten, old)) = self.defects.overwritten.as_mut().zip(old) {
+                    overwritten.insert(at, old);
+                }
             } else {
                 let mut old = self.stable.get(&at).map_or(vec![0; BLOCK_SIZE], |old| old.to_vec());
                 old[..block.len()].copy_from_slice(block);
@@ -100,8 +103,7 @@ impl Disk {
         if let Some(zones) = &mut self.zones {
             zones.begin_write(offset, data.len() as u64);
         }
-        self.newest.truncate(NEWEST - 1);
-        self.newest.push_front(offset..offset + data.len() as u64);
+        self.defects.on_write(offset, &data);
         self.pending.push(Pending { offset, data, done: false, id });
     }
 
@@ -233,25 +235,10 @@ impl Disk {
         &self.stable
     }
 
-    /// Where the last writes went.
-    pub fn newest(&self) -> &VecDeque<Range<u64>> {
-        &self.newest
-    }
-
-    /// Leaves the disk as if the stable block at `from` had been written to `to`, and never to its own place.
-    pub fn misdirect(&mut self, from: u64, to: u64) {
-        if let Some(block) = self.stable.remove(&from) {
-            self.stable.insert(to, block);
-        }
-    }
-
     /// Flips a bit of a stable block, if there is one at or after `offset`. Returns where.
     pub fn rot(&mut self, offset: u64, bit: u64) -> Option<u64> {
         let (at, block) = self.stable.range_mut(offset..).next()?;
-        let bit = bit as usize % (block.len() * 8);
-        let mut rotten = block.to_vec();
-        rotten[bit / 8] ^= 1 << (bit % 8);
-        *block = rotten.into();
+        *block = defects::flip_bit(block, bit);
         Some(*at)
     }
 }

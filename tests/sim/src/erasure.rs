@@ -15,7 +15,7 @@ use crate::check::stores;
 use crate::cluster::{Cluster, HEAL_PATIENCE};
 use crate::faults::pool_set;
 use crate::operator::SharedReport;
-use crate::plan::{Coding, Fault, Plan};
+use crate::plan::{Coding, Plan};
 use serde_json::json;
 use std::time::Duration;
 
@@ -45,13 +45,17 @@ impl Inspector {
     pub fn new(cluster: &mut Cluster, plan: &Plan, coding: Coding) -> Self {
         let chance = Chance::new(cluster.world.chance.word());
         // After a split or a merge, the old PG's copies name stripes that another log decides about.
-        // A disk that has misdirected writes may not mount.
-        let is_unchecked = plan.splits || plan.faults.contains(&Fault::Misdirect);
-        let spot_checks_left = if is_unchecked { 0 } else { SPOT_CHECKS_MAX };
+        let spot_checks_left = if plan.splits { 0 } else { SPOT_CHECKS_MAX };
         // Under space pressure a degraded PG folds even if the stripe gets no spare chunk.
         let has_spare = !plan.habits.full && !plan.loses_disk();
         let chunks_min = coding.k as usize + usize::from(has_spare);
-        Self { coding, chance, spot_checks_left, has_splits: plan.splits, chunks_min }
+        Self {
+            coding,
+            chance,
+            spot_checks_left,
+            has_splits: plan.splits || plan.merges_quiet_pool(),
+            chunks_min,
+        }
     }
 
     /// Examines the disks now and then.

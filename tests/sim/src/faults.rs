@@ -81,7 +81,6 @@ impl Plan {
             Fault::DiskDies => c.lose_disk(),
             Fault::MonStoreDies => c.lose_mon_store(mon),
             Fault::Rot => drop(c.rot()),
-            Fault::Misdirect => c.misdirect(),
             Fault::ClientStalls => {
                 let client = *c.world.chance.pick(&c.clients);
                 let all = Vec::from_iter(c.osds.iter().map(|osd| osd.host));
@@ -274,7 +273,7 @@ fn jump_clocks(c: &mut Cluster) {
 }
 
 /// Power fails everywhere.
-fn power_cut(c: &mut Cluster) {
+pub(crate) fn power_cut(c: &mut Cluster) {
     for index in 0..c.osds.len() {
         c.crash(c.osds[index].host);
     }

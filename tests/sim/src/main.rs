@@ -38,11 +38,11 @@ struct Args {
     /// Pass over seeds whose pool is not erasure-coded.
     #[arg(long, conflicts_with_all = ["seed", "story"])]
     erasure: bool,
-    /// Pass over seeds in which no disk misdirects writes.
+    /// Pass over seeds whose drives do not fail freely.
     #[arg(long, conflicts_with_all = ["seed", "story"])]
-    misdirect: bool,
+    drives: bool,
     /// Pass over seeds in which no block rots.
-    #[arg(long, conflicts_with_all = ["seed", "story", "misdirect"])]
+    #[arg(long, conflicts_with_all = ["seed", "story", "drives"])]
     rot: bool,
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, group = "story")]
@@ -99,7 +99,7 @@ impl Args {
         (!self.full || plan.habits.full)
             && (!self.pg_num || plan.splits)
             && (!self.erasure || plan.erasure.is_some())
-            && (!self.misdirect || plan.faults.contains(&Fault::Misdirect))
+            && (!self.drives || plan.drives.is_some())
             && (!self.rot || plan.faults.contains(&Fault::Rot))
     }
 }
@@ -211,7 +211,7 @@ fn main() -> ExitCode {
         || args.nvmeof
         || args.drain
         || args.shares;
-    let is_selection = args.full || args.pg_num || args.erasure || args.misdirect || args.rot;
+    let is_selection = args.full || args.pg_num || args.erasure || args.drives || args.rot;
     let is_ordinary = !(is_selection || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));

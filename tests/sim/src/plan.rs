@@ -3,6 +3,7 @@
 //! Each world has about half of the kinds of [`Fault`], and none of the others (swarm testing: Groce et al., 2012).
 //! With all of them in every world, some would always undo what others have built up.
 
+mod drives;
 mod episode;
 mod ordinary;
 mod program;
@@ -10,6 +11,7 @@ mod program;
 use crate::chance::Chance;
 use crate::workload::Habits;
 use crate::world::Weather;
+pub use drives::{DriveFault, Drives};
 pub use episode::Episode;
 use osd::backend::erasure::Tuning;
 pub use program::Program;
@@ -57,8 +59,6 @@ pub enum Fault {
     MonStoreDies,
     /// A block of data changes on a disk.
     Rot,
-    /// An earlier write turns out to have gone to the wrong place of a disk.
-    Misdirect,
     /// The connections between a client and some OSDs deliver late, also after the client has given them up.
     ClientStalls,
     /// The same between two daemons.
@@ -160,6 +160,8 @@ pub struct Plan {
     pub has_editor: bool,
     /// That client keeps dozens of snapshots of an object, and removes many at once.
     pub has_many_snapshots: bool,
+    /// Drives fail freely. Such a world has a client and an operator of its own.
+    pub drives: Option<Drives>,
 }
 
 impl Plan {
@@ -270,12 +272,18 @@ impl Plan {
             tally_depths: Vec::new(),
             has_editor: false,
             has_many_snapshots: false,
+            drives: None,
         }
     }
 
     /// Whether an OSD may lose all its data, which uses up the pool's redundancy.
     pub(crate) fn loses_disk(&self) -> bool {
-        self.faults.iter().any(|fault| matches!(fault, Fault::DiskDies | Fault::Misdirect))
+        self.faults.contains(&Fault::DiskDies)
+    }
+
+    /// Whether the healed pool merges its PGs while replies are lost. Only a short memory of requests can then overflow.
+    pub(crate) fn merges_quiet_pool(&self) -> bool {
+        !self.splits && self.habits.forgets && !self.habits.full
     }
 
     /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.

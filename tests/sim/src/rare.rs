@@ -19,6 +19,13 @@ pub enum Rare {
     ServedByMajority,
     /// The last OSD with the previous release's features was upgraded under load.
     Upgraded,
+    /// Drives have failed for a while, and the cluster has come back by itself.
+    DrivesRecovered,
+    /// A request has failed because more drives have than its pool tolerates.
+    ToleranceExceeded,
+    DamagedOsdDrained,
+    UnfoundGivenUp,
+    ResentAcrossMerge,
 }
 
 const PG_STATES: [&str; 7] =
@@ -43,7 +50,15 @@ const LOGGED: [&str; 13] = [
 fn all() -> impl Iterator<Item = Rare> {
     let schemes = maps::replication::Scheme::ALL.map(|scheme| Rare::Scheme(scheme.name()));
     let observed = PG_STATES.map(Rare::PgState).into_iter().chain(LOGGED.map(Rare::Logged));
-    observed.chain(schemes).chain([Rare::ServedByMajority, Rare::Upgraded])
+    observed.chain(schemes).chain([
+        Rare::ServedByMajority,
+        Rare::Upgraded,
+        Rare::DrivesRecovered,
+        Rare::ToleranceExceeded,
+        Rare::DamagedOsdDrained,
+        Rare::UnfoundGivenUp,
+        Rare::ResentAcrossMerge,
+    ])
 }
 
 /// The states that one world has reached.

@@ -14,7 +14,7 @@ use crate::linear;
 use crate::operator::SharedReport;
 use crate::plan::{Fault, Plan, chaos_of, plan_of};
 use crate::rare::Rare;
-use crate::tally::Tally;
+use crate::tally::{self, Tally};
 use crate::workload::{History, LastLook, SharedHistory};
 use crate::world::Weather;
 use episodes::Episodes;
@@ -41,6 +41,9 @@ pub fn run_plan(
 ) -> Outcome {
     let mut plan = plan_of(seed);
     change(&mut plan);
+    if let Some(drives) = &plan.drives {
+        return crate::drives::run(seed, log, &plan, drives);
+    }
     let shrunk = plan.shrink_bounds(seed);
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
     cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
@@ -71,7 +74,7 @@ pub fn run_plan(
     let history = cluster.add_clients(plan.habits, end);
     let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding));
     let edits = plan.has_editor.then(|| Editor::start(&mut cluster, &plan, end));
-    let start_tally = |depth: &u64| Tally::start(&mut cluster, &plan, *depth, end);
+    let start_tally = |depth: &u64| Tally::start(&mut cluster, *depth, end);
     let tallies = Vec::from_iter(plan.tally_depths.iter().map(start_tally));
     let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
     let start_schemes = || crate::replication::Schemes::start(seed, &report);
@@ -95,13 +98,17 @@ pub fn run_plan(
         inspector.iter_mut().for_each(|inspector| inspector.spot_check(&cluster, &mut failures));
         epochs.compare(&cluster, &mut failures);
     }
-    cluster.retire_bad_disk();
     cluster.refusals = None;
     if plan.keeps_faults && failures.is_empty() {
         failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
     }
-    let clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
-    tallies.iter().for_each(|tally| tally.review(&mut cluster, &mut failures));
+    let mut clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    if let Some(tally) = tallies.first().filter(|_| plan.merges_quiet_pool() && failures.is_empty())
+    {
+        tally.resend_across_merge(&mut cluster, &plan, &report);
+        clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    }
+    tally::review(&tallies, &mut cluster, &history, &mut failures);
     if let Some(edits) = &edits {
         editor::review(edits, &mut cluster, "after healing", &mut failures);
         history.borrow_mut().removed_snapshots.extend(&edits.borrow().removed_snapshots);

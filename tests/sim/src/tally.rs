@@ -1,16 +1,28 @@
 //! The check that a write runs exactly once. A client sends bursts of numbered writes that are not idempotent: each
 //! appends its number to an object, or has an object class increment a counter. Nothing is overwritten, so one read
 //! at the end shows every write that was lost, repeated or reordered.
+//!
+//! A write may fail with EIO only if a disk has failed a read while it was in flight, or if the pool has meanwhile had as
+//! many other writes as a PG remembers.
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, HEAL_PATIENCE, POOL};
+use crate::faults::pool_set;
+use crate::linear::Action;
+use crate::operator::SharedReport;
 use crate::plan::Plan;
+use crate::probe::{Probe, names};
+use crate::rare::Rare;
+use crate::workload::SharedHistory;
+use crate::world::{Direction, ProcessId, Stall};
 use bytes::Bytes;
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::{ClientNode, Completion, OpReply, OpSpec, Request, RequestId};
+use osd::pg::executed::WINDOW;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use types::PoolId;
@@ -22,6 +34,8 @@ use types::time::{Instant, Now};
 const OBJECTS: usize = 2;
 /// The omap keys of an object that count class calls.
 const COUNTERS: u8 = 16;
+/// How long replies are held back before their connections are reset.
+const HELD: Duration = Duration::from_secs(4);
 
 type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
 
@@ -43,14 +57,26 @@ struct Findings {
     anomalies: Vec<String>,
     is_review_wanted: bool,
     objects_reviewed: usize,
+    /// The length of a burst to the first object that the scenario wants.
+    wanted_burst: Option<usize>,
+    writes_in_flight: usize,
+    /// When each write with a reply was in flight.
+    lifetimes: Vec<Lifetime>,
+    /// The same for those that have failed with EIO.
+    failed: Vec<Lifetime>,
 }
 
+type Lifetime = RangeInclusive<Instant>;
+
 /// The scenario's end of the client.
-pub(crate) struct Tally(Rc<RefCell<Findings>>);
+pub(crate) struct Tally {
+    findings: Rc<RefCell<Findings>>,
+    host: ProcessId,
+}
 
 impl Tally {
     /// Starts a client with up to `depth` writes in flight, which begins none after `until`.
-    pub fn start(cluster: &mut Cluster, plan: &Plan, depth: u64, until: Instant) -> Self {
+    pub fn start(cluster: &mut Cluster, depth: u64, until: Instant) -> Self {
         let name = format!("tally.{}", cluster.clients.len());
         let mut chance = Chance::new(cluster.world.chance.word());
         let findings = Rc::<RefCell<Findings>>::default();
@@ -59,31 +85,104 @@ impl Tally {
             name: name.clone(),
             chance,
             depth,
-            allows_eio: plan.habits.read_errors || plan.habits.forgets,
             until,
             findings: findings.clone(),
             writes: Default::default(),
             in_flight: BTreeMap::new(),
             next_step: Instant::ZERO,
         };
+        let host = ProcessId(cluster.world.hosts.len() as u32);
         cluster.add_client_node(&name, writer);
-        Self(findings)
+        Self { findings, host }
     }
 
-    /// Has the client compare its objects with the replies that it got.
-    pub fn review(&self, cluster: &mut Cluster, failures: &mut Vec<String>) {
-        self.0.borrow_mut().is_review_wanted = true;
-        if !cluster.run_until(HEAL_PATIENCE, |_| self.0.borrow().objects_reviewed == OBJECTS) {
+    /// Loses the replies to nearly as many writes as a PG remembers, and merges the PGs before those are resent. The
+    /// other clients have to be silent, because their writes count too.
+    pub fn resend_across_merge(&self, cluster: &mut Cluster, plan: &Plan, report: &SharedReport) {
+        let osds = Vec::from_iter(cluster.osds.iter().map(|osd| osd.host));
+        fill_all_pgs(cluster);
+        // The first write opens the connection.
+        self.begin_burst(cluster, 1);
+        cluster.run_until(HEAL_PATIENCE, |_| self.findings.borrow().writes_in_flight == 0);
+        osds.iter().for_each(|osd| cluster.world.hold(*osd, self.host, HELD));
+        self.begin_burst(cluster, WINDOW.get() - 1);
+        cluster.world.run_for(HELD / 2);
+        cluster
+            .world
+            .cut
+            .extend(osds.iter().flat_map(|osd| [(*osd, self.host), (self.host, *osd)]));
+        let reset =
+            Stall { duration: HELD, direction: Direction::Both, reset_after: Some(Duration::ZERO) };
+        osds.iter().for_each(|osd| cluster.world.stall(self.host, *osd, reset));
+
+        let pg_num = u32::from(plan.shards).max(plan.pg_num / 4);
+        report.borrow_mut().pg_num = pg_num;
+        report.borrow_mut().pg_num_changes = true;
+        report.borrow_mut().orders.push_back(pool_set("pg_num", pg_num.into()));
+        cluster.world.run_for(HELD);
+        if cluster.run_until(HEAL_PATIENCE, |_| report.borrow().whole) {
+            cluster.world.coverage.note(Rare::ResentAcrossMerge);
+        }
+        cluster.world.cut.clear();
+        cluster.run_until(HEAL_PATIENCE, |_| self.findings.borrow().writes_in_flight == 0);
+    }
+
+    fn begin_burst(&self, cluster: &mut Cluster, writes: usize) {
+        self.findings.borrow_mut().wanted_burst = Some(writes);
+        cluster.run_until(HEAL_PATIENCE, |_| self.findings.borrow().wanted_burst.is_none());
+    }
+}
+
+/// Gives each PG about as many older writes as it remembers.
+fn fill_all_pgs(cluster: &mut Cluster) {
+    let Ok(probe) = Probe::start(cluster) else { return };
+    let create = |name: String| OpSpec::new(probe.pool, "", &name, vec![Op::create(false)]);
+    let names = names("older").into_iter().cycle().take(12 * WINDOW.get());
+    // Without these writes the world only checks less.
+    _ = probe.run(cluster, names.map(create).map(Request::Op));
+}
+
+/// Has the clients compare their objects with the replies that they got, and judges their errors.
+pub(crate) fn review(
+    tallies: &[Tally],
+    cluster: &mut Cluster,
+    history: &SharedHistory,
+    failures: &mut Vec<String>,
+) {
+    for Tally { findings, .. } in tallies {
+        findings.borrow_mut().is_review_wanted = true;
+        if !cluster.run_until(HEAL_PATIENCE, |_| findings.borrow().objects_reviewed == OBJECTS) {
             failures.push("requests of a tally have no reply".into());
         }
-        failures.append(&mut self.0.borrow_mut().anomalies);
+        failures.append(&mut findings.borrow_mut().anomalies);
+    }
+
+    let history = history.borrow();
+    let writes =
+        history.objects.values().flatten().filter(|o| !matches!(o.action, Action::Read(_)));
+    let mut writes =
+        Vec::from_iter(writes.map(|o| o.called..=o.returned.unwrap_or(Instant::NEVER)));
+    writes.extend(tallies.iter().flat_map(|tally| tally.findings.borrow().lifetimes.clone()));
+
+    for failed in tallies.iter().flat_map(|tally| tally.findings.borrow().failed.clone()) {
+        let overlaps =
+            |other: &&Lifetime| other.start() <= failed.end() && failed.start() <= other.end();
+        let others = writes.iter().filter(overlaps).count() - 1;
+        let has_read_failed = cluster.world.failed_reads.iter().any(|at| failed.contains(at));
+        if others < WINDOW.get() && !has_read_failed {
+            let seconds = failed.end().0 as f64 / 1e9;
+            let remembered = WINDOW.get();
+            failures.push(format!(
+                "at {seconds:.3} s: a tally gets EIO after {others} other writes, and PGs remember {remembered}"
+            ));
+        }
     }
 }
 
 /// What a request in flight is for.
 #[derive(Debug, Clone, Copy)]
 enum Purpose {
-    Write { object: usize, number: usize },
+    Write { object: usize, number: usize, began: Instant },
     Review { object: usize },
 }
 
@@ -92,7 +191,6 @@ struct Writer {
     name: String,
     chance: Chance,
     depth: u64,
-    allows_eio: bool,
     until: Instant,
     findings: Rc<RefCell<Findings>>,
     /// The writes to each object, by number.
@@ -109,6 +207,11 @@ impl Writer {
     fn write_burst(&mut self, now: Now, pool: PoolId, fx: &mut Fx) {
         let object = self.chance.within(0..OBJECTS as u64) as usize;
         let depth = self.chance.within(1..self.depth + 1) as usize;
+        self.write(now, pool, object, depth, fx);
+    }
+
+    /// Begins writes to an object until `depth` are in flight.
+    fn write(&mut self, now: Now, pool: PoolId, object: usize, depth: usize, fx: &mut Fx) {
         while self.in_flight.len() < depth {
             let number = self.writes[object].len();
             let (kind, op) = if self.chance.once_in(3) {
@@ -121,7 +224,8 @@ impl Writer {
             self.writes[object].push(Write { kind, is_acknowledged: false });
             let spec = OpSpec { flags: flag::WRITE, ..self.spec(pool, object, vec![op]) };
             let request = self.client.submit(now, Request::Op(spec), fx);
-            self.in_flight.insert(request, Purpose::Write { object, number });
+            self.in_flight.insert(request, Purpose::Write { object, number, began: now.mono });
+            self.findings.borrow_mut().writes_in_flight += 1;
         }
     }
 
@@ -137,14 +241,28 @@ impl Writer {
         }
     }
 
-    fn on_reply(&mut self, purpose: Purpose, completion: &Completion) -> Result<(), String> {
+    fn on_reply(
+        &mut self,
+        now: Now,
+        purpose: Purpose,
+        completion: &Completion,
+    ) -> Result<(), String> {
+        if let Purpose::Write { began, .. } = purpose {
+            let mut findings = self.findings.borrow_mut();
+            findings.writes_in_flight -= 1;
+            findings.lifetimes.push(began..=now.mono);
+        }
+
         let Completion::Op(reply) = completion else { return Err(format!("{completion:?}")) };
         match (purpose, reply.result) {
-            (Purpose::Write { object, number }, 0) => {
+            (Purpose::Write { object, number, .. }, 0) => {
                 self.writes[object][number].is_acknowledged = true;
                 Ok(())
             }
-            (Purpose::Write { .. }, EIO) if self.allows_eio => Ok(()),
+            (Purpose::Write { began, .. }, EIO) => {
+                self.findings.borrow_mut().failed.push(began..=now.mono);
+                Ok(())
+            }
             (Purpose::Write { .. }, result) => Err(format!("result {result}")),
             (Purpose::Review { object }, _) => {
                 self.findings.borrow_mut().objects_reviewed += 1;
@@ -165,7 +283,7 @@ impl Node for Writer {
         self.client.end_of_turn(now, fx);
         for (request, completion) in Vec::from_iter(self.client.take_completions()) {
             let purpose = self.in_flight.remove(&request).expect("each request has a purpose");
-            if let Err(anomaly) = self.on_reply(purpose, &completion) {
+            if let Err(anomaly) = self.on_reply(now, purpose, &completion) {
                 let anomaly = format!("{}, {purpose:?}: {anomaly}", self.name);
                 self.findings.borrow_mut().anomalies.push(anomaly);
             }
@@ -174,7 +292,11 @@ impl Node for Writer {
             self.next_step = now.mono + Duration::from_millis(self.chance.within(1..2_000));
             match self.client.map().and_then(|map| map.pool_id(POOL)) {
                 Some(pool) if now.mono < self.until => self.write_burst(now, pool, fx),
-                Some(pool) => self.review(now, pool, fx),
+                Some(pool) => {
+                    let wanted = self.findings.borrow_mut().wanted_burst.take();
+                    wanted.into_iter().for_each(|depth| self.write(now, pool, 0, depth, fx));
+                    self.review(now, pool, fx)
+                }
                 None => {}
             }
         }

@@ -49,7 +49,7 @@ pub struct Host {
     pub listen: Option<SocketAddr>,
     process: Option<Box<dyn Process>>,
     /// Counts starts: events of an earlier life are dropped.
-    life: u64,
+    pub life: u64,
     kv_pending: VecDeque<(u64, Vec<KvChange>)>,
     deadline: Instant,
     turn_scheduled: bool,
@@ -85,6 +85,10 @@ pub struct Host {
     pub exit: Option<i32>,
     /// The bytes that its processes have sent.
     pub sent_bytes: u64,
+    /// The bytes that they have written to its disks.
+    pub written_bytes: u64,
+    /// Its process has logged an error since it started.
+    pub has_logged_error: bool,
 }
 
 enum Happening {
@@ -228,6 +232,8 @@ pub struct World {
     pub different: Vec<String>,
     /// A block could not be read, and only a deep scrub clears the error.
     pub has_spoiled_block: bool,
+    /// When disks have failed reads.
+    pub failed_reads: Vec<Instant>,
     pub coverage: crate::rare::Coverage,
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
@@ -261,6 +267,7 @@ impl World {
             alarms: Vec::new(),
             different: Vec::new(),
             has_spoiled_block: false,
+            failed_reads: Vec::new(),
             coverage: Default::default(),
             tail: VecDeque::new(),
             meter: None,
@@ -311,6 +318,8 @@ impl World {
             reply_delay: Duration::ZERO,
             exit: None,
             sent_bytes: 0,
+            written_bytes: 0,
+            has_logged_error: false,
         });
         id
     }
@@ -345,6 +354,7 @@ impl World {
         assert!(host.process.is_none(), "{} runs already", host.name);
         host.life += 1;
         host.exit = None;
+        host.has_logged_error = false;
         host.deadline = Instant::NEVER;
         host.turn_scheduled = false;
         host.process = Some(Box::new(Wrap { node, fx: Vec::new() }));
@@ -606,8 +616,13 @@ impl World {
                     // Some go well when they are tried again, some do not.
                     refused = *self.chance.pick(&[1, 2, 3, 6]);
                 }
-                let result = if refused > 0 {
+                if refused > 0 {
                     self.host(id).refused_reads.insert(offset, refused - 1);
+                }
+                let disk = &mut self.hosts[id.0 as usize].disk;
+                let range = offset..offset + len as u64;
+                let result = if refused > 0 || disk.fails_read(self.now, range, &mut self.chance) {
+                    self.failed_reads.push(self.now);
                     Err(IoError::Os(-EIO))
                 } else {
                     Ok(self.host(id).disk.read(offset, len))
@@ -726,6 +741,7 @@ impl World {
                 self.next_write += 1;
                 self.stall_write(id, &buf);
                 let delay = self.transfer_delay(id, buf.len());
+                self.host(id).written_bytes += buf.len() as u64;
                 self.host(id).disk.submit(write, offset, buf);
                 self.schedule(id, delay, Happening::WriteDone { io, id: write, durable });
             }
@@ -782,6 +798,7 @@ impl World {
         let of_core = text.strip_prefix("core ").and_then(|rest| rest.split_once(": "));
         let message = of_core.map_or(text, |(_, message)| message);
         self.has_spoiled_block |= message.starts_with("object ") && message.contains(": read at ");
+        self.host(id).has_logged_error |= level == LogLevel::Error;
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());
         }

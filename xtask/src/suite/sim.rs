@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 
 /// The option of each kind of world, and its number of seeds in the step `sim-long`. The longest come first.
-/// Ordinary worlds include those that fill up, split PGs, misdirect writes or have an erasure-coded pool,
+/// Ordinary worlds include those that fill up, split PGs, have failing drives, or have an erasure-coded pool,
 /// and are enough for the check of rare states.
 const CAMPAIGN: &[(&str, u32)] = &[
     ("--coverage", 5200),

@@ -15,8 +15,6 @@ use types::node::{BLOCK_SIZE, LogLevel};
 pub(crate) struct Losses {
     disk: Loss,
     mon_store: Loss,
-    /// The first OSD's disk has misdirected a write.
-    has_misdirected: bool,
 }
 
 #[derive(Debug, Default)]
@@ -97,13 +95,12 @@ impl Cluster {
         }
     }
 
-    /// Flips a bit in some blocks of data on the first OSD. They are far from the end of what is written: rot in a
-    /// journal's last records cannot be told from a crash. Returns what the blocks held.
+    /// Flips a bit in some blocks of data on the first OSD. Returns what the blocks held.
     pub(crate) fn rot(&mut self) -> Vec<Bytes> {
         let host = self.osds[0].host;
         let blocks = self.world.hosts[host.0 as usize].disk.blocks();
-        let newest = self.world.hosts[host.0 as usize].disk.newest();
-        let is_old = |at: u64| newest.iter().all(|write| !write.contains(&at));
+        let journal_end = self.world.hosts[host.0 as usize].disk.journal_end();
+        let is_old = |at: u64| journal_end.iter().all(|record| !record.contains(&at));
         let data = blocks.iter().filter(|(at, block)| is_data(block) && is_old(**at));
         let data: Vec<u64> = data.map(|(at, _)| *at).collect();
         let mut intact = Vec::new();
@@ -115,41 +112,6 @@ impl Cluster {
             self.world.note(host, LogLevel::Info, &format!("its block at {at:#x} rots"));
         }
         intact
-    }
-
-    /// Moves a run of blocks of any kind on the first OSD's disk to the place of others. As with rot, they are far from
-    /// the end of what is written.
-    pub(crate) fn misdirect(&mut self) {
-        let host = self.osds[0].host;
-        let disk = &self.world.hosts[host.0 as usize].disk;
-        let is_old = |at: &u64| disk.newest().iter().all(|write| !write.contains(at));
-        let blocks = disk.blocks().keys().filter(|at| !disk.superblock_offsets().contains(at));
-        let blocks: Vec<u64> = blocks.copied().filter(is_old).collect();
-        if blocks.is_empty() || self.losses.has_lost_disk() {
-            return;
-        }
-        let [from, to] =
-            [(); 2].map(|()| self.world.chance.within(0..blocks.len() as u64) as usize);
-        let count = self.world.chance.within(1..5) as usize;
-        for (from, to) in blocks[from..].iter().zip(&blocks[to..]).take(count) {
-            self.world.host(host).disk.misdirect(*from, *to);
-            self.world.note(
-                host,
-                LogLevel::Info,
-                &format!("its block at {from:#x} went to {to:#x}"),
-            );
-        }
-        self.losses.has_misdirected = true;
-    }
-
-    /// The operator takes a disk out of service that has misdirected writes.
-    pub(crate) fn retire_bad_disk(&mut self) {
-        if std::mem::take(&mut self.losses.has_misdirected) {
-            self.crash(self.osds[0].host);
-            self.losses.disk = Loss::Happened(self.osds[0].host);
-            // The errors that were found on it stay in their PGs' records until the next deep scrub.
-            self.world.has_spoiled_block = true;
-        }
     }
 
     /// The operator begins to replace what is lost, with a chance of one in `patience`, or goes on with it.

@@ -9,7 +9,6 @@ mod reads;
 mod receipts;
 mod scripted;
 mod space;
-mod tell;
 
 use super::*;
 use crate::check::stores::{chunks_on, spoil_chunk};

@@ -34,8 +34,8 @@ impl Plan {
         if chance.once_in(2) {
             plan.add_cores(chance);
         }
-        if chance.once_in(10) {
-            plan.misdirect_writes();
+        if chance.once_in(5) {
+            return plan_of(seed).with_failing_drives(chance);
         }
         if chance.once_in(4) {
             encode(&mut plan, seed);
@@ -75,16 +75,6 @@ impl Plan {
         }
         self.cores_max = self.shards;
     }
-
-    /// One disk of three replicas misdirects writes, and no other does harm.
-    fn misdirect_writes(&mut self) {
-        self.faults.retain(|fault| !matches!(fault, Fault::DiskDies | Fault::Rot));
-        self.faults.extend([Fault::Misdirect; 3]);
-        self.faults.push(Fault::OsdCrashes);
-        self.size = 3;
-        self.weather.read_error_once_in = 0;
-        self.habits.read_errors = true;
-    }
 }
 
 #[cfg(test)]
@@ -107,7 +97,7 @@ mod tests {
                 plan.cache_bytes < 1 << 20,
                 plan.splits,
                 plan.has_cephs_clients,
-                plan.faults.contains(&Fault::Misdirect),
+                plan.faults.contains(&Fault::Rot),
             ]
         };
         let worlds = (0..CAMPAIGN_SEEDS_MIN).map(Plan::ordinary).map(features);

@@ -224,7 +224,7 @@ fn a_rebuild_that_meets_a_bad_block_gives_up_only_the_snapshot_that_needs_it() {
     let primary: OsdId = map_of(&stripe.pool.cluster).pg_to_up_acting(pg).primary().unwrap();
     let order =
         json!({ "prefix": "mark_unfound_lost", "pgid": pg.to_string(), "mulcmd": "delete" });
-    assert_eq!(super::tell::tell(&mut stripe.pool.cluster, primary, order).result, 0);
+    assert_eq!(crate::tell::tell(&mut stripe.pool.cluster, primary, order).unwrap().result, 0);
     wait_until_recovered(&mut stripe.pool);
     assert_eq!(stripe.read(), 0);
     assert!(stripe.has_logged("is deleted as ordered"));

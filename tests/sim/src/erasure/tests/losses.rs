@@ -1,8 +1,8 @@
 //! More OSDs are lost than the pool tolerates.
 
 use super::scripted::{KIB, Scripted, patient};
-use super::tell::tell;
 use super::*;
+use crate::tell::tell;
 use messenger::messages::Op;
 use messenger::messages::command::CommandReply;
 use objecter::{Completion, OpSpec, Request};
@@ -33,7 +33,7 @@ fn mark_lost(pool: &mut Scripted, mode: &str) -> CommandReply {
     let (pg, _) = pool.locate("0");
     let primary: OsdId = map_of(&pool.cluster).pg_to_up_acting(pg).primary().unwrap();
     let command = json!({ "prefix": "mark_unfound_lost", "pgid": pg.to_string(), "mulcmd": mode });
-    let reply = tell(&mut pool.cluster, primary, command);
+    let reply = tell(&mut pool.cluster, primary, command).unwrap();
     pool.cluster.world.run_for(Duration::from_secs(5));
     reply
 }

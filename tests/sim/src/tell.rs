@@ -1,6 +1,7 @@
 //! A client that sends one command to an OSD, as `ceph tell` and `ceph pg PGID` do.
 
 use crate::cluster::{Cluster, HEAL_PATIENCE};
+use crate::world::ProcessId;
 use messenger::auth::NoServer;
 use messenger::messages::TypedMessage;
 use messenger::messages::command::{Command, CommandReply};
@@ -20,11 +21,12 @@ struct Teller {
     reply: Rc<RefCell<Option<CommandReply>>>,
 }
 
-pub fn tell(cluster: &mut Cluster, osd: OsdId, command: serde_json::Value) -> CommandReply {
-    let map = super::map_of(cluster);
+/// Returns `None` if the OSD does not reply.
+pub fn tell(cluster: &mut Cluster, osd: OsdId, command: serde_json::Value) -> Option<CommandReply> {
+    let map = crate::erasure::map_of(cluster);
     let command =
         Command { fsid: map.fsid, cmd: vec![command.to_string()], input: Default::default() };
-    let unsent = Some((map.client_addrs(osd).unwrap().clone(), command));
+    let unsent = Some((map.client_addrs(osd)?.clone(), command));
     let objecter::ClientConfig { name, key, monitors, hostname, .. } =
         cluster.client_config("tell");
     let mon = MonClientConfig { name, key, monitors, services: CLIENT_SERVICES, hostname };
@@ -33,9 +35,11 @@ pub fn tell(cluster: &mut Cluster, osd: OsdId, command: serde_json::Value) -> Co
     let (chance, reply) = (&mut cluster.world.chance, Rc::default());
     let (messenger, mon) =
         (Messenger::new(config, chance.seed()), MonClient::new(mon, chance.seed()));
+    let host = ProcessId(cluster.world.hosts.len() as u32);
     cluster.add_node("tell", Teller { messenger, mon, unsent, reply: Rc::clone(&reply) });
     cluster.run_until(HEAL_PATIENCE, |_| reply.borrow().is_some());
-    reply.take().expect("the OSD replies")
+    cluster.world.kill(host);
+    reply.take()
 }
 
 type Fx = Vec<Effect<Infallible>>;

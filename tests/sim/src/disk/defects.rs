@@ -1,0 +1,317 @@
+//! The defects of a failing drive: blocks that change, cannot be read, or never got their last write.
+
+use super::Disk;
+use crate::chance::Chance;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+use types::Instant;
+use types::hash::crc32c;
+use types::node::BLOCK_SIZE;
+
+const BLOCK: u64 = BLOCK_SIZE as u64;
+const PAGE_MAGIC: &[u8] = b"KSpg";
+/// The bytes by which a client marks its data.
+pub const DATA_MAGIC: &[u8] = b"\xd1\x5c\x0b\x1e";
+
+/// What happens to one block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defect {
+    FlippedBit,
+    /// Reads fail for this long.
+    UnreadableFor(Duration),
+    /// Reads fail until the block is written again.
+    Unreadable,
+    /// It has the contents from before its last write.
+    LostWrite,
+    /// The same, and that write has replaced another block.
+    MisdirectedWrite,
+}
+
+/// What a block holds, by its magic number in docs/formats.md.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    OnodePage,
+    AddressPage,
+    OmapPage,
+    /// An anchor, a root, or a chunk of the page table.
+    Checkpoint,
+    RecordHeader,
+    /// The block behind a header, if the record's changes continue there.
+    Deltas,
+    /// It begins with [`DATA_MAGIC`].
+    Data,
+    /// Parity, padding, free space and the like.
+    Other,
+}
+
+impl Kind {
+    fn of(block: &[u8]) -> Self {
+        match (&block[..4], block[8]) {
+            (PAGE_MAGIC, 1) => Self::OnodePage,
+            (PAGE_MAGIC, 2) => Self::AddressPage,
+            (PAGE_MAGIC, _) => Self::OmapPage,
+            (b"KSa2" | b"KSro" | b"KSrc" | b"KSpt", _) => Self::Checkpoint,
+            (b"KSr2", _) => Self::RecordHeader,
+            (DATA_MAGIC, _) => Self::Data,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// A defect that a block turns out to have when it is next read. Most blocks of a device are dead or cached, so
+/// defects at random places would hardly ever meet a mount, a repair or the cleaner.
+#[derive(Debug, Clone, Copy)]
+pub struct Trap {
+    pub kind: Kind,
+    pub defect: Defect,
+    /// The number of reads with such a block that succeed first.
+    pub spared_reads: u32,
+}
+
+/// What a defect has hit, for the checker's count.
+#[derive(Debug, Clone)]
+pub struct Harm {
+    /// The block's intact contents, or `None` for the whole drive.
+    pub block: Option<Bytes>,
+    /// [`Instant::NEVER`] unless the defect passes.
+    pub until: Instant,
+    pub description: String,
+}
+
+/// The defects of one drive that its contents do not show.
+#[derive(Debug, Clone, Default)]
+pub struct Defects {
+    /// The time until which each of these blocks is unreadable.
+    unreadable: BTreeMap<u64, Instant>,
+    all_unreadable_until: Instant,
+    traps: Vec<Trap>,
+    /// Where each page was last written, by its ID.
+    pages: BTreeMap<[u8; 4], u64>,
+    harms: Vec<Harm>,
+    /// The contents of each block before its last write. They are kept only for a drive that may fail.
+    pub(super) overwritten: Option<BTreeMap<u64, Bytes>>,
+}
+
+impl Defects {
+    pub(super) fn on_write(&mut self, offset: u64, data: &[u8]) {
+        // A drive remaps a bad sector when it is written.
+        self.unreadable.extract_if(offset..offset + data.len() as u64, |_, _| true).for_each(drop);
+
+        let blocks = data.chunks(BLOCK_SIZE).zip((offset..).step_by(BLOCK_SIZE));
+        for (page, offset) in blocks.filter(|(block, _)| block.starts_with(PAGE_MAGIC)) {
+            self.pages.insert([page[4], page[5], page[6], page[7]], offset);
+        }
+    }
+}
+
+impl Disk {
+    /// Prepares the drive for lost and misdirected writes.
+    pub fn keep_overwritten_blocks(&mut self) {
+        self.defects.overwritten = Some(BTreeMap::new());
+    }
+
+    pub fn set_trap(&mut self, trap: Trap) {
+        self.defects.traps.push(trap);
+    }
+
+    pub fn clear_traps(&mut self) {
+        self.defects.traps.clear();
+    }
+
+    /// Returns the harms since the last call.
+    pub fn take_harms(&mut self) -> Vec<Harm> {
+        std::mem::take(&mut self.defects.harms)
+    }
+
+    pub fn fail_all_reads(&mut self, now: Instant, duration: Duration) {
+        let until = self.defects.all_unreadable_until.max(now + duration);
+        self.defects.all_unreadable_until = until;
+        let description = format!("all reads fail for {duration:?}");
+        self.defects.harms.push(Harm { block: None, until, description });
+    }
+
+    /// The blocks of this kind, without outdated copies of pages.
+    pub fn blocks_of(&self, kind: Kind) -> impl Iterator<Item = (u64, &Bytes)> {
+        let is_current = move |offset: &u64, block: &Bytes| {
+            !block.starts_with(PAGE_MAGIC) || self.defects.pages.get(&block[4..8]) == Some(offset)
+        };
+        let blocks = self.stable.iter().map(|(offset, block)| (*offset, block));
+        blocks.filter(move |(offset, block)| {
+            self.kind_at(*offset) == kind && is_current(offset, block)
+        })
+    }
+
+    /// Springs the traps that a read meets, and returns whether it fails.
+    pub fn fails_read(&mut self, now: Instant, range: Range<u64>, chance: &mut Chance) -> bool {
+        let mut traps = std::mem::take(&mut self.defects.traps);
+        traps.retain_mut(|trap| !self.spring(now, trap, range.clone(), chance));
+        self.defects.traps = traps;
+
+        now < self.defects.all_unreadable_until
+            || self.defects.unreadable.range(range).any(|(_, until)| now < *until)
+    }
+
+    fn spring(
+        &mut self,
+        now: Instant,
+        trap: &mut Trap,
+        read: Range<u64>,
+        chance: &mut Chance,
+    ) -> bool {
+        let is_aimed_at = |offset: &u64| self.kind_at(*offset) == trap.kind;
+        let offsets = Vec::from_iter(read.step_by(BLOCK_SIZE).filter(is_aimed_at));
+        if offsets.is_empty() {
+            return false;
+        }
+        if trap.spared_reads > 0 {
+            trap.spared_reads -= 1;
+            return false;
+        }
+        self.damage(now, *chance.pick(&offsets), trap.defect, chance)
+    }
+
+    /// Gives a block a defect. Returns false, and changes nothing, in the cases that tests/exclusions.md lists.
+    pub fn damage(
+        &mut self,
+        now: Instant,
+        offset: u64,
+        defect: Defect,
+        chance: &mut Chance,
+    ) -> bool {
+        let intact = self.stable_block(offset);
+        let overwritten = self.defects.overwritten.as_ref().and_then(|old| old.get(&offset));
+        let older = overwritten.cloned().unwrap_or_else(zeros);
+        let changes = match defect {
+            Defect::UnreadableFor(duration) => {
+                return self.make_unreadable(offset, now + duration, defect);
+            }
+            Defect::Unreadable => return self.make_unreadable(offset, Instant::NEVER, defect),
+            Defect::FlippedBit => vec![(offset, flip_bit(&intact, chance.word()))],
+            Defect::LostWrite => vec![(offset, older)],
+            Defect::MisdirectedWrite => {
+                let index = chance.within(0..self.stable.len() as u64) as usize;
+                let target = self.stable.keys().nth(index).expect("the index is in range");
+                vec![(offset, older), (*target, intact)]
+            }
+        };
+
+        let journal_end = self.journal_end();
+        let is_detectable = |(offset, wrong): &(u64, Bytes)| {
+            self.may_fail(*offset)
+                && !journal_end.iter().any(|record| record.contains(offset))
+                && crc32c(!0, wrong) != crc32c(!0, &self.stable_block(*offset))
+        };
+        if !changes.iter().all(is_detectable) {
+            return false;
+        }
+
+        for (offset, wrong) in changes {
+            self.note_harm(offset, Instant::NEVER, defect);
+            self.stable.insert(offset, wrong);
+        }
+        true
+    }
+
+    fn make_unreadable(&mut self, offset: u64, until: Instant, defect: Defect) -> bool {
+        if !self.may_fail(offset) {
+            return false;
+        }
+        self.note_harm(offset, until, defect);
+        let known = self.defects.unreadable.entry(offset).or_insert(until);
+        *known = until.max(*known);
+        true
+    }
+
+    /// A block with a write in flight has no contents that a harm could name.
+    fn may_fail(&self, offset: u64) -> bool {
+        let mut writes = self.pending.iter().map(|w| w.offset..w.offset + w.data.len() as u64);
+        !self.superblock_offsets().contains(&offset) && !writes.any(|w| w.contains(&offset))
+    }
+
+    fn note_harm(&mut self, offset: u64, until: Instant, defect: Defect) {
+        let block = self.stable_block(offset);
+        let description =
+            format!("its block at {offset:#x} ({:?}): {defect:?}", self.kind_at(offset));
+        self.defects.harms.push(Harm { block: Some(block), until, description });
+    }
+
+    fn kind_at(&self, offset: u64) -> Kind {
+        let before = offset.saturating_sub(BLOCK);
+        match Record::at(before, &self.stable_block(before)) {
+            Some(record) if record.header_blocks > 1 => Kind::Deltas,
+            _ => Kind::of(&self.stable_block(offset)),
+        }
+    }
+
+    fn stable_block(&self, offset: u64) -> Bytes {
+        self.stable.get(&offset).cloned().unwrap_or_else(zeros)
+    }
+
+    /// Where the records are that no later one confirms. Wrong bytes in them cannot be told from a power cut.
+    pub fn journal_end(&self) -> Vec<Range<u64>> {
+        let records = self.stable.iter().filter_map(|(offset, block)| Record::at(*offset, block));
+        let records = Vec::from_iter(records);
+        let mut confirmed = BTreeMap::<u64, u64>::new();
+        for record in &records {
+            let newest = confirmed.entry(record.shard).or_default();
+            *newest = record.confirms.max(*newest);
+        }
+
+        let unconfirmed = records.into_iter().filter(|r| r.sequence > confirmed[&r.shard]);
+        unconfirmed.map(|record| record.extent).collect()
+    }
+}
+
+/// The header of a record of the journal.
+struct Record {
+    shard: u64,
+    sequence: u64,
+    /// All records up to this one were durable when it was written.
+    confirms: u64,
+    /// The blocks of its header and its changes.
+    header_blocks: u64,
+    /// The whole device, if it has data in holes.
+    extent: Range<u64>,
+}
+
+impl Record {
+    const OF_CLEANER: u64 = 8;
+    const FILLS_HOLES: u64 = 32;
+
+    fn at(offset: u64, block: &[u8]) -> Option<Self> {
+        let field = |at: usize, len: usize| {
+            block[at..at + len].iter().rfold(0, |value, byte| value << 8 | u64::from(*byte))
+        };
+        let flags = field(42, 2);
+        let is_header = Kind::of(block) == Kind::RecordHeader && field(32, 8) == offset;
+        if !is_header || flags & Self::OF_CLEANER != 0 {
+            return None;
+        }
+
+        let header_blocks = field(84, 4);
+        let extent = match flags & Self::FILLS_HOLES {
+            0 => offset..offset + (header_blocks + field(72, 4)) * BLOCK,
+            _ => 0..u64::MAX,
+        };
+        Some(Self {
+            shard: field(40, 2),
+            sequence: field(8, 8),
+            confirms: field(48, 8),
+            header_blocks,
+            extent,
+        })
+    }
+}
+
+fn zeros() -> Bytes {
+    Bytes::from_static(&[0; BLOCK_SIZE])
+}
+
+pub(super) fn flip_bit(block: &[u8], bit: u64) -> Bytes {
+    let bit = bit as usize % (block.len() * 8);
+    let mut flipped = block.to_vec();
+    flipped[bit / 8] ^= 1 << (bit % 8);
+    flipped.into()
+}

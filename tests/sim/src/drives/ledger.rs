@@ -1,0 +1,263 @@
+//! The count that decides whether an error or a loss is allowed: how many OSDs may lack a block, against how many the
+//! pool tolerates.
+
+use super::contents::Address;
+use crate::disk::Harm;
+use std::ops::Range;
+use types::Instant;
+use types::node::BLOCK_SIZE;
+
+/// The most blocks of an object.
+pub const BLOCKS_MAX: usize = 32;
+
+/// A set of OSDs, with one bit for each.
+type Osds = u32;
+
+/// The OSDs that something has happened to, for each block of an object.
+type ByBlock = [Osds; BLOCKS_MAX];
+
+fn union(sets: &[Osds]) -> Osds {
+    sets.iter().fold(0, |all, set| all | set)
+}
+
+fn blocks_of(bytes: &Range<usize>) -> Range<usize> {
+    bytes.start / BLOCK_SIZE..bytes.end.div_ceil(BLOCK_SIZE).min(BLOCKS_MAX)
+}
+
+/// What a pool's redundancy is made of.
+#[derive(Debug, Clone, Copy)]
+pub struct Redundancy {
+    /// The number of OSDs that may lack a block.
+    pub tolerance: u32,
+    /// A block depends on other blocks of its object.
+    pub is_coded: bool,
+    /// An OSD that has missed a write still counts for the other blocks of that object.
+    pub uses_outdated_copies: bool,
+}
+
+/// The OSDs whose drives are harmed.
+#[derive(Debug, Clone)]
+struct Harmed {
+    /// In a block that is not known to be data, so that any object may depend on it.
+    anywhere: Osds,
+    by_object: Vec<ByBlock>,
+}
+
+impl Harmed {
+    fn none(objects: usize) -> Self {
+        Self { anywhere: 0, by_object: vec![ByBlock::default(); objects] }
+    }
+
+    fn add(&mut self, osds: Osds, address: Option<Address>) {
+        let block = address.and_then(|at| self.by_object.get_mut(at.object)?.get_mut(at.block));
+        *block.unwrap_or(&mut self.anywhere) |= osds;
+    }
+
+    fn osds(&self) -> Osds {
+        self.by_object.iter().fold(self.anywhere, |all, blocks| all | union(blocks))
+    }
+}
+
+#[derive(Debug)]
+pub struct Ledger {
+    redundancy: Redundancy,
+    lasting: Harmed,
+    /// The harms that pass, and the lasting ones too.
+    current: Harmed,
+    passing_until: Instant,
+    /// The OSDs that have been down, hung or outside an acting set since all PGs were last clean.
+    absent: Osds,
+    /// The OSDs that were absent at a write since then.
+    missed: Vec<ByBlock>,
+    /// The OSDs whose drives the operator has replaced without draining them.
+    destroyed: Osds,
+    /// The objects that have at some time had a block that too many OSDs lacked for good.
+    may_be_lost: Vec<bool>,
+}
+
+impl Ledger {
+    pub fn new(redundancy: Redundancy, objects: usize) -> Self {
+        Self {
+            redundancy,
+            lasting: Harmed::none(objects),
+            current: Harmed::none(objects),
+            passing_until: Instant::ZERO,
+            absent: 0,
+            missed: vec![ByBlock::default(); objects],
+            destroyed: 0,
+            may_be_lost: vec![false; objects],
+        }
+    }
+
+    pub fn on_harm(&mut self, osd: u32, harm: &Harm) {
+        let address = harm.block.as_deref().and_then(Address::named_by);
+        self.current.add(1 << osd, address);
+        if harm.until == Instant::NEVER {
+            self.lasting.add(1 << osd, address);
+            (0..self.missed.len()).for_each(|object| self.count(object));
+        } else {
+            self.passing_until = self.passing_until.max(harm.until);
+        }
+    }
+
+    pub fn on_absence(&mut self, osd: u32) {
+        self.absent |= 1 << osd;
+    }
+
+    pub fn on_write(&mut self, object: usize, bytes: &Range<usize>) {
+        let blocks = match self.redundancy.uses_outdated_copies {
+            true => blocks_of(bytes),
+            false => 0..BLOCKS_MAX,
+        };
+        self.missed[object][blocks].iter_mut().for_each(|missed| *missed |= self.absent);
+        self.count(object);
+    }
+
+    /// The operator gives up what only this OSD has.
+    pub fn on_destroyed(&mut self, osd: u32) {
+        self.destroyed |= 1 << osd;
+        self.on_harm(osd, &Harm { block: None, until: Instant::NEVER, description: String::new() });
+    }
+
+    /// All PGs are clean, so all OSDs have all writes.
+    pub fn on_clean(&mut self) {
+        self.missed.fill(ByBlock::default());
+        self.absent = 0;
+    }
+
+    /// The faults that pass have ended long enough ago, and excuse nothing from now on.
+    pub fn forget_passing_faults(&mut self) {
+        self.current = self.lasting.clone();
+        self.absent = 0;
+    }
+
+    /// All PGs are repaired and all objects have been read, so only drives that are still in use count from now on.
+    pub fn forget_replaced(&mut self, osd: u32) {
+        let blocks = self.lasting.by_object.iter_mut().flatten();
+        let sets = blocks.chain([&mut self.lasting.anywhere, &mut self.destroyed]);
+        sets.for_each(|set| *set &= !(1 << osd));
+        self.current = self.lasting.clone();
+
+        self.may_be_lost.fill(false);
+        (0..self.missed.len()).for_each(|object| self.count(object));
+    }
+
+    fn count(&mut self, object: usize) {
+        self.may_be_lost[object] |= self.exceeds_tolerance(&self.lasting, 0, object, 0..BLOCKS_MAX);
+    }
+
+    fn exceeds_tolerance(
+        &self,
+        harmed: &Harmed,
+        absent: Osds,
+        object: usize,
+        blocks: Range<usize>,
+    ) -> bool {
+        let is_too_many = |osds: Osds| osds.count_ones() > self.redundancy.tolerance;
+        let in_object = &harmed.by_object[object];
+        let in_stripes = harmed.anywhere | union(in_object);
+        if self.redundancy.is_coded && in_stripes != 0 && is_too_many(in_stripes | absent) {
+            return true;
+        }
+
+        blocks.into_iter().any(|block| {
+            let in_block = harmed.anywhere | in_object[block];
+            let is_coded_alone = self.redundancy.is_coded && !self.redundancy.uses_outdated_copies;
+            let harmed = if is_coded_alone { in_stripes } else { in_block };
+            harmed != 0 && is_too_many(harmed | absent | self.missed[object][block])
+        })
+    }
+
+    /// Whether a request for these bytes may fail now.
+    pub fn allows_error(&self, object: usize, bytes: &Range<usize>) -> bool {
+        // A copy that has lost a page goes on serving unless its PG has `min_size` others, which are all but one.
+        let is_below_min_size = (self.current.anywhere | self.absent).count_ones() > 1;
+        self.may_be_lost[object]
+            || (self.current.anywhere != 0 && is_below_min_size)
+            || self.exceeds_tolerance(&self.current, self.absent, object, blocks_of(bytes))
+    }
+
+    /// Whether the object may be unfound, or unreadable after a repair.
+    pub fn allows_loss(&self, object: usize) -> bool {
+        self.may_be_lost[object]
+    }
+
+    pub fn allows_any_loss(&self) -> bool {
+        self.may_be_lost.contains(&true)
+    }
+
+    /// Whether all OSDs that had one of the object's writes may be destroyed. Nothing then knows of that write.
+    pub fn allows_silent_loss(&self, object: usize) -> bool {
+        let lacking = self.destroyed | union(&self.missed[object]);
+        self.destroyed != 0 && lacking.count_ones() > self.redundancy.tolerance
+    }
+
+    /// Whether an OSD has this block, and lacks a later write to another block of its object.
+    pub fn is_in_outdated_copy(&self, at: Address) -> bool {
+        let missed = self.missed.get(at.object);
+        missed.is_some_and(|missed| union(missed) != 0 && missed.get(at.block) == Some(&0))
+    }
+
+    pub fn has_lasting_harm(&self, osd: u32) -> bool {
+        self.lasting.osds() & 1 << osd != 0
+    }
+
+    pub fn passing_until(&self) -> Instant {
+        self.passing_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::contents::data;
+    use super::*;
+
+    const ALL: Range<usize> = 0..usize::MAX;
+
+    fn two_replicas() -> Ledger {
+        Ledger::new(Redundancy { tolerance: 1, is_coded: false, uses_outdated_copies: true }, 2)
+    }
+
+    fn bytes_of(block: usize) -> Range<usize> {
+        block * BLOCK_SIZE..(block + 1) * BLOCK_SIZE
+    }
+
+    /// A harm to a block of object 0.
+    fn harm(block: usize, until: Instant) -> Harm {
+        Harm { block: Some(data(0, bytes_of(block), 1).into()), until, description: String::new() }
+    }
+
+    #[test]
+    fn only_the_same_block_on_too_many_drives_may_be_lost() {
+        let mut ledger = two_replicas();
+        ledger.on_harm(0, &harm(0, Instant::NEVER));
+        ledger.on_harm(1, &harm(1, Instant::NEVER));
+        assert!(!ledger.allows_error(0, &ALL));
+
+        ledger.on_harm(1, &harm(0, Instant::NEVER));
+        assert!(ledger.allows_loss(0) && !ledger.allows_silent_loss(0));
+        assert!(!ledger.allows_error(1, &ALL));
+    }
+
+    #[test]
+    fn faults_that_pass_allow_errors_and_no_loss() {
+        let mut ledger = two_replicas();
+        (0..2).for_each(|osd| ledger.on_harm(osd, &harm(0, Instant::ZERO)));
+        assert!(ledger.allows_error(0, &ALL) && !ledger.allows_any_loss());
+
+        ledger.forget_passing_faults();
+        assert!(!ledger.allows_error(0, &ALL));
+    }
+
+    #[test]
+    fn an_absent_osd_counts_for_the_blocks_that_were_not_written_meanwhile() {
+        let mut ledger = two_replicas();
+        ledger.on_absence(1);
+        ledger.on_write(0, &bytes_of(1));
+        ledger.on_harm(0, &harm(0, Instant::NEVER));
+        assert!(ledger.allows_error(0, &ALL) && !ledger.allows_loss(0));
+
+        ledger.on_harm(0, &harm(1, Instant::NEVER));
+        assert!(ledger.allows_loss(0));
+    }
+}

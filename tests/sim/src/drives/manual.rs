@@ -1,0 +1,345 @@
+//! An operator who does what docs/troubleshooting.md and docs/operating.md say about failing drives. It acts on what
+//! commands show, and the oracle judges each loss that they name.
+
+use super::client::{Task, name};
+use super::{Checked, PATIENCE, Trial};
+use crate::rare::Rare;
+use crate::tell::tell;
+use messenger::messages::{Op, OpCode};
+use objecter::{Completion, OpSpec, Request};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fmt;
+use types::enc::{Encode, versioned};
+use types::{OsdId, PgId};
+
+/// How often the operator goes through all PGs, with the same drives, before they have to be clean.
+const ROUNDS_MAX: u32 = 3;
+/// One repair may complete only the primary's copy.
+const REPAIRS: u32 = 2;
+
+/// The output of `ceph health detail`.
+pub struct Health(Value);
+
+impl Health {
+    pub fn has(&self, check: &str) -> bool {
+        !self.0["checks"][check].is_null()
+    }
+
+    fn mentions(&self, check: &str, words: &str) -> bool {
+        let details = self.0["checks"][check]["detail"].as_array().into_iter().flatten();
+        let mut lines = details.filter_map(|detail| detail["message"].as_str());
+        lines.any(|line| line.split([' ', ':', ',']).any(|word| word == words))
+    }
+
+    /// The OSDs that have lost a page of metadata.
+    pub fn damaged_osds(&self) -> Vec<u32> {
+        let is_named = |osd: &u32| self.mentions("OSD_METADATA_DAMAGED", &format!("osd.{osd}"));
+        (0..u32::BITS).filter(is_named).collect()
+    }
+
+    /// Whether it gives a reason why a request for this PG on these OSDs waits.
+    pub fn names(&self, pg: PgId, mut osds: impl Iterator<Item = OsdId>) -> bool {
+        self.mentions("PG_AVAILABILITY", &pg.to_string())
+            || self.has("OBJECT_UNFOUND")
+            || osds.any(|osd| self.damaged_osds().contains(&osd.0))
+    }
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (code, check) in self.0["checks"].as_object().into_iter().flatten() {
+            write!(f, "{code} {}; ", check["detail"][0]["message"])?;
+        }
+        Ok(())
+    }
+}
+
+/// One row of `ceph pg ls`.
+struct PgRow {
+    id: PgId,
+    state: String,
+    primary: Option<OsdId>,
+    deep_scrubbed_at: Value,
+}
+
+impl Trial<'_> {
+    /// Applies remedies until all PGs are clean and all objects can be read.
+    pub(super) fn follow_manual(&mut self) -> Checked {
+        let mut replaced = Vec::new();
+        let mut rounds = 0;
+        while rounds < ROUNDS_MAX && replaced.len() <= 2 * self.cluster.osds.len() {
+            self.settle();
+            let not_starting = self.oracle.not_starting();
+            if !not_starting.is_empty() {
+                not_starting.iter().try_for_each(|osd| self.replace_undrained(*osd))?;
+                replaced.extend(not_starting);
+                rounds = 0;
+            } else if let Some(&osd) = self.health()?.damaged_osds().first() {
+                self.drain_and_replace(osd)?;
+                replaced.push(osd);
+                rounds = 0;
+            } else if self.remedy_objects()? && self.is_all_well()? {
+                replaced.into_iter().for_each(|osd| self.oracle.ledger.forget_replaced(osd));
+                return Ok(());
+            } else {
+                rounds += 1;
+            }
+        }
+
+        let health = self.health()?;
+        let model = self.oracle.model.borrow();
+        let waiting = model.waiting();
+        let unreadable =
+            (0..model.objects.len()).filter(|index| model.objects[*index].is_unreadable);
+        Err(format!(
+            "the manual does not help: {health}{}; objects {waiting:?} wait, and {:?} are unreadable",
+            self.report.borrow().last,
+            Vec::from_iter(unreadable),
+        ))
+    }
+
+    fn is_all_well(&mut self) -> Checked<bool> {
+        let is_readable = self.read_all()
+            && !self.oracle.model.borrow().objects.iter().any(|object| object.is_unreadable);
+        Ok(is_readable
+            && self.settle()
+            && self.report.borrow().clean
+            && self.health()?.damaged_osds().is_empty())
+    }
+
+    /// Gives up the unfound objects, repairs all PGs, and restores what is lost. Returns whether nothing was.
+    fn remedy_objects(&mut self) -> Checked<bool> {
+        self.give_up_unfound()?;
+        let mut damaged = BTreeSet::new();
+        for _ in 0..REPAIRS {
+            damaged = self.repair_all()?;
+            if damaged.is_empty() {
+                break;
+            }
+        }
+        // An OSD that health has named meanwhile is the cause, and is replaced first.
+        if self.health()?.damaged_osds().is_empty() {
+            damaged.into_iter().for_each(|object| self.give_up(object, "is damaged after repairs"));
+        }
+        Ok(!self.restore_objects())
+    }
+
+    fn give_up(&mut self, object: usize, why: &str) {
+        let text = format!("{} {why}", name(object));
+        self.note(&text);
+        if !self.oracle.ledger.allows_loss(object) {
+            self.oracle.failures.push(format!("{text}, within the tolerance"));
+        }
+        self.oracle.model.borrow_mut().objects[object].is_given_up = true;
+    }
+
+    /// Restores the objects that were given up, and returns whether there were any.
+    fn restore_objects(&mut self) -> bool {
+        let mut count = 0;
+        for object in self.oracle.model.borrow_mut().objects.iter_mut().filter(|o| o.is_given_up) {
+            object.task = Some(Task::Restore);
+            count += 1;
+        }
+        if count == 0 {
+            return false;
+        }
+
+        let errors = self.oracle.errors;
+        self.finish_tasks();
+        if self.oracle.errors == errors {
+            let mut model = self.oracle.model.borrow_mut();
+            for object in model.objects.iter_mut().filter(|o| !o.is_busy && o.task.is_none()) {
+                self.oracle.lost += u64::from(std::mem::take(&mut object.is_given_up));
+            }
+        }
+        true
+    }
+
+    fn give_up_unfound(&mut self) -> Checked {
+        for pg in self.pgs()? {
+            let has_unfound = ["unfound", "down"].iter().any(|state| pg.state.contains(state));
+            let Some(primary) = pg.primary.filter(|_| has_unfound) else { continue };
+            let pgid = pg.id.to_string();
+
+            let list = json!({ "prefix": "list_unfound", "pgid": pgid });
+            let Some(listed) = tell(&mut self.cluster, primary, list) else { continue };
+            self.step();
+            for object in self.objects_named_in(&listed.output.to_bytes()) {
+                self.give_up(object, "is unfound");
+                self.cluster.world.coverage.note(Rare::UnfoundGivenUp);
+            }
+
+            let mark = json!({ "prefix": "mark_unfound_lost", "pgid": pgid, "mulcmd": "delete" });
+            let status = tell(&mut self.cluster, primary, mark).map(|reply| reply.status);
+            self.note(&format!("pg {pgid} mark_unfound_lost: {status:?}"));
+            self.settle();
+        }
+        Ok(())
+    }
+
+    /// Runs `pg repair` for all PGs, and returns the objects that `rados list-inconsistent-obj` names afterwards.
+    fn repair_all(&mut self) -> Checked<BTreeSet<usize>> {
+        let mut before = self.pgs()?;
+        before.retain(|pg| pg.state.contains("clean"));
+        for pg in &before {
+            // It is refused if the primary has just gone down, and the next round repeats it.
+            _ = self.try_command(json!({ "prefix": "pg repair", "pgid": pg.id.to_string() }))?;
+        }
+
+        let end = self.cluster.world.now() + PATIENCE;
+        let is_repaired = |pg: &PgRow| {
+            let is_as_before =
+                |old: &PgRow| old.id == pg.id && old.deep_scrubbed_at == pg.deep_scrubbed_at;
+            !before.iter().any(is_as_before) && !pg.state.contains("scrubbing")
+        };
+        while !self.pgs()?.iter().all(is_repaired) && self.cluster.world.now() < end {
+            self.wait(PATIENCE / 40, |_| false);
+        }
+
+        let mut damaged = BTreeSet::new();
+        for pg in self.pgs()? {
+            if pg.state.contains("clean") && pg.state.contains("inconsistent") {
+                damaged.extend(self.list_inconsistent(pg.id)?);
+            }
+        }
+        Ok(damaged)
+    }
+
+    fn list_inconsistent(&mut self, pg: PgId) -> Checked<Vec<usize>> {
+        let mut input = Vec::new();
+        versioned(&mut input, 1, 1, |out| {
+            // No interval, no snapshots, and from the object with an empty name and namespace on.
+            out.extend([0; 24]);
+            u64::MAX.encode(out);
+        });
+        let op = Op { input: input.into(), ..Op::new(OpCode::SCRUBLS) };
+        let mut spec = OpSpec { timeout: Some(PATIENCE), ..OpSpec::new(pg.pool, "", "", vec![op]) };
+        spec.locator.hash = pg.seed.into();
+
+        Ok(match self.probe.run(&mut self.cluster, [Request::Op(spec)])?.pop() {
+            Some(Completion::Op(reply)) if reply.result >= 0 => {
+                self.objects_named_in(&reply.output(0).to_bytes())
+            }
+            _ => Vec::new(),
+        })
+    }
+
+    fn objects_named_in(&self, output: &[u8]) -> Vec<usize> {
+        let output = String::from_utf8_lossy(output);
+        let count = self.oracle.model.borrow().objects.len();
+        (0..count).filter(|object| output.contains(&name(*object))).collect()
+    }
+
+    fn drain_and_replace(&mut self, osd: u32) -> Checked {
+        self.note(&format!("osd.{osd} is drained"));
+        self.cluster.world.coverage.note(Rare::DamagedOsdDrained);
+        self.command(json!({ "prefix": "osd out", "ids": [osd.to_string()] }))?;
+        let is_safe = json!({ "prefix": "osd safe-to-destroy", "ids": [osd.to_string()] });
+
+        for _ in 0..2 {
+            self.settle();
+            if self.try_command(is_safe.clone())?.is_ok() {
+                self.check_is_harmed(osd);
+                return self.replace(osd);
+            }
+            if !self.oracle.not_starting().is_empty() {
+                self.mark_all_in();
+                return Ok(());
+            }
+            self.remedy_objects()?;
+        }
+
+        if !self.oracle.ledger.allows_any_loss() {
+            let health = self.health()?;
+            let failure = format!("osd.{osd} cannot be drained, within the tolerance: {health}");
+            self.oracle.failures.push(failure);
+        }
+        self.replace_undrained(osd)
+    }
+
+    fn check_is_harmed(&mut self, osd: u32) {
+        if !self.oracle.ledger.has_lasting_harm(osd) {
+            self.oracle
+                .failures
+                .push(format!("osd.{osd} has to be replaced, and its drive is sound"));
+        }
+    }
+
+    /// Declares an OSD lost, which gives up the writes that only it has.
+    fn replace_undrained(&mut self, osd: u32) -> Checked {
+        self.note(&format!("osd.{osd} is given up"));
+        self.check_is_harmed(osd);
+        let host = self.cluster.osds[osd as usize].host;
+        self.cluster.crash(host);
+        self.oracle.on_death(osd);
+        self.step();
+
+        self.oracle.ledger.on_destroyed(osd);
+        for (index, object) in self.oracle.model.borrow_mut().objects.iter_mut().enumerate() {
+            object.is_given_up |= self.oracle.ledger.allows_silent_loss(index);
+        }
+        self.command(json!({ "prefix": "osd down", "ids": [osd.to_string()] }))?;
+        self.command(json!({ "prefix": "osd lost", "id": osd, "yes_i_really_mean_it": true }))?;
+        self.replace(osd)
+    }
+
+    fn replace(&mut self, osd: u32) -> Checked {
+        let host = self.cluster.osds[osd as usize].host;
+        self.cluster.lose_disk_of(host);
+        self.oracle.on_new_drive(osd);
+        self.cluster.away.remove(&host);
+
+        let end = self.cluster.world.now() + PATIENCE;
+        while !self.cluster.losses.are_replaced() {
+            if self.cluster.world.now() > end {
+                return Err(format!("osd.{osd} is not replaced: {}", self.report.borrow().last));
+            }
+            self.cluster.replace(&self.report, 1);
+            self.step();
+        }
+        self.command(json!({ "prefix": "osd in", "ids": [osd.to_string()] })).map(drop)
+    }
+
+    pub(super) fn mark_all_in(&mut self) {
+        self.cluster.restart_some(1);
+        self.report.borrow_mut().orders.clear();
+        let ids = Vec::from_iter((0..self.plan.osds).map(|osd| osd.to_string()));
+        // It follows an order that is still in flight.
+        self.report.borrow_mut().orders.push_back(json!({ "prefix": "osd in", "ids": ids }));
+    }
+
+    pub(super) fn health(&mut self) -> Checked<Health> {
+        self.command(json!({ "prefix": "health", "detail": "detail" })).map(Health)
+    }
+
+    fn pgs(&mut self) -> Checked<Vec<PgRow>> {
+        let listing = self.command(json!({ "prefix": "pg ls" }))?;
+        let ids = (0..self.plan.pg_num).map(|seed| PgId { pool: self.probe.pool, seed });
+        let row = |pg: &Value| PgRow {
+            id: ids.clone().find(|id| pg["pgid"] == id.to_string()).expect("the pool has this PG"),
+            state: pg["state"].to_string(),
+            primary: pg["acting_primary"].as_u64().map(|osd| OsdId(osd as u32)),
+            deep_scrubbed_at: pg["last_deep_scrub_stamp"].clone(),
+        };
+        Ok(listing["pg_stats"].as_array().into_iter().flatten().map(row).collect())
+    }
+
+    /// Runs a command that has to succeed, and returns its output.
+    fn command(&mut self, command: Value) -> Checked<Value> {
+        self.try_command(command.clone())?.map_err(|refusal| format!("{command}: {refusal}"))
+    }
+
+    /// Returns the output of a command, or the monitor's refusal.
+    fn try_command(&mut self, mut command: Value) -> Checked<Result<Value, String>> {
+        self.cluster.restart_some(1);
+        command["format"] = "json".into();
+        let request = Request::Command { cmd: command.to_string(), input: Default::default() };
+        Ok(match self.probe.run(&mut self.cluster, [request])?.pop() {
+            Some(Completion::Command { result: 0, output, .. }) => {
+                Ok(serde_json::from_slice(&output.to_bytes()).unwrap_or_default())
+            }
+            other => Err(format!("{other:?}")),
+        })
+    }
+}

@@ -1,0 +1,213 @@
+//! Watches the drives, the OSDs and the client, keeps the [`Ledger`], and judges each error by it.
+
+use super::client::{Client, Event, SharedModel, name};
+use super::ledger::{Ledger, Redundancy};
+use super::{PATIENCE, REPORT_DELAY};
+use crate::cluster::{Cluster, POOL};
+use crate::operator::SharedReport;
+use crate::plan::{Drives, Plan};
+use crate::rare::Rare;
+use maps::OsdMap;
+use types::node::LogLevel;
+use types::{Epoch, Instant, OsdId};
+
+/// An OSD that has exited this often "keeps exiting", as the manual puts it.
+const EXITS_MAX: u32 = 4;
+
+/// What the oracle last saw of one OSD.
+#[derive(Debug, Default, Clone)]
+struct Seen {
+    life: u64,
+    up_from: Epoch,
+    exits: u32,
+    /// When it last was up, started, or had an excuse.
+    fine_at: Instant,
+    /// It is not started again until its drive is replaced.
+    is_dead: bool,
+}
+
+pub struct Oracle {
+    pub model: SharedModel,
+    pub ledger: Ledger,
+    pub failures: Vec<String>,
+    /// The requests that have failed.
+    pub errors: u64,
+    /// The objects that the operator has restored.
+    pub lost: u64,
+    osds: Vec<Seen>,
+    last_absence: Instant,
+    /// The newest map that was seen, and the OSDs that it leaves out of acting sets.
+    epoch: Epoch,
+    outside: Vec<u32>,
+}
+
+impl Oracle {
+    /// Starts the client too.
+    pub fn start(cluster: &mut Cluster, plan: &Plan, drives: &Drives) -> Self {
+        let redundancy = Redundancy {
+            tolerance: plan.size - 1,
+            is_coded: plan.erasure.is_some(),
+            // With more parity, a stripe is encoded again while an OSD is away.
+            uses_outdated_copies: drives.trusts_checksums
+                && plan.erasure.is_none_or(|coding| coding.m == 1),
+        };
+        let model = Client::start(cluster, drives);
+        let ledger = Ledger::new(redundancy, model.borrow().objects.len());
+        let mut oracle = Self {
+            model,
+            ledger,
+            failures: Vec::new(),
+            errors: 0,
+            lost: 0,
+            osds: vec![Seen::default(); cluster.osds.len()],
+            last_absence: Instant::ZERO,
+            epoch: Epoch::default(),
+            outside: Vec::new(),
+        };
+        oracle.absent_osds(cluster);
+        oracle
+    }
+
+    /// Takes in all that has happened since the last call. Faults are counted before the errors of that time are judged.
+    pub fn observe(&mut self, cluster: &mut Cluster, report: &SharedReport) {
+        let now = cluster.world.now();
+        for osd in &cluster.osds {
+            for harm in cluster.world.host(osd.host).disk.take_harms() {
+                cluster.world.note(osd.host, LogLevel::Info, &harm.description);
+                self.ledger.on_harm(osd.id, &harm);
+            }
+        }
+        self.watch_starts(cluster);
+        for osd in self.absent_osds(cluster) {
+            self.ledger.on_absence(osd);
+            self.last_absence = now;
+        }
+
+        self.judge_replies(cluster);
+
+        let report = report.borrow();
+        let disturbed = self.last_absence.max(self.ledger.passing_until());
+        if report.clean && report.at > disturbed + REPORT_DELAY {
+            self.ledger.on_clean();
+        }
+    }
+
+    fn judge_replies(&mut self, cluster: &mut Cluster) {
+        let mut model = self.model.borrow_mut();
+        let mut failures = std::mem::take(&mut model.anomalies);
+        for event in model.events.drain(..) {
+            let (request, object, bytes) = match event {
+                Event::Written { object, bytes } => {
+                    self.ledger.on_write(object, &bytes);
+                    continue;
+                }
+                Event::ReadFailed { object, bytes } => ("read", object, bytes),
+                Event::WriteFailed { object, bytes } => ("write", object, bytes),
+            };
+            self.errors += 1;
+            if self.ledger.allows_error(object, &bytes) {
+                cluster.world.coverage.note(Rare::ToleranceExceeded);
+            } else {
+                let seconds = cluster.world.now().0 as f64 / 1e9;
+                let object = name(object);
+                failures.push(format!(
+                    "at {seconds:.3} s: {object}: a {request} of {bytes:?} gets EIO within the tolerance"
+                ));
+            }
+        }
+
+        for failure in failures {
+            cluster.world.note(cluster.clients[0], LogLevel::Info, &failure);
+            self.failures.push(failure);
+        }
+    }
+
+    /// Finds the OSDs that keep exiting, and those whose mount does not end.
+    fn watch_starts(&mut self, cluster: &mut Cluster) {
+        let now = cluster.world.now();
+        for (osd, seen) in cluster.osds.iter().zip(&mut self.osds) {
+            let id = OsdId(osd.id);
+            let is_up = map_of(cluster).is_none_or(|map| map.is_up(id) || map.is_aside(id));
+            let is_running = cluster.world.is_running(osd.host);
+            let host = cluster.world.host(osd.host);
+            seen.exits += u32::from(host.exit.take().is_some_and(|code| code != 0));
+
+            let is_excused = now < host.disk_hung_until.max(self.ledger.passing_until());
+            if is_up || !is_running || is_excused || seen.life != host.life {
+                seen.fine_at = now;
+            }
+            let is_stuck = now > seen.fine_at + PATIENCE / 2;
+            if is_stuck && !host.has_logged_error && !seen.is_dead {
+                self.failures.push(format!("osd.{} neither starts nor says why", osd.id));
+            }
+
+            seen.is_dead |= is_stuck;
+            if seen.is_dead {
+                cluster.away.insert(osd.host, Instant::NEVER);
+            }
+        }
+    }
+
+    /// The OSDs that may have missed a write, or failed to reply, since the last call.
+    fn absent_osds(&mut self, cluster: &Cluster) -> Vec<u32> {
+        let map = map_of(cluster);
+        if let Some(map) = map.filter(|map| map.epoch != self.epoch) {
+            self.epoch = map.epoch;
+            self.outside = outside_acting_sets(map);
+        }
+
+        let mut absent = self.outside.clone();
+        for (osd, seen) in cluster.osds.iter().zip(&mut self.osds) {
+            let host = &cluster.world.hosts[osd.host.0 as usize];
+            let info = map.and_then(|map| map.info_of(OsdId(osd.id)));
+            let up_from = info.map_or(seen.up_from, |info| info.up_from);
+            let has_restarted = seen.life != host.life || seen.up_from != up_from;
+            seen.life = host.life;
+            seen.up_from = up_from;
+
+            if has_restarted
+                || !cluster.world.is_running(osd.host)
+                || map.is_some_and(|map| map.is_down(OsdId(osd.id)))
+                || cluster.world.now() < host.disk_hung_until + REPORT_DELAY
+            {
+                absent.push(osd.id);
+            }
+        }
+        absent
+    }
+
+    pub fn on_death(&mut self, osd: u32) {
+        self.osds[osd as usize].is_dead = true;
+    }
+
+    pub fn on_new_drive(&mut self, osd: u32) {
+        self.osds[osd as usize].is_dead = false;
+        self.osds[osd as usize].exits = 0;
+    }
+
+    pub fn forget_exits(&mut self) {
+        self.osds.iter_mut().for_each(|seen| seen.exits = 0);
+    }
+
+    /// The OSDs that do not start, or keep exiting.
+    pub fn not_starting(&self) -> Vec<u32> {
+        let osds = (0..).zip(&self.osds);
+        osds.filter(|(_, seen)| seen.is_dead || seen.exits >= EXITS_MAX).map(|(id, _)| id).collect()
+    }
+}
+
+fn map_of(cluster: &Cluster) -> Option<&OsdMap> {
+    let monitor = cluster.world.node::<mon::Monitor>(cluster.mons[0].host)?;
+    Some(monitor.services().osd.map())
+}
+
+/// The OSDs that should serve a PG, and do not.
+fn outside_acting_sets(map: &OsdMap) -> Vec<u32> {
+    let mut outside = Vec::new();
+    for pg in map.pool_id(POOL).into_iter().flat_map(|pool| map.pgs_of_pool(pool)) {
+        let mapping = map.pg_to_up_acting(pg);
+        let is_acting = |osd: &OsdId| mapping.acting_osds().any(|acting| acting == *osd);
+        outside.extend(mapping.named_osds().filter(|osd| !is_acting(osd)).map(|osd| osd.0));
+    }
+    outside
+}

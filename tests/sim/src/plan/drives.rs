@@ -1,0 +1,168 @@
+//! The plan of a world whose drives fail freely. `drives/` runs it.
+
+use super::{Coding, Fault, Plan};
+use crate::chance::Chance;
+use crate::disk::Kind;
+use osd::backend::erasure::Tuning;
+use std::time::Duration;
+
+/// A kind of fault of a drive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DriveFault {
+    BlockUnreadableForAWhile,
+    AllUnreadableForAWhile,
+    BlockUnreadable,
+    FlippedBit,
+    LostWrite,
+    MisdirectedWrite,
+    /// Its OSD never starts again.
+    Dies,
+}
+
+/// The kinds of blocks that fail in one world. With all of them in every world, most OSDs would not start again.
+const AIMS: [&[Kind]; 8] = {
+    use Kind::*;
+    let all = &[OnodePage, AddressPage, OmapPage, Checkpoint, RecordHeader, Deltas, Data, Other];
+    [
+        all,
+        all,
+        &[OnodePage, AddressPage, OmapPage],
+        &[AddressPage],
+        &[AddressPage],
+        &[Checkpoint, RecordHeader, Deltas, Other],
+        &[Data],
+        &[Data],
+    ]
+};
+
+#[derive(Debug, Clone)]
+pub struct Drives {
+    /// The number of OSDs whose drives fail.
+    pub failing: u32,
+    /// One that is listed twice is twice as frequent.
+    pub faults: Vec<DriveFault>,
+    pub aim: &'static [Kind],
+    /// The most blocks that one fault hits.
+    pub blocks_max: u64,
+    /// The bytes of all objects.
+    pub data_bytes: u64,
+    /// The percentage of the client's requests that are writes.
+    pub write_percent: u64,
+    /// Blocks end in their own CRC32C.
+    pub seals_blocks: bool,
+    /// `osd_recovery_trust_checksums` is on.
+    pub trusts_checksums: bool,
+    /// The operator marks OSDs out and in during the faults.
+    pub moves_pgs: bool,
+    /// A drive that has failed takes this many times as long for each request.
+    pub slowness: u32,
+}
+
+/// The other faults, all of which the checker can count as the absence of an OSD.
+const OTHER_FAULTS: [Fault; 7] = [
+    Fault::OsdCrashes,
+    Fault::PowerCut,
+    Fault::Burst,
+    Fault::Absence,
+    Fault::SlowDisk,
+    Fault::HungDisk,
+    Fault::LinksBreak,
+];
+
+/// The data chunks, if the pool is erasure-coded, and the copies or log positions.
+const POOLS: [(Option<u32>, u32); 12] = [
+    (None, 1),
+    (None, 2),
+    (None, 2),
+    (None, 3),
+    (None, 3),
+    (Some(2), 2),
+    (Some(2), 2),
+    (Some(2), 2),
+    (Some(2), 2),
+    (Some(3), 2),
+    (Some(2), 3),
+    (Some(3), 3),
+];
+
+impl Plan {
+    /// Turns the basic plan of a seed into one whose drives fail.
+    pub(super) fn with_failing_drives(mut self, chance: &mut Chance) -> Self {
+        let (data_chunks, size) = *chance.pick(&POOLS);
+        let tuning = Tuning {
+            stripe_bytes: 64 << 10,
+            fold_delay: Duration::from_millis(*chance.pick(&[200, 1000])),
+            burst_bytes: 128 << 10,
+        };
+        self.size = size;
+        self.erasure = data_chunks.map(|k| Coding { k, m: size - 1, tuning });
+        // One more than a PG needs, so that an OSD can be drained.
+        self.osds = data_chunks.unwrap_or(1) + size;
+        self.pg_num = 4;
+        self.mons = 1;
+        self.has_cephx = false;
+        self.splits = false;
+
+        // The smallest devices and caches, so that pages are read, and segments are soon reused.
+        self.shards = 1;
+        self.disk_bytes = 26 << 20;
+        self.zoned_one_in = 8;
+        self.zones.bytes = 2 << 20;
+        self.zones.capacity = 1 << 20;
+        self.zone_count = 34;
+        self.cache_bytes = 128 << 10;
+        self.miss_one_in = 0;
+        // The weight of so small a device would be rounded to zero.
+        self.options.push(("osd_crush_initial_weight", "1"));
+        self.options
+            .push(("seastore_rewrite_in_place", *chance.pick(&["idle", "always", "never"])));
+
+        self.habits.full = false;
+        self.weather.read_error_once_in = 0;
+        self.faults = OTHER_FAULTS.into_iter().filter(|_| chance.once_in(2)).collect();
+        self.calm_ms_max = *chance.pick(&[600, 1_200, 2_400]);
+        self.scrubs = false;
+
+        let drives = Drives::draw(&self, chance);
+        if drives.trusts_checksums {
+            self.options.push(("osd_recovery_trust_checksums", "true"));
+        }
+        Self { drives: Some(drives), ..self }
+    }
+}
+
+impl Drives {
+    fn draw(plan: &Plan, chance: &mut Chance) -> Self {
+        use DriveFault::*;
+        let mut faults = vec![BlockUnreadableForAWhile, BlockUnreadableForAWhile];
+        faults.extend(chance.once_in(2).then_some(AllUnreadableForAWhile));
+        // In the other worlds all faults pass, so nothing may be lost.
+        let has_lasting_faults = !chance.once_in(3);
+        if has_lasting_faults {
+            let lasting = [BlockUnreadable, FlippedBit, LostWrite, MisdirectedWrite];
+            faults.retain(|_| chance.once_in(3));
+            faults.extend([*chance.pick(&lasting); 2]);
+            faults.extend(lasting.into_iter().filter(|_| chance.once_in(2)));
+            faults.extend(chance.once_in(4).then_some(Dies));
+        }
+
+        // The most is 60% of a store. An erasure-coded pool needs space for its overlay too.
+        let most = if plan.erasure.is_some() { 2 << 20 } else { 8 << 20 };
+        let bytes_per_osd: u64 = *chance.pick(&[3 << 19, 2 << 20, most]);
+        let seals_blocks = chance.once_in(3);
+        let few = if has_lasting_faults { 1 } else { plan.osds };
+        Self {
+            failing: *chance.pick(&[few, few, 2, 2, plan.osds]),
+            faults,
+            aim: chance.pick::<&[Kind]>(&AIMS),
+            blocks_max: *chance.pick(&[1, 2, 8]),
+            data_bytes: bytes_per_osd * plan.erasure.map_or(1, |coding| u64::from(coding.k)),
+            write_percent: *chance.pick(&[0, 5, 30, 60]),
+            seals_blocks,
+            // The manual warns against the option for such blocks.
+            trusts_checksums: !chance.once_in(4) && !seals_blocks,
+            moves_pgs: chance.once_in(3),
+            slowness: *chance.pick(&[1, 10, 30]),
+        }
+    }
+}
