@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 /// The ranges lie above the default ports of Ceph and `kermes dev`, and below those of the released clusters.
 const FIRST: u16 = 7400;
-const RANGE: u16 = 300;
+const RANGE: u16 = 280;
 pub const RANGES: u16 = (24000 - FIRST) / RANGE;
 
 /// The offset of a cluster's web page or metrics.

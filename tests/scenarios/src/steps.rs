@@ -46,6 +46,7 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("differential", |_| acceptance::differential()),
     ("disks", |_| inputs::disks::run()),
     ("disks-zfs", |_| inputs::disks::zfs()),
+    ("drives", |_| scripts::run(&["tests/scripts/drives".into()])),
     ("edges", |_| scripts::edges()),
     ("edges-long", |_| scripts::run(&[scripts::LONG.into()])),
     ("failover", |_| failover::run()),

@@ -219,6 +219,10 @@ pub const STEPS: &[Step] = &[
             DAEMONS_18,
             DAEMONS_20,
         ]),
+    Step::cluster("drives", "real daemons on drives that fail, with checking clients")
+        .long()
+        .after(&["build", "releases"])
+        .needs(&[Root, CEPH, RADOS, HOSTS, Programs("flock unshare")]),
     Step::cluster("ceph-suites-long", "Ceph 18's and 20's tests of RADOS, classes, RBD and CephFS")
         .long()
         .needs(&[Root, RADOS, DAEMONS_18, DAEMONS_20]),

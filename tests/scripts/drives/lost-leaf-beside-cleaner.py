@@ -1,0 +1,33 @@
+#!/usr/bin/python3
+"""One of three replicas has lost a page that maps blocks in many segments. Overwrites go on, although no block is rewritten in
+place, and the OSD can be drained."""
+
+import os
+import random
+
+from _rig import BLOCK, Rig, write_all
+from _store import address_leaves, damage_leaf
+
+generator = random.Random(1)
+with Rig(osds=3, has_spare=True) as rig:
+    rig.configure("seastore_rewrite_in_place", "never")
+    pool = rig.pool("p", 4, 3)
+    scratch = rig.pool("scratch", 1, 3)
+    blocks = [(f"o{n}", at * BLOCK) for n in range(32) for at in range(1024)]
+    generator.shuffle(blocks)
+    data = os.urandom(BLOCK)
+    write_all(pool, ((name, at, data) for name, at in blocks))
+    rig.pass_checkpoints(scratch)
+
+    rig.stop_osd()
+    leaves = address_leaves(rig.device())
+    damage_leaf(rig.device(), leaves[len(leaves) // 2])
+    rig.start_osd()
+    rig.await_active()
+    rig.order("deep-scrub", pool)
+    rig.await_damage()
+
+    large = os.urandom(256 << 10)
+    overwrites = ((f"o{generator.randrange(32)}", generator.randrange(16) << 18, large) for _ in range(2000))
+    write_all(pool, overwrites, depth=8)
+    rig.drain()

@@ -1,0 +1,24 @@
+#!/usr/bin/python3
+"""One OSD of a 2+1 pool has lost two neighbouring pages, and one chunk has blocks on both. All objects keep their contents."""
+
+import itertools
+
+from _rig import MIB, Rig, fill_coded_pool, verify
+from _store import address_leaves, damage_leaf
+
+with Rig(osds=3, has_spare=True) as rig:
+    pool, _, objects = fill_coded_pool(rig, lambda n: MIB if n % 3 else 400 << 10)
+    rig.stop_osd()
+    pairs = itertools.pairwise(address_leaves(rig.device())[2:])
+    for leaf in next((one, other) for one, other in pairs if one.places[-1] + 1 == other.places[0]):
+        damage_leaf(rig.device(), leaf)
+    rig.start_osd()
+    rig.await_active()
+
+    verify(pool, objects)
+    rig.order("deep-scrub", pool)
+    rig.await_damage()
+    verify(pool, objects)
+    rig.drain()
+    rig.stop_osd()
+    verify(pool, objects)
