@@ -35,7 +35,7 @@ enum Stage {
     NotStarted,
     /// The report of a zoned device.
     Zones,
-    Anchors(AnchorReads),
+    Anchors(Box<AnchorReads>),
     Checkpoint(Box<CheckpointLoader>),
     /// Journal records, or the pages that their changes need.
     Journal,
@@ -85,7 +85,7 @@ impl Mount {
                 self.core.device.report_zones(Io::Mount { index: 0 });
                 Stage::Zones
             }
-            Stage::NotStarted => Stage::Anchors(AnchorReads::start(&mut self.core)),
+            Stage::NotStarted => Stage::Anchors(Box::new(AnchorReads::start(&mut self.core))),
             _ => return,
         };
     }
@@ -105,7 +105,7 @@ impl Mount {
             }
             IoCompletion::Zones { result, .. } => zoned::take_report(&mut self.core, result)
                 .and_then(|()| {
-                    self.stage = Stage::Anchors(AnchorReads::start(&mut self.core));
+                    self.stage = Stage::Anchors(Box::new(AnchorReads::start(&mut self.core)));
                     self.use_anchors()
                 }),
             done => match self.core.complete(done) {

@@ -459,7 +459,6 @@ mod tests {
     use super::*;
     use crate::core::Waiter;
     use crate::testing::{Rig, name, write};
-    use crate::tree::page::{Page, PageKind};
 
     fn submit(
         queue: &mut WriteQueue,

@@ -104,11 +104,11 @@ impl Segments {
             setback.corrupt_visits = setback.corrupt_visits.saturating_add(1);
         }
 
-        let needs_list = match (obstacle, &setback.listing) {
-            (Obstacle::Hidden, Listing::None | Listing::Done(_)) => true,
-            (Obstacle::Unreadable, Listing::None) => true,
-            _ => false,
-        };
+        let needs_list = matches!(
+            (obstacle, &setback.listing),
+            (Obstacle::Hidden, Listing::None | Listing::Done(_))
+                | (Obstacle::Unreadable, Listing::None)
+        );
         if needs_list && setback.backoff.failures() >= SEARCH_FAILURES {
             setback.listing = Listing::Wanted;
             self.setbacks.wanted.insert(segment);
