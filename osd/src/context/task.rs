@@ -346,7 +346,7 @@ pub async fn for_each<F: Future>(
     limit: usize,
     mut take: impl FnMut(usize, F::Output) -> bool,
 ) {
-    let mut unstarted = futures.into_iter().enumerate();
+    let mut unstarted = futures.into_iter().enumerate().fuse();
     let mut running: Vec<(usize, Pin<Box<F>>)> = Vec::new();
     poll_fn(|context| {
         let mut at = 0;
