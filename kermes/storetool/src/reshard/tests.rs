@@ -169,8 +169,9 @@ fn large_values_survive_resharding_and_export_and_are_checked() {
 
     let args = DeviceArgs { device: path.clone(), disk_keys: None, format: Format::Json };
     let what = crate::What { pg: None, object: Some(crate::shown(&head(1))) };
-    let export =
-        |name| crate::export::export(&args, &what, &scratch.0.path().join(name), true).unwrap();
+    let export = |name| {
+        crate::export::export(&args, &what, None, &scratch.0.path().join(name), true).unwrap()
+    };
     let import = |name| crate::import::import(&args, &scratch.0.path().join(name), true).unwrap();
     assert_eq!((export("whole"), import("whole")), (0, 0));
     assert!(contents(&path, 2).objects == before.objects);

@@ -124,7 +124,7 @@ pub async fn fold_stripe(
         Ok((cx.now.mono >= patience).then_some(Begun::Busy))
     });
     let (read, old_tag) = match begun.await {
-        Ok(Begun::Reading(read, old_tag)) => (read, old_tag),
+        Ok(Begun::Reading(read, old_tag)) => (*read, old_tag),
         Ok(Begun::Busy) => return Outcome::Retry,
         Ok(Begun::Needless) | Err(_) => return Outcome::Ended,
     };
@@ -142,7 +142,7 @@ pub async fn fold_stripe(
 
 enum Begun {
     /// With the tag that the stripe has now.
-    Reading(Read, Option<Tag>),
+    Reading(Box<Read>, Option<Tag>),
     /// A request or another fold has the object.
     Busy,
     Needless,
@@ -180,7 +180,7 @@ fn begin(
     );
     let watch = Watch { span, version: info.version, changed: Ranges::default(), is_void: false };
     primary.watches.borrow_mut().0.insert(object.clone(), watch);
-    Ok(Begun::Reading(read, layout.stripe(index).map(|stripe| stripe.tag)))
+    Ok(Begun::Reading(Box::new(read), layout.stripe(index).map(|stripe| stripe.tag)))
 }
 
 /// Stores what `read` returns as a new stripe. Returns that, and its parts that are not holes.

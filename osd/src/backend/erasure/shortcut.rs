@@ -39,6 +39,7 @@ struct InFlight {
 }
 
 /// What gets the reply.
+#[expect(clippy::large_enum_variant, reason = "a box would cost every small read an allocation")]
 enum Waiter {
     Read(ClientRead),
     /// The task in which a late read has continued, under the token of its call.

@@ -135,8 +135,8 @@ fn a_replica_does_not_serve_a_missing_block() {
     let osds = pool.locate("0").1;
     let hole = |o| TxnOp::Zero { o, offset: 0, len: BLOCK };
     for has_manifest in [true, false] {
-        for position in 0..2 {
-            restart_with(&mut pool, osds[position], |disk| {
+        for (position, osd) in osds[..2].iter().enumerate() {
+            restart_with(&mut pool, *osd, |disk| {
                 let disk = change_chunks(disk, hole);
                 if has_manifest { disk } else { change_chunks(disk, remove_manifest) }
             });
