@@ -28,10 +28,11 @@ struct Duplicate {
 
 impl Duplicate {
     /// Whether nothing is lost if `other` takes its place. An empty copy that has served without the other may have had its
-    /// objects deleted, and its replicas would have the other's objects deleted too.
+    /// objects deleted, and its replicas would have the other's objects deleted too. Of two empty copies, the later one
+    /// has the log that counts.
     fn yields_to(&self, other: &Self) -> bool {
-        let has_served_alone = self.is_in_place && self.last_started > other.last_started;
-        !self.has_objects && !has_served_alone
+        let is_older = self.last_started <= other.last_started;
+        !self.has_objects && (is_older || (!self.is_in_place && other.has_objects))
     }
 }
 
@@ -87,7 +88,7 @@ fn examine(shard: &mut Shard<'_>, stored: StoredPg, expected_shard: u16) -> Resu
 
 /// Returns the copies to remove, so that no others overlap.
 fn choose_empty(mut kept: Vec<Duplicate>) -> Result<Vec<StoredPg>> {
-    // Of two empty copies, the one in its place stays.
+    // Of two equal copies, the one in its place stays.
     kept.sort_by_key(|copy| copy.is_in_place);
     let mut empty = Vec::new();
     loop {
@@ -140,7 +141,7 @@ mod tests {
             ((false, 9), (true, 5), None),
             ((true, 9), (true, 9), None),
             ((true, 9), (false, 5), Some(1)),
-            ((false, 0), (false, 5), Some(1)),
+            ((false, 0), (false, 5), Some(0)),
         ] {
             let empty = choose_empty(vec![copy(0, in_place), copy(1, misplaced)]).ok();
             let shards = empty.map(|empty| Vec::from_iter(empty.iter().map(|copy| copy.shard)));
