@@ -219,6 +219,12 @@ impl<'a> Import<'a> {
                 "the file was exported before {pg} was split, and has objects of {part}, which this store also has; import it on another OSD"
             );
         }
+        if let Some(wider) = copies.iter().find(|copy| copy.shard != index && copy.bits < bits) {
+            bail!(
+                "shard {} has {pg} from before a split, with objects that the file would not replace; import it on another OSD",
+                wider.shard
+            );
+        }
         for copy in copies.iter().filter(|copy| copy.shard != index) {
             drop(writer);
             remove_copy(&mut Writer::mount(readers, sb, copy.shard)?, copy)?;
