@@ -368,7 +368,7 @@ mod tests {
         let longer = [&file[..], b"x"].concat();
         assert!(read(&longer).unwrap_err().to_string().contains("follows its end"));
         // A frame left out.
-        let first = FRAME_BYTES + 16 + 4 + 16 + 1 + 13;
+        let first = FRAME_BYTES + 16 + 4 + 16 + 1 + 13 + 4;
         let without = [&file[..HEAD_BYTES], &file[HEAD_BYTES + first..]].concat();
         assert!(format!("{:#}", read(&without).unwrap_err()).contains("a part is missing"));
     }
