@@ -21575,8 +21575,6 @@ mod root {
             pub head: self::PgHead,
             /// The field `copy` in the table `PgInfo`
             pub copy: ::core::option::Option<::planus::alloc::boxed::Box<self::CopyInfo>>,
-            /// The field `unreadable` in the table `PgInfo`
-            pub unreadable: bool,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -21585,7 +21583,6 @@ mod root {
                 Self {
                     head: ::core::default::Default::default(),
                     copy: ::core::default::Default::default(),
-                    unreadable: false,
                 }
             }
         }
@@ -21602,20 +21599,15 @@ mod root {
                 builder: &mut ::planus::Builder,
                 field_head: impl ::planus::WriteAs<self::PgHead>,
                 field_copy: impl ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-                field_unreadable: impl ::planus::WriteAsDefault<bool, bool>,
             ) -> ::planus::Offset<Self> {
                 let prepared_head = field_head.prepare(builder);
                 let prepared_copy = field_copy.prepare(builder);
-                let prepared_unreadable = field_unreadable.prepare(builder, &false);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<10> =
+                let mut table_writer: ::planus::table_writer::TableWriter<8> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::PgHead>(0);
                 if prepared_copy.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::CopyInfo>>(1);
-                }
-                if prepared_unreadable.is_some() {
-                    table_writer.write_entry::<bool>(2);
                 }
 
                 unsafe {
@@ -21623,11 +21615,6 @@ mod root {
                         object_writer.write::<_, _, 16>(&prepared_head);
                         if let ::core::option::Option::Some(prepared_copy) = prepared_copy {
                             object_writer.write::<_, _, 4>(&prepared_copy);
-                        }
-                        if let ::core::option::Option::Some(prepared_unreadable) =
-                            prepared_unreadable
-                        {
-                            object_writer.write::<_, _, 1>(&prepared_unreadable);
                         }
                     });
                 }
@@ -21659,7 +21646,7 @@ mod root {
         impl ::planus::WriteAsOffset<PgInfo> for PgInfo {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                PgInfo::create(builder, self.head, &self.copy, self.unreadable)
+                PgInfo::create(builder, self.head, &self.copy)
             }
         }
 
@@ -21703,26 +21690,6 @@ mod root {
         }
 
         impl<T0, T1> PgInfoBuilder<(T0, T1)> {
-            /// Setter for the [`unreadable` field](PgInfo#structfield.unreadable).
-            #[inline]
-            #[allow(clippy::type_complexity)]
-            pub fn unreadable<T2>(self, value: T2) -> PgInfoBuilder<(T0, T1, T2)>
-            where
-                T2: ::planus::WriteAsDefault<bool, bool>,
-            {
-                let (v0, v1) = self.0;
-                PgInfoBuilder((v0, v1, value))
-            }
-
-            /// Sets the [`unreadable` field](PgInfo#structfield.unreadable) to the default value.
-            #[inline]
-            #[allow(clippy::type_complexity)]
-            pub fn unreadable_as_default(self) -> PgInfoBuilder<(T0, T1, ::planus::DefaultValue)> {
-                self.unreadable(::planus::DefaultValue)
-            }
-        }
-
-        impl<T0, T1, T2> PgInfoBuilder<(T0, T1, T2)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgInfo].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo>
@@ -21736,8 +21703,7 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            T2: ::planus::WriteAsDefault<bool, bool>,
-        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
+        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -21750,8 +21716,7 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            T2: ::planus::WriteAsDefault<bool, bool>,
-        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
+        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -21767,13 +21732,12 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-            T2: ::planus::WriteAsDefault<bool, bool>,
-        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1, T2)>
+        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                let (v0, v1, v2) = &self.0;
-                PgInfo::create(builder, v0, v1, v2)
+                let (v0, v1) = &self.0;
+                PgInfo::create(builder, v0, v1)
             }
         }
 
@@ -21793,14 +21757,6 @@ mod root {
             pub fn copy(&self) -> ::planus::Result<::core::option::Option<self::CopyInfoRef<'a>>> {
                 self.0.access(1, "PgInfo", "copy")
             }
-
-            /// Getter for the [`unreadable` field](PgInfo#structfield.unreadable).
-            #[inline]
-            pub fn unreadable(&self) -> ::planus::Result<bool> {
-                ::core::result::Result::Ok(
-                    self.0.access(2, "PgInfo", "unreadable")?.unwrap_or(false),
-                )
-            }
         }
 
         impl<'a> ::core::fmt::Debug for PgInfoRef<'a> {
@@ -21810,7 +21766,6 @@ mod root {
                 if let ::core::option::Option::Some(field_copy) = self.copy().transpose() {
                     f.field("copy", &field_copy);
                 }
-                f.field("unreadable", &self.unreadable());
                 f.finish()
             }
         }
@@ -21829,7 +21784,6 @@ mod root {
                     } else {
                         ::core::option::Option::None
                     },
-                    unreadable: ::core::convert::TryInto::try_into(value.unreadable()?)?,
                 })
             }
         }
@@ -21903,7 +21857,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:288`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -22293,7 +22247,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:295`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:293`
         #[derive(
             Clone,
             Debug,
@@ -22685,7 +22639,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:297`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:295`
         #[derive(
             Clone,
             Debug,
@@ -24039,7 +23993,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:328`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:326`
         #[derive(
             Clone,
             Debug,
@@ -24398,7 +24352,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:329`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:327`
         #[derive(
             Clone,
             Debug,
@@ -24788,7 +24742,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:328`
         #[derive(
             Clone,
             Debug,
@@ -25171,7 +25125,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:334`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:332`
         #[derive(
             Clone,
             Debug,
@@ -25738,7 +25692,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:346`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:344`
         #[derive(
             Clone,
             Debug,
@@ -26180,7 +26134,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:347`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:345`
         #[derive(
             Clone,
             Debug,
@@ -26726,7 +26680,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:359`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:357`
         #[derive(
             Clone,
             Debug,
@@ -27023,7 +26977,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:368`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:366`
         #[derive(
             Clone,
             Debug,
@@ -27368,7 +27322,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:371`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:369`
         #[derive(
             Clone,
             Debug,
@@ -28482,7 +28436,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:394`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:392`
         #[derive(
             Clone,
             Debug,
@@ -29245,7 +29199,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:396`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:394`
         #[derive(
             Clone,
             Debug,
@@ -29522,7 +29476,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:398`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:396`
         #[derive(
             Clone,
             Debug,
@@ -29961,7 +29915,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:400`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:398`
         #[derive(
             Clone,
             Debug,
@@ -30360,7 +30314,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:403`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:401`
         #[derive(
             Clone,
             Debug,
@@ -31308,7 +31262,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:420`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:418`
         #[derive(
             Clone,
             Debug,
@@ -31986,7 +31940,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:435`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:433`
         #[derive(
             Clone,
             Debug,

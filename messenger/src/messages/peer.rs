@@ -207,7 +207,7 @@ pub enum Body {
     Info {
         info: Option<CopyInfo>,
     },
-    /// The reply of an OSD that has a copy and cannot load it. Releases up to 0.5.0 read it as `Info` without a copy.
+    /// The reply of an OSD that has a copy and cannot load it. Releases up to 0.5.0 ignore it, and go on waiting.
     Unreadable,
     GetLog,
     /// The same from an OSD that may have to replace its log. Releases before 0.5.0 take it for `GetLog`.
@@ -328,7 +328,8 @@ impl Body {
             Self::RepOp(_) => kind::REP_OP,
             Self::RepAck(_) => kind::REP_ACK,
             Self::Query => kind::PG_QUERY,
-            Self::Info { .. } | Self::Unreadable => kind::PG_INFO,
+            Self::Info { .. } => kind::PG_INFO,
+            Self::Unreadable => kind::PG_UNREADABLE,
             Self::GetLog | Self::GetLogAndExecuted => kind::PG_GET_LOG,
             Self::Log { .. } => kind::PG_LOG,
             Self::Prepare { .. } => kind::PG_PREPARE,
@@ -376,7 +377,7 @@ const HAS_CHECKSUM: u64 = 1 << 32;
 impl PeerMessage {
     /// Whether messages of this number are about a PG.
     pub fn is_kind(kind: u16) -> bool {
-        let known = kind::PG_LOOK..=kind::PG_SCRUB_OFFER;
+        let known = kind::PG_LOOK..=kind::PG_UNREADABLE;
         matches!(kind, kind::REP_OP | kind::REP_ACK | kind::PG_QUERY..=kind::PG_WHOLE)
             || known.contains(&kind)
             || kind == kind::PG_CHUNKS
@@ -500,7 +501,12 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
         Body::RepOp(_) | Body::RepAck(_) | Body::Chunks(_) => {
             unreachable!("replication and chunks have headers of their own")
         }
-        Body::Query | Body::GetLog | Body::Prepared | Body::Activated | Body::Drop => {
+        Body::Query
+        | Body::GetLog
+        | Body::Prepared
+        | Body::Activated
+        | Body::Drop
+        | Body::Unreadable => {
             let root = schema::PgRequest::create(b, h);
             finish(b, root)
         }
@@ -514,11 +520,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
         }
         Body::Info { info } => {
             let copy = info.as_ref().map(|info| put_copy(b, info));
-            let root = schema::PgInfo::create(b, h, copy, false);
-            finish(b, root)
-        }
-        Body::Unreadable => {
-            let root = schema::PgInfo::create(b, h, (), true);
+            let root = schema::PgInfo::create(b, h, copy);
             finish(b, root)
         }
         Body::Log { info, entries, dirty, .. } => {
@@ -713,12 +715,9 @@ impl<'a> Front<'a> {
             kind::PG_INFO => {
                 let t: schema::PgInfoRef<'_> = self.root()?;
                 let copy = self.value(t.copy())?;
-                let body = match self.value(t.unreadable())? {
-                    true => Body::Unreadable,
-                    false => Body::Info { info: copy.map(|c| self.copy(c)).transpose()? },
-                };
-                (t.head(), body)
+                (t.head(), Body::Info { info: copy.map(|c| self.copy(c)).transpose()? })
             }
+            kind::PG_UNREADABLE => (self.request()?, Body::Unreadable),
             kind::PG_LOG => {
                 let t: schema::PgLogRef<'_> = self.root()?;
                 let copy = self.value(t.copy())?;
