@@ -134,7 +134,12 @@ impl Scanner {
         }
         self.overtaken.retain(|pg, look| *pg != request.pg || *look == request.look);
         let budget = if self.overtaken.contains_key(&request.pg) { usize::MAX } else { TURN_BYTES };
-        match look_at(cx, &mut request, budget) {
+        let looked = look_at(cx, &mut request, budget);
+        // Also before a pause, because a repair that has replaced half of an object may end during it.
+        for object in &mut request.begun.objects {
+            object.unreadable |= awaits_repair(cx, &object.object);
+        }
+        match looked {
             Ok(()) => {}
             Err(Pause::TurnIsOver) => return self.paused.push((cx.now.mono, request)),
             Err(Pause::Miss(miss)) => {
@@ -152,7 +157,6 @@ impl Scanner {
         }
         let mut scan = Scan { request, seen, reads: 0 };
         for (index, object) in scan.seen.objects.iter_mut().enumerate() {
-            object.unreadable |= awaits_repair(cx, &object.object);
             if !deep || offset >= object.size {
                 continue;
             }
