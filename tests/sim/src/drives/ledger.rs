@@ -71,7 +71,7 @@ pub struct Ledger {
     missed: Vec<ByBlock>,
     /// The OSDs whose drives the operator has replaced without draining them.
     destroyed: Osds,
-    /// The objects that have at some time had a block that too many OSDs lacked for good.
+    /// The objects that have at some time had a block that too many OSDs lacked permanently.
     may_be_lost: Vec<bool>,
 }
 

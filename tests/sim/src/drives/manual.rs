@@ -32,9 +32,11 @@ impl Health {
         lines.any(|line| line.split([' ', ':', ',']).any(|word| word == words))
     }
 
-    /// The OSDs that have lost a page of metadata.
+    /// The OSDs that have lost a page of metadata, or cannot clean their stores.
     pub fn damaged_osds(&self) -> Vec<u32> {
-        let is_named = |osd: &u32| self.mentions("OSD_METADATA_DAMAGED", &format!("osd.{osd}"));
+        let checks = ["OSD_METADATA_DAMAGED", "OSD_UNCLEANABLE"];
+        let is_named =
+            |osd: &u32| checks.iter().any(|check| self.mentions(check, &format!("osd.{osd}")));
         (0..u32::BITS).filter(is_named).collect()
     }
 
@@ -235,11 +237,9 @@ impl Trial<'_> {
         self.note(&format!("osd.{osd} is drained"));
         self.cluster.world.coverage.note(Rare::DamagedOsdDrained);
         self.command(json!({ "prefix": "osd out", "ids": [osd.to_string()] }))?;
-        let is_safe = json!({ "prefix": "osd safe-to-destroy", "ids": [osd.to_string()] });
 
         for _ in 0..2 {
-            self.settle();
-            if self.try_command(is_safe.clone())?.is_ok() {
+            if self.becomes_safe_to_destroy(osd)? {
                 self.check_is_harmed(osd);
                 return self.replace(osd);
             }
@@ -250,12 +250,28 @@ impl Trial<'_> {
             self.remedy_objects()?;
         }
 
+        // A PG that waits for this OSD's recovery does not move while the OSD runs.
+        self.note(&format!("osd.{osd} is stopped"));
+        self.cluster.crash(self.cluster.osds[osd as usize].host);
+        self.oracle.on_death(osd);
+        self.step();
+        if self.becomes_safe_to_destroy(osd)? {
+            self.check_is_harmed(osd);
+            return self.replace(osd);
+        }
+
         if !self.oracle.ledger.allows_any_loss() {
             let health = self.health()?;
             let failure = format!("osd.{osd} cannot be drained, within the tolerance: {health}");
             self.oracle.failures.push(failure);
         }
         self.replace_undrained(osd)
+    }
+
+    fn becomes_safe_to_destroy(&mut self, osd: u32) -> Checked<bool> {
+        self.settle();
+        let question = json!({ "prefix": "osd safe-to-destroy", "ids": [osd.to_string()] });
+        Ok(self.command(question)?["safe_to_destroy"] == json!([osd]))
     }
 
     fn check_is_harmed(&mut self, osd: u32) {

@@ -181,7 +181,7 @@ impl Trial<'_> {
         let ledger = &self.oracle.ledger;
         if !self.cluster.osds.iter().any(|osd| ledger.has_lasting_harm(osd.id)) {
             let is_back = self.settle() && self.oracle.model.borrow().waiting().is_empty();
-            if !is_back || !self.health()?.damaged_osds().is_empty() {
+            if !is_back || !self.is_no_osd_named()? {
                 return Err(format!(
                     "all faults have passed, and the cluster is not back: {health}"
                 ));
@@ -202,6 +202,18 @@ impl Trial<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Waits until health names no OSD as damaged, which takes a probe of each page and a report.
+    fn is_no_osd_named(&mut self) -> Checked<bool> {
+        let end = self.cluster.world.now() + PATIENCE;
+        while self.cluster.world.now() < end {
+            if self.health()?.damaged_osds().is_empty() {
+                return Ok(true);
+            }
+            self.wait(REPORT_DELAY, |_| false);
+        }
+        Ok(false)
     }
 
     /// Writes until each drive has been written once more. A defect that shows only then is the operator's again.

@@ -194,7 +194,7 @@ fn an_object_is_unfound_while_two_blocks_of_a_row_cannot_be_read() {
 }
 
 #[test]
-fn bad_blocks_that_are_overwritten_fail_no_read_and_their_stripe_is_encoded_anew() {
+fn bad_blocks_that_are_overwritten_fail_no_read_and_their_stripe_is_encoded_again() {
     let mut stripe = Stripe::new(3, &[]);
     (0..2).for_each(|position| stripe.lose(position, 2));
     assert_eq!(stripe.read(), EIO);
