@@ -511,8 +511,9 @@ async fn compare(
         let pg = primary.pg;
         primary.io.with(move |cx| cx.with_pg(pg, |cx| cx.report_soon())).await;
     }
-    let restore =
-        async |named: &&Named| tend(primary, page, named, copies(named.pin.stripe), orders).await;
+    let restore = async |named: &&Named| {
+        tend(primary, page, named, copies(named.pin.stripe), &probed, orders).await
+    };
     let mut left = vec![Outcome::default(); page.objects.len()];
     for (number, part) in stripes.chunks(STEP_STRIPES).enumerate() {
         pace(primary, orders.class(), number * STEP_STRIPES).await;
@@ -535,6 +536,7 @@ async fn tend(
     page: &Page,
     named: &Named,
     copies: Copies<'_>,
+    probed: &[OsdId],
     orders: Orders,
 ) -> Vec<(usize, Outcome)> {
     let object = &page.objects[named.owner()];
@@ -549,8 +551,10 @@ async fn tend(
     }
 
     let mut outcomes = Vec::new();
+    // An OSD that was only probed may have a chunk that it cannot look up just now.
+    let has_too_few_chunks = left.outcome.is_unfound && probed.is_empty();
     let is_given_up = |object: &HObject| {
-        orders.gives_up && primary.survey.borrow().is_given_up(object, left.outcome.is_unfound)
+        orders.gives_up && primary.survey.borrow().is_given_up(object, has_too_few_chunks)
     };
     let rescue = lost::rescue(primary, page, named, &left.lost, is_given_up).await;
     let outcome = match rescue.unfound.is_empty() && !rescue.has_failed {
