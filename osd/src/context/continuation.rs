@@ -11,6 +11,8 @@ use types::{Epoch, HObject, Instant, OsdId, PgId, SnapId};
 #[derive(Debug)]
 pub enum OnDurable {
     Nothing,
+    /// Nothing follows. The PG counts as damaged if the transaction needs a lost page.
+    OfPg(PgId),
     /// Nothing follows, and the transaction is dropped if the store cannot take it.
     Optional,
     Pg {
@@ -35,13 +37,13 @@ pub enum OnDurable {
 impl OnDurable {
     /// Whether the transaction may be dropped if the store refuses it, because it is repeated or not needed.
     pub fn is_droppable(&self) -> bool {
-        !matches!(self, Self::Nothing | Self::Pg { .. } | Self::SurplusRemoved(_))
+        !matches!(self, Self::Nothing | Self::OfPg(_) | Self::Pg { .. } | Self::SurplusRemoved(_))
     }
 
     /// The PG that the transaction changes, if that is known.
     pub fn pg(&self) -> Option<PgId> {
         match self {
-            Self::Pg { pg, .. } | Self::Wiped(pg) => Some(*pg),
+            Self::Pg { pg, .. } | Self::OfPg(pg) | Self::Wiped(pg) => Some(*pg),
             Self::SurplusRemoved(page) => Some(page.pg),
             Self::ChunkStored { chunk, .. } => Some(chunk.pg),
             Self::Nothing | Self::Optional | Self::Benched | Self::Call(_) => None,

@@ -12,7 +12,7 @@ use seastore::{
     StoreEffect, StoreError, StoreEvent, SubmitError, Transaction, TxnOp,
 };
 use std::collections::VecDeque;
-use types::{FixedMap, HObject};
+use types::{FixedMap, HObject, PgId};
 
 pub type ReadResult = Result<ReadData, ReadError>;
 
@@ -160,6 +160,11 @@ impl LocalStore {
     /// Submits changes for which nothing waits.
     pub fn submit_all(&mut self, ops: impl IntoIterator<Item = TxnOp>) {
         self.submit(Vec::from_iter(ops).into(), OnDurable::Nothing);
+    }
+
+    /// The same for changes to one PG. If they need a lost page, the OSD goes on without that PG.
+    pub fn submit_for(&mut self, pg: PgId, ops: impl IntoIterator<Item = TxnOp>) {
+        self.submit(Vec::from_iter(ops).into(), OnDurable::OfPg(pg));
     }
 
     /// Delays an empty transaction, as if the store were busy.

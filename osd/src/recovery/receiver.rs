@@ -411,7 +411,7 @@ impl Receiver {
         if !old.is_empty() {
             old.iter().for_each(|object| cx.pg.begin_replacing(object.clone()));
             cx.pg.inventory.forget();
-            cx.store.submit_all(old.into_iter().map(|o| TxnOp::Remove { o: Rc::new(o) }));
+            cx.store.submit_for(id, old.into_iter().map(|o| TxnOp::Remove { o: Rc::new(o) }));
         }
     }
 

@@ -143,7 +143,7 @@ pub fn continue_removing_surplus(cx: &mut PgContext<'_>, mut s: SurplusPage) {
         return cx.store.submit(ops.into(), OnDurable::SurplusRemoved(Box::new(s)));
     }
     if !ops.is_empty() {
-        cx.store.submit_all(ops);
+        cx.store.submit_for(s.pg, ops);
     }
     cx.input(PgInput::SurplusRemoved { after: s.page.after, upto });
 }

@@ -65,6 +65,6 @@ fn store(cx: &mut PgContext<'_>, record: Record) {
     cx.pg.mark_changed();
     // The PG's meta object may be on a page that is lost.
     if !cx.store.lost.damages(cx.view, cx.pg.id()) {
-        cx.store.submit_all([change]);
+        cx.store.submit_for(cx.pg.id(), [change]);
     }
 }

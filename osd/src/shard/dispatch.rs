@@ -365,7 +365,7 @@ impl Parts {
     pub fn on_durable(&mut self, cx: &mut Context<'_>, token: u64) {
         while let Some((token, next)) = cx.store.take_durable(token) {
             match next {
-                OnDurable::Nothing | OnDurable::Optional => {}
+                OnDurable::Nothing | OnDurable::OfPg(_) | OnDurable::Optional => {}
                 OnDurable::Pg { pg, token: of, write_id, since } => {
                     self.requests.writes.on_durable(cx.recorder, token, write_id, since);
                     cx.with_pg(pg, |cx| {
