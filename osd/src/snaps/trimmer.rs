@@ -73,9 +73,11 @@ fn removed<'a>(cx: &PgContext<'a>) -> Option<&'a SnapSet> {
     cx.view.map.removed_snaps_queue.get(&cx.pg.id().pool)
 }
 
-/// The removed snapshots, if the PG may trim now. An unfound object may have clones that this copy does not know.
+/// The removed snapshots, if the PG may trim now. An unfound object may have clones that this copy does not know,
+/// and each trim that meets a lost page would reload the shard.
 fn trimmable<'a>(cx: &PgContext<'a>) -> Option<&'a SnapSet> {
-    let is_allowed = cx.view.map.flags & map_flags::NOSNAPTRIM == 0;
+    let is_allowed = cx.view.map.flags & map_flags::NOSNAPTRIM == 0
+        && !cx.store.lost.damages(cx.view, cx.pg.id());
     removed(cx).filter(|_| is_allowed && cx.pg.is_active() && cx.pg.log().marks().is_empty())
 }
 
