@@ -151,10 +151,7 @@ pub fn info_of(cx: &Context<'_>, object: &HObject) -> Result<Option<ObjectInfo>,
 /// Whether the store shows the objects with this hash as the head of the log has them.
 pub fn is_intact(cx: &Context<'_>, slot: &PgSlot, hash: u32) -> bool {
     let mut missing = slot.local.dirty().chain(slot.replaced());
-    !slot.is_incomplete()
-        && missing.all(|object| object.hash != hash)
-        && cx.store.is_current()
-        && !cx.store.lost.damages(cx.view, slot.id())
+    !slot.is_incomplete() && missing.all(|object| object.hash != hash) && cx.store.is_current()
 }
 
 /// An epoch from which on no write has reached the PG's holes. It outlasts the interval, so that a
