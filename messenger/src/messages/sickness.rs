@@ -38,17 +38,33 @@ pub enum Symptom {
     SlowDevice = 6,
     /// It replies late, and its own traffic explains that. This clears the link of its whole host.
     BusyLink = 7,
+    /// It is full of dead blocks, which it cannot free because reads fail. An OSD says this of itself.
+    Uncleanable = 8,
 }
 
 impl Symptom {
     pub fn from_number(number: u8) -> Option<Self> {
         use Symptom::*;
-        let all = [StuckDevice, StuckCore, Silent, SlowBack, SlowFront, SlowDevice, BusyLink];
+        let all = [
+            StuckDevice,
+            StuckCore,
+            Silent,
+            SlowBack,
+            SlowFront,
+            SlowDevice,
+            BusyLink,
+            Uncleanable,
+        ];
         all.into_iter().find(|symptom| *symptom as u8 == number)
     }
 
     pub fn is_stuck(self) -> bool {
         matches!(self, Self::StuckDevice | Self::StuckCore)
+    }
+
+    /// Whether only the OSD itself can tell.
+    pub fn is_self_reported(self) -> bool {
+        self.is_stuck() || self == Self::Uncleanable
     }
 
     pub fn is_slow_link(self) -> bool {

@@ -159,6 +159,8 @@ pub const KNOWN: &[Known] = &[
         "An OSD replies much later than others on the public network, so it stops being a primary or is set aside. Check that link."),
     known("OSD_STUCK", Warn,
         "An OSD's device or one of its cores makes no progress, so it has itself marked down. Read the kernel's log on its host. Ceph has no such check."),
+    known("OSD_UNCLEANABLE", Warn,
+        "An OSD is full because unreadable blocks or metadata keep it from freeing overwritten data, so it is set aside. Replace the drive. Ceph has no such check."),
     known("OSD_ZONE_DOWN", Warn,
         "Every OSD in a zone is down. Check the network to it."),
     known("PG_AVAILABILITY", Warn,

@@ -57,7 +57,7 @@ fn are_alike(a: Symptom, b: Symptom) -> bool {
 impl Evidence {
     pub fn add(&mut self, now: Instant, observer: OsdId, mut findings: Vec<Finding>) {
         // Only an OSD itself can tell that it is stuck, and only others that it is slow.
-        findings.retain(|finding| finding.symptom.is_stuck() == (finding.osd == observer));
+        findings.retain(|finding| finding.symptom.is_self_reported() == (finding.osd == observer));
         self.0.insert(observer, (now, findings));
     }
 
@@ -113,7 +113,7 @@ impl Evidence {
             let is_link = symptom.is_slow_link() || symptom == Symptom::Silent;
             let is_mutual = is_link && !is_agreed && findings.iter().any(says_the_same);
             let is_loaded = symptom.is_slow_link() && busy_domains.contains(domain);
-            let is_confirmed = symptom.is_stuck() || (is_agreed || is_mutual) && !is_loaded;
+            let is_confirmed = symptom.is_self_reported() || (is_agreed || is_mutual) && !is_loaded;
             if !is_confirmed && !is_known(osd) {
                 return None;
             }

@@ -67,6 +67,7 @@ impl Patient<'_> {
             }
             Symptom::SlowFront => ("OSD_SLOW_PING_TIME_FRONT", "with slow heartbeats on front"),
             Symptom::SlowDevice => ("OSD_SLOW_DEVICE", "with a slow device"),
+            Symptom::Uncleanable => ("OSD_UNCLEANABLE", "full of dead data that cannot be freed"),
         }
     }
 
@@ -85,6 +86,9 @@ impl Patient<'_> {
                 format!("a request to its device has not completed for {seconds} s")
             }
             Symptom::StuckCore => format!("one of its cores has not run for {seconds} s"),
+            Symptom::Uncleanable => {
+                "it is full because failing reads keep it from freeing overwritten data".into()
+            }
             Symptom::Silent => {
                 format!("heartbeats from {observers} have had no reply for {seconds} s")
             }

@@ -246,8 +246,9 @@ impl SickOsds {
     ) -> Result<Vec<String>, Obstacle> {
         tick.obstacle.map_or(Ok(()), Err)?;
         // If half of the cluster seems slow, the cause is not in those OSDs.
-        let is_agreed =
-            |(_, case): &&(OsdId, Case)| !case.is_mutual && !case.finding.symptom.is_stuck();
+        let is_agreed = |(_, case): &&(OsdId, Case)| {
+            !case.is_mutual && !case.finding.symptom.is_self_reported()
+        };
         if 2 * cases.iter().filter(is_agreed).count() >= tick.osd.view().up_osd_count().max(1) {
             return Err(Obstacle::Majority);
         }
@@ -308,7 +309,7 @@ impl SickOsds {
         let now = tick.now.mono;
         let mut wanted = Vec::new();
         for (osd, Case { finding, .. }) in cases.iter().copied() {
-            let is_slow = !finding.symptom.is_stuck() && finding.symptom != Symptom::Silent;
+            let is_slow = !finding.symptom.is_self_reported() && finding.symptom != Symptom::Silent;
             let is_demoted =
                 self.records.get(osd).is_some_and(|record| record.stage == Stage::Demoted);
             let times = self.times.get(osd).copied();

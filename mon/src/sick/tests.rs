@@ -117,6 +117,21 @@ fn each_return_doubles_the_wait() {
 }
 
 #[test]
+fn an_osd_that_cannot_clean_is_set_aside_on_its_own_word_if_its_pgs_can_do_without_it() {
+    let mut c = Cluster::new();
+    let (sick, accusations) = c.accusations(Symptom::Uncleanable);
+    assert_eq!(c.pass(3, &accusations), []);
+
+    let own = [(sick, sick, Symptom::Uncleanable)];
+    c.w.osd.edit().pools.get_mut(&PG.pool).unwrap().min_size = 3;
+    assert_eq!(c.pass(3, &own), []);
+    c.w.osd.edit().pools.get_mut(&PG.pool).unwrap().min_size = 2;
+    assert_eq!(c.pass(30, &own), [(sick, Stage::Aside)]);
+    assert!(c.w.osd.map().is_down(sick));
+    assert_eq!(c.pass(15, &[]), [(sick, Stage::Demoted)]);
+}
+
+#[test]
 fn nothing_is_done_beside_an_earlier_release() {
     let mut c = Cluster::new();
     c.w.osd.edit().flags &= !REQUIRE_0_4;

@@ -4,6 +4,7 @@ use super::device::Device;
 use crate::ack_times::AckTimesByOsd;
 use crate::observe::Average;
 use crate::shard::Shard;
+use seastore::Usage;
 use std::time::Duration;
 use types::Instant;
 
@@ -22,6 +23,10 @@ pub struct Pulse {
     pub device_requests: Average,
     pub device_stuck_for: Duration,
     pub ack_times: AckTimesByOsd,
+    /// The device's usage according to a shard that has written segments off, if this core has one.
+    pub usage: Option<Usage>,
+    /// The dead bytes of those segments.
+    pub written_off: u64,
 }
 
 impl Pulse {
@@ -58,12 +63,26 @@ impl PulseMeter {
             std::mem::replace(self, Self { since: now, ..Self::default() });
         let span = now.since(since);
         let (device_requests, device_stuck_for) = device.check(Pulse::running_time(span));
+        let stores = || shards.iter().filter(|shard| shard.is_mounted()).map(Shard::store);
+        let written_off = stores().map(|store| store.written_off_bytes()).sum();
+        let damaged = stores().filter(|store| store.written_off_bytes() > 0);
+        let usage = damaged.map(|store| store.device_usage()).min_by_key(|usage| usage.available);
+
         let mut ack_times = AckTimesByOsd::new();
         for shard in shards {
             for (osd, times) in std::mem::take(&mut shard.shared.recorder.ack_times) {
                 ack_times.entry(osd).or_default().add(times);
             }
         }
-        Some(Pulse { span, cpu, network_bytes, device_requests, device_stuck_for, ack_times })
+        Some(Pulse {
+            span,
+            cpu,
+            network_bytes,
+            device_requests,
+            device_stuck_for,
+            ack_times,
+            usage,
+            written_off,
+        })
     }
 }

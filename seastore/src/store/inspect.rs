@@ -41,6 +41,11 @@ impl Store {
         }
     }
 
+    /// The dead bytes of this shard that count as used, because their segments cannot be emptied.
+    pub fn written_off_bytes(&self) -> u64 {
+        self.core().segments.written_off_blocks() * types::node::BLOCK_SIZE as u64
+    }
+
     pub fn statfs(&self) -> StatFs {
         report::statfs(self.core())
     }

@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""One of three replicas has lost a page that maps blocks in many segments. Overwrites go on, although no block is rewritten in
-place, and the OSD can be drained."""
+"""One of three replicas has lost a page that maps blocks in most segments, and no block is rewritten in place. Overwrites go on,
+because the OSD is set aside when its dead blocks have filled it. It can be drained."""
 
 import os
 import random
 
-from _rig import BLOCK, Rig, write_all
+from _rig import BLOCK, MIB, Rig, write_all
 from _store import address_leaves, damage_leaf
 
 generator = random.Random(1)
@@ -17,11 +17,12 @@ with Rig(osds=3, has_spare=True) as rig:
     generator.shuffle(blocks)
     data = os.urandom(BLOCK)
     write_all(pool, ((name, at, data) for name, at in blocks))
+    write_all(scratch, ((f"ballast{n}", 0, os.urandom(MIB)) for n in range(32)), depth=4)
     rig.pass_checkpoints(scratch)
 
     rig.stop_osd()
     leaves = address_leaves(rig.device())
-    damage_leaf(rig.device(), leaves[len(leaves) // 2])
+    damage_leaf(rig.device(), leaves[len(leaves) // 3])
     rig.start_osd()
     rig.await_active()
     rig.order("deep-scrub", pool)
@@ -30,4 +31,5 @@ with Rig(osds=3, has_spare=True) as rig:
     large = os.urandom(256 << 10)
     overwrites = ((f"o{generator.randrange(32)}", generator.randrange(16) << 18, large) for _ in range(2000))
     write_all(pool, overwrites, depth=8)
+    assert "OSD_UNCLEANABLE" in rig.describe()
     rig.drain()

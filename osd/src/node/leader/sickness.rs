@@ -5,6 +5,7 @@ use super::probe::Probe;
 use super::vitals::Vitals;
 use super::withdrawal::Withdrawal;
 use crate::node::{Core, Fx, log};
+use maps::fullness::FullRatios;
 use maps::{OsdMap, map_flags, osd_state};
 use messenger::messages::TypedMessage;
 use messenger::messages::sickness::{Condition, Finding, Findings, Symptom};
@@ -24,6 +25,8 @@ pub struct Sickness {
     pub probe: Probe,
     /// The part of this OSD that is stuck, and for how long.
     stuck: Option<(Symptom, Duration)>,
+    /// See [`Vitals::is_uncleanable`]. The OSD still serves reads, so only the monitors may set it aside.
+    is_uncleanable: bool,
     of_peers: Vec<Finding>,
     report_at: Instant,
     withdrawal: Option<Withdrawal>,
@@ -60,6 +63,9 @@ impl Sickness {
             (Some(_), None) => log(fx, LogLevel::Info, format!("osd.{me} works again")),
             _ => {}
         }
+
+        let ratios = core.history.map().map(|map| FullRatios::of(map));
+        self.is_uncleanable = ratios.is_some_and(|ratios| self.vitals.is_uncleanable(ratios));
     }
 
     /// Sends the monitor the findings and the request to be marked down, as far as each is due.
@@ -79,12 +85,14 @@ impl Sickness {
                 self.probe.want(now.mono);
             }
         }
-        let has_findings = self.stuck.is_some() || !self.of_peers.is_empty();
+        let uncleanable = self.is_uncleanable.then_some((Symptom::Uncleanable, Duration::ZERO));
+        let fault = self.stuck.or(uncleanable);
+        let has_findings = fault.is_some() || !self.of_peers.is_empty();
         if has_findings && now.mono >= self.report_at {
             self.report_at = now.mono + REPORT_INTERVAL;
             let (osd, usual) = (core.me, Duration::ZERO);
             let own = |(symptom, time)| Finding { osd, symptom, time, usual, delays_writes: true };
-            let all = self.stuck.map(own).into_iter().chain(self.of_peers.iter().copied());
+            let all = fault.map(own).into_iter().chain(self.of_peers.iter().copied());
             mon.send(now, &mut core.messenger, Findings(all.collect()).into_message(0), fx);
         }
         let Some(withdrawal) = &mut self.withdrawal else { return };
@@ -110,6 +118,9 @@ impl Sickness {
         let device = self.vitals.condition().device;
         match self.stuck {
             Some(stuck) => describe(stuck),
+            None if self.is_uncleanable => {
+                "the monitors have set it aside, because it is full of segments that cannot be cleaned".into()
+            }
             None => format!(
                 "the monitors have set it aside as slow or cut off (see their log); its device requests take {device:.1?}, and it waits up to {cpu_wait:.1?} for a CPU"
             ),

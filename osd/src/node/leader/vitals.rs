@@ -2,6 +2,8 @@
 
 use crate::node::pulse::Pulse;
 use crate::observe::Average;
+use maps::fullness::FullRatios;
+use maps::osd_state::{BACKFILLFULL, FULL};
 use messenger::messages::sickness::{Condition, Symptom};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -52,6 +54,18 @@ impl Vitals {
         self.cores.values().map(|(pulse, _)| pulse.device_stuck_for).max().unwrap_or_default()
     }
 
+    /// Whether the OSD is full, and would not even be backfillfull if it could clean all its segments. A smaller loss makes an
+    /// ordinary full OSD, whose data would only fill the others.
+    pub fn is_uncleanable(&self, ratios: FullRatios) -> bool {
+        let pulses = || self.cores.values().map(|(pulse, _)| pulse);
+        let written_off: u64 = pulses().map(|pulse| pulse.written_off).sum();
+        pulses().filter_map(|pulse| pulse.usage).any(|usage| {
+            let state = |available| ratios.state(usage.capacity, available);
+            state(usage.available) == FULL
+                && !matches!(state(usage.available + written_off), FULL | BACKFILLFULL)
+        })
+    }
+
     /// The part that has been stuck for at least `limit`, and for how long.
     pub fn stuck(&self, limit: Duration) -> Option<(Symptom, Duration)> {
         let core = self.cores.values().map(|(_, silent)| *silent).max().unwrap_or_default();
@@ -80,6 +94,21 @@ mod tests {
         assert_eq!(vitals.stuck(limit), Some((Symptom::StuckCore, limit)));
         vitals.on_pulse(CoreId(1), pulse(64 * SECOND, 0));
         assert_eq!(vitals.stuck(limit), None);
+    }
+
+    #[test]
+    fn an_osd_is_uncleanable_if_only_the_dead_blocks_of_all_its_cores_make_it_full() {
+        let is_uncleanable = |available, written_off: [u64; 2]| {
+            let mut vitals = Vitals::default();
+            let usage = Some(seastore::Usage { capacity: 1000, used: 0, available });
+            for (core, written_off) in (0..).zip(written_off) {
+                vitals.on_pulse(CoreId(core), Pulse { usage, written_off, ..pulse(SECOND, 0) });
+            }
+            vitals.is_uncleanable(FullRatios::default())
+        };
+        assert!(is_uncleanable(40, [35, 35]));
+        assert!(!is_uncleanable(40, [35, 20]));
+        assert!(!is_uncleanable(60, [300, 300]));
     }
 
     #[test]
