@@ -177,6 +177,31 @@ fn a_damaged_copy_steps_aside_and_keeps_everything_until_its_page_can_be_read() 
 }
 
 #[test]
+fn more_lost_pages_than_are_tracked_hide_no_object_and_pass() {
+    let mut w = World::with_lost_page(1);
+    w.flip_leaves(1, Leaves::Middle);
+    for o in (0..OBJECTS).map(object).map(Rc::new) {
+        let value = vec![7; 1500].into();
+        w.shard.submit_raw(vec![TxnOp::SetXattr { o, name: "_y".into(), value }].into());
+        w.settle();
+    }
+    w.shard.shared.store.inner_mut().request_checkpoint();
+    w.settle();
+    let mut w = w.restarted();
+    w.told(activate(&[]));
+
+    w.flip_leaves(1, Leaves::All);
+    let (intact, unreadable) = w.survey();
+    assert_eq!((intact + unreadable, w.shard.lost_metadata()), (OBJECTS, 64));
+    assert!(unreadable > OBJECTS / 2, "{unreadable}");
+
+    w.flip_leaves(1, Leaves::All);
+    assert_eq!(w.survey(), (OBJECTS, 0));
+    w.tick();
+    assert_eq!(w.shard.lost_metadata(), 0);
+}
+
+#[test]
 fn a_replicated_write_that_meets_a_lost_page_reloads_the_shard() {
     let mut w = World::with_lost_page(1);
     let exists = |w: &World, n: &usize| w.shard.shared.store.exists(&object(*n)).is_ok();
