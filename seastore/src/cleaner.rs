@@ -140,7 +140,7 @@ impl Cleaner {
     /// Resumes the step that waits, after a fetch for [`Waiter::Cleaner`] has ended.
     pub fn on_fetched(&mut self, core: &mut Core) {
         if let Some(error) = core.fetcher.failure() {
-            core.events.push(StoreEvent::GarbageUnreadable(core.read_error(None, &error)));
+            core.events.push(StoreEvent::PageUnreadable(core.read_error(None, &error)));
         }
         core.rewrite_fetched_pages();
         match self.pages.waiting {

@@ -84,7 +84,7 @@ pub enum StoreEvent {
     /// stays as it is: of this object, and perhaps of others next to it.
     Unreadable { object: ObjectName, device_offset: u64, error: IoError },
     /// The segment that begins here has a block or depends on a page that has been unreadable for 15 s, so it cannot be
-    /// emptied. Its dead space no longer counts as available, until a later try succeeds.
+    /// emptied. Its dead space counts as used, until a later try succeeds.
     Uncleanable { device_offset: u64 },
     /// One of the two copies of a part of the checkpoint is of no use. The mount goes on with the
     /// other one, and the store has both written anew.
@@ -93,7 +93,7 @@ pub enum StoreEvent {
     PageRebuilt { page: u32, device_offset: u64 },
     /// The removal of garbage or the cleaner cannot read a page, which no object may lead to any more. What depends on
     /// the page is skipped until a later read succeeds.
-    GarbageUnreadable(ReadError),
+    PageUnreadable(ReadError),
     /// A mount that salvages: changes of the journal to this object need metadata that are damaged
     /// or cannot be read, or lie in or behind the record of [`StoreEvent::JournalDamaged`]; whose
     /// address this is then. The object is as it was before the first of them, and may be missing.

@@ -45,7 +45,7 @@ fn retry_skipped(core: &mut Core) {
 /// Skips the current entry, and reports the page that it needs.
 pub(crate) fn skip(core: &mut Core, error: &FetchError) {
     core.claims.skipped_garbage += 1;
-    core.events.push(StoreEvent::GarbageUnreadable(core.read_error(None, error)));
+    core.events.push(StoreEvent::PageUnreadable(core.read_error(None, error)));
     core.wake_space_waiter();
 }
 

@@ -298,7 +298,7 @@ impl Store {
     }
 
     /// Whether the old bytes that a write of `range` leaves in its edge blocks are in memory. A transaction that cannot
-    /// read them makes their block unreadable for good, so a caller that can still refuse the write asks first.
+    /// read them makes their block permanently unreadable, so a caller that can still refuse the write asks first.
     pub fn load_kept_edges(&mut self, o: &HObject, range: Range<u64>) -> Result<(), EdgeMiss> {
         match self.phase.core_mut() {
             core if core.is_ready() => self.edge_reads.load_kept(core, o, range),

@@ -209,7 +209,7 @@ impl Engine {
                     News::Failed(format!("the segment at {device_offset:#x} cannot be cleaned"))
                 }
                 StoreEvent::BadCopy(bad) => News::Failed(bad.to_string()),
-                StoreEvent::GarbageUnreadable(error) => News::Failed(error.to_string()),
+                StoreEvent::PageUnreadable(error) => News::Failed(error.to_string()),
                 StoreEvent::PageRebuilt { page, device_offset } => {
                     News::Failed(format!("page {page} at {device_offset:#x} could not be read"))
                 }

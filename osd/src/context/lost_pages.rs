@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use types::{OsdId, PgId};
 
-/// The most pages that are tracked. Further ones are errors of whoever reads them.
+/// The most pages that are tracked. Further ones are errors for their readers.
 const PAGES_MAX: usize = 64;
 
 /// A page or a PG's log counts as lost when this many reads, a tick apart, have failed. For a page, one wrong checksum is

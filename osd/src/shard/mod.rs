@@ -490,7 +490,7 @@ impl Shard {
             StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
                 "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
             ))),
-            StoreEvent::GarbageUnreadable(error) => {
+            StoreEvent::PageUnreadable(error) => {
                 self.shared.store.note_lost_page(&error, FailedRead::Other, out)
             }
             // An OSD never opens a store to salvage it.

@@ -105,7 +105,7 @@ impl FetchError {
     }
 }
 
-/// A write in part gives the rest of an unreadable block up for good, so it waits until the error counts as lasting.
+/// A write in part gives the rest of an unreadable block up permanently, so it waits until the error counts as lasting.
 struct Retry {
     backoff: Backoff,
     is_in_flight: bool,

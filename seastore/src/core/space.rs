@@ -387,7 +387,7 @@ impl Core {
     }
 
     /// Whether a crash amid the moves of a victim, which leaves two segments in use for one, would leave enough free.
-    /// Damage has the same effect for good, so where some is known the reserves of transactions must be left too.
+    /// Damage has the same effect permanently, so where some is known the reserves of transactions must be left too.
     pub fn may_split_victim(&self) -> bool {
         let least = if self.segments.has_setbacks() {
             self.free_target()

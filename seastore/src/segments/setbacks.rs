@@ -1,7 +1,7 @@
 //! The segments that could not be emptied. docs/design/0003-seastore.md#segments-that-cannot-be-emptied
 //!
 //! Such a segment has a *setback*. It is no victim until a probe has found all its live blocks readable, and is probed
-//! at growing intervals. Once the failure lasts, its dead blocks are *written off*: they no longer count as available.
+//! at growing intervals. Once the failure lasts, its dead blocks are *written off*: they count as used.
 
 use super::{Segment, Segments};
 use crate::backoff::Backoff;

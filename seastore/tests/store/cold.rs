@@ -396,7 +396,7 @@ fn an_unreadable_page_of_garbage_is_tried_again_every_ten_seconds() {
 fn an_unreadable_page_of_garbage_is_reported() {
     let world = with_unreadable_garbage();
     let lost = world.events.iter().find_map(|event| match event {
-        StoreEvent::GarbageUnreadable(error) => world.store.locate_lost_page(error),
+        StoreEvent::PageUnreadable(error) => world.store.locate_lost_page(error),
         _ => None,
     });
     assert!(lost.is_some(), "{:?}", world.events);

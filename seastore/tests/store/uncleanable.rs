@@ -1,4 +1,4 @@
-//! Segments that the cleaner cannot empty, for a while or for good.
+//! Segments that the cleaner cannot empty, for a while or permanently.
 
 use crate::common::{BLOCK, Rng, name};
 use crate::flaws::{Flaw, Flaws};
@@ -119,7 +119,7 @@ fn a_lost_leaf_makes_the_store_full_and_leaves_space_for_removals() {
         added += 4;
     }
     let names_leaf = |event: &StoreEvent| {
-        matches!(event, StoreEvent::GarbageUnreadable(ReadError::Metadata { device_offset, .. })
+        matches!(event, StoreEvent::PageUnreadable(ReadError::Metadata { device_offset, .. })
             if *device_offset == leaf * BLOCK as u64)
     };
     assert!(has_written_off(&world) && world.events.iter().any(names_leaf));

@@ -335,7 +335,7 @@ impl World {
         let said = room(self) > before;
         let waits = !self.waiting.is_empty();
         let goes_on = waits || said || self.sleep();
-        assert!(goes_on, "busy, and nothing under way: {}", self.store.space_line());
+        assert!(goes_on, "busy, and nothing in flight: {}", self.store.space_line());
         waits
     }
     /// Tries an access again until nothing is missing.

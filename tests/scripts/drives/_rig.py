@@ -264,7 +264,7 @@ class Rig(Cluster):
         self.start_osd(osd)
 
     def pass_checkpoints(self, pool, osd=0):
-        """Overwrites a scratch object until the journal no longer holds what was written before."""
+        """Overwrites a scratch object until a mount replays nothing that was written before."""
         wanted = self.counters(osd)["checkpoints"] + 2
         while self.counters(osd)["checkpoints"] < wanted:
             write_all(pool, [("scratch", 0, os.urandom(MIB))] * 4)

@@ -129,7 +129,7 @@ impl Gathered {
         if is_early { None } else { self.blocks.decode(position, &self.needed) }
     }
 
-    /// Takes the blocks that could not be read as gone for good, because the operator has ordered their repair.
+    /// Takes the blocks that could not be read as permanently lost, because the operator has ordered their repair.
     pub fn give_up_bad_blocks(&mut self) {
         self.has_bad_block = false;
     }

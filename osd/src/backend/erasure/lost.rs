@@ -39,7 +39,7 @@ pub struct Rescue {
     pub has_failed: bool,
 }
 
-/// Encodes the stripe anew for each object that does not need its `lost` bytes, and removes those of the others that
+/// Encodes the stripe again for each object that does not need its `lost` bytes, and removes those of the others that
 /// the operator has given up.
 pub async fn rescue(
     primary: &Rc<Primary>,
