@@ -51,6 +51,11 @@ pub fn data(object: usize, range: Range<usize>, stamp: u64) -> Vec<u8> {
     data
 }
 
+/// The write of a block's first sector.
+pub fn stamp_of(block: &[u8]) -> u64 {
+    u64::from_le_bytes(block[8..16].try_into().expect("these are eight bytes"))
+}
+
 /// Makes each whole block end in its own CRC32C, so that all have the same checksum.
 pub fn seal(data: &mut [u8], offset: usize) {
     let first = (offset.next_multiple_of(BLOCK_SIZE) - offset).min(data.len());

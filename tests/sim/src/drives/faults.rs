@@ -2,7 +2,7 @@
 
 use super::Trial;
 use super::client::Load;
-use super::contents::Address;
+use super::contents::{Address, stamp_of};
 use super::ledger::Ledger;
 use crate::chance::Chance;
 use crate::disk::{Defect, Disk, Harm, Kind, Trap};
@@ -104,11 +104,13 @@ impl Trial<'_> {
     /// An OSD misses some writes, and drives fail when it returns. The client pauses, so that traps meet the recovery.
     fn fail_recovery(&mut self) {
         let away = self.cluster.world.chance.pick(&self.cluster.osds).host;
+        if self.drives.aim.contains(&Kind::Data) {
+            // In an erasure-coded pool only the newest blocks are replicated.
+            self.set_load(Load::SmallWrites);
+            self.wait(ABSENCE / 4, |_| false);
+        }
         self.stop(&[away]);
         self.cluster.away.insert(away, Instant::NEVER);
-        if self.drives.aim.contains(&Kind::Data) {
-            self.set_load(Load::SmallWrites);
-        }
         self.wait(ABSENCE / 2, |_| false);
         self.set_load(Load::None);
         self.step();
@@ -183,10 +185,13 @@ impl Trial<'_> {
     }
 }
 
-/// One block of each object that an absent OSD has too, and that its recovery may replace there.
+/// The newest block of each object that an absent OSD has too, and that its recovery may replace there.
 fn blocks_at_stake(disk: &Disk, ledger: &Ledger) -> Vec<u64> {
+    let mut blocks = Vec::from_iter(disk.blocks_of(Kind::Data));
+    blocks.sort_by_key(|(_, block)| stamp_of(block));
+
     let mut by_object = BTreeMap::new();
-    for (offset, block) in disk.blocks_of(Kind::Data) {
+    for (offset, block) in blocks {
         let address = Address::named_by(block).filter(|at| ledger.is_in_outdated_copy(*at));
         by_object.extend(address.map(|at| (at.object, offset)));
     }
