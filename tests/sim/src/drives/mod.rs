@@ -100,7 +100,11 @@ impl Trial<'_> {
         self.overwrite_stores()?;
         self.note("the power is cut");
         crate::faults::power_cut(&mut self.cluster);
-        self.follow_manual()
+        self.follow_manual()?;
+
+        // A stray that was kept for the errors of its PG reports again only after some seconds.
+        self.wait(PATIENCE / 3, |_| false);
+        Ok(())
     }
 
     fn note(&mut self, text: &str) {
