@@ -6,19 +6,12 @@
 use super::Checked;
 use super::client::Client;
 use super::host::Host;
-use messenger::messages::OpCode;
-use messenger::messages::osd_op::flag;
-use objecter::embedded::EmbeddedClient;
-use objecter::{Completion, Failure, Heard, OpSpec, Request, WatchId};
+use super::interruptible::Interruptible;
 use rbd::io::{Disk, with_disk};
 use rbd::parent::{self, Format};
-use rbd::{At, Cluster, Error, Image, ImageRef, OpenError, Pool};
+use rbd::{At, Error, Image, ImageRef, OpenError, Pool};
 use rbd::{create, features, snapshot, trash};
-use std::cell::Cell;
-use std::rc::Rc;
-use std::time::Duration;
 use types::errno::ETIMEDOUT;
-use types::{Instant, UTime};
 
 const PARENT: &str = "parent";
 const SNAPSHOT: &str = "snapshot";
@@ -28,8 +21,7 @@ const DATA: &str = "of the snapshot";
 
 pub async fn run(host: &Host) -> Checked {
     let client = Client::connect(host, "").await?;
-    let cluster = Interruptible { client: client.pool.cluster.clone(), writes_left: Rc::default() };
-    let pool = &Pool::new(cluster, client.pool.id, "");
+    let pool = &Interruptible::pool_of(&client);
     let options = create::Options { features: features::LAYERING, ..create::Options::new(4096) };
     create::create(pool, PARENT, &options).await?;
     write(pool, DATA).await?;
@@ -89,46 +81,4 @@ async fn check_data(pool: &Pool<Interruptible>, name: &str) -> Checked {
     let data = disk.read(0, DATA.len() as _).await?;
     ensure!(data == DATA, "the image {name} holds {data:?}");
     Ok(())
-}
-
-/// A client whose last write takes effect but times out. Later ones time out without being sent.
-#[derive(Clone)]
-struct Interruptible {
-    client: EmbeddedClient,
-    writes_left: Rc<Cell<Option<u64>>>,
-}
-
-impl Cluster for Interruptible {
-    async fn request(&self, request: Request) -> Result<Completion, Failure> {
-        let changes_image = |spec: &OpSpec| {
-            spec.flags & flag::WRITE != 0 && spec.ops.iter().all(|op| op.code != OpCode::WATCH)
-        };
-        let is_write = matches!(&request, Request::Op(spec) if changes_image(spec));
-        let Some(left) = self.writes_left.get().filter(|_| is_write) else {
-            return self.client.request(request).await;
-        };
-        self.writes_left.set(Some(left.checked_sub(1).ok_or(Failure::TimedOut)?));
-        let reply = self.client.request(request).await;
-        if left == 1 { Err(Failure::TimedOut) } else { reply }
-    }
-
-    async fn heard(&self, watch: WatchId) -> Heard {
-        self.client.heard(watch).await
-    }
-
-    async fn sleep(&self, time: Duration) {
-        self.client.sleep(time).await
-    }
-
-    fn now(&self) -> UTime {
-        self.client.now()
-    }
-
-    fn monotonic(&self) -> Instant {
-        self.client.monotonic()
-    }
-
-    fn random(&self) -> u64 {
-        self.client.random()
-    }
 }

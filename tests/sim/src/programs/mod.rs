@@ -21,6 +21,7 @@ mod host;
 mod image_lock;
 mod image_operations;
 mod independence;
+mod interruptible;
 mod listings;
 mod notifications;
 mod pool_moves;
