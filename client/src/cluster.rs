@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::task::Context;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
-use types::UTime;
+use types::{Epoch, UTime};
 
 /// The bound on operations in flight. An operation takes one permit per [`PERMIT_BYTES`], and at least one. Others wait,
 /// so that a program that is faster than its cluster does not fill its memory.
@@ -308,6 +308,10 @@ impl cluster::Cluster for Cluster {
     fn monotonic(&self) -> types::Instant {
         static START: std::sync::OnceLock<std::time::Instant> = std::sync::OnceLock::new();
         types::Instant::ZERO + START.get_or_init(std::time::Instant::now).elapsed()
+    }
+
+    fn reply_epoch(&self) -> Option<Epoch> {
+        Some(self.0.line.reply_epoch())
     }
 
     fn random(&self) -> u64 {

@@ -12,8 +12,10 @@ use runtime::uring::{Resources, Ring};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
+use types::Epoch;
 use types::node::{CoreId, Effect, Input, LogLevel, Node, ReceiveMemory};
 use types::time::{Instant, Now};
 
@@ -37,7 +39,11 @@ pub(crate) enum Ask {
 }
 
 /// Where asks wait for the client's thread.
-pub(crate) struct Line(Mutex<Asks>);
+pub(crate) struct Line {
+    asks: Mutex<Asks>,
+    /// [`ClientNode::reply_epoch`]. It is stored before the replies are delivered.
+    reply_epoch: AtomicU32,
+}
 
 struct Asks {
     waiting: Vec<Ask>,
@@ -52,7 +58,11 @@ const CLIENT: CoreId = CoreId(0);
 impl Line {
     fn asks(&self) -> MutexGuard<'_, Asks> {
         // Nothing that is done under it leaves it half done.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.asks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn reply_epoch(&self) -> Epoch {
+        Epoch(self.reply_epoch.load(Ordering::Acquire))
     }
 
     /// After the client's end this drops `ask`, and with it the sender of an answer.
@@ -124,6 +134,7 @@ impl Engine {
     }
 
     fn deliver(&mut self, now: Now, fx: &mut Fx) {
+        self.line.reply_epoch.store(self.client.reply_epoch().0, Ordering::Release);
         let mut unwanted = Vec::new();
         for (id, completion) in self.client.take_completions() {
             if let Completion::Watching(watch) = completion {
@@ -183,7 +194,8 @@ pub(crate) fn start(
     let callers = ports.pop().expect("two ports were asked for");
     let port = ports.pop().expect("two ports were asked for");
     let asks = Asks { waiting: Vec::new(), port: callers, has_ended: false };
-    let (line, notices) = (Arc::new(Line(Mutex::new(asks))), Arc::new(Notices::default()));
+    let line = Line { asks: Mutex::new(asks), reply_epoch: AtomicU32::new(0) };
+    let (line, notices) = (Arc::new(line), Arc::new(Notices::default()));
     let (own_line, own_notices) = (line.clone(), notices.clone());
     let body = move || {
         post::collect();

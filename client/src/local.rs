@@ -32,7 +32,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use types::node::{Effect, Input, LogLevel, Node};
 use types::time::Now;
-use types::{Instant, UTime};
+use types::{Epoch, Instant, UTime};
 
 /// A client that belongs to one thread. Clones are handles to the same client.
 ///
@@ -381,6 +381,10 @@ impl Cluster for LocalCluster {
 
     fn monotonic(&self) -> types::Instant {
         self.0.borrow().clock.mono()
+    }
+
+    fn reply_epoch(&self) -> Option<Epoch> {
+        Some(self.0.borrow().node.reply_epoch())
     }
 
     fn random(&self) -> u64 {

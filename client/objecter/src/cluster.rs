@@ -3,7 +3,7 @@
 use crate::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{Instant, UTime};
+use types::{Epoch, Instant, UTime};
 
 /// Memory of the caller that the data of a read may be received into.
 pub trait ReadBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {}
@@ -35,6 +35,12 @@ pub trait Cluster: Clone + 'static {
     /// The clock of leases. A client that makes fenced writes has to supply one that never goes back.
     fn monotonic(&self) -> Instant {
         Instant::ZERO + self.now().to_duration()
+    }
+
+    /// The newest epoch of the OSDMap that an OSD has had when it replied to this client. Without it, each read of an image's
+    /// snapshot takes a second request, which confirms that the snapshot still exists.
+    fn reply_epoch(&self) -> Option<Epoch> {
+        None
     }
 
     /// A number that no other client draws: for ids and cookies.

@@ -17,7 +17,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use types::node::{Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
-use types::{Instant, UTime};
+use types::{Epoch, Instant, UTime};
 
 /// A [`Cluster`] without I/O. Its owner passes it the inputs of the connections that it opens, polls the futures that
 /// it wakes, and then takes its effects. Clones are handles to the same client.
@@ -187,6 +187,10 @@ impl Cluster for EmbeddedClient {
 
     fn monotonic(&self) -> Instant {
         self.0.borrow().now.mono
+    }
+
+    fn reply_epoch(&self) -> Option<Epoch> {
+        Some(self.inspect(ClientNode::reply_epoch))
     }
 
     fn random(&self) -> u64 {

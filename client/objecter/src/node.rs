@@ -332,6 +332,11 @@ impl ClientNode {
         self.objecter.map()
     }
 
+    /// See [`Cluster::reply_epoch`](crate::cluster::Cluster::reply_epoch).
+    pub fn reply_epoch(&self) -> Epoch {
+        self.objecter.reply_epoch()
+    }
+
     /// The options that the monitors' configuration database sets for this client. They arrive before the first map.
     pub fn central_options(&self) -> &BTreeMap<String, String> {
         &self.central_options

@@ -168,6 +168,7 @@ type Placed = FixedMap<PgId, Rc<Mapping>>;
 #[derive(Debug)]
 pub struct Objecter {
     map: Option<OsdMap>,
+    reply_epoch: Epoch,
     placed: Placed,
     /// It has no order: operations are sent again in that of `homeless`.
     ops: FixedMap<Tid, Box<OpState>>,
@@ -210,6 +211,7 @@ impl Objecter {
         Self {
             cores: to_cores.then(CoreBook::default),
             map: None,
+            reply_epoch: Epoch(0),
             placed: Placed::default(),
             ops: FixedMap::default(),
             nowhere: Target::default(),
@@ -245,6 +247,10 @@ impl Objecter {
     }
     pub fn epoch(&self) -> Epoch {
         self.map.as_ref().map_or(Epoch(0), |m| m.epoch)
+    }
+    /// The newest epoch in a reply of an OSD. It may be newer than the map.
+    pub fn reply_epoch(&self) -> Epoch {
+        self.reply_epoch
     }
     /// Operations that are not done yet.
     pub fn pending(&self) -> usize {
@@ -703,6 +709,7 @@ impl Objecter {
             self.recall(tid);
             return true;
         }
+        self.reply_epoch = self.reply_epoch.max(reply.epoch);
         let reply = OpReply {
             result: reply.result,
             user_version: reply.user_version,

@@ -5,7 +5,7 @@ use messenger::messages::osd_op::flag;
 use rbd::Cluster;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::{Instant, UTime};
+use types::{Epoch, Instant, UTime};
 
 /// Sets `FULL_TRY` on every operation. A full pool accepts small changes of an image's metadata, and refuses the others.
 #[derive(Clone)]
@@ -33,6 +33,10 @@ impl Cluster for FullTry {
 
     fn monotonic(&self) -> Instant {
         self.0.monotonic()
+    }
+
+    fn reply_epoch(&self) -> Option<Epoch> {
+        self.0.reply_epoch()
     }
 
     fn random(&self) -> u64 {

@@ -9,7 +9,7 @@ use rbd::{Cluster, Pool};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-use types::{Instant, UTime};
+use types::{Epoch, Instant, UTime};
 
 /// A client whose last write takes effect but times out. Later ones time out without being sent.
 #[derive(Clone)]
@@ -53,6 +53,10 @@ impl Cluster for Interruptible {
 
     fn monotonic(&self) -> Instant {
         self.client.monotonic()
+    }
+
+    fn reply_epoch(&self) -> Option<Epoch> {
+        self.client.reply_epoch()
     }
 
     fn random(&self) -> u64 {
