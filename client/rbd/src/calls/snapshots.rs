@@ -77,6 +77,13 @@ pub struct Info {
     pub child_count: u32,
 }
 
+impl Info {
+    /// Whether the snapshot was removed and has no clones. Its data may be gone.
+    pub(crate) fn is_left_over(&self) -> bool {
+        matches!(self.kind, Kind::Trash { .. }) && self.child_count == 0
+    }
+}
+
 impl Decode for Info {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
         let rbd_format::snapshots::Info { id, space, name, size, taken, child_count } = r.get()?;

@@ -72,8 +72,8 @@ impl<C: Cluster> Disk<C> {
         Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image).await
     }
 
-    /// Opens a snapshot. While [`Disk::attend`] runs, reads fail once the snapshot is removed; without a watch they
-    /// would return other data. A client that may only read cannot watch, and gets [`Disk::open_read_only`].
+    /// Opens a snapshot, whose header stays current while [`Disk::attend`] runs. A client that may only read cannot watch,
+    /// and gets [`Disk::open_read_only`]. With both, reads fail once the snapshot is removed.
     pub async fn open_snapshot(
         pool: &Pool<C>,
         image: ImageRef<'_>,

@@ -1,6 +1,6 @@
 //! Reads: from the image's data objects, and from its ancestors where an object does not exist.
 
-use super::{Disk, check_range};
+use super::{Disk, Parts, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
@@ -11,10 +11,9 @@ use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
-use objecter::{Failure, OpReply, OpSpec};
+use objecter::{OpReply, OpSpec};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use types::errno::ENOENT;
 
 /// The size of the requests of a large read. Device, checksum and network then work on different parts at the same time,
 /// and a part stays in the CPU's cache from its checksum to its send (docs/design/0013-measured-choices.md).
@@ -37,7 +36,7 @@ impl<C: Cluster> Disk<C> {
         let image = &layers[0];
         Ok(match (image.layout().single_run(offset, len), &image.parent) {
             (Some((object, run)), None) => self.read_run(&layers, object, run, buffer).await?.0,
-            _ => Box::pin(Reader::new(self, &layers).read(0, offset, len)).await?,
+            _ => Box::pin(self.read_layer(&layers, 0, offset, len)).await?,
         })
     }
 
@@ -63,7 +62,7 @@ impl<C: Cluster> Disk<C> {
             let buffer = buffer_for(run.offset..run.offset + run.len);
             let (data, version) = self.read_run(&layers, object, run, buffer).await?;
             take(run.offset, data);
-            Ok::<_, Failure>(version)
+            Ok::<_, IoError>(version)
         };
         let read_object = async |object: u64, run: Run| {
             let part = |skip: u64| {
@@ -89,15 +88,31 @@ impl<C: Cluster> Disk<C> {
         object: u64,
         run: Run,
         buffer: Buffer,
-    ) -> Result<(Bytes, Option<u64>), Failure> {
+    ) -> Result<(Bytes, Option<u64>), IoError> {
         let (image, mut reply) = (&layers[0], None);
         if !self.0.map.is_absent(object) && !layers.is_absent(0, object) {
             let spec = read_spec(image, object, &[run], self.0.header.read_flags());
             reply = found(image.data.cluster.op_into(spec, buffer).await)?;
+            layers.confirm(0).await?;
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
         let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
         Ok((padded(outcome.unwrap_or_default().output.into_bytes(), run.len as usize), version))
+    }
+
+    /// Reads what the image shows, at `depth` 0, or what it inherits, at 1.
+    async fn read_layer(
+        &self,
+        layers: &Layers<C>,
+        depth: usize,
+        offset: u64,
+        len: u64,
+    ) -> Result<Bytes, IoError> {
+        let read = async |layers: &Layers<C>| {
+            let shown = if depth == 0 { len } else { layers.overlap(0).saturating_sub(offset) };
+            Reader { disk: self, layers }.descend(depth, offset, len.min(shown)).await
+        };
+        Ok(padded(self.0.header.read_through(layers, read).await?, len as usize))
     }
 }
 
@@ -122,42 +137,18 @@ fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32
 struct Reader<'a, C> {
     disk: &'a Disk<C>,
     layers: &'a Layers<C>,
-    /// Whether the object maps of snapshots may be used.
-    may_skip: bool,
-    has_skipped: bool,
 }
 
+impl<C> Clone for Reader<'_, C> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+impl<C> Copy for Reader<'_, C> {}
+
 impl<'a, C: Cluster> Reader<'a, C> {
-    fn new(disk: &'a Disk<C>, layers: &'a Layers<C>) -> Self {
-        Self { disk, layers, may_skip: true, has_skipped: false }
-    }
-
-    /// A reader for a part of the range, or for one attempt.
-    fn fork(&self) -> Self {
-        Self { ..*self }
-    }
-
-    /// Reads a range of the layer at `depth`.
-    ///
-    /// A skipped layer may have been flattened since its map was loaded, and its parent removed. An object of a removed
-    /// snapshot is either unchanged or missing, so after a miss the skipped layers are asked too.
-    async fn read(self, depth: usize, offset: u64, len: u64) -> Result<Bytes, Failure> {
-        let data = match self.fork().descend(depth, offset, len).await {
-            Err(Failure::Errno(ENOENT)) => {
-                Self { may_skip: false, ..self }.descend(depth, offset, len).await
-            }
-            data => data,
-        };
-        Ok(padded(data?, len as usize))
-    }
-
     /// The result is short if an object or a parent ends within the range.
-    async fn descend(
-        mut self,
-        mut depth: usize,
-        offset: u64,
-        mut len: u64,
-    ) -> Result<Bytes, Failure> {
+    async fn descend(self, mut depth: usize, offset: u64, mut len: u64) -> Result<Bytes, IoError> {
         while len > 0 {
             let Some((object, run)) = self.layers[depth].layout().single_run(offset, len) else {
                 return self.gather(depth, offset, len).await;
@@ -185,8 +176,8 @@ impl<'a, C: Cluster> Reader<'a, C> {
         depth: usize,
         offset: u64,
         len: u64,
-    ) -> LocalBoxFuture<'a, Result<Bytes, Failure>> {
-        let read_object = async move |mut reader: Self, object: u64, runs: &[Run]| {
+    ) -> LocalBoxFuture<'a, Result<Bytes, IoError>> {
+        let read_object = async move |reader: Self, object: u64, runs: &[Run]| {
             if !reader.skips(depth, object)
                 && let Some(reply) = reader.ask(depth, object, runs).await?
             {
@@ -195,14 +186,13 @@ impl<'a, C: Cluster> Reader<'a, C> {
             let inherited = runs.iter().map(|run| {
                 let from = offset + run.offset;
                 let len = run.len.min(reader.layers.overlap(depth).saturating_sub(from));
-                reader.fork().descend(depth + 1, from, len)
+                reader.descend(depth + 1, from, len)
             });
             try_join_all(inherited).await
         };
         async move {
             let objects = self.layers[depth].layout().objects(offset, len);
-            let reads =
-                objects.iter().map(|(object, runs)| read_object(self.fork(), *object, runs));
+            let reads = objects.iter().map(|(object, runs)| read_object(self, *object, runs));
             let parts = try_join_all(reads).await?;
             let mut all = BytesMut::zeroed(len as usize);
             for (run, part) in objects.values().flatten().zip(parts.iter().flatten()) {
@@ -214,35 +204,27 @@ impl<'a, C: Cluster> Reader<'a, C> {
     }
 
     /// Whether a layer need not be asked for `object`.
-    fn skips(&mut self, depth: usize, object: u64) -> bool {
-        if self.may_skip && self.layers.is_absent(depth, object) {
-            self.has_skipped = true;
-            return true;
-        }
-        depth == 0
-            && (self.disk.0.map.is_absent(object) || self.disk.0.copy_ups.shows_parent(object))
+    fn skips(self, depth: usize, object: u64) -> bool {
+        let Parts { map, copy_ups, .. } = &*self.disk.0;
+        self.layers.is_absent(depth, object)
+            || depth == 0 && (map.is_absent(object) || copy_ups.shows_parent(object))
     }
 
-    /// Returns `None` if the object does not exist, but fails with ENOENT if a layer above was skipped.
+    /// Returns `None` if the object does not exist.
     async fn ask(
-        &self,
+        self,
         depth: usize,
         object: u64,
         runs: &[Run],
-    ) -> Result<Option<OpReply>, Failure> {
+    ) -> Result<Option<OpReply>, IoError> {
         let image = &self.layers[depth];
         let flags = if depth == 0 { self.disk.0.header.read_flags() } else { 0 };
-        match found(image.data.cluster.op(read_spec(image, object, runs, flags)).await) {
-            // The parent's pool, or the capability for it, may be gone too.
-            Ok(None) | Err(Failure::NoSuchPool | Failure::Errno(_)) if self.has_skipped => {
-                Err(Failure::Errno(ENOENT))
-            }
-            Ok(None) if depth == 0 && image.parent.is_some() => {
-                self.disk.0.lock.on_read_missed();
-                Ok(None)
-            }
-            reply => reply,
+        let reply = found(image.data.cluster.op(read_spec(image, object, runs, flags)).await)?;
+        self.layers.confirm(depth).await?;
+        if reply.is_none() && depth == 0 && image.parent.is_some() {
+            self.disk.0.lock.on_read_missed();
         }
+        Ok(reply)
     }
 }
 
@@ -258,9 +240,9 @@ impl ParentData {
         disk: &Disk<C>,
         layers: &Layers<C>,
         object: u64,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, IoError> {
         let runs = layers.parent_runs(object);
-        let read = |run: &Run| Reader::new(disk, layers).read(1, run.offset, run.len);
+        let read = |run: &Run| disk.read_layer(layers, 1, run.offset, run.len);
         let parts = try_join_all(runs.iter().map(read)).await?;
         Ok(Self { runs, parts })
     }

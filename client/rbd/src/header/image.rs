@@ -147,14 +147,13 @@ impl<C: Cluster> Image<C> {
             |snapshot: &&Snapshot| snapshot.info.kind == Kind::User && snapshot.info.name == name;
         self.snapshots.iter().find(is_it)
     }
-    /// Fails if the removal of the state `at` has begun. Its objects then read as zeros, and a client without a watch is not
+    /// Fails if the removal of the state `at` has begun. Its objects are then missing, and a client without a watch is not
     /// notified, so a copy calls this after its last read.
     pub async fn check_present(&self, at: SnapId) -> Result<(), OpenError> {
         if at != SnapId::HEAD {
             let info = found(self.pool.ask(&self.header(), snapshots::get(at)).await)?;
-            let is_kept =
-                |info: &Info| !matches!(info.kind, Kind::Trash { .. }) || info.child_count > 0;
-            return info.filter(is_kept).map(drop).ok_or(OpenError::NoSuchSnapshot);
+            let kept = info.filter(|info| !info.is_left_over());
+            return kept.map(drop).ok_or(OpenError::NoSuchSnapshot);
         }
         // A removal deletes the header before the entry. Not every key may read the trash.
         let entry = self.pool.ask(directory::TRASH, directory::get_trash(&self.id)).await;

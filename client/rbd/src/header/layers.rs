@@ -2,20 +2,24 @@
 //!
 //! A layer that is a snapshot comes with its object map, which needs no lock because a snapshot's bytes never change. A
 //! copy-up may still add an object to it, but with the bytes that the layers below have shown there.
+//!
+//! Any snapshot may be removed while it is open, so [`Layers::confirm`] follows each request for its objects.
 
 use super::image::{self, At, Image, ImageRef, Parent};
+use super::presence::Presence;
 use super::stripe::Run;
 use super::support;
 use crate::calls::object_map::{Map, State};
 use crate::{Cluster, IoError, Pool};
 use std::ops::{Deref, Range};
 use std::rc::Rc;
-use types::SnapId;
+use types::{Epoch, SnapId};
 
 /// The index of a layer is its *depth*.
 pub struct Layers<C> {
     images: Vec<Rc<Image<C>>>,
     maps: Vec<Option<Rc<Map>>>,
+    presences: Vec<Rc<Presence>>,
 }
 
 impl<C> Deref for Layers<C> {
@@ -31,21 +35,37 @@ impl<C: Cluster> Layers<C> {
     pub async fn read(image: Image<C>, known: Option<&Self>) -> Result<Self, IoError> {
         let parent_of = |image: &Image<C>| image.parent.clone().map(|parent| parent.image);
         let known = known.filter(|known| parent_of(&known[0]) == parent_of(&image));
-        let mut layers = Self { images: Vec::new(), maps: Vec::new() };
-        layers.push(image, known.and_then(|known| known.maps[0].clone())).await?;
+        let cluster = image.pool.cluster.clone();
+        let mut layers = Self { images: Vec::new(), maps: Vec::new(), presences: Vec::new() };
+        layers.push(image, known.and_then(|known| known.maps[0].clone()), None).await?;
         if let Some(known) = known {
             layers.images.extend_from_slice(&known.images[1..]);
             layers.maps.extend_from_slice(&known.maps[1..]);
+            layers.presences.clone_from(&known.presences);
+            return Ok(layers);
         }
         while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
-            let pool = Pool::new(layers[0].pool.cluster.clone(), image.pool, &image.namespace);
-            let at = At::SnapshotId(image.snapshot);
-            layers.push(image::open(&pool, ImageRef::Id(&image.id), at).await?, None).await?;
+            let pool = Pool::new(cluster.clone(), image.pool, &image.namespace);
+            let (at, epoch) = (At::SnapshotId(image.snapshot), cluster.reply_epoch());
+            let parent = image::open(&pool, ImageRef::Id(&image.id), at).await?;
+            if parent.snapshot(parent.at).is_some_and(|it| it.info.is_left_over()) {
+                // A flatten has released it, and so has copied all objects, perhaps after the last map was loaded.
+                let last = layers.len() - 1;
+                layers.maps[last] = None;
+                break;
+            }
+            layers.push(parent, None, epoch).await?;
         }
         Ok(layers)
     }
 
-    async fn push(&mut self, image: Image<C>, known: Option<Rc<Map>>) -> Result<(), IoError> {
+    /// `epoch` is one from before the header was read.
+    async fn push(
+        &mut self,
+        image: Image<C>,
+        known: Option<Rc<Map>>,
+        epoch: Option<Epoch>,
+    ) -> Result<(), IoError> {
         support::check_read(&image)?;
         let map = match known {
             _ if image.at == SnapId::HEAD || !image.has_valid_map() => None,
@@ -54,6 +74,15 @@ impl<C: Cluster> Layers<C> {
         };
         self.maps.push(map.filter(|map| map.count() >= image.object_count(image.size)));
         self.images.push(Rc::new(image));
+        self.presences.push(Rc::new(Presence::new(epoch)));
+        Ok(())
+    }
+
+    /// Fails if a layer is a snapshot that may have been removed before one of the replies so far.
+    pub async fn confirm(&self, depth: usize) -> Result<(), IoError> {
+        if self[depth].at != SnapId::HEAD {
+            self.presences[depth].confirm(&self[depth]).await?;
+        }
         Ok(())
     }
 
@@ -68,7 +97,8 @@ impl<C: Cluster> Layers<C> {
 
     /// How many bytes from the start of a layer may come from its parent.
     pub fn overlap(&self, depth: usize) -> u64 {
-        self[depth].parent.as_ref().map_or(0, |parent| parent.overlap.min(self[depth + 1].size))
+        let below = self[depth].parent.as_ref().zip(self.get(depth + 1));
+        below.map_or(0, |(parent, image)| parent.overlap.min(image.size))
     }
 
     /// The parts of the image's `object` that lie within the parent overlap.
@@ -86,14 +116,14 @@ impl<C: Cluster> Layers<C> {
         })
     }
 
-    /// The ancestor whose `object` holds exactly the bytes that the image inherits for its own, if the maps show one.
+    /// The parent, if its map shows an `object` with exactly the bytes that the image inherits for its own.
+    ///
+    /// An OSD's copy cannot be confirmed before it is stored. So its source is never a further ancestor, whose snapshot this
+    /// image does not keep.
     pub fn source_of(&self, object: u64) -> Option<&Image<C>> {
-        let layout = self[0].layout();
+        let (layout, parent) = (self[0].layout(), self.get(1)?);
         let end = layout.bytes_around(object..object + 1).end;
-        let lines_up =
-            |depth: &usize| self[*depth].layout() == layout && end <= self.overlap(depth - 1);
-        let depth =
-            (1..self.len()).take_while(lines_up).find(|depth| !self.is_absent(*depth, object))?;
-        self.map(depth).map(|_| &*self[depth])
+        let lines_up = parent.layout() == layout && end <= self.overlap(0);
+        (lines_up && !self.map(1)?.lacks(object..object + 1)).then_some(&**parent)
     }
 }

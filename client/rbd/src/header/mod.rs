@@ -5,19 +5,27 @@
 pub mod image;
 mod layers;
 pub mod limits;
+mod presence;
 pub mod settings;
 pub mod stripe;
 pub mod support;
 
 use crate::shared::{OnDrop, Shared, Waiters};
-use crate::{Cluster, IoError};
+use crate::{Cluster, IoError, OpenError};
 use image::Image;
 pub use layers::Layers;
 use limits::{Direction, Limits};
+use objecter::Failure;
 use settings::Settings;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
+use types::errno::{EACCES, EPERM};
+
+/// librbd's flatten removes a hidden snapshot before it takes that out of the clone's header. A read waits for this
+/// many delays.
+const DETACH_WAITS_MAX: u32 = 30;
+const DETACH_DELAY: Duration = Duration::from_secs(1);
 
 /// The cached headers of an open image and its ancestors. They are read again on the first use after [`Header::expire`].
 pub struct Header<C> {
@@ -25,6 +33,7 @@ pub struct Header<C> {
     limits: RefCell<Limits>,
     read_flags: Cell<u32>,
     are_settings_stale: Cell<bool>,
+    are_ancestors_stale: Cell<bool>,
 }
 
 struct State<C> {
@@ -47,6 +56,7 @@ impl<C: Cluster> Header<C> {
             limits,
             read_flags,
             are_settings_stale: Cell::new(false),
+            are_ancestors_stale: Cell::new(false),
         })
     }
 
@@ -55,6 +65,37 @@ impl<C: Cluster> Header<C> {
         match self.current() {
             Some(layers) => Ok(layers),
             None => Box::pin(self.refresh()).await,
+        }
+    }
+
+    /// Runs `read`, and repeats it with the present ancestors if one of `layers` is out of reach. Ancestors are not watched,
+    /// so only this shows that one was flattened, and that its parent's snapshot, pool or capability is gone.
+    pub async fn read_through<T>(
+        &self,
+        layers: &Layers<C>,
+        read: impl AsyncFn(&Layers<C>) -> Result<T, IoError>,
+    ) -> Result<T, IoError> {
+        let (mut newer, mut repeats) = (None::<Rc<Layers<C>>>, 0);
+        loop {
+            let layers = newer.as_deref().unwrap_or(layers);
+            let result = read(layers).await;
+            let may_repeat = match result {
+                Err(IoError::Open(OpenError::NoSuchSnapshot)) => repeats <= DETACH_WAITS_MAX,
+                Err(IoError::Cluster(failure) | IoError::Open(OpenError::Cluster(failure))) => {
+                    repeats == 0
+                        && matches!(failure, Failure::NoSuchPool | Failure::Errno(EPERM | EACCES))
+                }
+                _ => false,
+            };
+            if !may_repeat || layers.len() == 1 {
+                return result;
+            }
+            if repeats > 0 {
+                Box::pin(layers[0].pool.cluster.sleep(DETACH_DELAY)).await;
+            }
+            self.are_ancestors_stale.set(true);
+            self.expire_image();
+            (newer, repeats) = (Some(self.layers().await?), repeats + 1);
         }
     }
 
@@ -130,7 +171,15 @@ impl<C: Cluster> Header<C> {
         let mut image = Image::clone(&old[0]);
         image.refresh().await?;
         let settings = if needs_settings { read_settings(&image).await? } else { self.settings() };
-        let layers = Rc::new(Layers::read(image, Some(&old)).await?);
+        // Ancestors that cannot be read again stay, so that only the requests fail that need them.
+        let all = match self.are_ancestors_stale.take() {
+            true => Layers::read(image.clone(), None).await.ok(),
+            false => None,
+        };
+        let layers = Rc::new(match all {
+            Some(layers) => layers,
+            None => Layers::read(image, Some(&old)).await?,
+        });
         self.limits.borrow_mut().replace(Limits::read(&settings));
         self.read_flags.set(settings.read_flags());
         self.state.change(|state| (state.layers, state.settings) = (layers.clone(), settings));

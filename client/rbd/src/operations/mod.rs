@@ -158,7 +158,7 @@ pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) ->
 async fn release_parent<C: Cluster>(cluster: &C, parent: &ParentImage) -> Result<(), Error> {
     let pool = Pool::new(cluster.clone(), parent.pool, &parent.namespace);
     let Some(image) = directory::open_if_present(&pool, &parent.id).await? else { return Ok(()) };
-    let hidden = image.snapshot(parent.snapshot).filter(|s| snapshots::is_left_over(s));
+    let hidden = image.snapshot(parent.snapshot).filter(|s| s.info.is_left_over());
     let Some(hidden) = hidden else { return Ok(notify::changed(&image).await?) };
     match remove_hidden(&image, hidden).await {
         // The snapshot stays hidden until its image is removed.

@@ -1,7 +1,7 @@
 //! The permanent removal of an image that is in the trash.
 
 use super::directory::{get_trash, open_if_present};
-use super::{snapshots, trim};
+use super::trim;
 use crate::calls::clones::{self, ParentImage};
 use crate::calls::directory::{self, Source, TRASH, trash_state};
 use crate::calls::features::{self, operation};
@@ -80,7 +80,7 @@ pub async fn remove<C: Cluster>(
 pub async fn check_removable<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
     support::check_maintenance(image)?;
     support::check_not_mirrored(image).await?;
-    if !image.snapshots.iter().all(snapshots::is_left_over) {
+    if !image.snapshots.iter().all(|snapshot| snapshot.info.is_left_over()) {
         return Err(Error::HasSnapshots(image.snapshots.len()));
     }
     if image.operations & operation::GROUP != 0 {

@@ -64,11 +64,6 @@ async fn copy_map<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<(), Failur
     Ok(())
 }
 
-/// Whether the snapshot was hidden for its clones, and the last of them is gone.
-pub fn is_left_over(snapshot: &Snapshot) -> bool {
-    matches!(snapshot.info.kind, Kind::Trash { .. }) && snapshot.info.child_count == 0
-}
-
 /// `detach` is called if this is the last snapshot that depends on the image's parent.
 pub async fn remove<C: Cluster>(
     image: &Image<C>,
@@ -115,7 +110,7 @@ async fn remove_map<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Result
         match merged.await {
             Ok(()) if snapshot.flags & features::invalid_flags(image.features) == 0 => {}
             // An interrupted removal has merged the map already.
-            Err(Failure::Errno(ENOENT)) if is_left_over(snapshot) => {}
+            Err(Failure::Errno(ENOENT)) if snapshot.info.is_left_over() => {}
             // Without a valid map, the next one would hide this snapshot's changes from diffs.
             Ok(()) | Err(Failure::Errno(_)) => {
                 let size = image.snapshot(next).map_or(image.size, |next| next.info.size);

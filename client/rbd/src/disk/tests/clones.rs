@@ -183,3 +183,19 @@ fn the_data_kept_for_fenced_changes_is_bounded() {
     });
     assert_eq!(world.run().result, Some([true, true, false]));
 }
+
+#[test]
+fn a_parent_whose_snapshot_is_gone_does_not_show() {
+    let mut world =
+        World::new(Store { features: 0, ..clone() }, |disk| async move { disk.read(0, 1).await });
+    world.holds = |question| matches!(question, Question::Request(Request::Op(spec)) if spec.name == INHERITED);
+    {
+        // The clone is flattened, and the read of the removed snapshot finds the parent's head.
+        let mut store = world.run().store.borrow_mut();
+        store.parent = false;
+        store.failing.insert("rbd.snapshot_get", -2);
+        store.objects = [(OWN.into(), vec![7]), (INHERITED.into(), vec![9])].into();
+    }
+    world.holds = |_| false;
+    assert_eq!(world.run().result, Some(Ok(vec![7].into())));
+}
