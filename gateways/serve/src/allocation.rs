@@ -3,7 +3,6 @@
 use client::LocalCluster;
 use rbd::diff::{Diff, Status};
 use rbd::io::{Disk, IoError};
-use rbd::{At, ImageRef};
 use std::ops::Range;
 
 /// The most stripe units that one query covers. With objects of 1 MiB, that is the longest query of NBD.
@@ -26,13 +25,6 @@ pub async fn extents(
     let image = disk.image().await?;
     if range.is_empty() || range.end > image.size {
         return Err(IoError::OutOfRange);
-    }
-    if disk.is_read_only() {
-        // Without a watch, this client would not hear that the object map has been flagged as invalid.
-        let (id, at) = (ImageRef::Id(&image.id), At::SnapshotId(image.at));
-        if rbd::open(&image.pool, id, at).await?.flags != image.flags {
-            disk.forget_header();
-        }
     }
     let has_map = Diff { image: &*image, from: None, whole_objects: true }.is_fast();
     let units = if has_map { UNITS_MAX } else { UNMAPPED_UNITS_MAX };

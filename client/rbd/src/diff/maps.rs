@@ -1,6 +1,5 @@
 //! What the object maps of an image's states say about a range of its objects.
 
-use super::versions::Difference;
 use crate::calls::object_map::{self, Map, State};
 use crate::{Cluster, Image};
 use messenger::messages::Op;
@@ -12,74 +11,66 @@ use std::ops::Range;
 use types::{Reader, SnapId};
 
 /// Parts of maps, which all begin at the object `first`.
+///
+/// They tell only which objects no state has. That an object is listed does not prove that it exists, because clients mark
+/// it first. Nor is a clean one unchanged, because librbd's rollback copies that state from a snapshot's map.
 pub struct Maps {
     first: u64,
-    from: Option<Map>,
-    to: Map,
-    /// An object exists in this one if it was written, or came or went, after `from`.
-    changed: Option<Map>,
+    parts: Vec<Map>,
 }
 
 impl Maps {
-    /// Compares a map in memory with the empty image.
-    pub fn since_creation(map: &Map, objects: Range<u64>) -> Self {
+    /// A part of a map in memory.
+    pub fn part_of(map: &Map, objects: Range<u64>) -> Self {
         let first = objects.start / PER_BYTE * PER_BYTE;
-        Self { first, from: None, to: map.part(first..objects.end), changed: None }
+        Self { first, parts: vec![map.part(first..objects.end)] }
     }
 
-    /// Returns `None` if the map of either state, or of a snapshot between them, is missing or damaged.
+    /// Loads the maps of both states. Returns `None` if one is missing or damaged.
     pub async fn load<C: Cluster>(
         image: &Image<C>,
         from: Option<SnapId>,
         objects: Range<u64>,
     ) -> Result<Option<Self>, Failure> {
         let blocks = objects.start / PER_BLOCK..objects.end.div_ceil(PER_BLOCK);
-        let first = blocks.start * PER_BLOCK;
-        let load = |at| load_blocks(image, at, blocks.clone());
-        let Some(since) = from else {
-            return Ok(load(image.at).await?.map(|to| Self {
-                first,
-                from: None,
-                to,
-                changed: None,
-            }));
-        };
-        let Some(from) = load(since).await? else { return Ok(None) };
-        let count = objects.end - first;
+        let mut parts = Vec::new();
+        for at in from.into_iter().chain([image.at]) {
+            let Some(part) = load_blocks(image, at, blocks.clone()).await? else { return Ok(None) };
+            parts.push(part);
+        }
+        Ok(Some(Self { first: blocks.start * PER_BLOCK, parts }))
+    }
+
+    /// Makes a map of the objects that the maps record as written after `from`. It is only an estimate.
+    pub async fn load_written<C: Cluster>(
+        image: &Image<C>,
+        from: SnapId,
+    ) -> Result<Option<Self>, Failure> {
+        let count = image.object_count(image.size);
+        let load = |at| load_blocks(image, at, 0..count.div_ceil(PER_BLOCK));
+        let Some(mut last) = load(from).await? else { return Ok(None) };
         let states = vec![0; count.div_ceil(PER_BYTE) as usize];
-        let mut changed = Map(ObjectMap { count, states, has_checksums: false });
-        let mut last = from.clone();
+        let mut written = Map(ObjectMap { count, states, has_checksums: false });
         let ids = image.snapshots.iter().rev().map(|snapshot| snapshot.info.id);
         // The oldest comes first, because a snapshot that is removed meanwhile passes its changes to the next map.
-        for id in ids.filter(|id| since < *id && *id < image.at).chain([image.at]) {
+        for id in ids.filter(|id| from < *id && *id < image.at).chain([image.at]) {
             let Some(map) = load(id).await? else { return Ok(None) };
             let in_either = |range: Range<u64>| !map.lacks(range.clone()) || !last.lacks(range);
-            for index in crate::object_map::select(objects.start - first..count, in_either) {
-                if map.state(index) != Some(State::ExistsClean) || !exists(&last, index) {
-                    changed.set(index, State::Exists);
+            for object in crate::object_map::select(0..count, in_either) {
+                match map.state(object) {
+                    Some(State::ExistsClean) if exists(&last, object) => {}
+                    state => written.set(object, state.unwrap_or(State::Absent)),
                 }
             }
             last = map;
         }
-        Ok(Some(Self { first, from: Some(from), to: last, changed: Some(changed) }))
+        Ok(Some(Self { first: 0, parts: vec![written] }))
     }
 
-    /// Whether either state has any of `objects`.
+    /// Whether a state may have any of `objects`.
     pub fn has_any(&self, objects: Range<u64>) -> bool {
         let range = objects.start - self.first..objects.end - self.first;
-        self.from.iter().chain([&self.to]).any(|map| !map.lacks(range.clone()))
-    }
-
-    /// Returns `None` if the object exists and has changed, because maps do not tell in which bytes.
-    pub fn difference(&self, object: u64, object_bytes: u64) -> Option<Difference> {
-        let index = object - self.first;
-        let existed = self.from.as_ref().is_some_and(|from| exists(from, index));
-        match (existed, exists(&self.to, index)) {
-            (false, false) => Some(Difference::Absent),
-            (true, false) => Some(Difference::Removed(object_bytes)),
-            (_, true) if self.changed.as_ref().is_none_or(|map| exists(map, index)) => None,
-            (_, true) => Some(Difference::NONE),
-        }
+        self.parts.iter().any(|map| !map.lacks(range.clone()))
     }
 }
 

@@ -1,7 +1,7 @@
 //! What differs between two states of an image. Start with [`Diff`].
 //!
-//! Object maps say which objects have changed, where the image has the feature fast-diff. Which of an object's bytes
-//! have changed, the cluster says, which keeps versions of it for snapshots (`versions.rs`).
+//! The cluster says which bytes of an object have changed, because it keeps versions of it for snapshots (`versions.rs`).
+//! Object maps only spare the requests for objects that neither state has (`maps.rs`).
 
 mod maps;
 mod status;
@@ -58,7 +58,7 @@ pub struct Change {
 }
 
 impl<C: Cluster> Diff<'_, C> {
-    /// Whether object maps can say what has changed. Otherwise the cluster is asked for each object.
+    /// Whether the object maps of these states are valid. Otherwise the cluster is asked for each object.
     pub fn is_fast(&self) -> bool {
         let invalid = features::flag::OBJECT_MAP_INVALID | features::flag::FAST_DIFF_INVALID;
         let image = self.image;
@@ -103,7 +103,11 @@ impl<C: Cluster> Diff<'_, C> {
             return Err(Failure::Errno(types::errno::EOPNOTSUPP));
         }
         let objects = self.objects(range);
-        let maps = self.maps(objects.clone()).await?.map(Rc::new);
+        // A diff has to agree with reads, and those use the head's map only under the lock.
+        let maps = match self.image.at {
+            SnapId::HEAD => None,
+            _ => self.maps(objects.clone()).await?.map(Rc::new),
+        };
         let shows_parent = self.from.is_none() && self.image.parent.is_some();
         let filter = maps.clone().filter(|_| !shows_parent);
         let has_any = move |objects| filter.as_ref().is_none_or(|maps| maps.has_any(objects));
@@ -115,11 +119,12 @@ impl<C: Cluster> Diff<'_, C> {
     }
 
     async fn of_object(&self, object: u64, maps: Option<&Maps>) -> Result<Vec<Change>, Failure> {
-        let bytes = self.image.object_bytes();
-        let difference = match maps.map(|maps| maps.difference(object, bytes)) {
-            Some(Some(known)) => known,
-            // That it has changed is enough.
-            Some(None) if self.whole_objects => Difference::whole(bytes),
+        let difference = match maps.map(|maps| maps.has_any(object..object + 1)) {
+            Some(false) => Difference::Absent,
+            // If it turns out to be missing, its bytes are still read correctly.
+            Some(true) if self.whole_objects && self.from.is_none() => {
+                Difference::whole(self.image.object_bytes())
+            }
             _ => self.ask(object).await?,
         };
         Ok(self.in_image(object, difference))
@@ -138,6 +143,9 @@ impl<C: Cluster> Diff<'_, C> {
                     true => Difference::NONE,
                     false => Difference::whole(image.object_bytes()),
                 }
+            }
+            Difference::Removed(_) if self.whole_objects => {
+                Difference::Removed(image.object_bytes())
             }
             other => other,
         })
@@ -172,8 +180,20 @@ impl<C: Cluster> Diff<'_, C> {
         }
     }
 
-    /// Bytes that take space since the earlier state.
+    /// Bytes that take space since the earlier state. For whole objects it is the estimate of valid object maps, as in librbd.
     pub async fn used(&self) -> Result<u64, Failure> {
+        let (image, objects) = (self.image, self.objects(0..self.image.size));
+        let is_estimate = self.whole_objects && crate::support::check_read(image).is_ok();
+        let maps = match self.from {
+            _ if !is_estimate || !self.is_fast() || objects.is_empty() => None,
+            Some(from) => Maps::load_written(image, from).await?,
+            None => Maps::load(image, None, objects.clone()).await?,
+        };
+        if let Some(maps) = maps {
+            let listed = object_map::select(objects, |objects| maps.has_any(objects));
+            let runs = listed.flat_map(|object| image.layout().bytes_of(object, image.size));
+            return Ok(runs.map(|run| run.len).sum());
+        }
         let written = |change: &Change| if change.kind == Kind::Written { change.len } else { 0 };
         let changes = self.changes().await?;
         changes

@@ -2,6 +2,7 @@
 
 use super::maps::Maps;
 use super::{Change, Diff, Kind};
+use crate::calls::header::get_flags;
 use crate::calls::object_map::Map;
 use crate::disk::Disk;
 use crate::header::Layers;
@@ -30,15 +31,36 @@ impl Status {
         disk: &Disk<C>,
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
+        let image = disk.image().await?;
+        // Without a watch, this client would not hear that the object map has been flagged as invalid.
+        if disk.is_read_only()
+            && image.pool.ask(&image.header(), get_flags(image.at)).await? != image.flags
+        {
+            disk.forget_header();
+        }
         let layers = disk.0.header.layers().await?;
-        let mut found = self.of_layer(disk, &layers, 0, range).await?;
+        let read = async |layers: &Layers<C>| self.of_layers(disk, layers, range.clone()).await;
+        let changes = disk.0.header.read_through(&layers, read).await?;
+        if let Some(from) = self.from {
+            image.check_present(from).await?;
+        }
+        Ok(changes)
+    }
+
+    async fn of_layers<C: Cluster>(
+        self,
+        disk: &Disk<C>,
+        layers: &Layers<C>,
+        range: Range<u64>,
+    ) -> Result<Vec<Change>, IoError> {
+        let mut found = self.of_layer(disk, layers, 0, range).await?;
         found.retain(|change| change.kind != Kind::Parent || self.includes_parent);
         for depth in 1..layers.len() {
             let mut shown = found.iter().filter(|change| change.kind == Kind::Parent);
             let Some(first) = shown.next() else { break };
             let last = shown.next_back().unwrap_or(first);
             let below =
-                self.of_layer(disk, &layers, depth, first.offset..last.offset + last.len).await?;
+                self.of_layer(disk, layers, depth, first.offset..last.offset + last.len).await?;
             for change in std::mem::take(&mut found) {
                 if change.kind != Kind::Parent {
                     found.push(change);
@@ -49,6 +71,7 @@ impl Status {
                 found.extend(below[after..].iter().map_while(|part| cut(*part, &range)));
             }
         }
+        found.retain(|change| change.kind != Kind::Parent);
         Ok(found)
     }
 
@@ -62,33 +85,29 @@ impl Status {
         let diff =
             Diff { image: &*layers[depth], from: self.from, whole_objects: self.whole_objects };
         let objects = diff.objects(range.clone());
-        let in_memory = |map: &Map| Maps::since_creation(map, objects.clone());
-        // A flatten moves objects up from the layers below, which may then be removed. So a snapshot's map in memory may
-        // leave objects to those layers only if their maps in memory answer too.
-        let are_maps_enough =
-            self.whole_objects && (depth..layers.len()).all(|below| layers.map(below).is_some());
+        let in_memory = |map: &Map| Maps::part_of(map, objects.clone());
         let known = match layers.map(depth) {
             _ if self.from.is_some() => None,
-            Some(map) if are_maps_enough || depth + 1 == layers.len() => Some(in_memory(map)),
+            Some(map) => Some(in_memory(map)),
             // A maintenance operation changes only the stored map.
             None if depth == 0 && disk.0.lock.is_ready() => disk.0.map.read(in_memory),
-            _ => None,
+            None => None,
         };
-        // An ancestor's header is never read again, so its stored map may have been flagged as invalid.
-        let maps =
-            if known.is_none() && depth == 0 { diff.maps(objects.clone()).await? } else { known };
-        let may_have = |objects: Range<u64>| {
-            self.from.is_some()
-                || !layers.map(depth).is_some_and(|map| map.lacks(objects.clone()))
+        // The head's stored map serves only block status. An ancestor's may have been flagged as invalid unnoticed.
+        let is_block_status = self.whole_objects && self.from.is_none();
+        let may_load = depth == 0 && (is_block_status || diff.image.at != SnapId::HEAD);
+        let maps = match known {
+            None if may_load => diff.maps(objects.clone()).await?,
+            known => known,
+        };
+        let is_wanted = |objects: Range<u64>| {
+            maps.as_ref().is_none_or(|maps| maps.has_any(objects.clone()))
                 || layers.may_inherit(depth, objects)
-        };
-        let is_wanted = |objects: Range<u64>| match &maps {
-            Some(maps) => maps.has_any(objects.clone()) || layers.may_inherit(depth, objects),
-            None => may_have(objects),
         };
         let changes =
             select(objects, is_wanted).map(|object| diff.of_object(object, maps.as_ref()));
         let all: Vec<Change> = stream::iter(changes).buffered(CONCURRENT).try_concat().await?;
+        layers.confirm(depth).await?;
         let mut changes: Vec<Change> = all.into_iter().filter_map(|one| cut(one, &range)).collect();
         changes.sort_unstable_by_key(|change| change.offset);
         Ok(changes)
