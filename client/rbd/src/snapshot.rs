@@ -131,20 +131,28 @@ pub async fn unprotect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), E
 }
 
 /// Restores the data and the size that the image had at a snapshot.
+///
+/// Fails with [`Error::Locked`] while another client owns the exclusive lock, because its guest would not know of the change.
 pub async fn rollback<C: Cluster>(
     image: &Image<C>,
     name: &str,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
     let id = named(image, name)?.info.id;
-    for_one_operation(image, async |disk: &Disk<C>| {
-        disk.0.lock.paused(async |image| snapshots::rollback(disk, image, id, progress).await).await
-    })
-    .await
+    for_one_operation(image, async |disk: &Disk<C>| roll_back(disk, id, progress).await).await
 }
 
 /// As [`rollback`], on an open image.
 pub async fn rollback_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
     let id = named(&*disk.image().await?, name)?.info.id;
-    disk.0.lock.paused(async |image| snapshots::rollback(disk, image, id, &|_, _| ()).await).await
+    roll_back(disk, id, &|_, _| ()).await
+}
+
+async fn roll_back<C: Cluster>(
+    disk: &Disk<C>,
+    id: SnapId,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let work = async |image: &Image<C>| snapshots::rollback(disk, image, id, progress).await;
+    disk.0.lock.paused_unless_owned(work).await
 }

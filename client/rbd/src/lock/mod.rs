@@ -139,12 +139,18 @@ impl<C: Cluster> ExclusiveLock<C> {
 
     /// Waits for the lock, and begins a change. The lock is kept until [`ExclusiveLock::end`], also if the caller is
     /// cancelled, because its writes may still be in flight then.
-    pub async fn begin(&self) -> Result<Rc<Layers<C>>, IoError> {
+    pub fn begin(&self) -> impl Future<Output = Result<Rc<Layers<C>>, IoError>> {
+        self.begin_with(IfOwned::Request)
+    }
+
+    async fn begin_with(&self, if_owned: IfOwned) -> Result<Rc<Layers<C>>, IoError> {
         loop {
             if let Some(layers) = self.try_begin() {
                 return Ok(layers);
             }
-            Box::pin(self.prepare(IfOwned::Request)).await?;
+            if !Box::pin(self.prepare(if_owned)).await? {
+                return Err(IoError::Locked);
+            }
         }
     }
 
@@ -191,10 +197,26 @@ impl<C: Cluster> ExclusiveLock<C> {
         &self,
         work: impl AsyncFnOnce(&Image<C>) -> Result<T, Error>,
     ) -> Result<T, Error> {
+        self.paused_with(IfOwned::Request, work).await
+    }
+
+    /// As [`ExclusiveLock::paused`], but fails with [`Error::Locked`] if another live client owns the lock.
+    pub async fn paused_unless_owned<T>(
+        &self,
+        work: impl AsyncFnOnce(&Image<C>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.paused_with(IfOwned::BreakIfDead, work).await
+    }
+
+    async fn paused_with<T>(
+        &self,
+        if_owned: IfOwned,
+        work: impl AsyncFnOnce(&Image<C>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let take = |is_taken: &mut bool| (!std::mem::replace(is_taken, true)).then_some(());
         self.state.until(|state| take(&mut state.is_in_maintenance)).await;
         let maintenance = OnDrop(|| self.state.change(|state| state.is_in_maintenance = false));
-        let before = self.begin().await?[0].clone();
+        let before = self.begin_with(if_owned).await?[0].clone();
         let pause = self.pause();
         let drain = pin!(async {
             self.drain_to(1).await?;

@@ -18,3 +18,15 @@ fn a_shrink_uses_only_a_valid_map_and_announces_its_removals() {
         assert_eq!(world.store.borrow().map[0], 2);
     }
 }
+
+#[test]
+fn a_rollback_takes_the_lock_only_from_a_dead_owner() {
+    for (cookie, expected) in [(7, Err(crate::Error::Locked)), (8, Ok(()))] {
+        let (context, watchers) = (SnapContext { seq: 3, snaps: vec![3] }, vec![(OTHER, cookie)]);
+        let mut store = Store { context, watchers, ..Store::new() };
+        store.locks.insert(HEADER.into(), (OTHER, "auto 7".into()));
+        let mut world =
+            World::new(store, |disk| async move { crate::snapshot::rollback_on(&disk, "s").await });
+        assert_eq!(world.run().result, Some(expected));
+    }
+}
