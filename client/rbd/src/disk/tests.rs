@@ -2,6 +2,7 @@
 //! test lets it.
 
 mod clones;
+mod denials;
 mod operations;
 
 use super::read::PART_BYTES;

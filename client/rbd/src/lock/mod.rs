@@ -28,11 +28,11 @@ use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
 use types::SnapId;
-use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, ENOTCONN, EROFS};
+use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, ENOENT, ENOTCONN, EROFS};
 
 /// How long an owner may take to release the lock after it has agreed to.
 const RELEASE_TIME: Duration = Duration::from_secs(10);
-/// The delay before the lock is requested again from an owner that has not replied.
+/// The delay before the lock is requested again from an owner that has not replied, or a refused watch is registered again.
 const RETRY: Duration = Duration::from_secs(1);
 /// How long the requester has to acquire a released lock, before this client may acquire it again.
 const YIELD: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ pub struct ExclusiveLock<C> {
     signature: Signature,
     is_read_only: bool,
     releases_after_maintenance: Cell<bool>,
-    /// The last attempt to lock has timed out or was cancelled, so it may have succeeded.
+    /// The last attempt to lock or to unlock has failed or was cancelled, so the header may name this client.
     is_in_doubt: Cell<bool>,
     state: Shared<State>,
     /// The changes in flight, which are woken only if the image is lost.
@@ -76,6 +76,8 @@ struct State {
     is_in_maintenance: bool,
     /// How often another client has released the lock.
     releases: u64,
+    /// Why a lost watch has not been replaced yet. Changes fail with this meanwhile.
+    watch_failure: Option<Failure>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -177,7 +179,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             support::check_write(&self.header.layers().await?[0])?;
             let must_acquire = self.state.until(|state| match state.phase {
                 Phase::Lost { errno } => Some(Err(IoError::Lost { errno })),
-                _ if state.pauses > 0 => None,
+                _ if state.pauses > 0 => state.watch_failure.map(|failure| Err(failure.into())),
                 phase if phase == Phase::Owned || self.is_unused(phase) => Some(Ok(false)),
                 phase => (phase == Phase::Free).then_some(Ok(true)),
             });
@@ -427,27 +429,35 @@ impl<C: Cluster> ExclusiveLock<C> {
 
     /// Moves from [`Phase::Releasing`] to `then`, after the changes in flight.
     async fn release(&self, then: Phase) {
-        let cookie = self.cookie();
         if self.drain_to(0).await.is_err() {
             // Writes may still be in flight, so the next owner has to break the lock.
             return;
         }
-        let image = self.image();
+        self.is_in_doubt.set(true);
         let unlock = async {
-            self.map.close(&image).await?;
-            let ops = vec![lock::unlock(NAME, &cookie)];
-            if found(image.pool.write_when_full(&image.header(), ops).await)?.is_none() {
-                // The next owner would blocklist this client for a lock that it has left under an earlier global ID.
-                self.signature.break_own(&image, &image.header(), &cookie).await?;
-            }
-            Ok::<_, Failure>(())
+            self.map.close(&self.image()).await?;
+            self.unlock().await
         };
-        if let Err(failure) = unlock.await {
-            self.lose(-failure.errno());
-            return;
+        match unlock.await {
+            Err(failure) if is_final(failure) => _ = self.lose(-failure.errno()),
+            Err(_) => _ = self.advance(Phase::Releasing, then),
+            Ok(()) => {
+                self.advance(Phase::Releasing, then);
+                let _ = self.notifier.send(Message::Released(self.notifier.me())).await;
+            }
         }
-        self.advance(Phase::Releasing, then);
-        let _ = self.notifier.send(Message::Released(self.notifier.me())).await;
+    }
+
+    /// Takes this client's lock off the header, if it is there.
+    async fn unlock(&self) -> Result<(), Failure> {
+        let (image, cookie) = (self.image(), self.cookie());
+        let ops = vec![lock::unlock(NAME, &cookie)];
+        if found(image.pool.write_when_full(&image.header(), ops).await)?.is_none() {
+            // The next owner would blocklist this client for a lock that it has left under an earlier global ID.
+            self.signature.break_own(&image, &image.header(), &cookie).await?;
+        }
+        self.is_in_doubt.set(false);
+        Ok(())
     }
 
     /// Returns whether this client owns the lock that `requester` wants. If so, no further change begins, and
@@ -470,12 +480,25 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.state.change(|state| state.releases += 1);
     }
 
-    /// Replaces an expired watch. The lock names that watch, so it is released, and the next change acquires it again.
+    /// Replaces a lost watch, however long that is refused. The lock names that watch, so it is released, and the next change acquires it again.
     /// Changes in flight are safe, because a client that breaks the lock blocklists this one first.
     async fn rewatch(&self) -> Result<(), Failure> {
         let _pause = self.pause();
         self.give_up().await;
-        self.notifier.watch().await?;
+        let replace = async || {
+            if self.is_in_doubt.get() {
+                self.unlock().await?;
+            }
+            self.notifier.watch().await
+        };
+        while let Err(failure) = replace().await {
+            if is_final(failure) || self.check().is_err() {
+                return Err(failure);
+            }
+            self.state.change(|state| state.watch_failure = Some(failure));
+            self.notifier.cluster().sleep(RETRY).await;
+        }
+        self.state.change(|state| state.watch_failure = None);
         if let Err(lost) = self.check() {
             self.notifier.unwatch().await;
             return Err(Failure::Errno(-lost.errno()));
@@ -531,4 +554,10 @@ impl<C: Cluster> ExclusiveLock<C> {
     fn image(&self) -> Rc<Image<C>> {
         self.header.cached()[0].clone()
     }
+}
+
+/// Whether a failure ends an open image: its client is blocklisted or has stopped, or the image is gone. Any other may pass,
+/// as a denial does when its capabilities are corrected.
+fn is_final(failure: Failure) -> bool {
+    matches!(-failure.errno(), EBLOCKLISTED | ENOENT)
 }

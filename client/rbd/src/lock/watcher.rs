@@ -1,16 +1,16 @@
 //! The loop that serves an open image's watch: it handles other clients' notifications, sends this client's queued
-//! ones, and replaces a watch that has expired.
+//! ones, and replaces a watch that is lost.
 
-use super::ExclusiveLock;
 use super::forward::{Forwarder, Run};
 use super::lease::Lease;
+use super::{ExclusiveLock, is_final};
 use crate::Cluster;
 use crate::notify::messages::{Message, response};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use objecter::{Failure, Heard, Request, WatchId};
-use types::errno::{ENOTCONN, EOPNOTSUPP, ETIMEDOUT};
+use types::errno::EOPNOTSUPP;
 
 enum Event {
     Watched(Result<(), Failure>),
@@ -36,8 +36,8 @@ pub async fn serve<C: Cluster>(
     tasks.push(lock.acquire_for_reads().map(|never| match never {}).boxed_local());
     let errno = loop {
         match tasks.next().await.expect("a task always waits for the queue") {
-            Event::Heard(_, Heard::Lost { errno: ENOTCONN | ETIMEDOUT })
-                if lock.check().is_ok() =>
+            Event::Heard(_, Heard::Lost { errno })
+                if !is_final(Failure::Errno(errno)) && lock.check().is_ok() =>
             {
                 tasks.push(lock.rewatch().map(Event::Watched).boxed_local());
             }
