@@ -24,17 +24,22 @@ pub struct Text(*const c_char);
 
 impl Text {
     pub fn optional(self) -> Result<Option<String>> {
-        if self.0.is_null() {
-            return Ok(None);
-        }
-        // SAFETY: the caller has passed a string that ends with a zero.
-        let text = unsafe { CStr::from_ptr(self.0) };
-        let text = text.to_str().map_err(|_| Errno::INVALID.because("names must be UTF-8"))?;
-        Ok(Some(text.to_owned()))
+        let text = self.to_bytes().map(String::from_utf8).transpose();
+        text.map_err(|_| Errno::INVALID.because("names must be UTF-8"))
     }
 
     pub fn required(self) -> Result<String> {
         self.optional()?.ok_or(Errno::INVALID)
+    }
+
+    /// The name of a snapshot, which may be any bytes.
+    pub fn snapshot(self) -> Option<String> {
+        self.to_bytes().map(|bytes| rbd::name::from_bytes(&bytes))
+    }
+
+    fn to_bytes(self) -> Option<Vec<u8>> {
+        // SAFETY: the caller has passed null, or a string that ends with a zero.
+        (!self.0.is_null()).then(|| unsafe { CStr::from_ptr(self.0) }.to_bytes().to_vec())
     }
 }
 
@@ -132,14 +137,15 @@ impl Buffer {
     }
 
     /// Stores `text` and a zero, or fails with ERANGE. A null buffer is one that the caller is not interested in.
-    pub fn fill_text(&self, text: &str) -> Result<()> {
+    pub fn fill_text(&self, text: &(impl AsRef<[u8]> + ?Sized)) -> Result<()> {
+        let text = text.as_ref();
         if self.start.is_null() && self.len == 0 {
             return Ok(());
         }
         if text.len() >= self.len {
             return Err(Errno::RANGE);
         }
-        self.fill(&[text.as_bytes(), &[0]].concat());
+        self.fill(&[text, &[0]].concat());
         Ok(())
     }
 

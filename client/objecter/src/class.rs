@@ -4,26 +4,33 @@ pub mod lock;
 
 use crate::{Failure, OpReply};
 use messenger::messages::Op;
-use std::marker::PhantomData;
-use types::{Decode, Reader};
+use types::{Decode, Reader, enc};
 
 /// A question to a class, answered with `T`.
 #[derive(Debug, Clone)]
 pub struct Call<T> {
     pub op: Op,
-    answer: PhantomData<fn() -> T>,
+    decode: Decoder<T>,
 }
+
+type Decoder<T> = fn(&mut Reader<'_>) -> enc::Result<T>;
 
 impl<T: Decode> Call<T> {
     pub fn new(class: &str, method: &str, input: &[u8]) -> Self {
-        Self { op: Op::call(class, method, input), answer: PhantomData }
+        Self { op: Op::call(class, method, input), decode: T::decode }
+    }
+
+    /// The same call, for an answer that is not in the usual encoding of `T`.
+    #[must_use]
+    pub fn decoded_by(self, decode: Decoder<T>) -> Self {
+        Self { decode, ..self }
     }
 
     /// From a reply in which this call was operation `index`.
     pub fn answer(&self, reply: &OpReply, index: usize) -> Result<T, Failure> {
         // Newer clusters may say more than is known here.
         let output = reply.output(index).to_bytes();
-        T::decode(&mut Reader::new(&output)).map_err(|_| Failure::BadReply)
+        (self.decode)(&mut Reader::new(&output)).map_err(|_| Failure::BadReply)
     }
 }
 

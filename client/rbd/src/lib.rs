@@ -38,6 +38,7 @@ pub mod guard;
 mod header;
 pub mod io;
 mod lock;
+pub mod name;
 mod notify;
 mod object_map;
 mod operations;

@@ -98,7 +98,8 @@ pub extern "C" fn rbd_get_parent_info(
             let (name, _) = rbd::parent::name_of(&pool, &parent.id).await?;
             let opened = rbd::open(&pool, ImageRef::Id(&parent.id), At::Head).await?;
             let snapshot = opened.snapshot(parent.snapshot).ok_or(Errno::NOT_FOUND)?;
-            Ok([pool_name(&pool.cluster, pool.id)?, name, snapshot.info.name.clone()])
+            let snapshot = rbd::name::to_bytes(&snapshot.info.name);
+            Ok([pool_name(&pool.cluster, pool.id)?.into_bytes(), name.into_bytes(), snapshot])
         })?;
         let buffers =
             [pool.with_len(pool_len), name.with_len(name_len), snapshot.with_len(snapshot_len)];
@@ -124,7 +125,7 @@ pub extern "C" fn rbd_snap_list(
         let entries = infos.into_iter().map(|info| SnapshotInfo {
             id: info.id.0,
             size: info.size,
-            name: CString::new(info.name).unwrap_or_default().into_raw(),
+            name: CString::new(rbd::name::to_bytes(&info.name)).unwrap_or_default().into_raw(),
         });
         let end = SnapshotInfo { id: 0, size: 0, name: std::ptr::null_mut() };
         for (index, entry) in entries.chain([end]).enumerate() {
@@ -156,7 +157,7 @@ pub extern "C" fn rbd_diff_iterate2(
     argument: Opaque,
 ) -> c_int {
     status(|| {
-        let from = from.optional()?;
+        let from = from.snapshot();
         let changes = image.call(async move |image| {
             image.barrier.wait().await;
             let disk = &image.disk;

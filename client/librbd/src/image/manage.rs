@@ -187,7 +187,7 @@ pub extern "C" fn rbd_resize2(
 
 pub extern "C" fn rbd_snap_create(image: &Image, name: Text) -> c_int {
     status(|| {
-        let name = name.required()?;
+        let name = name.snapshot().ok_or(Errno::INVALID)?;
         image.maintain(async move |disk| snapshot::create_on(disk, &name).await)
     })
 }
@@ -199,14 +199,14 @@ pub extern "C" fn rbd_snap_create2(image: &Image, name: Text, flags: u32) -> c_i
 
 pub extern "C" fn rbd_snap_remove(image: &Image, name: Text) -> c_int {
     status(|| {
-        let name = name.required()?;
+        let name = name.snapshot().ok_or(Errno::INVALID)?;
         image.maintain(async move |disk| snapshot::remove_on(disk, &name).await)
     })
 }
 
 pub extern "C" fn rbd_snap_rollback(image: &Image, name: Text) -> c_int {
     status(|| {
-        let name = name.required()?;
+        let name = name.snapshot().ok_or(Errno::INVALID)?;
         image.maintain(async move |disk| snapshot::rollback_on(disk, &name).await)
     })
 }

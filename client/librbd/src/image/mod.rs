@@ -111,7 +111,7 @@ impl Image {
 
 fn open(io: &IoCtx, name: Text, snapshot: Text, access: Access, out: Out<Box<Image>>) -> c_int {
     status(|| {
-        out.write(Box::new(Image::open(io, name.required()?, snapshot.optional()?, access)?));
+        out.write(Box::new(Image::open(io, name.required()?, snapshot.snapshot(), access)?));
         Ok(())
     })
 }

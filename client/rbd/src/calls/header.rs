@@ -1,6 +1,7 @@
 //! The header of an image, `rbd_header.ID`, without its snapshots.
 
 use super::{Call, change, input, read};
+use crate::name::Name;
 use messenger::messages::Op;
 use std::collections::BTreeMap;
 use types::{PoolId, SnapId, UTime};
@@ -80,14 +81,18 @@ pub fn set_operations(operations: u64, mask: u64) -> Op {
 
 /// Keys and values after the key `after`, in order.
 pub fn list_metadata(after: &str, max: u64) -> Call<Vec<(String, String)>> {
-    read("metadata_list", input![*after, max])
+    read("metadata_list", input![Name::of(after), max]).decoded_by(|r| {
+        let pairs: Vec<(Name, Name)> = r.get()?;
+        Ok(pairs.into_iter().map(|(key, value)| (key.0, value.0)).collect())
+    })
 }
 pub fn get_metadata(key: &str) -> Call<String> {
-    read("metadata_get", input![*key])
+    read("metadata_get", input![Name::of(key)]).decoded_by(|r| Ok(r.get::<Name>()?.0))
 }
 pub fn set_metadata(values: &BTreeMap<String, String>) -> Op {
-    change("metadata_set", input![*values])
+    let pairs = values.iter().map(|(key, value)| (Name::of(key), Name::of(value)));
+    change("metadata_set", input![pairs.collect::<BTreeMap<Name, Name>>()])
 }
 pub fn remove_metadata(key: &str) -> Op {
-    change("metadata_remove", input![*key])
+    change("metadata_remove", input![Name::of(key)])
 }

@@ -1,6 +1,7 @@
 //! Snapshots in the header of an image.
 
 use super::{Call, change, input, read};
+use crate::name::Name;
 use messenger::messages::Op;
 use rbd_format::snapshots::Space;
 use types::enc;
@@ -41,18 +42,22 @@ impl Kind {
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         let space = match self.clone() {
             Self::User => Space::User,
-            Self::Group { pool, group, snapshot } => Space::Group { pool, group, snapshot },
-            Self::Trash { name, kind } => Space::Trash { name, kind },
+            Self::Group { pool, group, snapshot } => {
+                Space::Group { pool, group: Name(group), snapshot: Name(snapshot) }
+            }
+            Self::Trash { name, kind } => Space::Trash { name: Name(name), kind },
             Self::Other(kind) => Space::Other(kind),
         };
         space.encode(out);
     }
 
-    fn from_space(space: Space<String>) -> Self {
+    fn from_space(space: Space<Name>) -> Self {
         match space {
             Space::User => Self::User,
-            Space::Group { pool, group, snapshot } => Self::Group { pool, group, snapshot },
-            Space::Trash { name, kind } => Self::Trash { name, kind },
+            Space::Group { pool, group, snapshot } => {
+                Self::Group { pool, group: group.0, snapshot: snapshot.0 }
+            }
+            Space::Trash { name, kind } => Self::Trash { name: name.0, kind },
             other => Self::Other(other.kind()),
         }
     }
@@ -86,8 +91,9 @@ impl Info {
 
 impl Decode for Info {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let rbd_format::snapshots::Info { id, space, name, size, taken, child_count } = r.get()?;
-        Ok(Self { id, kind: Kind::from_space(space), name, size, taken, child_count })
+        let info: rbd_format::snapshots::Info<Name> = r.get()?;
+        let rbd_format::snapshots::Info { id, space, name, size, taken, child_count } = info;
+        Ok(Self { id, kind: Kind::from_space(space), name: name.0, size, taken, child_count })
     }
 }
 
@@ -126,7 +132,7 @@ pub fn set_protection(id: SnapId, protection: Protection) -> Op {
 
 /// A snapshot of a user. `id` is one that the cluster has just made: ESTALE if another client's is newer.
 pub fn add(name: &str, id: SnapId) -> Op {
-    let mut input = input![*name, id];
+    let mut input = input![Name::of(name), id];
     Kind::User.put(&mut input);
     change("snapshot_add", input)
 }
@@ -135,7 +141,7 @@ pub fn remove(id: SnapId) -> Op {
     change("snapshot_remove", input![id])
 }
 pub fn rename(id: SnapId, name: &str) -> Op {
-    change("snapshot_rename", input![id, *name])
+    change("snapshot_rename", input![id, Name::of(name)])
 }
 pub fn move_to_trash(id: SnapId) -> Op {
     change("snapshot_trash_add", input![id])

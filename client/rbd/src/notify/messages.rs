@@ -2,6 +2,7 @@
 
 use crate::calls::features;
 use crate::calls::snapshots::Kind;
+use crate::name::Name;
 use bytes::Bytes;
 use objecter::class_input as fields;
 use types::enc::{self, versioned};
@@ -164,7 +165,7 @@ impl Message {
 
 fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
     let snapshot = |op: u32, name: &str, kind: &Kind| {
-        let mut out = fields![op, *name];
+        let mut out = fields![op, Name::of(name)];
         kind.put(&mut out);
         id.encode(&mut out);
         out
@@ -180,7 +181,9 @@ fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
         Operation::Features { bits, enable } => fields![op::UPDATE_FEATURES, *bits, *enable, id],
         Operation::RebuildObjectMap => fields![op::REBUILD_OBJECT_MAP, id],
         Operation::Rename { name } => fields![op::RENAME, *name, id],
-        Operation::Metadata { key, value } => fields![op::METADATA_UPDATE, *key, *value, id],
+        Operation::Metadata { key, value } => {
+            fields![op::METADATA_UPDATE, Name::of(key), value.as_deref().map(Name::of), id]
+        }
     }
 }
 
@@ -193,14 +196,14 @@ fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
             (id, Operation::Resize { size, may_shrink: r.bool()? })
         }
         op::SNAP_CREATE => {
-            let ((name, kind), (id, flags)): ((String, Kind), (RequestId, u64)) = r.get()?;
+            let ((Name(name), kind), (id, flags)): ((Name, Kind), (RequestId, u64)) = r.get()?;
             if kind != Kind::User || flags & SKIP_OBJECT_MAP != 0 {
                 return Ok(Message::Other);
             }
             (id, Operation::CreateSnapshot { name })
         }
         op::SNAP_REMOVE => {
-            let ((name, kind), id) = r.get()?;
+            let ((Name(name), kind), id) = r.get()?;
             if !matches!(kind, Kind::User | Kind::Trash { .. }) {
                 return Ok(Message::Other);
             }
@@ -219,8 +222,8 @@ fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
             (id, Operation::Rename { name })
         }
         op::METADATA_UPDATE => {
-            let ((key, value), id) = r.get()?;
-            (id, Operation::Metadata { key, value })
+            let ((Name(key), value), id): ((Name, Option<Name>), RequestId) = r.get()?;
+            (id, Operation::Metadata { key, value: value.map(|value| value.0) })
         }
         _ => return Ok(Message::Other),
     };

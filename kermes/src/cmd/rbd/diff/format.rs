@@ -38,9 +38,10 @@ pub fn put_banner(out: &mut dyn Write) -> Result<()> {
 pub fn put(out: &mut dyn Write, record: &Record) -> Result<()> {
     let mut bytes = Vec::new();
     let name = |bytes: &mut Vec<u8>, tag, name: &str| {
+        let name = rbd::name::to_bytes(name);
         bytes.push(tag);
         bytes.extend((name.len() as u32).to_le_bytes());
-        bytes.extend(name.as_bytes());
+        bytes.extend(name);
     };
     let extent = |bytes: &mut Vec<u8>, tag, offset: u64, len: u64| {
         bytes.push(tag);
@@ -117,8 +118,7 @@ impl<R: Read> Records<R> {
         if len > NAME_MAX {
             return Err(Error::from_raw_os_error(-EBADMSG));
         }
-        let name = self.data(len.into())?;
-        String::from_utf8(name).map_err(|_| Error::from_raw_os_error(-EBADMSG))
+        Ok(rbd::name::from_bytes(&self.data(len.into())?))
     }
 }
 
