@@ -8,7 +8,7 @@ use crate::export::Export;
 use runtime::unix::Doorbell;
 use std::cell::{Cell, RefCell};
 use std::fs::File;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -31,6 +31,7 @@ pub struct Rings {
     log: Arc<DirtyLog>,
     queues: Vec<Queue>,
     channel: RefCell<Option<UnixStream>>,
+    reported_size: Cell<Option<u64>>,
     busy_poll: Duration,
 }
 
@@ -69,6 +70,7 @@ impl Rings {
             log,
             queues,
             channel: RefCell::new(None),
+            reported_size: Cell::new(None),
             busy_poll,
         }
     }
@@ -96,10 +98,13 @@ impl Rings {
             }
             Event::Channel(channel) => *self.channel.borrow_mut() = Some(channel),
             Event::Size(reply) => {
-                let export = self.target.export.clone();
+                let rings = self.clone();
                 spawn_local(async move {
-                    match export.size().await {
-                        Ok(size) => drop(reply.send(size)),
+                    match rings.target.export.size().await {
+                        Ok(size) => {
+                            rings.reported_size.set(Some(size));
+                            let _ = reply.send(size);
+                        }
                         Err(error) => runtime::reportln!("kermes: the size of the image: {error}"),
                     }
                 });
@@ -107,13 +112,23 @@ impl Rings {
         }
     }
 
+    /// The size that the monitor has last read on this connection.
+    pub fn reported_size(&self) -> Option<u64> {
+        self.reported_size.get()
+    }
+
     /// Tells the monitor to read the configuration again. It then interrupts the guest, which sees the new capacity.
     pub fn announce_resize(&self) {
-        let Some(channel) = &mut *self.channel.borrow_mut() else { return };
         // Version 1 of the protocol, without a payload or a reply.
-        let header = [u32::from(BackendReq::CONFIG_CHANGE_MSG), 1, 0];
-        if let Err(e) = channel.write_all(header.map(u32::to_ne_bytes).as_flattened()) {
-            runtime::reportln!("kermes: the virtual machine was not notified of the new size: {e}");
+        let header = [u32::from(BackendReq::CONFIG_CHANGE_MSG), 1, 0].map(u32::to_ne_bytes);
+        let mut channel = self.channel.borrow_mut();
+        let sent = channel.as_mut().map(|channel| channel.write_all(header.as_flattened()));
+        // A full channel has this message already.
+        if let Some(Err(e)) = sent
+            && e.kind() != ErrorKind::WouldBlock
+        {
+            runtime::reportln!("kermes: the virtual machine is not notified of resizes: {e}");
+            *channel = None;
         }
     }
 

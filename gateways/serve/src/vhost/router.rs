@@ -91,12 +91,16 @@ async fn serve_rings(export: Export, rings: Rc<Rings>, mut events: mpsc::Receive
     rings.idle().await;
 }
 
+/// Announces the size until the monitor has read it. QEMU ignores the message while its device is stopped, and does not
+/// read the size when the guest resumes or reboots, or after a reconnect.
 async fn announce_resizes(export: Export, rings: Rc<Rings>) {
+    const REPEAT: Duration = Duration::from_secs(1);
     let Access::Owner(disk) = &export.access else { return };
-    // An image whose header cannot be read now is announced as soon as it can.
-    let mut size = disk.size().await.unwrap_or(0);
     loop {
-        size = resized(disk, size).await;
+        tokio::time::sleep(REPEAT).await;
+        if let Some(size) = rings.reported_size() {
+            resized(disk, size).await;
+        }
         rings.announce_resize();
     }
 }

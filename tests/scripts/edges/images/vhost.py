@@ -95,6 +95,9 @@ class Machine:
         bits, log[:] = int.from_bytes(log[:], "little"), bytes(len(log))
         return [4096 * page for page in range(8 * len(log)) if bits >> page & 1]
 
+    def await_announcement(self):
+        assert struct.unpack("=III", self.channel.recv(12)) == (CONFIG_CHANGE, 1, 0)
+
     def capacity(self):
         reply = self.send(GET_CONFIG, struct.pack("=III8x", 0, 8, 0), has_reply=True)
         return struct.unpack_from("<Q", reply, 12)[0] * 512
@@ -123,6 +126,8 @@ with rbd.Image(io, "disk") as image:
 with Server("disk", "--vhost-user-blk", "--threads", 4) as server:
     machine.attach(server)
     until("all requests are complete", lambda: len(machine.completed()) >= machine.submitted)
+    # The image may have been resized while there was no server.
+    machine.await_announcement()
     assert select.select([machine.call], [], [], PATIENCE)[0], "the guest got no interrupt"
     assert machine.send(GET_VRING_BASE, struct.pack("=II", QUEUE, 0), has_reply=True) == struct.pack("=II", QUEUE, machine.submitted)
     assert sorted(machine.completed()) == list(range(machine.submitted)), machine.completed()
@@ -140,7 +145,9 @@ with Server("growing", "--vhost-user-blk", "--threads", 4) as server:
     assert machine.capacity() == 1 << 20
     with rbd.Image(io, "growing") as image:
         image.resize(2 << 20)
-    assert struct.unpack("=III", machine.channel.recv(12)) == (CONFIG_CHANGE, 1, 0)
+    # QEMU ignores the message while its guest is paused, so the server repeats it.
+    for _ in range(2):
+        machine.await_announcement()
     assert machine.capacity() == 2 << 20
     log = machine.new_log()
     assert machine.dirtied_by_read(log) == []
