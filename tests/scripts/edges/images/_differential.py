@@ -4,7 +4,10 @@ A seed generates a sequence of operations, some of them invalid. Three worlds, e
 librbd, one through Kermes, and one that picks either for every operation, so that they alternate on the same images and
 forward operations to each other. The results, the errnos and the stored state must be the same.
 
-Kermes may refuse an image that is being migrated, and its clones. It must then change nothing, and librbd takes the step."""
+Kermes may refuse an image that is being migrated, and its clones. It must then change nothing, and librbd takes the step.
+
+Steps on which librbd fails, or on which the two differ on purpose, are left out here. They are cases of ../long/images-backups.py,
+hidden-snapshot.sh and object-maps.py."""
 import random
 import subprocess
 import sys
@@ -17,10 +20,10 @@ from _state import RBD, image_ids, image_state, objects
 
 POOL, DATA_POOL = "rbd", "differential-data"
 IMAGES_MAX = 5
-# These operations need images that no client has open. librbd does not request the lock for a rollback.
+# The results of these operations depend on which client has the image open, and that differs between the worlds.
 NEED_CLOSED = {"close", "kill", "remove", "rename", "rollback", "trash_move", "migration_prepare", "migration_finish"}
 # Reading the state is the main cost. After I/O it is left to a later step, and after these operations only one image is read.
-IO = {"close", "read", "export", "backup", "write", "burst", "zero"}
+IO = {"close", "read", "export", "backup", "backups", "write", "burst", "zero"}
 LOCAL = {"resize", "features", "rebuild", "sparsify", "metadata", "snap", "snap_rename", "snap_limit", "rollback"}
 # Every sequence begins by trying these, to reach clones with snapshots soon.
 OPENING = ["create", "write", "write", "write", "snap create", "snap protect", "clone", "write", "snap create"]
@@ -101,7 +104,8 @@ def compare(what, expected, found):
 class Generator:
     """Chooses operations that mostly fit the images of the reference world."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, all_backups):
+        self.all_backups = all_backups
         self.random, self.names, self.opening = random.Random(seed), 0, OPENING + CHAIN * (seed % 2)
         self.clone_format = self.random.choice([1, 2, 2])
 
@@ -198,7 +202,7 @@ class Generator:
         if verb == "backup":
             points = [None, *snapshots, None]
             start, end = sorted(pick.sample(range(len(points)), 2))
-            return verb, name, points[start], points[end]
+            return ("backups", name, snapshots) if self.all_backups else (verb, name, points[start], points[end])
         if verb == "features":
             bits = pick.choice([4, 4, 8, 8, 16, 24, 28, 28, 32, 1])
             return verb, name, bits, is_careless == bool(image["features"] & bits)
@@ -230,8 +234,8 @@ def compare_states(worlds, only):
         compare(f"the state of world {world.name}", *((expected[only], found[only]) if only else (expected, found)))
 
 
-def run_seed(seed, steps):
-    cluster, generator = connect(), Generator(seed)
+def run_seed(seed, steps, all_backups):
+    cluster, generator = connect(), Generator(seed, all_backups)
     if not cluster.pool_exists(DATA_POOL):
         cluster.create_pool(DATA_POOL)
     settings = generator.settings()
@@ -260,11 +264,13 @@ def run_seed(seed, steps):
             world.close()
 
 
-def run(seeds, steps):
-    """Runs each seed in a process of its own, and prints the steps of those that fail. Returns their number."""
+def run(seeds, steps, all_backups=False):
+    """Runs each seed in a process of its own, and prints the steps of those that fail. Returns their number.
+
+    With `all_backups`, a step compares the backups between all pairs of an image's states, and not one pair."""
     failed = 0
     for seed in seeds:
-        line = [sys.executable, "-X", "faulthandler", __file__, str(seed), str(steps)]
+        line = [sys.executable, "-X", "faulthandler", __file__, str(seed), str(steps), str(int(all_backups))]
         done = subprocess.run(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         if done.returncode:
             failed += 1

@@ -2,8 +2,10 @@
 
 A driver works in one RADOS namespace. It keeps images open after I/O, so that it still holds their exclusive locks when the
 other driver comes to them. A method returns what is to be compared, or raises an error with an errno."""
+import itertools
 import struct
 import time
+import uuid
 
 import rbd
 from _clients import WRITE, Nbd, kermes
@@ -39,9 +41,9 @@ class Driver:
     def read(self, name, offset, size):
         return self.disk(name).read(offset, size)
 
-    def backup(self, name, start, end):
+    def backup(self, name, start, end, *options):
         """Returns the data at `end`, rebuilt from the data at `start` and the diff between them."""
-        size, changes = self.diff(name, start, end)
+        size, changes = self.diff(name, start, end, *options)
         data = bytearray(self.export(name, start) if start else b"")[:size].ljust(size, b"\0")
         for offset, piece in changes:
             data[offset:offset + len(piece)] = piece
@@ -140,6 +142,10 @@ class Librbd(Driver):
             image.diff_iterate(0, len(data), start, lambda *extent: extents.append(extent))
         return len(data), [(at, data[at:at + size] if exists else bytes(size)) for at, size, exists in extents]
 
+    def backups(self, name, snapshots):
+        """What all backups must restore."""
+        return b"".join(self.export(name, end) for end in [*snapshots, None])
+
     # Kermes has no commands for the operations below, but it must cope with what they leave.
 
     def rebuild(self, name):
@@ -173,12 +179,16 @@ class Kermes(Driver):
         self.disk(name).write_together(writes)
 
     def kill(self, name, writes, delay):
-        """Kills a server with writes in flight. Each of their bytes must then be old or new, and all others old."""
+        """Kills a server with writes in flight. Each of their bytes must then be old or new, and all others old.
+
+        Each of the image's blocks also gets its first byte again. Those writes are not repeated, so their debris stays."""
         theirs, server = Librbd(self.io), self.disk(name)
         old = theirs.export(name, None)
         new = bytearray(old)
         server.write(*writes[0])
-        for data, offset in writes:
+        starts = range(0, len(old), 4096)
+        same = [(old[at:at + 1], at) for at in starts if not any(0 <= at - offset < len(data) for data, offset in writes)]
+        for data, offset in writes + same:
             new[offset:offset + len(data)] = data
             server.send(WRITE, offset, len(data), data)
         time.sleep(delay)
@@ -251,8 +261,19 @@ class Kermes(Driver):
     def export(self, name, snapshot):
         return kermes("export", self.spec(name, snapshot), "-")
 
-    def diff(self, name, start, end):
-        stream = kermes("export-diff", self.spec(name, end), "-", *([f"--from-snap={start}"] if start else []))
+    def backups(self, name, snapshots):
+        """Returns the data of all states. Both kinds of diff between each pair of them, and a deep copy, must agree with that."""
+        states, copy = {end: self.export(name, end) for end in [*snapshots, None]}, f"{self.io.name}/{uuid.uuid4()}"
+        for start, end in itertools.combinations([None, *states], 2):
+            for options in [], ["--whole-object"]:
+                assert self.backup(name, start, end, *options) == states[end], f"the backup from {start} to {end} {options}"
+        kermes("deep", "cp", self.spec(name), copy)
+        for end, data in states.items():
+            assert kermes("export", f"{copy}@{end}" if end else copy, "-") == data, f"the deep copy at {end}"
+        return b"".join(states.values())
+
+    def diff(self, name, start, end, *options):
+        stream = kermes("export-diff", self.spec(name, end), "-", *options, *([f"--from-snap={start}"] if start else []))
         at, size, changes = len(b"rbd diff v1\n"), None, []
         while (tag := chr(stream[at])) != "e":
             at += 1

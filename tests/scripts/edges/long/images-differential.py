@@ -8,4 +8,4 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from _differential import run
 
 first, _, last = os.environ.get("SEEDS", "1-20").partition("-")
-sys.exit(run(range(int(first), int(last or first) + 1), int(os.environ.get("STEPS", "150"))) > 0)
+sys.exit(run(range(int(first), int(last or first) + 1), int(os.environ.get("STEPS", "150")), all_backups=True) > 0)
