@@ -1,6 +1,7 @@
 //! Worlds with all client programs, few other requests, and the faults that the programs are most sensitive to.
 
 use sim::plan::{Fault, Plan, Program};
+use sim::world::Weather;
 use std::time::Duration;
 use types::node::LogLevel;
 
@@ -42,4 +43,24 @@ fn races_and_interruptions_lose_no_data() {
         plan.shrinks_bounds = true;
     });
     assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
+}
+
+/// `BACKUP_SEEDS=N` runs N worlds from seed `BACKUP_SEED` on. They are calm, so that the program reaches its last step.
+#[test]
+fn backups_restore_exactly() {
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect(name));
+    let first: u64 = number("BACKUP_SEED").unwrap_or(0);
+    let seeds = first..first + number("BACKUP_SEEDS").unwrap_or(2);
+    let run = |seed| {
+        let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, |plan| {
+            focus(plan);
+            plan.programs = vec![Program::Backups];
+            plan.faults.clear();
+            plan.weather = Weather::calm();
+            plan.splits = false;
+        });
+        outcome.failures.into_iter().map(move |failure| format!("seed {seed}: {failure}"))
+    };
+    let failures: Vec<String> = seeds.flat_map(run).collect();
+    assert!(failures.is_empty(), "{failures:#?}");
 }

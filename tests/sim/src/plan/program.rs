@@ -17,6 +17,7 @@ pub enum Program {
     Copies,
     Comparisons,
     ImageOperations,
+    Backups,
 }
 
 impl Program {

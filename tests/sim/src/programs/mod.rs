@@ -13,6 +13,7 @@ macro_rules! ensure {
     };
 }
 
+mod backups;
 mod client;
 mod comparisons;
 mod copies;
@@ -22,6 +23,7 @@ mod image_lock;
 mod image_operations;
 mod independence;
 mod interruptible;
+mod librbd;
 mod listings;
 mod notifications;
 mod pool_moves;
@@ -60,6 +62,7 @@ pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, until: Instant, history:
             Program::Copies => launcher.spawn("copies", copies::run),
             Program::Comparisons => comparisons::start(launcher),
             Program::ImageOperations => launcher.spawn("image operations", image_operations::run),
+            Program::Backups => launcher.spawn("backups", backups::run),
         }
     }
 }
