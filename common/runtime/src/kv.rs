@@ -9,6 +9,7 @@ use redb::{
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{File, OpenOptions};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use types::node::{IoError, KvChange};
 
@@ -127,6 +128,9 @@ impl Kv {
         if file.metadata().map_err(KvError::Io)?.len() == 0 {
             return Err(KvError::Damaged("the file is empty".into()));
         }
+        take_lock(&file)?;
+        prefer_newer_commit(&file)?;
+        file.unlock().map_err(KvError::Io)?;
         let mut db = Database::builder().create_file(file).map_err(kv_error)?;
         // A repair can only be of the free-page accounting: redb never rolls back a two-phase commit.
         db.check_integrity().map_err(kv_error)?;
@@ -145,11 +149,7 @@ impl Kv {
     /// replaced. No monitor can open the store while the returned file is open.
     pub fn lock(path: &Path) -> Result<File, KvError> {
         let file = File::open(path).map_err(KvError::Io)?;
-        match file.try_lock() {
-            Ok(()) => Ok(file),
-            Err(std::fs::TryLockError::WouldBlock) => Err(KvError::InUse),
-            Err(std::fs::TryLockError::Error(e)) => Err(KvError::Io(e)),
-        }
+        take_lock(&file).map(|()| file)
     }
 
     pub fn load(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, KvError> {
@@ -223,6 +223,36 @@ impl Kv {
     }
 }
 
+fn take_lock(file: &File) -> Result<(), KvError> {
+    file.try_lock().map_err(|e| match e {
+        std::fs::TryLockError::WouldBlock => KvError::InUse,
+        std::fs::TryLockError::Error(e) => KvError::Io(e),
+    })
+}
+
+/// Makes redb look at both commits in its header if the one that is marked as current is the older.
+///
+/// The mark is a bit without a checksum, so a flip would undo an acknowledged commit. A crash between the phases of a
+/// commit leaves the same header. Without the flag for two phases, redb takes the newer commit if all its checksums are
+/// right, which is safe in both cases. docs/formats.md has the offsets.
+fn prefer_newer_commit(file: &File) -> Result<(), KvError> {
+    const FLAGS: usize = 9;
+    const CURRENT: u8 = 1;
+    const NEEDS_RECOVERY: u8 = 2;
+    const TWO_PHASES: u8 = 4;
+    const COMMIT_IDS: [usize; 2] = [168, 296];
+
+    let mut header = [0; 320];
+    file.read_exact_at(&mut header, 0).map_err(kv_error)?;
+    let ids = COMMIT_IDS.map(|at| u64::from_le_bytes(std::array::from_fn(|i| header[at + i])));
+    let current = usize::from(header[FLAGS] & CURRENT);
+    if header.starts_with(b"redb") && ids[current] < ids[1 - current] {
+        let flags = header[FLAGS] & !TWO_PHASES | NEEDS_RECOVERY;
+        file.write_all_at(&[flags], FLAGS as u64).map_err(KvError::Io)?;
+    }
+    Ok(())
+}
+
 impl crate::tokio_driver::Persist for Kv {
     fn persist(&self, changes: &mut dyn Iterator<Item = &KvChange>) -> Result<(), IoError> {
         self.apply(changes).map_err(|e| e.io_error())
@@ -274,6 +304,51 @@ mod tests {
             let loaded = Kv::open(&file, FIRST).and_then(|kv| kv.load());
             assert!(matches!(loaded, Err(KvError::Damaged(_))), "{loaded:?}");
         }
+    }
+
+    /// Returns the file as a crash leaves it after a dozen commits, the last of which stores `last`.
+    fn crashed_after_commits(file: &Path, kv: &Kv) -> Vec<u8> {
+        // The first commits change the size of the file.
+        (0..12).for_each(|n| kv.apply(&[put("k", &n.to_string())]).unwrap());
+        kv.apply(&[put("k", "the last value")]).unwrap();
+        std::fs::read(file).unwrap()
+    }
+
+    fn value_in(file: &Path, bytes: &[u8]) -> Result<String, KvError> {
+        std::fs::write(file, bytes).unwrap();
+        let all = Kv::open(file, FIRST)?.load()?;
+        Ok(String::from_utf8_lossy(&all[&b"k"[..]]).into())
+    }
+
+    #[test]
+    fn a_flipped_bit_in_the_header_undoes_no_commit() {
+        let (file, kv) = scratch("header");
+        let crashed = crashed_after_commits(&file, &kv);
+        drop(kv);
+        for whole in [std::fs::read(&file).unwrap(), crashed] {
+            // The flags, and the ID of each commit.
+            for (at, bit) in [(9, 1), (9, 2), (9, 4), (169, 1), (297, 1)] {
+                let mut bytes = whole.clone();
+                bytes[at] ^= bit;
+                match value_in(&file, &bytes) {
+                    Ok(value) => assert_eq!(value, "the last value", "byte {at}, bit {bit}"),
+                    Err(e) => {
+                        assert!(matches!(e, KvError::Damaged(_)) && (at, bit) != (9, 1), "{e}")
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_commit_that_a_crash_has_torn_in_its_first_phase_is_left_out() {
+        let (file, kv) = scratch("torn");
+        let mut bytes = crashed_after_commits(&file, &kv);
+        drop(kv);
+        bytes[9] ^= 1;
+        let at = bytes.windows(14).position(|w| w == b"the last value").unwrap();
+        bytes[at / 4096 * 4096..][..4096].fill(0);
+        assert_eq!(value_in(&file, &bytes).unwrap(), "11");
     }
 
     #[test]
