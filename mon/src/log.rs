@@ -201,13 +201,7 @@ impl Log {
 
     /// Whether this monitor leads and has every committed entry. It may then propose, and serve reads from its own state.
     pub fn leads(&self, now: Instant) -> bool {
-        match &self.quorum {
-            // An undecided entry of an earlier leader may be committed already, so only its own proposal may be open.
-            Some(quorum) => {
-                quorum.is_leader(now) && (quorum.is_settled() || self.proposed.is_some())
-            }
-            None => self.is_alone(),
-        }
+        self.quorum.as_ref().map_or_else(|| self.is_alone(), |quorum| quorum.leads(now))
     }
 
     /// The name of the leader, or `None` if this monitor hears none.

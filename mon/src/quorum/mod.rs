@@ -15,6 +15,7 @@ mod kept;
 mod lease;
 mod patience;
 mod repeats;
+mod support;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -37,6 +38,7 @@ use patience::Patience;
 use repeats::Repeats;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use support::Support;
 use types::node::KvChange;
 use types::{DecodeError, Instant, UTime};
 
@@ -124,6 +126,11 @@ pub struct Quorum {
     leases: Leases,
     patience: Patience,
     repeats: Repeats,
+    support: Support,
+    /// The promise that was in the store. If it names this member, it is the ballot of an earlier process, which cannot lead.
+    stored_promise: Ballot,
+    /// The ballot under which this member has last proposed an entry.
+    proposed_under: Option<Ballot>,
     /// Decided entries that were handed out.
     taken: usize,
     /// What was heard while the disk was writing.
@@ -172,6 +179,7 @@ impl Quorum {
             DecodeError::Invalid { what, value: members.names.len() as u64 }
         })?;
         let mut quorum = Self {
+            stored_promise: wire::ballot(paxos.get_promise()),
             paxos,
             kept,
             config: members.config,
@@ -180,6 +188,8 @@ impl Quorum {
             leases: if restarted { Leases::after_restart(now) } else { Leases::default() },
             patience: Patience::default(),
             repeats: Repeats::default(),
+            support: Support::default(),
+            proposed_under: None,
             taken: decided as usize,
             inbox: VecDeque::new(),
             held: Vec::new(),
@@ -205,8 +215,14 @@ impl Quorum {
         self.others.len().div_ceil(2)
     }
 
-    /// This member leads and may answer for all, if it has everything that was decided before.
-    pub fn is_leader(&self, now: Instant) -> bool {
+    /// Whether this member may answer for all. An undecided entry of an earlier ballot may be committed already, so only
+    /// one that it has proposed under the present ballot may be open.
+    pub fn leads(&self, now: Instant) -> bool {
+        self.is_leader(now) && (self.is_settled() || self.proposed_under == Some(self.promise()))
+    }
+
+    /// Whether this member has won the election, and holds the leases of a majority.
+    fn is_leader(&self, now: Instant) -> bool {
         let ballot = self.promise();
         self.paxos.get_current_leader() == Some((self.me, true))
             && !self.is_withdrawn
@@ -258,6 +274,7 @@ impl Quorum {
     /// Puts an entry into the log. The caller leads.
     pub fn propose(&mut self, now: Instant, changes: &[KvChange]) {
         assert!(self.is_settled(), "an entry is made for the state after all earlier ones");
+        self.proposed_under = Some(self.promise());
         // Refused only after a stop sign, which this log never has.
         let _ = self.paxos.append(Entry::new(changes));
         self.collect(now);
@@ -273,16 +290,22 @@ impl Quorum {
         }
         let leader = self.promise().member;
         self.patience.on_message(now, message.from, [message.from, self.me].contains(&leader));
+        self.support.on_message(self.promise(), message.from, &message.body);
         match message.body {
             LogBody::HeartbeatRequest { .. } | LogBody::LeaseRequest { .. }
                 if self.is_withdrawn => {}
             LogBody::HeartbeatRequest { .. } => self.take(now, message)?,
-            LogBody::HeartbeatReply { ref mut happy, .. } => {
+            LogBody::HeartbeatReply { ref mut happy, ref mut ballot, leader: followed, .. } => {
                 if message.from == leader {
                     self.patience.on_leader_heartbeat(*happy);
                 } else if leader != self.me {
                     // OmniPaxos stands for election at the end of a round in which no other member is happy.
                     *happy |= self.patience.waits(self.next_round);
+                }
+                // OmniPaxos outbids only the ballots of the members that it hears, and would reach that of their lost leader
+                // in steps of one.
+                if !*happy && !self.is_leader(now) && self.follows(now).is_none() {
+                    *ballot = followed.max(*ballot);
                 }
                 self.take(now, message)?;
             }
@@ -378,12 +401,14 @@ impl Quorum {
         }
         self.paxos.tick();
         self.ask_for_leases(now);
+        self.support.on_round();
         self.collect_from(now, Cause::Tick);
     }
 
     fn ask_for_leases(&mut self, now: Instant) {
         let ballot = self.promise();
-        if ballot.member == self.me && !self.is_withdrawn {
+        let stands = ballot.member == self.me && ballot != self.stored_promise;
+        if stands && self.support.count() >= self.others_needed() && !self.is_withdrawn {
             for other in self.others.clone() {
                 self.say(other, LogBody::LeaseRequest { ballot, time: now.0 });
             }

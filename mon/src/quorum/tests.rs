@@ -1,6 +1,8 @@
 //! Several logs in one world of virtual time: messages are late, disks are slow, clocks run at different
 //! speeds, members crash, lose their disks and are cut off.
 
+mod links;
+
 use crate::kv::{self, KvMap};
 use crate::log::{Log, Proposal};
 use crate::quorum::Members;
@@ -14,6 +16,8 @@ use types::node::{Effect, KvChange};
 
 const MS: u64 = 1_000_000;
 type Fx = Vec<Effect<()>>;
+/// A sender and a receiver.
+type Link = (String, String);
 
 #[derive(Default)]
 struct Member {
@@ -33,12 +37,10 @@ struct World {
     now: u64,
     names: Vec<String>,
     members: BTreeMap<String, Member>,
-    /// By time of arrival.
-    net: BTreeMap<(u64, u64), (String, String, u64, LogMessage)>,
-    sent: u64,
-    /// Of each pair, when the last message arrives: they keep their order.
-    last: BTreeMap<(String, String), u64>,
-    cut: BTreeSet<String>,
+    /// The messages on each link in order, each with its time of arrival and the process that it is for.
+    net: BTreeMap<Link, VecDeque<(u64, u64, LogMessage)>>,
+    /// The links whose messages wait until they are mended.
+    cut: BTreeSet<Link>,
     /// Every committed entry, by index.
     truth: Vec<Vec<KvChange>>,
     acknowledged: u64,
@@ -59,14 +61,12 @@ impl World {
         let mut bytes = [7; 32];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
         let names: Vec<String> =
-            ["a", "b", "c", "d", "e"][..count].iter().map(|n| n.to_string()).collect();
+            ["a", "b", "c", "d", "e", "f", "g"][..count].iter().map(|n| n.to_string()).collect();
         let mut world = Self {
             rng: ChaCha12Rng::from_seed(bytes),
             now: 1000 * MS,
             members: BTreeMap::new(),
             net: BTreeMap::new(),
-            sent: 0,
-            last: BTreeMap::new(),
             cut: BTreeSet::new(),
             truth: Vec::new(),
             acknowledged: 0,
@@ -123,7 +123,14 @@ impl World {
                 apply(&mut member.disk, changes);
             }
         }
-        self.net.retain(|_, (from, to, ..)| from != name && to != name);
+        self.net.retain(|(from, to), _| from != name && to != name);
+    }
+
+    /// Cuts all links of a member, in both directions.
+    fn isolate(&mut self, name: &str) {
+        for other in &self.names {
+            self.cut.extend([(name.into(), other.clone()), (other.clone(), name.into())]);
+        }
     }
 
     fn with<T>(
@@ -165,13 +172,9 @@ impl World {
 
     fn send(&mut self, from: &str, to: &str, message: LogMessage) {
         let late = if self.below(20) == 0 { 100 } else { 3 };
-        let pair = (from.to_owned(), to.to_owned());
         let at = self.now + (1 + self.below(late)) * MS;
-        let at = at.max(self.last.get(&pair).copied().unwrap_or(0));
-        self.last.insert(pair, at);
-        self.sent += 1;
         let starts = self.members.get(to).map_or(0, |member| member.starts);
-        self.net.insert((at, self.sent), (from.to_owned(), to.to_owned(), starts, message));
+        self.net.entry((from.into(), to.into())).or_default().push_back((at, starts, message));
     }
 
     fn deliver(&mut self, from: &str, to: &str, message: LogMessage) {
@@ -200,22 +203,22 @@ impl World {
                 self.with(&name, |log, now, fx| log.persisted(now, id, Ok(()), fx));
             }
         }
-        let due: Vec<_> = self.net.range(..(self.now, u64::MAX)).map(|(key, _)| *key).collect();
-        for key in due {
-            let Some((from, to, starts, message)) = self.net.remove(&key) else { continue };
-            let is_cut = self.cut.contains(&from) != self.cut.contains(&to);
-            let is_next = !self.net.iter().any(|((_, number), (other, at, ..))| {
-                *number < key.1 && (other, at) == (&from, &to)
-            });
-            if is_cut || !is_next {
-                // It arrives when they can talk again, and in order.
-                self.net.insert((self.now + MS, key.1), (from, to, starts, message));
-            } else if self.members[&to].starts == starts {
-                self.deliver(&from, &to, message);
+        let now = self.now;
+        let is_due = |(at, ..): &(u64, u64, LogMessage)| *at <= now;
+        let due = self.net.iter().filter(|(_, messages)| messages.front().is_some_and(is_due));
+        let due = due.map(|(link, _)| link).filter(|link| !self.cut.contains(link));
+        for link in due.cloned().collect::<Vec<Link>>() {
+            while let Some((_, starts, message)) =
+                self.net.get_mut(&link).and_then(|messages| messages.pop_front_if(|m| is_due(m)))
+            {
+                if self.members[&link.1].starts == starts {
+                    self.deliver(&link.0, &link.1, message);
+                }
             }
         }
         for name in self.names.clone() {
-            if self.members[&name].log.is_some() {
+            let log = self.members[&name].log.as_ref();
+            if log.is_some_and(|log| log.next_deadline() <= self.clock(&name)) {
                 self.with(&name, |log, now, fx| log.on_tick(now, fx));
             }
         }
@@ -327,7 +330,7 @@ fn members_agree_whatever_happens() {
             match world.below(2000) {
                 0 if world.members[&name].log.is_some() => world.crash(&name),
                 1..=3 if world.members[&name].log.is_none() => world.start(&name),
-                4 => drop(world.cut.insert(name)),
+                4 => world.isolate(&name),
                 5 | 6 => world.cut.clear(),
                 _ => {}
             }
@@ -521,7 +524,7 @@ impl World {
             let Some(log) = &self.members[&from].log else { continue };
             let delay = log.disks().delay(self.clock(&from));
             for to in self.names.clone() {
-                let is_reached = to != from && self.cut.contains(&from) == self.cut.contains(&to);
+                let is_reached = to != from && !self.cut.contains(&(from.clone(), to.clone()));
                 let now = self.clock(&to);
                 if let (true, Some(log)) = (is_reached, &mut self.members.get_mut(&to).unwrap().log)
                 {
