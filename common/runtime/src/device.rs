@@ -158,6 +158,11 @@ impl Device {
         self.is_block
     }
 
+    /// Whether reads and writes bypass the page cache.
+    pub fn is_direct(&self) -> bool {
+        self.is_direct
+    }
+
     /// Of a device that takes writes in the order of its zones only.
     pub fn zones(&self) -> Option<ZoneTraits> {
         self.zones

@@ -9,10 +9,11 @@ use crate::allocator::GiveBack;
 use crate::clock::Clock;
 use crate::cpu_latency::Watch;
 use crate::device::{Device, Durability};
+use crate::hang_ups::HangUps;
 use crate::hop::Port;
 use crate::limits::{self, Descriptors};
 use crate::rdma::Slabs;
-use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
+use crate::socket::{LINGER, ReadRoom, SHARED_LISTENER, advance};
 use crate::turns::TurnMeter;
 use crate::uring::Refused;
 use bytes::{Bytes, BytesMut};
@@ -20,7 +21,7 @@ use futures_lite::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use glommio::io::{DmaFile, OpenOptions};
 use glommio::net::{TcpListener, TcpStream};
 use glommio::{GlommioError, LocalExecutorBuilder, Placement, ReactorErrorKind, Task};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::io;
@@ -39,8 +40,6 @@ use types::zone::Zone;
 const INPUTS_PER_TURN_MAX: usize = 256;
 /// Bytes gathered from several buffers into one write.
 const GATHER_BYTES_MAX: usize = 64 << 10;
-/// How long a closed connection may take to send what was queued.
-const LINGER: Duration = Duration::from_millis(800);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The same as the io_uring driver takes.
@@ -138,6 +137,8 @@ struct Conn {
     send: Rc<RefCell<SendQueue>>,
     /// Dropping it ends the receive.
     _reader: Task<()>,
+    /// Dropping it ends the sends.
+    writer: Task<()>,
 }
 
 struct Driver<H> {
@@ -145,12 +146,14 @@ struct Driver<H> {
     reports: Reports,
     conns: BTreeMap<ConnId, Option<Conn>>,
     accepted_next: u64,
+    hang_ups: HangUps,
     device: Option<Rc<DmaFile>>,
     /// Held for its lock.
     opened: Option<Arc<Device>>,
     durability: Durability,
     port: Port<H>,
-    writers: Rc<RefCell<usize>>,
+    /// The number of closed connections that are still sending.
+    lingering: Rc<Cell<usize>>,
     log: crate::LogSink,
     exit: Option<i32>,
 }
@@ -174,22 +177,19 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
     }
     let device = match &resources.device {
         None => None,
-        Some(device) => {
-            let path = format!("/proc/self/fd/{}", device.fd());
-            let file = OpenOptions::new().read(true).write(true).dma_open(path).await;
-            Some(Rc::new(file.map_err(io::Error::from)?))
-        }
+        Some(device) => Some(Rc::new(open_again(device).await?)),
     };
     let mut driver = Driver {
         clock: Clock::new(),
         reports,
         conns: BTreeMap::new(),
         accepted_next: ConnId::ACCEPTED | (resources.port.core().0 as u64) << 40,
+        hang_ups: HangUps::new(N::NEEDS_HANG_UPS)?,
         device,
         durability: resources.device.as_ref().map_or(Durability::Dsync, Device::durability),
         opened: resources.device.map(Arc::new),
         port: resources.port,
-        writers: Rc::default(),
+        lingering: Rc::default(),
         log: resources.log,
         exit: None,
     };
@@ -203,6 +203,7 @@ async fn drive<N: Node>(mut node: N, resources: Resources<N::Hop>) -> io::Result
     turns.begin::<N>(driver.clock.mono());
     node.handle(driver.clock.now(), Input::Start, &mut effects);
     loop {
+        driver.hang_ups.report(&mut node);
         node.end_of_turn(driver.clock.now(), &mut effects);
         for effect in effects.drain(..) {
             driver.perform(effect);
@@ -339,6 +340,7 @@ impl<H: Send + 'static> Driver<H> {
         let (local, peer) = (stream.local_addr().ok()?, stream.peer_addr().ok()?);
         let conn = ConnId(self.accepted_next);
         self.accepted_next += 1;
+        self.hang_ups.watch(&stream, conn).ok()?;
         // SAFETY: `into_raw_fd` gives up the only ownership of an open socket.
         self.open(conn, unsafe { TcpStream::from_raw_fd(stream.into_raw_fd()) });
         Some(Input::Accepted { conn, local, peer })
@@ -351,18 +353,11 @@ impl<H: Send + 'static> Driver<H> {
         let send = Rc::new(RefCell::new(SendQueue::default()));
         let read = read_loop(conn, reader, recv.clone(), self.reports.clone());
         let write = write_loop(conn, writer, send.clone(), self.reports.clone());
-        *self.writers.borrow_mut() += 1;
-        let writers = self.writers.clone();
-        glommio::spawn_local(async move {
-            write.await;
-            *writers.borrow_mut() -= 1;
-        })
-        .detach();
-        let conn_state = Conn { recv, send, _reader: glommio::spawn_local(read) };
-        self.conns.insert(conn, Some(conn_state));
+        let (_reader, writer) = (glommio::spawn_local(read), glommio::spawn_local(write));
+        self.conns.insert(conn, Some(Conn { recv, send, _reader, writer }));
     }
 
-    /// Forgets `conn`; its writer ends once it has sent the rest. `None` if there is no such.
+    /// Forgets `conn`; its writer gets a bounded time to send the rest. `None` if there is no such.
     fn close(&mut self, conn: ConnId) -> Option<()> {
         if let Some(c) = self.conns.remove(&conn)? {
             let mut send = c.send.borrow_mut();
@@ -370,6 +365,13 @@ impl<H: Send + 'static> Driver<H> {
             if let Some(waiter) = send.waiter.take() {
                 waiter.wake();
             }
+            let (lingering, writer) = (self.lingering.clone(), c.writer);
+            lingering.set(lingering.get() + 1);
+            let linger = async move {
+                futures_lite::future::or(writer, glommio::timer::sleep(LINGER)).await;
+                lingering.set(lingering.get() - 1);
+            };
+            glommio::spawn_local(linger).detach();
         }
         Some(())
     }
@@ -427,7 +429,7 @@ impl<H: Send + 'static> Driver<H> {
             Effect::Flush { io } => {
                 let file = self.device();
                 let flush = async move {
-                    let result = file.fdatasync().await.map_err(io_error);
+                    let result = retried(|| file.fdatasync()).await;
                     report(&reports, Report::FlushDone { io, result });
                 };
                 glommio::spawn_local(flush).detach();
@@ -481,11 +483,8 @@ impl<H: Send + 'static> Driver<H> {
         for conn in conns {
             self.close(conn);
         }
-        let step = Duration::from_millis(5);
-        let mut waited = Duration::ZERO;
-        while *self.writers.borrow() > 0 && waited < LINGER {
-            glommio::timer::sleep(step).await;
-            waited += step;
+        while self.lingering.get() > 0 {
+            glommio::timer::sleep(Duration::from_millis(5)).await;
         }
     }
 }
@@ -494,7 +493,7 @@ fn close_reason(e: &io::Error) -> CloseReason {
     CloseReason::Os(e.raw_os_error().unwrap_or(libc::EIO))
 }
 fn io_error(e: GlommioError<()>) -> IoError {
-    IoError::Os(io::Error::from(e).raw_os_error().unwrap_or(libc::EIO))
+    IoError::Os(e.raw_os_error().unwrap_or(libc::EIO))
 }
 
 /// `fd`: the descriptor of `socket`.
@@ -633,22 +632,61 @@ fn gather(pending: &VecDeque<Bytes>) -> Option<Bytes> {
     Some(if all.is_empty() { first.clone() } else { all.freeze() })
 }
 
-async fn read(file: &DmaFile, offset: u64, len: usize) -> Result<Bytes, IoError> {
-    let got = file.read_at_aligned(offset, len).await.map_err(io_error)?;
-    if got.len() < len {
-        return Err(IoError::Short { wanted: len, got: got.len() });
+/// Opens the executor's own handle of a device.
+///
+/// The device's [`Durability`] holds for this handle only if it bypasses the page cache too. glommio leaves that out for a path
+/// on tmpfs, which includes all of /dev.
+async fn open_again(device: &Device) -> io::Result<DmaFile> {
+    let direct = if device.is_direct() { libc::O_DIRECT } else { 0 };
+    let path = format!("/proc/self/fd/{}", device.fd());
+    let file =
+        OpenOptions::new().read(true).write(true).custom_flags(direct).dma_open(path).await?;
+    // SAFETY: F_GETFL takes only a descriptor, which `file` keeps open.
+    let flags = unsafe { libc::fcntl(file.as_raw_fd(), libc::F_GETFL) };
+    if flags < 0 || flags & direct != direct {
+        return Err(io::Error::other("glommio cannot open the device for direct I/O"));
     }
+    Ok(file)
+}
+
+/// Repeats a device request while the kernel hands it back, as it does when the device's queue is full.
+async fn retried<T, F>(mut request: impl FnMut() -> F) -> Result<T, IoError>
+where
+    F: Future<Output = Result<T, GlommioError<()>>>,
+{
+    loop {
+        match request().await.map_err(io_error) {
+            Err(IoError::Os(libc::EAGAIN | libc::EINTR)) => {}
+            result => return result,
+        }
+    }
+}
+
+async fn read(file: &DmaFile, offset: u64, len: usize) -> Result<Bytes, IoError> {
     let mut buf = aligned_buf(len);
-    buf.extend_from_slice(&got[..len]);
+    while buf.len() < len {
+        let got = buf.len();
+        let part = retried(|| file.read_at_aligned(offset + got as u64, len - got)).await?;
+        if part.is_empty() {
+            return Err(IoError::Short { wanted: len, got });
+        }
+        buf.extend_from_slice(&part);
+    }
     Ok(buf.freeze())
 }
 
 async fn write(file: &DmaFile, offset: u64, buf: Bytes, must_flush: bool) -> Result<(), IoError> {
-    let mut copy = file.alloc_dma_buffer(buf.len());
-    copy.as_bytes_mut().copy_from_slice(&buf);
-    let done = file.write_at(copy, offset).await.map_err(io_error)?;
-    if done < buf.len() {
-        return Err(IoError::Short { wanted: buf.len(), got: done });
+    let mut done = 0;
+    while done < buf.len() {
+        let rest = || {
+            let mut copy = file.alloc_dma_buffer(buf.len() - done);
+            copy.as_bytes_mut().copy_from_slice(&buf[done..]);
+            file.write_at(copy, offset + done as u64)
+        };
+        match retried(rest).await? {
+            0 => return Err(IoError::Short { wanted: buf.len(), got: done }),
+            written => done += written,
+        }
     }
-    if must_flush { file.fdatasync().await.map_err(io_error) } else { Ok(()) }
+    if must_flush { retried(|| file.fdatasync()).await } else { Ok(()) }
 }

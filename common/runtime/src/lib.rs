@@ -1,5 +1,5 @@
 //! Drivers: they give a [`types::node::Node`] its inputs and perform its effects. They decide
-//! nothing.
+//! nothing, and the tests in `contract/` hold all of them to the same rules.
 //!
 //! * [`tokio_driver`] runs monitors, tools and clients;
 //! * [`uring`] runs the cores of an OSD, one ring each for disk, network, timers and wake-ups;
@@ -12,6 +12,8 @@
 
 pub mod allocator;
 pub mod clock;
+#[cfg(test)]
+mod contract;
 pub mod cpu_latency;
 pub mod device;
 pub mod device_class;

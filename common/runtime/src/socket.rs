@@ -5,9 +5,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd};
+use std::time::Duration;
 
 /// The index of the listener that a core may share with other cores.
 pub(crate) const SHARED_LISTENER: usize = 0;
+/// How long a closed connection may take to send what was queued.
+pub(crate) const LINGER: Duration = Duration::from_millis(800);
 
 /// Drops the first `n` bytes of `pending`, and empty buffers.
 pub(crate) fn advance(pending: &mut VecDeque<Bytes>, mut n: usize) {

@@ -9,7 +9,7 @@ use crate::device::Device;
 use crate::hang_ups::HangUps;
 use crate::hop::Port;
 use crate::limits::{self, Descriptors};
-use crate::socket::{ReadRoom, SHARED_LISTENER, advance};
+use crate::socket::{LINGER, ReadRoom, SHARED_LISTENER, advance};
 use crate::turns::TurnMeter;
 use crate::uring;
 use bytes::{Bytes, BytesMut};
@@ -30,8 +30,6 @@ use types::zone::{Zone, ZoneOp};
 
 /// Inputs handled before effects are performed and the batch is closed.
 const INPUTS_PER_TURN_MAX: usize = 256;
-/// How long a closed connection may take to send what was queued.
-const LINGER: Duration = Duration::from_millis(800);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests that the device may have at once.
 const DEVICE_THREADS: usize = 8;
@@ -183,6 +181,8 @@ enum DeviceRequest {
 struct Conn {
     recv: UnboundedSender<BytesMut>,
     send: UnboundedSender<Vec<Bytes>>,
+    /// Dropping it leaves the writer a bounded time.
+    _open: oneshot::Sender<()>,
 }
 
 struct Driver<H> {
@@ -469,8 +469,20 @@ impl<H> Driver<H> {
         let (send, send_queue) = unbounded_channel();
         tokio::spawn(read_loop(conn, reader, recv_queue, self.reports.clone()));
         while self.writers.try_join_next().is_some() {}
-        self.writers.spawn(write_loop(conn, writer, send_queue, self.reports.clone()));
-        self.conns.insert(conn, Some(Conn { recv, send }));
+        let writing = write_loop(conn, writer, send_queue, self.reports.clone());
+        let (_open, closed) = oneshot::channel();
+        let lingering = async {
+            let _ = closed.await;
+            tokio::time::sleep(LINGER).await;
+        };
+        self.writers.spawn(async {
+            tokio::select! {
+                biased;
+                () = writing => {}
+                () = lingering => {}
+            }
+        });
+        self.conns.insert(conn, Some(Conn { recv, send, _open }));
     }
 
     fn perform(&mut self, effect: Effect<H>) {
@@ -536,8 +548,7 @@ impl<H> Driver<H> {
     /// Lets the writers send what was queued, for a bounded time.
     async fn finish(mut self) {
         self.conns.clear();
-        let all = async { while self.writers.join_next().await.is_some() {} };
-        let _ = tokio::time::timeout(LINGER, all).await;
+        while self.writers.join_next().await.is_some() {}
     }
 }
 
@@ -613,7 +624,6 @@ async fn write_loop(
     reports: UnboundedSender<Report>,
 ) {
     let mut pending: VecDeque<Bytes> = VecDeque::new();
-    let mut lingering = false;
     loop {
         if pending.is_empty() {
             match queue.recv().await {
@@ -624,19 +634,8 @@ async fn write_loop(
         while let Ok(bufs) = queue.try_recv() {
             pending.extend(bufs);
         }
-        lingering |= queue.is_closed();
-        let written = {
-            let slices: Vec<io::IoSlice<'_>> =
-                pending.iter().take(64).map(|b| io::IoSlice::new(b)).collect();
-            let write = writer.write_vectored(&slices);
-            if lingering {
-                tokio::time::timeout(LINGER, write)
-                    .await
-                    .unwrap_or_else(|_| Err(io::Error::from_raw_os_error(libc::ETIMEDOUT)))
-            } else {
-                write.await
-            }
-        };
+        let slices: Vec<_> = pending.iter().take(64).map(|b| io::IoSlice::new(b)).collect();
+        let written = writer.write_vectored(&slices).await;
         match written {
             Ok(n) => {
                 advance(&mut pending, n);
@@ -715,55 +714,4 @@ fn kv_thread(
         }
     });
     requests
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use types::time::Instant;
-
-    /// Sends back what it receives; stops when the peer closes.
-    struct Echo;
-    impl Node for Echo {
-        type Hop = ();
-        fn handle(&mut self, _: Now, input: Input<()>, effects: &mut Vec<Effect<()>>) {
-            match input {
-                Input::Accepted { conn, .. } => {
-                    effects.push(Effect::Recv { conn, buf: BytesMut::with_capacity(1024) })
-                }
-                Input::Received { conn, buf } => {
-                    effects.push(Effect::Send { conn, bufs: vec![buf.freeze()] });
-                    effects.push(Effect::Recv { conn, buf: BytesMut::with_capacity(1024) });
-                }
-                Input::Closed { .. } => effects.push(Effect::Exit { code: 7 }),
-                _ => {}
-            }
-        }
-        fn end_of_turn(&mut self, _: Now, _: &mut Vec<Effect<()>>) {}
-        fn next_deadline(&self) -> Instant {
-            Instant::NEVER
-        }
-    }
-
-    #[test]
-    fn an_echo_node_echoes_and_exits() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let listener = StdListener::bind("127.0.0.1:0").unwrap();
-            let addr = listener.local_addr().unwrap();
-            let (_handle, calls) = handle::<Echo>();
-            let resources = Resources { listeners: vec![listener], ..Resources::default() };
-            let client = async {
-                let mut stream = TcpStream::connect(addr).await.unwrap();
-                for text in ["hello", "again"] {
-                    stream.write_all(text.as_bytes()).await.unwrap();
-                    let mut answer = [0; 5];
-                    stream.read_exact(&mut answer).await.unwrap();
-                    assert_eq!(answer, text.as_bytes());
-                }
-            };
-            let (code, ()) = tokio::join!(run(Echo, resources, calls, false, |_, _, _| {}), client);
-            assert_eq!(code.unwrap(), 7);
-        });
-    }
 }

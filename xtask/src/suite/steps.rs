@@ -121,9 +121,11 @@ pub const STEPS: &[Step] = &[
     })
     .after(&["build-tests"])
     .needs(&[Programs("crushtool osdmaptool monmaptool")]),
-    Step::cpu("discard", "discards on loop devices", |job| unit::run_ignored(job, &["runtime"]))
-        .after(&["build-tests"])
-        .needs(&[Root, Programs("losetup")]),
+    Step::cpu("discard", "the drivers on loop devices: power cuts, discards", |job| {
+        unit::run_ignored(job, &["runtime"])
+    })
+    .after(&["build-tests"])
+    .needs(&[Root, Programs("losetup mkfs.ext4")]),
     Step::cpu("lint", "ruff, mypy and shellcheck on new scripts", lint::lint)
         .load(Load::Light)
         .needs(&[Programs("ruff mypy shellcheck")]),

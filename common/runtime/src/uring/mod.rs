@@ -33,7 +33,7 @@ use crate::hop::Port;
 use crate::pool::{Pool, ReadBuf};
 use crate::rdma::Slabs;
 use crate::rdma::{Rdma, RdmaConfig};
-use crate::socket::SHARED_LISTENER;
+use crate::socket::{LINGER, SHARED_LISTENER};
 use crate::turns::TurnMeter;
 use doors::Doors;
 use helper::{Helper, Request};
@@ -54,8 +54,6 @@ use types::time::{Instant, Now};
 
 /// The most messages from other cores that one turn handles.
 const HOPS_PER_TURN_MAX: usize = 256;
-/// How long a closed connection may take to send what was queued.
-const LINGER: Duration = Duration::from_millis(800);
 /// Completions handled in one turn. Their effects are submitted before the next ones are handled, so
 /// that the device and the network work meanwhile. Shorter turns cost more system calls, sends and
 /// wake-ups per operation (docs/design/0013-measured-choices.md).
