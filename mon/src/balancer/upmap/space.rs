@@ -1,11 +1,11 @@
 //! Evens out replicas over OSDs.
 //!
-//! An OSD's share of a pool is that of its weight. A replica moves from an OSD with more to one with less while they are more than
-//! one PG apart. Then replicas move among OSDs that have a pool's PGs evenly, so that their sums over all pools are even too.
+//! An OSD's share of a pool is that of its weight, as far as failure domains allow. A replica moves from an OSD with more to one
+//! with less while they are more than one PG apart, unless the target would become the pool's fullest OSD.
+//! Then replicas move among OSDs that have a pool's PGs evenly, so that their sums over all pools are even too.
 
 use super::pool::{Move, Pool};
 use super::{Allowance, Step};
-use crush::places::Place;
 use maps::OsdMap;
 use std::collections::BTreeMap;
 use types::OsdId;
@@ -46,21 +46,57 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
 }
 
 fn deviations(map: &OsdMap, pool: &Pool) -> Deviations {
-    // The replicas and the weight of each group.
-    let mut groups = BTreeMap::<&[i32], (f64, f64)>::new();
-    let weight = |osd: i32, place: &Place| place.weight * map.weight_of(OsdId(osd as u32)) as f64;
+    let mut groups = BTreeMap::<&[i32], Group>::new();
     for (osd, place) in &pool.places {
-        let (replicas, sum) = groups.entry(&place.group).or_default();
-        *replicas += pool.seeds_on(*osd).len() as f64;
-        *sum += weight(*osd, place);
+        let (group, seeds) = (groups.entry(&place.group).or_default(), pool.seeds_on(*osd));
+        group.replicas += seeds.len() as f64;
+        *group.domains.entry(place.domain).or_default() += weight(map, pool, *osd);
+        let is_inside = |osd: &&i32| pool.places.get(osd).is_some_and(|p| p.group == place.group);
+        let inside =
+            seeds.first().map(|seed| pool.pgs[*seed].osds.iter().filter(is_inside).count());
+        group.per_pg = group.per_pg.max(inside.unwrap_or(1));
     }
+    let rates = BTreeMap::from_iter(groups.iter().map(|(id, group)| (*id, group.rates())));
     let deviations = pool.places.iter().filter_map(|(osd, place)| {
-        let (replicas, sum) = groups[&place.group[..]];
-        let share = if sum > 0.0 { replicas * weight(*osd, place) / sum } else { return None };
+        let rates = Some(&rates[&place.group[..]]).filter(|rates| !rates.is_empty())?;
+        let share = rates.get(&place.domain).unwrap_or(&0.0) * weight(map, pool, *osd);
         let has = pool.seeds_on(*osd).len() as f64;
         (share > 0.0 || has > 0.0).then_some((*osd, has - share))
     });
     deviations.collect()
+}
+
+fn weight(map: &OsdMap, pool: &Pool, osd: i32) -> f64 {
+    pool.places[&osd].weight * map.weight_of(OsdId(osd as u32)) as f64
+}
+
+/// OSDs that can replace each other.
+#[derive(Default)]
+struct Group {
+    replicas: f64,
+    /// How many replicas a PG has here.
+    per_pg: usize,
+    /// The weight of each failure domain.
+    domains: BTreeMap<i32, f64>,
+}
+
+impl Group {
+    /// Returns the replicas per unit of weight, for each failure domain that has weight. A domain holds at most one replica of
+    /// each PG, so the lighter ones share what the heavier ones cannot take.
+    fn rates(&self) -> BTreeMap<i32, f64> {
+        let mut domains = Vec::from_iter(self.domains.iter().filter(|(_, weight)| **weight > 0.0));
+        domains.sort_by(|a, b| b.1.total_cmp(a.1));
+        let pgs = self.replicas / self.per_pg as f64;
+        let (mut replicas, mut sum) = (self.replicas, self.domains.values().sum::<f64>());
+        let rate = |(domain, weight): (&i32, &f64)| {
+            if replicas * weight / sum <= pgs + EPSILON {
+                return (*domain, replicas / sum);
+            }
+            (replicas, sum) = (replicas - pgs, sum - weight);
+            (*domain, pgs / weight)
+        };
+        domains.into_iter().map(rate).collect()
+    }
 }
 
 /// Looks for the move that does most.
@@ -79,6 +115,11 @@ impl Search<'_> {
         let mut order = Vec::from_iter(self.own.keys().map(|osd| (counted[osd], *osd)));
         order.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
         let far = self.step.limits.deviation - EPSILON;
+        let fill = |osd: i32, more: usize| {
+            (self.pool.seeds_on(osd).len() + more) as f64 / weight(&self.step.map, self.pool, osd)
+        };
+        let fills = self.own.keys().map(|osd| fill(*osd, 0));
+        let fullest = fills.filter(|fill| fill.is_finite()).fold(0.0, f64::max);
         for (above, from) in &order {
             let pgs = self.pool.seeds_on(*from).len();
             if pgs == 0 {
@@ -93,7 +134,8 @@ impl Search<'_> {
                 self.step.examine(1).await;
                 let stays_even =
                     self.total.is_none() || self.own[from] - 1.0 > -far && self.own[to] + 1.0 < far;
-                if !stays_even || !self.pool.may_replace(&self.step.map, *from, *to) {
+                let fits = fill(*to, 1) <= fullest.max(fill(*from, 0));
+                if !stays_even || !fits || !self.pool.may_replace(&self.step.map, *from, *to) {
                     continue;
                 }
                 if domains.is_none() {

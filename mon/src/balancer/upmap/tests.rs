@@ -197,6 +197,39 @@ fn shares_follow_weights_and_osds_that_are_out_get_nothing() {
     }
 }
 
+/// The most PGs per unit of weight on any OSD.
+fn fullest(map: &OsdMap, weights: &[f64]) -> f64 {
+    let fills = counts(map, None, 4).into_values().zip(weights).map(|(pgs, w)| f64::from(pgs) / w);
+    fills.fold(0.0, f64::max)
+}
+
+#[test]
+fn a_light_host_that_has_every_pg_shares_them_by_weight() {
+    let weights = [[4.0, 1.0, 4.0, 1.0], [4.0; 4], [4.0; 4]].concat();
+    let mut map = map(weights.iter().copied());
+    add_pool(&mut map, 1, 256, 3, 0);
+    settle(&mut map, USUAL);
+    assert!(fullest(&map, &weights) <= 26.0, "{:?}", counts(&map, None, 4));
+}
+
+#[test]
+fn no_step_makes_the_fullest_osd_of_a_pool_fuller() {
+    use rand_chacha::rand_core::{RngCore, SeedableRng};
+    for seed in 0..12 {
+        let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
+        let disks = (0..4 * (3 + seed % 3)).map(|_| random.next_u32() as usize % 4);
+        let weights = Vec::from_iter(disks.map(|disk| [0.5, 1.0, 4.0, 16.0][disk]));
+        let mut map = map(weights.iter().copied());
+        add_pool(&mut map, 1, 64, 3, 0);
+        let (mut runner, mut before) = (Runner::new(&map, &[1]), fullest(&map, &weights));
+        while runner.step(&mut map, USUAL) {
+            let after = fullest(&map, &weights);
+            assert!(after <= before, "seed {seed}: from {before} to {after}");
+            before = after;
+        }
+    }
+}
+
 #[test]
 fn exceptions_that_do_nothing_go() {
     let mut map = map((0..32).map(|_| 1.0));
