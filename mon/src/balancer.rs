@@ -36,12 +36,14 @@ pub struct Settings {
 }
 
 impl Settings {
-    pub fn of(config: &ConfigService) -> Self {
+    /// Pools that `map` lacks are left out of the list.
+    pub fn of(config: &ConfigService, map: &OsdMap) -> Self {
         let pools = config.value("mgr/balancer/pool_ids").split(',');
+        let pools = pools.filter_map(|id| id.trim().parse().ok()).map(PoolId);
         Self {
             active: config.flag("mgr/balancer/active"),
             mode: config.value("mgr/balancer/mode").to_owned(),
-            pools: pools.filter_map(|id| id.trim().parse().ok()).map(PoolId).collect(),
+            pools: pools.filter(|id| map.pools.contains_key(id)).collect(),
             every: Duration::from_secs(config.number("mgr/balancer/sleep_interval").max(1)),
             limits: Limits {
                 moves: config.number("mgr/balancer/upmap_max_optimizations") as usize,
@@ -93,6 +95,8 @@ pub struct Balancer {
     run: Option<Run>,
     next: Instant,
     settled: Option<Settled>,
+    /// The highest pool ID at the last tick.
+    last_pool: i32,
     pub last: Option<Attempt>,
     pub plans: BTreeMap<String, Plan>,
 }
@@ -106,10 +110,14 @@ impl Balancer {
         stats: &PgStats,
         config: &ConfigService,
     ) {
+        // A finding says nothing about a pool that is newer.
+        if std::mem::replace(&mut self.last_pool, osd.map().pool_max) != self.last_pool {
+            self.last.take_if(|last| last.is_needless);
+        }
         if self.run.is_none() && now.mono < self.next {
             return;
         }
-        let settings = Settings::of(config);
+        let settings = Settings::of(config, osd.map());
         if !settings.active || settings.mode != "upmap" {
             self.run = None;
             return;
@@ -174,7 +182,7 @@ impl Balancer {
         pools: &[PoolId],
         (osd, stats, config): (&OsdService, &PgStats, &ConfigService),
     ) -> Result<impl Future<Output = Changes> + use<>, String> {
-        let (map, settings) = (osd.map(), Settings::of(config));
+        let (map, settings) = (osd.map(), Settings::of(config, osd.map()));
         may_move(map, stats, &settings).inspect_err(|why| self.note(now, now, why, false))?;
         let pools = if pools.is_empty() { &settings.pools } else { pools };
         // No pool counts as empty, because the plan may be executed much later.

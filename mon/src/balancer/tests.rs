@@ -138,6 +138,30 @@ fn exchanges_in_flight_fill_no_osd_or_shard_and_resume_with_more_space() {
 }
 
 #[test]
+fn a_deleted_pool_leaves_the_list() {
+    let c = Cluster::new(8, 64);
+    let pools = |ids: &str| {
+        let file = BTreeMap::from([("mgr/balancer/pool_ids".to_owned(), ids.to_owned())]);
+        Settings::of(&ConfigService::load(&c.w.store, "a", &file), c.w.osd.map()).pools
+    };
+    assert_eq!((pools("7"), pools("1,7")), (vec![], vec![POOL]));
+}
+
+#[test]
+fn a_new_pool_does_not_count_as_balanced() {
+    let mut c = Cluster::new(8, 64);
+    let now = at(c.seconds);
+    c.step();
+    c.balancer.note(now.wall, now.wall, NEEDLESS, true);
+    c.w.osd.edit().pool_max += 1;
+    c.w.commit(at(c.seconds));
+    let mon = MonService::load(&c.w.store, "a", now.wall).unwrap().unwrap();
+    let (stats, config) = (c.stats(), ConfigService::load(&c.w.store, "a", &BTreeMap::new()));
+    c.balancer.on_tick(at(c.seconds), &mut c.w.osd, &mon, &stats, &config);
+    assert_eq!(c.balancer.last, None);
+}
+
+#[test]
 fn nothing_moves_during_an_upgrade() {
     let mut c = Cluster::new(8, 64);
     c.restart(3, 4, "ceph version 20.2.4 (kermes 0.4.0) tentacle (stable)");

@@ -62,6 +62,10 @@ pub const COMMANDS: &[Spec] = &[
     cmd("balancer execute", "plan:String", "mgr", "rw", "execute a plan", execute),
 ];
 
+fn settings(cx: &Cx<'_>) -> Settings {
+    Settings::of(&cx.services.config, cx.services.osd.view())
+}
+
 /// These commands answer with the same text in every format.
 fn text(value: &Value) -> Outcome {
     answer_text(pretty(value))
@@ -83,7 +87,7 @@ fn date(time: UTime) -> String {
 
 fn status(cx: &mut Cx<'_>, _: &Args) -> Outcome {
     let s = &*cx.services;
-    let settings = Settings::of(&s.config);
+    let settings = settings(cx);
     let last = s.balancer.last.as_ref();
     let took = |attempt: &balancer::Attempt| {
         let (s, us) = (attempt.took.as_secs(), attempt.took.subsec_micros());
@@ -121,7 +125,7 @@ fn mode(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn pool_ls(cx: &mut Cx<'_>, _: &Args) -> Outcome {
-    let pools = Settings::of(&cx.services.config).pools;
+    let pools = settings(cx).pools;
     let names = pools.iter().filter_map(|id| cx.services.osd.map().pool_name(*id));
     let names: Vec<&str> = names.collect();
     if names.is_empty() { Ok(Reply::default()) } else { text(&json!(names)) }
@@ -141,12 +145,12 @@ fn pools(cx: &Cx<'_>, args: &Args) -> Result<Vec<(PoolId, String)>, Failure> {
 }
 
 fn pool_change(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let mut ids = Settings::of(&cx.services.config).pools;
+    let mut ids = settings(cx).pools;
     if args.prefix().ends_with("add") {
         let new: Vec<PoolId> = pools(cx, args)?.into_iter().map(|(id, _)| id).collect();
         ids.extend(new.into_iter().filter(|id| !ids.contains(id)).collect::<Vec<_>>());
     } else {
-        // Ids are as good as names: a pool may be gone.
+        // IDs are as good as names.
         let told = args.list("pools");
         let name = |id: &PoolId| cx.services.osd.view().pool_name(*id).map(str::to_owned);
         ids.retain(|id| {
@@ -187,7 +191,7 @@ fn eval(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn optimize(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("plan")?;
-    let settings = Settings::of(&cx.services.config);
+    let settings = settings(cx);
     if settings.active {
         return Err(Failure::invalid("Balancer enabled, disable to optimize manually"));
     }
@@ -240,7 +244,7 @@ fn reset(cx: &mut Cx<'_>, _: &Args) -> Outcome {
 }
 
 fn execute(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    if Settings::of(&cx.services.config).active {
+    if settings(cx).active {
         return Err(Failure::invalid("Balancer enabled, disable to execute a plan"));
     }
     let name = args.need("plan")?;
