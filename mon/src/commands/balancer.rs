@@ -16,7 +16,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("balancer off", "", "mgr", "rw", "disable automatic balancing", switch),
     cmd(
         "balancer mode",
-        "mode:Choices,strings=none|crush-compat|upmap",
+        "mode:Choices,strings=none|crush-compat|upmap|upmap-read",
         "mgr",
         "rw",
         "set the balancer's mode",
@@ -121,7 +121,8 @@ fn mode(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let why = "Kermes moves PGs by exceptions to CRUSH only: `ceph balancer mode upmap`";
         return Err(Failure::new(errno::EOPNOTSUPP, why));
     }
-    set(cx, "mgr/balancer/mode", &mode)
+    // `upmap` evens out primaries too.
+    set(cx, "mgr/balancer/mode", if mode == "upmap-read" { "upmap" } else { &mode })
 }
 
 fn pool_ls(cx: &mut Cx<'_>, _: &Args) -> Outcome {

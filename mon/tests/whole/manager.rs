@@ -42,7 +42,8 @@ fn what_the_balancer_is_told_outlives_the_monitor() {
     assert_eq!(w.command(peer, r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#).0, 0);
     assert_eq!(json(&mut w, peer, "balancer status")["active"], true);
     let add = r#"{"prefix":"balancer pool add","pools":["p"]}"#;
-    for command in [r#"{"prefix":"balancer off"}"#, add] {
+    let mode = r#"{"prefix":"balancer mode","mode":"upmap-read"}"#;
+    for command in [r#"{"prefix":"balancer off"}"#, add, mode] {
         assert_eq!(w.command(peer, command).0, 0);
     }
     w.crash_monitor();
