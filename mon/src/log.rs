@@ -181,6 +181,11 @@ impl Log {
         self.state.pairs()
     }
 
+    /// The size of the state and of the Paxos log.
+    pub fn size_bytes(&self) -> usize {
+        self.state.size_bytes() + self.quorum.as_ref().map_or(0, Quorum::size_bytes)
+    }
+
     pub fn members(&self) -> &Members {
         &self.members
     }

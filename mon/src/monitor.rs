@@ -169,7 +169,9 @@ impl Monitor {
     /// Takes the free space of the store's file system. The driver reports it before the start, and then periodically.
     pub fn on_disk_room(&mut self, now: Now, room: DiskRoom, fx: &mut Effects) {
         self.step(now, fx, |Self { cx, .. }| {
-            cx.services.mon.rooms.insert(cx.config.name.clone(), room);
+            // The file keeps its free pages for later writes, so only the contents tell whether the store is large.
+            let store = room.store.min(cx.log.size_bytes() as u64);
+            cx.services.mon.rooms.insert(cx.config.name.clone(), DiskRoom { store, ..room });
             if let Some(why) = disk_room::shortage(&room).filter(|_| !cx.has_exited()) {
                 // The leader's health check then explains why this monitor is down.
                 peers::report_to_all(cx);

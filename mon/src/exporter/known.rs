@@ -70,7 +70,7 @@ pub const KNOWN: &[Known] = &[
     known("MON_CLOCK_SKEW", Warn,
         "The monitors' clocks differ, so tickets may expire early or late. Synchronise the hosts with NTP."),
     known("MON_DISK_BIG", Warn,
-        "A monitor's store is larger than `mon_data_size_warn`. Look for large `config-key` entries, or raise the limit."),
+        "The contents of a monitor's store are larger than `mon_data_size_warn`. Look for large `config-key` entries, or raise the limit."),
     known("MON_DISK_CRIT", Err,
         "A monitor's file system is almost full, and the monitor will stop to protect its store. Free some space there."),
     known("MON_DISK_LOW", Warn,

@@ -32,10 +32,19 @@ fn health_warns_of_a_full_disk_before_the_monitor_stops() {
     assert!(tell(&mut w, room(5, 0)));
     let critical = "[ERR] MON_DISK_CRIT: mon a is very low on available space; mon.a has 5% avail";
     assert_eq!(health(&mut w), critical);
-    assert!(tell(&mut w, room(90, 15 * GIB)));
-    let big = "[WRN] MON_DISK_BIG: mon a is using a lot of disk space; \
-               mon.a is 15 GiB >= mon_data_size_warn (15 GiB)";
-    assert_eq!(health(&mut w), big);
+    // The file keeps its size.
+    let value = "x".repeat(60 << 10);
+    let set = format!(r#"{{"prefix":"config-key set","key":"large","val":"{value}"}}"#);
+    let limit =
+        r#"{"prefix":"config set","who":"mon","name":"mon_data_size_warn","value":"61440"}"#;
+    assert_eq!((w.command(admin, limit).0, w.command(admin, &set).0), (0, 0));
+    assert!(tell(&mut w, room(90, GIB)));
+    let big = health(&mut w);
+    assert!(big.starts_with("[WRN] MON_DISK_BIG: mon a is using a lot of disk space; mon.a is "));
+    assert!(big.ends_with(" KiB >= mon_data_size_warn (60 KiB)"), "{big}");
+    assert_eq!(w.command(admin, r#"{"prefix":"config-key rm","key":"large"}"#).0, 0);
+    assert!(tell(&mut w, room(90, GIB)));
+    assert_eq!(health(&mut w), "");
     // As much as its store takes has to be free.
     assert!(tell(&mut w, DiskRoom { total: GIB, available: 201 << 20, store: 200 << 20 }));
     assert!(!tell(&mut w, DiskRoom { total: GIB, available: 199 << 20, store: 200 << 20 }));
