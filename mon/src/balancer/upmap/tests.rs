@@ -206,10 +206,12 @@ fn fullest(map: &OsdMap, weights: &[f64]) -> f64 {
 #[test]
 fn a_light_host_that_has_every_pg_shares_them_by_weight() {
     let weights = [[4.0, 1.0, 4.0, 1.0], [4.0; 4], [4.0; 4]].concat();
-    let mut map = map(weights.iter().copied());
-    add_pool(&mut map, 1, 256, 3, 0);
-    settle(&mut map, USUAL);
-    assert!(fullest(&map, &weights) <= 26.0, "{:?}", counts(&map, None, 4));
+    for id in 1..=6 {
+        let mut map = map(weights.iter().copied());
+        add_pool(&mut map, id, 256, 3, 0);
+        settle(&mut map, ALL);
+        assert!(fullest(&map, &weights) <= 26.0, "{:?}", counts(&map, None, 4));
+    }
 }
 
 #[test]

@@ -115,21 +115,26 @@ fn a_leader_without_a_majority_releases_its_last_follower() {
 
 #[test]
 fn a_restarted_leader_binds_no_follower_to_its_old_ballot() {
-    for seed in 0..3 {
-        let mut world = World::new(seed, 5);
-        let [leader, a, b, centre, far] = &world.by_role();
-        world.connect_only(&[(leader, a), (leader, b), (centre, a), (centre, far)]);
-        world.run(Duration::from_secs(2));
-        // `a` misses some heartbeats and keeps its lease. So `centre` stands, and waits for `a`.
-        let link = (a.clone(), leader.clone());
-        world.cut.insert(link.clone());
-        world.run(Duration::from_millis(700));
-        world.cut.remove(&link);
-        world.run(Duration::from_secs(1));
-        world.crash(leader);
-        world.start(leader);
-        assert!(world.makes_progress(), "seed {seed}");
-    }
+    let mut world = World::new(1, 3);
+    let [leader, ..] = &world.by_role::<3>();
+    world.crash(leader);
+    let (mut disk, now) = (world.members[leader].disk.clone(), world.clock(leader));
+    let members = Members::load(&disk, leader).unwrap();
+    let me = members.number_of(leader).unwrap();
+    let mut member = Quorum::new(&members, me, &disk, 0, now, false).unwrap();
+    apply(&mut disk, member.take_changes());
+    member.durable(now).unwrap();
+    let (ballot, from) = (member.promise(), me % 3 + 1);
+    let body = LogBody::HeartbeatReply {
+        round: 1,
+        ballot: Ballot::default(),
+        leader: ballot,
+        happy: true,
+    };
+    member.handle(now, LogMessage { config: members.config, from, to: me, body }).unwrap();
+    member.on_tick(member.next_deadline());
+    assert_eq!((member.promise(), ballot.member), (ballot, me));
+    assert!(!member.take_messages().iter().any(|m| matches!(m.body, LogBody::LeaseRequest { .. })));
 }
 
 #[test]
