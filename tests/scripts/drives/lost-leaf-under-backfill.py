@@ -2,6 +2,7 @@
 """A backfill has to remove objects whose blocks a lost page maps. The OSD goes on without that PG, and can be drained."""
 
 import os
+import time
 
 from _rig import MIB, Rig, lose_leaf, verify, write_all
 
@@ -21,6 +22,9 @@ with Rig(osds=3, has_spare=True) as rig:
     write_all(pool, ((name, 0, data) for name, data in later.items()))
     rig.start_osd()
     rig.await_damage()
-    rig.drain()
+
+    # The backfill begins again after each reload of the shard.
+    time.sleep(10)
     assert not rig.has_exited()
+    rig.drain()
     verify(pool, later)
