@@ -210,7 +210,7 @@ pub(crate) fn heal(
     }
     let epoch = monitors::newest_epoch(cluster);
     if cluster.world.has_spoiled_block {
-        // An OSD that crashes before the repair leaves it to the next deep scrub, which is days away.
+        // A primary that changes before a repair or its check leaves that to the next deep scrub, which is days away.
         let repair =
             |osd: &Osd| serde_json::json!({ "prefix": "osd repair", "who": osd.id.to_string() });
         report.borrow_mut().orders.extend(cluster.osds.iter().map(repair));

@@ -798,6 +798,7 @@ impl World {
         let of_core = text.strip_prefix("core ").and_then(|rest| rest.split_once(": "));
         let message = of_core.map_or(text, |(_, message)| message);
         self.has_spoiled_block |= message.starts_with("object ") && message.contains(": read at ");
+        self.has_spoiled_block |= message.ends_with(" cannot read it");
         self.host(id).has_logged_error |= level == LogLevel::Error;
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());
