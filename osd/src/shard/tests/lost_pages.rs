@@ -25,14 +25,21 @@ fn object(n: usize) -> HObject {
 impl World {
     /// An active replica, one of whose leaves of this kind has a flipped bit.
     pub(super) fn with_lost_page(kind: u8) -> Self {
+        let mut w = Self::with_uncached_objects(300);
+        w.flip_leaves(kind, Leaves::Middle);
+        w
+    }
+
+    fn with_uncached_objects(xattr_bytes: usize) -> Self {
         let mut w = Self::with_features(&[1, 0], 0, types::features::JOINS);
         w.told(activate(&[]));
         w.do_chores(NOW);
+        let xattr = Bytes::from(vec![7; xattr_bytes]);
         let value = Bytes::from(vec![7; 300]);
         for o in (0..OBJECTS).map(object).map(Rc::new) {
             let ops = vec![
                 TxnOp::Write { o: o.clone(), offset: 0, data: vec![1; DATA_BYTES as usize].into() },
-                TxnOp::SetXattr { o: o.clone(), name: "_x".into(), value: value.clone() },
+                TxnOp::SetXattr { o: o.clone(), name: "_x".into(), value: xattr.clone() },
                 TxnOp::OmapSet { o, pairs: vec![("key".into(), value.clone())] },
             ];
             w.shard.submit_raw(ops.into());
@@ -43,7 +50,6 @@ impl World {
         w.settle();
         let mut w = w.restarted();
         w.told(activate(&[]));
-        w.flip_leaves(kind, Leaves::Middle);
         w
     }
 
@@ -178,21 +184,10 @@ fn a_damaged_copy_steps_aside_and_keeps_everything_until_its_page_can_be_read() 
 
 #[test]
 fn more_lost_pages_than_are_tracked_hide_no_object_and_pass() {
-    let mut w = World::with_lost_page(1);
-    w.flip_leaves(1, Leaves::Middle);
-    for o in (0..OBJECTS).map(object).map(Rc::new) {
-        let value = vec![7; 1500].into();
-        w.shard.submit_raw(vec![TxnOp::SetXattr { o, name: "_y".into(), value }].into());
-        w.settle();
-    }
-    w.shard.shared.store.inner_mut().request_checkpoint();
-    w.settle();
-    let mut w = w.restarted();
-    w.told(activate(&[]));
-
+    let mut w = World::with_uncached_objects(1800);
     w.flip_leaves(1, Leaves::All);
     let (intact, unreadable) = w.survey();
-    assert_eq!((intact + unreadable, w.shard.lost_metadata()), (OBJECTS, 64));
+    assert_eq!((intact + unreadable, w.shard.lost_metadata()), (OBJECTS, 64), "{intact} intact");
     assert!(unreadable > OBJECTS / 2, "{unreadable}");
 
     w.flip_leaves(1, Leaves::All);
