@@ -39,7 +39,7 @@ struct World {
     members: BTreeMap<String, Member>,
     /// The messages on each link in order, each with its time of arrival and the process that it is for.
     net: BTreeMap<Link, VecDeque<(u64, u64, LogMessage)>>,
-    /// The links whose messages wait until they are mended.
+    /// The links whose messages wait until they are restored.
     cut: BTreeSet<Link>,
     /// Every committed entry, by index.
     truth: Vec<Vec<KvChange>>,

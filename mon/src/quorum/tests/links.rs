@@ -21,7 +21,7 @@ impl World {
         self.cut = self.links().into_iter().filter(|link| !is_kept(link)).collect();
     }
 
-    /// Draws the links that are cut. A link that is mended delivers its messages late, or loses them with its session.
+    /// Draws the links that are cut. A link that is restored delivers its messages late, or loses them with its session.
     fn draw_links(&mut self) {
         let (both_ways, one_way, kept) = (self.below(70), self.below(30), self.below(2) * 70);
         let mut cut = BTreeSet::new();

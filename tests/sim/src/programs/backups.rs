@@ -1,6 +1,6 @@
 //! Every backup of an image restores exactly, whichever client has changed the image and wherever that was killed.
 //!
-//! The image is the middle of a chain of three. Our client and one with librbd's habits (`librbd.rs`) change it in turns,
+//! The image is the middle of a chain of three. Our client and one that behaves as librbd (`librbd.rs`) change it in turns,
 //! and nothing repairs what an interrupted write leaves. Later it is flattened, and the base drops its snapshot and is
 //! overwritten. A guest has the top of the chain open all the time. Each shortcut is compared with a model of the bytes.
 
