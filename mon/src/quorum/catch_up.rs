@@ -40,16 +40,23 @@ pub fn mark_unconfirmed() -> KvChange {
 pub fn skip_ahead(map: &mut OsdMap, seen: Epoch, has_all: bool, now: UTime) {
     let epoch = Epoch(seen.0.saturating_add(EPOCHS_SKIPPED));
     (map.epoch, map.modified) = (epoch, now);
-    // Peering must not conclude that the OSDs went down before a pool was created, even if this clock is behind.
-    let down_stamp = map.pools.values().map(|pool| pool.create_time).fold(now, UTime::max);
-    for osd in map.osds().filter(|osd| map.is_up(*osd)).collect::<Vec<_>>() {
-        map.state[osd.0 as usize] &= !osd_state::UP;
-        map.info[osd.0 as usize].down_at = epoch;
-        map.xinfo[osd.0 as usize].down_stamp = down_stamp;
-    }
+    mark_down(map, &Vec::from_iter(map.osds()), epoch, now);
     map.pools.values_mut().for_each(|pool| pool.snap_seq += SNAPS_SKIPPED);
     if !has_all {
         map.pool_max = map.pool_max.saturating_add(POOLS_SKIPPED);
+    }
+}
+
+/// Marks those of `osds` that are up as down since `epoch`.
+fn mark_down(map: &mut OsdMap, osds: &[OsdId], epoch: Epoch, now: UTime) {
+    // Peering must not conclude that the OSDs went down before a pool was created, even if this clock is behind.
+    let down_stamp = map.pools.values().map(|pool| pool.create_time).fold(now, UTime::max);
+    for osd in osds {
+        if map.is_up(*osd) {
+            map.state[osd.0 as usize] &= !osd_state::UP;
+            map.info[osd.0 as usize].down_at = epoch;
+            map.xinfo[osd.0 as usize].down_stamp = down_stamp;
+        }
     }
 }
 
@@ -214,10 +221,14 @@ impl CatchUp {
         let branch =
             survey.newest.as_ref().and_then(|new| Branch::if_unused(maps, new.stamp().into()));
         branch.iter().for_each(|branch| branch.keep_fences(&mut map));
-        let (last, has_all) =
-            (map.epoch, survey.given_up.iter().all(|osd| self.heard.contains_key(osd)));
-        let continued = map.stamp();
-        skip_ahead(&mut map, last.max(own.epoch), has_all, now);
+        let (last, continued) = (map.epoch, map.stamp());
+
+        // What the OSDs that are given up did in later epochs is abandoned, so no PG waits to learn it.
+        let gone = survey.given_up.iter().filter(|osd| !self.heard.contains_key(osd));
+        let gone: Vec<OsdId> = gone.copied().collect();
+        mark_down(&mut map, &gone, last.next(), now);
+        skip_ahead(&mut map, last.max(own.epoch), gone.is_empty(), now);
+
         for section in ["osdmap/full", "osdmap/inc"] {
             self.staged.extend(kv::scan(state, section).map(|(name, _)| kv::delete(section, name)));
         }

@@ -102,6 +102,9 @@ fn an_osd_from_the_abandoned_history_gets_no_map_until_it_is_declared_lost() {
     assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["1"]}"#).0, 0);
     w.after(Duration::from_secs(2));
     assert!(w.epoch() > newest.epoch);
+    let info = &w.monitor().services().osd.map().info;
+    assert!(info[0].down_at > newest.epoch, "osd.0 may have served in the skipped epochs");
+    assert_eq!(info[1].down_at, old.next());
 
     let late = subscribe(&mut w, 1, newest.epoch);
     send_boot(&mut w, late, 1);

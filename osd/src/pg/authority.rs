@@ -18,6 +18,15 @@ pub(super) struct Knowledge {
     pub past: PastIntervals,
 }
 
+impl Knowledge {
+    /// The first epoch that may belong to an interval which no copy knows.
+    fn first_unknown(&self) -> Epoch {
+        let mut intervals = self.past.intervals.iter();
+        let activated = intervals.find(|interval| interval.first == self.started);
+        activated.map_or(self.started, |interval| interval.last.next())
+    }
+}
+
 /// Whether the copy has every write that was acknowledged up to the end of the interval that began with `started`.
 fn is_whole_since(copy: &CopyInfo, started: Epoch) -> bool {
     copy.state == CopyState::Complete && copy.last_started == started
@@ -143,10 +152,10 @@ impl Survey<'_> {
         let mut down: BTreeSet<OsdId> =
             self.in_doubt().into_iter().flat_map(|i| i.acting).collect();
         if known.past.unknown {
-            // An OSD that went down before the last known activation has no newer writes.
+            // An OSD that has been down in all unknown epochs has no writes of them.
             down.extend(view.osds().into_iter().filter(|osd| match known.started {
                 Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
-                started => view.down_at(*osd) > started,
+                _ => view.down_at(*osd) > known.first_unknown(),
             }));
             down.extend(&self.peering.unreadable);
         }
@@ -376,6 +385,11 @@ mod tests {
         local.info.past = past(&[(105, 118, &[1, 0]), (119, 125, &[0])]);
         local.info.past.unknown = false;
         local.info.past.intervals[1].targets = targets.iter().copied().map(OsdId).collect();
+        awaited_by(&local, down_at)
+    }
+
+    /// Returns what a primary waits for, if osd.0 has no copy and osd.2 is down.
+    fn awaited_by(local: &LocalCopy, down_at: u32) -> Vec<OsdId> {
         let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
         map.set_max_osd(3);
         map.state[..2].fill(osd_state::EXISTS | osd_state::UP);
@@ -383,7 +397,18 @@ mod tests {
         (map.info[2].up_from, map.info[2].down_at) = (Epoch(1), Epoch(down_at));
         let view = View::new(map.into(), true, Default::default());
         let peering = Peering { replies: [(OsdId(0), None)].into(), ..Peering::default() };
-        peering.survey(&local).blocked_by(&view).into_iter().collect()
+        peering.survey(local).blocked_by(&view).into_iter().collect()
+    }
+
+    #[test]
+    fn unknown_epochs_make_a_pg_wait_only_for_osds_that_were_up_in_them() {
+        let mut local = outdated_copy();
+        local.info.past = past(&[(105, 118, &[1, 2])]);
+        assert_eq!(awaited_by(&local, 119), []);
+        assert_eq!(awaited_by(&local, 120), [OsdId(2)], "it may have served in epoch 119");
+
+        local.info.state = CopyState::Recovering;
+        assert_eq!(awaited_by(&local, 119), [OsdId(2)], "it has the only complete copy");
     }
 
     #[test]

@@ -629,10 +629,14 @@ impl Pg {
     /// The OSD restarts from this map. It lies in another store shard, and may have become durable before what this
     /// PG noted of its intervals.
     pub fn on_stored_map(&mut self, view: &dyn MapView) {
-        let differs = view
-            .mapping(self.local.id)
-            .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
-        self.local.info.past.unknown |= differs && self.local.info.since < view.epoch();
+        let Some(mapping) = view.mapping(self.local.id) else { return };
+        let info = &mut self.local.info;
+        if !same_interval(&info.mapping, &mapping) {
+            info.past.unknown |= info.since < view.epoch();
+        } else if info.last_started == info.since && info.mapping.pg_num == mapping.pg_num {
+            // Only the start of the interval is stored. It has lasted at least until this map.
+            self.local.epoch = self.local.epoch.max(view.epoch());
+        }
     }
 
     fn on_map(&mut self, now: Instant, view: &dyn MapView, gap: bool, fx: &mut Vec<Effect>) {

@@ -186,7 +186,6 @@ def lose_the_site_with_most_monitors():
     cluster.stop("mon.a")
     follow("monitors", "Recover from the permanent loss of a majority")
     give_up_the_lost_site()
-    follow("monitors", "Catching up with the OSDs", 1)
     check_data("alone")
 
 
@@ -200,6 +199,7 @@ def restore_a_backup():
     start_monitor("a")
     give_up_the_lost_site()
     check_data("restored")
+    follow("monitors", "Catching up with the OSDs", 1)
 
 
 def lose_all_monitors():
