@@ -5,6 +5,7 @@
 
 #[cfg(test)]
 pub(crate) mod damage;
+pub(crate) mod quarantine;
 
 use super::chunks::{self, Chunks};
 use crate::disk::Disk;
@@ -19,8 +20,8 @@ use osd::pg::log::Entry;
 use osd::pg::{INFO_KEY, meta_object};
 use seastore::sharing::Owners;
 use seastore::{
-    IoCompletion, Miss, ReadStart, Store, StoreConfig, StoreEffect, StoreEvent, Superblock,
-    Transaction, TxnOp,
+    IoCompletion, Miss, ReadError, ReadStart, Store, StoreConfig, StoreEffect, StoreEvent,
+    Superblock, Transaction, TxnOp,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::Decode;
@@ -114,10 +115,13 @@ impl Mounted {
     }
 
     fn read(&mut self, object: &HObject, len: u64) -> Result<Bytes, String> {
+        self.read_range(object, 0, len).map_err(|e| e.to_string())
+    }
+
+    fn read_range(&mut self, object: &HObject, offset: u64, len: u64) -> Result<Bytes, ReadError> {
         const TOKEN: u64 = u64::MAX;
         let mut fx = Vec::new();
-        let started = self.store.read(object, 0, len, TOKEN, &mut fx);
-        match started.map_err(|e| e.to_string())? {
+        match self.store.read(object, offset, len, TOKEN, &mut fx)? {
             ReadStart::Ready(data) => Ok(data.into_bytes()),
             ReadStart::Pending => {
                 self.events.clear();
@@ -126,8 +130,7 @@ impl Mounted {
                     StoreEvent::ReadDone { token: TOKEN, result } => Some(result),
                     _ => None,
                 });
-                let data = result.ok_or("a read does not end")?.map_err(|e| e.to_string())?;
-                Ok(data.into_bytes())
+                Ok(result.expect("a read ends")?.into_bytes())
             }
         }
     }
@@ -136,6 +139,10 @@ impl Mounted {
     fn take_a_write(&mut self) -> Result<(), String> {
         let probe = HObject::lower_bound(PoolId(i64::MAX - 1), 0);
         let ops = vec![TxnOp::Touch { o: probe.clone().into() }, TxnOp::Remove { o: probe.into() }];
+        self.commit(ops)
+    }
+
+    fn commit(&mut self, ops: Vec<TxnOp>) -> Result<(), String> {
         self.store.submit(Transaction::from(ops), 1).map_err(|e| e.to_string())?;
         let mut fx = Vec::new();
         self.store.end_of_turn(&mut fx);
@@ -334,6 +341,22 @@ pub fn check(disks: &[(OsdId, &Disk)], removed: Option<&BTreeSet<u64>>) -> Vec<S
 
 /// Checks, at any moment, that each stripe that a log may name has at least `least` chunks on the disks.
 pub fn check_redundancy(disks: Vec<(OsdId, Disk)>, least: usize) -> Vec<String> {
+    match load_all(disks) {
+        Ok((copies, chunks)) => chunks::check_redundancy(&copies, &chunks, least),
+        Err(error) => vec![error],
+    }
+}
+
+/// Describes the stripes that have fewer than `k` readable chunks on OSDs other than `absent`.
+pub fn undecodable_without(disks: Vec<(OsdId, Disk)>, absent: OsdId, k: usize) -> Vec<String> {
+    let (copies, mut chunks) = load_all(disks).unwrap_or_default();
+    for held in chunks.values_mut() {
+        held.retain(|(osd, _), data| *osd != absent && data.is_ok());
+    }
+    chunks::check_redundancy(&copies, &chunks, k)
+}
+
+fn load_all(disks: Vec<(OsdId, Disk)>) -> Result<(Copies, Chunks), String> {
     let (mut copies, mut chunks) = (Copies::new(), Chunks::new());
     for (osd, disk) in disks {
         let mut load = || -> Result<(), String> {
@@ -343,11 +366,9 @@ pub fn check_redundancy(disks: Vec<(OsdId, Disk)>, least: usize) -> Vec<String> 
                 load_shard(osd, &mut mounted, (&mut copies, &mut chunks), &mut Vec::new())
             })
         };
-        if let Err(e) = load() {
-            return vec![format!("osd.{}: {e}", osd.0)];
-        }
+        load().map_err(|e| format!("osd.{}: {e}", osd.0))?;
     }
-    chunks::check_redundancy(&copies, &chunks, least)
+    Ok((copies, chunks))
 }
 
 /// The only shard of a disk, and the chunks in it.

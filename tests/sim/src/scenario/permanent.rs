@@ -3,6 +3,7 @@
 //! A cluster that is healed completely can hide a fault, because any restart repairs what was stuck.
 
 use crate::chance::Chance;
+use crate::check::stores;
 use crate::cluster::{Cluster, HEAL_PATIENCE};
 use crate::faults::pool_set;
 use crate::operator::SharedReport;
@@ -46,6 +47,7 @@ pub(super) fn demand_progress(
     let osd = Some(chance.pick(&c.osds)).filter(|_| !plan.loses_disk());
     let osd = osd.map(|osd| (osd.id, osd.host));
     victims.extend(osd.map(|(_, host)| host));
+    let exceeds_tolerance = osd.is_some_and(|(id, _)| has_needed_chunk(c, plan, OsdId(id)));
 
     c.world.cut.clear();
     c.away.clear();
@@ -81,13 +83,14 @@ pub(super) fn demand_progress(
         true => Probe::start(c).and_then(|probe| first_wrong_or_late_reply(c, &probe)),
         false => Err(format!("{} requests or a command have no reply", history.borrow().pending())),
     };
-    let is_excused = osd.is_some_and(|(id, _)| must_wait_for(c, plan, OsdId(id)));
+    let is_unfound = exceeds_tolerance && report.borrow().last.contains("unfound");
+    let is_excused = is_unfound || osd.is_some_and(|(id, _)| must_wait_for(c, plan, OsdId(id)));
     let result = match result {
         Ok(None) => {
             c.world.coverage.note(Rare::ServedByMajority);
             Ok(())
         }
-        // A PG that is down excuses a missing reply, but never a wrong one.
+        // Only a missing reply is excused, and never a wrong one.
         Err(_) if is_excused => Ok(()),
         Err(failure) | Ok(Some(failure)) => {
             let (states, pgs) = (report.borrow().last.clone(), c.unclean().join("\n"));
@@ -128,6 +131,19 @@ fn must_wait_for(c: &Cluster, plan: &Plan, victim: OsdId) -> bool {
             let is_of_no_help = |osd: &OsdId| *osd == victim || is_damaged(osd);
             pg.acting_sets.iter().any(|acting| acting.iter().all(is_of_no_help))
         })
+}
+
+/// Whether a stripe cannot be decoded without `victim`, because other OSDs have missed its chunks or have rotten ones.
+fn has_needed_chunk(c: &mut Cluster, plan: &Plan, victim: OsdId) -> bool {
+    let Some(coding) = plan.erasure.filter(|_| plan.faults.contains(&Fault::Rot)) else {
+        return false;
+    };
+
+    let stripes = stores::undecodable_without(c.disks_after_crash(0), victim, coding.k as usize);
+    for stripe in &stripes {
+        c.world.note(c.mons[0].host, LogLevel::Info, &format!("without osd.{victim}, {stripe}"));
+    }
+    !stripes.is_empty()
 }
 
 fn afflict(c: &mut Cluster, victim: ProcessId, condition: Condition) {
