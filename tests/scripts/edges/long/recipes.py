@@ -92,6 +92,8 @@ def write_and_snapshot(name):
                 head[key] = os.urandom(5000)
                 io.write_full(key, head[key])
             io.create_snap(name)
+            # A map that no OSD has received is lost with its monitor. This request waits for the map.
+            io.stat("overwritten")
             expected[pool, name] = dict(head)
 
 
