@@ -240,17 +240,29 @@ fn prefer_newer_commit(file: &File) -> Result<(), KvError> {
     const CURRENT: u8 = 1;
     const NEEDS_RECOVERY: u8 = 2;
     const TWO_PHASES: u8 = 4;
-    const COMMIT_IDS: [usize; 2] = [168, 296];
+    const COMMITS: [usize; 2] = [64, 192];
 
     let mut header = [0; 320];
     file.read_exact_at(&mut header, 0).map_err(kv_error)?;
-    let ids = COMMIT_IDS.map(|at| u64::from_le_bytes(std::array::from_fn(|i| header[at + i])));
+    // redb refuses a current commit that is damaged, and ignores the other.
+    let [Some(first), Some(second)] = COMMITS.map(|at| verified_id(&header[at..])) else {
+        return Ok(());
+    };
+
+    let ids = [first, second];
     let current = usize::from(header[FLAGS] & CURRENT);
     if header.starts_with(b"redb") && ids[current] < ids[1 - current] {
         let flags = header[FLAGS] & !TWO_PHASES | NEEDS_RECOVERY;
         file.write_all_at(&[flags], FLAGS as u64).map_err(KvError::Io)?;
     }
     Ok(())
+}
+
+/// Returns the ID of a commit in redb's header, if its checksum is right.
+fn verified_id(commit: &[u8]) -> Option<u64> {
+    let (fields, rest) = commit.split_at(112);
+    let checksum = twox_hash::XxHash3_128::oneshot(fields).to_le_bytes();
+    rest.starts_with(&checksum).then_some(u64::from_le_bytes(*fields.last_chunk()?))
 }
 
 impl crate::tokio_driver::Persist for Kv {
@@ -326,8 +338,9 @@ mod tests {
         let crashed = crashed_after_commits(&file, &kv);
         drop(kv);
         for whole in [std::fs::read(&file).unwrap(), crashed] {
-            // The flags, and the ID of each commit.
-            for (at, bit) in [(9, 1), (9, 2), (9, 4), (169, 1), (297, 1)] {
+            // The flags, and the lowest byte of each commit's ID.
+            let bits_of = |at| (0..5).map(move |shift| (at, 1 << shift));
+            for (at, bit) in [9, 168, 296].into_iter().flat_map(bits_of) {
                 let mut bytes = whole.clone();
                 bytes[at] ^= bit;
                 match value_in(&file, &bytes) {
