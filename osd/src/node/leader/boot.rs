@@ -304,7 +304,10 @@ impl Leader {
         let boot = &mut self.boot;
         let is_far_behind =
             STORE_MAP_EPOCHS.is_reached_by(map.epoch.0.saturating_sub(boot.stored.0) as usize);
-        if map.epoch == boot.stored || !(at_once || is_far_behind || now.mono >= boot.store_at) {
+        // Monitors that are restored tell by the stored map whether this OSD has served in epochs that they lack.
+        let begins_to_serve = map.info_of(core.me).is_some_and(|info| info.up_thru >= boot.stored);
+        let is_due = at_once || begins_to_serve || is_far_behind || now.mono >= boot.store_at;
+        if map.epoch == boot.stored || !is_due {
             return;
         }
         boot.stored = map.epoch;
