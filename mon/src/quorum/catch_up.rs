@@ -60,6 +60,16 @@ fn mark_down(map: &mut OsdMap, osds: &[OsdId], epoch: Epoch, now: UTime) {
     }
 }
 
+/// Makes the OSDs that went down after `fork` count as up in the epoch after `dropped`.
+///
+/// An OSD may have followed the monitors' own maps up to `dropped`. It takes those epochs for known, although others
+/// have served under the same numbers, so its PGs must still wait for those.
+fn outlast_dropped_epochs(map: &mut OsdMap, fork: Epoch, dropped: Epoch) {
+    for info in map.info.iter_mut().filter(|info| info.down_at > fork) {
+        info.down_at = info.down_at.max(dropped.next().next());
+    }
+}
+
 /// The changes that make a map of [`skip_ahead`] current. `last` is the epoch that it continues.
 pub fn store_after_gap(map: &OsdMap, last: Epoch) -> [KvChange; 2] {
     [kv::put_number("osdmap/full", map.epoch.0.into(), map.encode()), Gaps::record(last, map.epoch)]
@@ -227,6 +237,10 @@ impl CatchUp {
         let gone = survey.given_up.iter().filter(|osd| !self.heard.contains_key(osd));
         let gone: Vec<OsdId> = gone.copied().collect();
         mark_down(&mut map, &gone, last.next(), now);
+        if survey.newest.is_some() {
+            let fork = branch.as_ref().map_or(0, |branch| own.epoch.0 - branch.epochs() as u32);
+            outlast_dropped_epochs(&mut map, Epoch(fork), own.epoch);
+        }
         skip_ahead(&mut map, last.max(own.epoch), gone.is_empty(), now);
 
         for section in ["osdmap/full", "osdmap/inc"] {

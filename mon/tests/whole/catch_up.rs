@@ -122,6 +122,27 @@ fn an_osd_from_the_abandoned_history_gets_no_map_until_it_is_declared_lost() {
 }
 
 #[test]
+fn an_osd_that_is_given_up_counts_as_up_beyond_the_epochs_that_are_dropped() {
+    let (mut w, _, newest) = stale(false);
+    let admin = w.add_client();
+    for flag in ["noout", "norebalance", "noscrub"] {
+        w.after(Duration::from_secs(1));
+        assert_eq!(w.command(admin, &format!(r#"{{"prefix":"osd set","key":"{flag}"}}"#)).0, 0);
+    }
+    let dropped = w.epoch();
+    assert!(dropped > newest.epoch);
+
+    let survivor = subscribe(&mut w, 0, newest.epoch);
+    answer(&mut w, survivor, &newest);
+    assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["1"]}"#).0, 0);
+    w.after(Duration::from_secs(2));
+
+    let map = w.monitor().services().osd.map();
+    assert!(map.pool_id("missed").is_some());
+    assert_eq!(map.info[1].down_at, Epoch(dropped.0 + 2));
+}
+
+#[test]
 fn only_so_many_requests_of_an_osd_wait_for_the_monitor_to_catch_up() {
     let (mut w, old, newest) = stale(true);
     let osd = subscribe(&mut w, 0, newest.epoch);
