@@ -63,6 +63,7 @@ pub fn bodies() -> Vec<Body> {
             },
         ],
         past_unknown: true,
+        past_unknown_from: Epoch(0),
     };
     let mut with_targets = info.clone();
     with_targets.past[0].targets = vec![OsdId(1)];
@@ -73,6 +74,7 @@ pub fn bodies() -> Vec<Body> {
         tail: EVersion::default(),
         past: vec![],
         past_unknown: false,
+        past_unknown_from: Epoch(0),
     };
     // The same bytes many times: each is on the wire.
     let entries = vec![b("entry"); 20];

@@ -19115,6 +19115,8 @@ mod root {
             pub past: ::core::option::Option<::planus::alloc::vec::Vec<self::PastInterval>>,
             /// The field `past_unknown` in the table `CopyInfo`
             pub past_unknown: bool,
+            /// The field `past_unknown_from` in the table `CopyInfo`
+            pub past_unknown_from: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -19127,6 +19129,7 @@ mod root {
                     tail: ::core::default::Default::default(),
                     past: ::core::default::Default::default(),
                     past_unknown: false,
+                    past_unknown_from: 0,
                 }
             }
         }
@@ -19149,6 +19152,7 @@ mod root {
                     ::planus::Offset<[::planus::Offset<self::PastInterval>]>,
                 >,
                 field_past_unknown: impl ::planus::WriteAsDefault<bool, bool>,
+                field_past_unknown_from: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_state = field_state.prepare(builder, &self::CopyState::Incomplete);
                 let prepared_last_started = field_last_started.prepare(builder, &0);
@@ -19156,8 +19160,9 @@ mod root {
                 let prepared_tail = field_tail.prepare(builder);
                 let prepared_past = field_past.prepare(builder);
                 let prepared_past_unknown = field_past_unknown.prepare(builder, &false);
+                let prepared_past_unknown_from = field_past_unknown_from.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<16> =
+                let mut table_writer: ::planus::table_writer::TableWriter<18> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::Version>(2);
                 table_writer.write_entry::<self::Version>(3);
@@ -19167,6 +19172,9 @@ mod root {
                 if prepared_past.is_some() {
                     table_writer
                         .write_entry::<::planus::Offset<[::planus::Offset<self::PastInterval>]>>(4);
+                }
+                if prepared_past_unknown_from.is_some() {
+                    table_writer.write_entry::<u32>(6);
                 }
                 if prepared_state.is_some() {
                     table_writer.write_entry::<self::CopyState>(0);
@@ -19186,6 +19194,11 @@ mod root {
                         }
                         if let ::core::option::Option::Some(prepared_past) = prepared_past {
                             object_writer.write::<_, _, 4>(&prepared_past);
+                        }
+                        if let ::core::option::Option::Some(prepared_past_unknown_from) =
+                            prepared_past_unknown_from
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_past_unknown_from);
                         }
                         if let ::core::option::Option::Some(prepared_state) = prepared_state {
                             object_writer.write::<_, _, 1>(&prepared_state);
@@ -19233,6 +19246,7 @@ mod root {
                     self.tail,
                     &self.past,
                     self.past_unknown,
+                    self.past_unknown_from,
                 )
             }
         }
@@ -19354,6 +19368,31 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)> {
+            /// Setter for the [`past_unknown_from` field](CopyInfo#structfield.past_unknown_from).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn past_unknown_from<T6>(
+                self,
+                value: T6,
+            ) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            where
+                T6: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4, v5) = self.0;
+                CopyInfoBuilder((v0, v1, v2, v3, v4, v5, value))
+            }
+
+            /// Sets the [`past_unknown_from` field](CopyInfo#structfield.past_unknown_from) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn past_unknown_from_as_default(
+                self,
+            ) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, ::planus::DefaultValue)> {
+                self.past_unknown_from(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [CopyInfo].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<CopyInfo>
@@ -19371,8 +19410,9 @@ mod root {
             T3: ::planus::WriteAs<self::Version>,
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
+            T6: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<CopyInfo>>
-            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
+            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
 
@@ -19389,8 +19429,9 @@ mod root {
             T3: ::planus::WriteAs<self::Version>,
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
+            T6: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<CopyInfo>>
-            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
+            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
 
@@ -19410,12 +19451,13 @@ mod root {
             T3: ::planus::WriteAs<self::Version>,
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
-        > ::planus::WriteAsOffset<CopyInfo> for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5)>
+            T6: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOffset<CopyInfo> for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CopyInfo> {
-                let (v0, v1, v2, v3, v4, v5) = &self.0;
-                CopyInfo::create(builder, v0, v1, v2, v3, v4, v5)
+                let (v0, v1, v2, v3, v4, v5, v6) = &self.0;
+                CopyInfo::create(builder, v0, v1, v2, v3, v4, v5, v6)
             }
         }
 
@@ -19471,6 +19513,14 @@ mod root {
                     self.0.access(5, "CopyInfo", "past_unknown")?.unwrap_or(false),
                 )
             }
+
+            /// Getter for the [`past_unknown_from` field](CopyInfo#structfield.past_unknown_from).
+            #[inline]
+            pub fn past_unknown_from(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(6, "CopyInfo", "past_unknown_from")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for CopyInfoRef<'a> {
@@ -19484,6 +19534,7 @@ mod root {
                     f.field("past", &field_past);
                 }
                 f.field("past_unknown", &self.past_unknown());
+                f.field("past_unknown_from", &self.past_unknown_from());
                 f.finish()
             }
         }
@@ -19504,6 +19555,9 @@ mod root {
                         ::core::option::Option::None
                     },
                     past_unknown: ::core::convert::TryInto::try_into(value.past_unknown()?)?,
+                    past_unknown_from: ::core::convert::TryInto::try_into(
+                        value.past_unknown_from()?,
+                    )?,
                 })
             }
         }
@@ -19577,7 +19631,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:260`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:262`
         #[derive(
             Clone,
             Debug,
@@ -20038,7 +20092,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:263`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:265`
         #[derive(
             Clone,
             Debug,
@@ -20293,7 +20347,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:264`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:266`
         #[derive(
             Clone,
             Debug,
@@ -20599,7 +20653,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:267`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:269`
         #[derive(
             Clone,
             Debug,
@@ -20847,7 +20901,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:269`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:271`
         #[derive(
             Clone,
             Debug,
@@ -21129,7 +21183,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:271`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:273`
         #[derive(
             Clone,
             Debug,
@@ -21558,7 +21612,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:282`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:284`
         #[derive(
             Clone,
             Debug,
@@ -21857,7 +21911,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:286`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:288`
         #[derive(
             Clone,
             Debug,
@@ -22247,7 +22301,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:293`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:295`
         #[derive(
             Clone,
             Debug,
@@ -22639,7 +22693,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:295`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:297`
         #[derive(
             Clone,
             Debug,
@@ -23993,7 +24047,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:326`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:328`
         #[derive(
             Clone,
             Debug,
@@ -24352,7 +24406,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:327`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:329`
         #[derive(
             Clone,
             Debug,
@@ -24742,7 +24796,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:328`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:330`
         #[derive(
             Clone,
             Debug,
@@ -25125,7 +25179,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:334`
         #[derive(
             Clone,
             Debug,
@@ -25692,7 +25746,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:344`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:346`
         #[derive(
             Clone,
             Debug,
@@ -26134,7 +26188,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:345`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:347`
         #[derive(
             Clone,
             Debug,
@@ -26680,7 +26734,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:357`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:359`
         #[derive(
             Clone,
             Debug,
@@ -26977,7 +27031,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:366`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:368`
         #[derive(
             Clone,
             Debug,
@@ -27322,7 +27376,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:369`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:371`
         #[derive(
             Clone,
             Debug,
@@ -28436,7 +28490,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:392`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:394`
         #[derive(
             Clone,
             Debug,
@@ -29199,7 +29253,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:394`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:396`
         #[derive(
             Clone,
             Debug,
@@ -29476,7 +29530,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:396`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:398`
         #[derive(
             Clone,
             Debug,
@@ -29915,7 +29969,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:398`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:400`
         #[derive(
             Clone,
             Debug,
@@ -30314,7 +30368,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:401`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:403`
         #[derive(
             Clone,
             Debug,
@@ -31262,7 +31316,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:418`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:420`
         #[derive(
             Clone,
             Debug,
@@ -31940,7 +31994,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:433`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:435`
         #[derive(
             Clone,
             Debug,

@@ -139,6 +139,8 @@ pub struct CopyInfo {
     pub past: Vec<PastInterval>,
     /// Some epochs were never seen: any OSD may have served then.
     pub past_unknown: bool,
+    /// All unknown epochs are this one or later. Releases up to 0.5.0 send 0.
+    pub past_unknown_from: Epoch,
 }
 
 /// Part of one object on its way to a member. The first chunk replaces what is there, unless it says that
@@ -678,7 +680,8 @@ fn put_copy(b: &mut Builder, info: &CopyInfo) -> Offset<schema::CopyInfo> {
     };
     let (head, tail) = (version_to_table(info.head), version_to_table(info.tail));
     let started = info.last_started.0;
-    schema::CopyInfo::create(b, state, started, head, tail, past, info.past_unknown)
+    let unknown_from = info.past_unknown_from.0;
+    schema::CopyInfo::create(b, state, started, head, tail, past, info.past_unknown, unknown_from)
 }
 
 /// Reads a FlatBuffer. Its offsets may name the same bytes many times; taking each item from what
@@ -887,6 +890,7 @@ impl<'a> Front<'a> {
             tail: version_from_table(self.value(t.tail())?),
             past: self.list(t.past(), Self::interval)?,
             past_unknown: self.value(t.past_unknown())?,
+            past_unknown_from: Epoch(self.value(t.past_unknown_from())?),
         })
     }
 

@@ -6,6 +6,7 @@ use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
 use super::unfound::History;
 use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
 
@@ -16,15 +17,6 @@ const BEHIND_MAX: u64 = 8;
 pub(super) struct Knowledge {
     pub started: Epoch,
     pub past: PastIntervals,
-}
-
-impl Knowledge {
-    /// The first epoch that may belong to an interval which no copy knows.
-    fn first_unknown(&self) -> Epoch {
-        let mut intervals = self.past.intervals.iter();
-        let activated = intervals.find(|interval| interval.first == self.started);
-        activated.map_or(self.started, |interval| interval.last.next())
-    }
 }
 
 /// Whether the copy has every write that was acknowledged up to the end of the interval that began with `started`.
@@ -56,7 +48,7 @@ impl Survey<'_> {
         let best = copies
             .iter()
             .filter(|c| *c.0 == started)
-            .min_by_key(|c| (c.1.unknown, c.1.intervals.len()))
+            .min_by_key(|c| (c.1.unknown, Reverse(c.1.unknown_from), c.1.intervals.len()))
             .expect("one has the greatest");
         let mut past = best.1.clone();
         past.intervals.retain(|i| i.last >= started);
@@ -155,7 +147,7 @@ impl Survey<'_> {
             // An OSD that has been down in all unknown epochs has no writes of them.
             down.extend(view.osds().into_iter().filter(|osd| match known.started {
                 Epoch(0) => !view.died_before_pool(*osd, self.local.id.pool),
-                _ => view.down_at(*osd) > known.first_unknown(),
+                started => view.down_at(*osd) > started.max(known.past.unknown_from),
             }));
             down.extend(&self.peering.unreadable);
         }
@@ -404,6 +396,8 @@ mod tests {
     fn unknown_epochs_make_a_pg_wait_only_for_osds_that_were_up_in_them() {
         let mut local = outdated_copy();
         local.info.past = past(&[(105, 118, &[1, 2])]);
+        local.info.past.unknown_from = Epoch(119);
+        local.info.past.note_unknown_from(Epoch(130));
         assert_eq!(awaited_by(&local, 119), []);
         assert_eq!(awaited_by(&local, 120), [OsdId(2)], "it may have served in epoch 119");
 

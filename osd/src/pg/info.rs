@@ -18,16 +18,32 @@ pub struct CopyInfo {
 
 impl From<peer::CopyInfo> for CopyInfo {
     fn from(info: peer::CopyInfo) -> Self {
-        let peer::CopyInfo { state, last_started, head, tail, past, past_unknown } = info;
-        let past = PastIntervals { intervals: past, unknown: past_unknown };
+        let peer::CopyInfo {
+            state,
+            last_started,
+            head,
+            tail,
+            past,
+            past_unknown,
+            past_unknown_from,
+        } = info;
+        let past = PastIntervals {
+            intervals: past,
+            unknown: past_unknown,
+            unknown_from: past_unknown_from,
+        };
         Self { state, last_started, head, tail, past }
     }
 }
 impl From<CopyInfo> for peer::CopyInfo {
     fn from(info: CopyInfo) -> Self {
         let CopyInfo { state, last_started, head, tail, past } = info;
-        let PastIntervals { intervals: past, unknown: past_unknown } = past;
-        Self { state, last_started, head, tail, past, past_unknown }
+        let PastIntervals {
+            intervals: past,
+            unknown: past_unknown,
+            unknown_from: past_unknown_from,
+        } = past;
+        Self { state, last_started, head, tail, past, past_unknown, past_unknown_from }
     }
 }
 

@@ -163,6 +163,8 @@ pub struct PastIntervals {
     pub intervals: Vec<PastInterval>,
     /// Some epochs were never seen (the maps were trimmed): any OSD may have served then.
     pub unknown: bool,
+    /// All unknown epochs are this one or later. It is not stored, and 0 is always right.
+    pub unknown_from: Epoch,
 }
 
 /// More past intervals than this are remembered as unknown.
@@ -174,7 +176,7 @@ impl PastIntervals {
         let Some(primary) = mapping.primary.filter(|_| mapping.may_serve()) else { return };
         if INTERVALS_MAX.is_reached_by(self.intervals.len()) {
             // The first may be the one in which this copy was activated, and the newest explain its last entries.
-            self.unknown = true;
+            self.note_unknown_from(Epoch(0));
             self.intervals.remove(1);
         }
         let acting = mapping.acting.iter().map(|m| m.osd).collect();
@@ -185,14 +187,10 @@ impl PastIntervals {
     pub fn clear(&mut self) {
         *self = Self::default();
     }
-    /// Adds the intervals of `other` that reach beyond `since`, unless one with the same acting set is known.
-    pub fn merge(&mut self, other: &Self, since: Epoch) {
-        self.unknown |= other.unknown;
-        for interval in other.intervals.iter().filter(|i| i.last > since) {
-            if !self.intervals.iter().any(|mine| mine.acting == interval.acting) {
-                self.intervals.push(interval.clone());
-            }
-        }
+    /// Notes that the intervals from `epoch` on may be incomplete.
+    pub fn note_unknown_from(&mut self, epoch: Epoch) {
+        self.unknown_from = if self.unknown { self.unknown_from.min(epoch) } else { epoch };
+        self.unknown = true;
     }
 }
 
@@ -224,7 +222,7 @@ impl Decode for PastIntervals {
                 })
             })
             .collect::<Result<_>>()?;
-        Ok(Self { intervals, unknown })
+        Ok(Self { intervals, unknown, unknown_from: Epoch(0) })
     }
 }
 

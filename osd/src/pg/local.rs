@@ -233,7 +233,7 @@ impl LocalCopy {
         self.info.state = CopyState::Incomplete;
         self.info.last_started = Epoch(0);
         // Without its log, the copy is no witness of past intervals.
-        self.info.past.unknown = true;
+        self.info.past.note_unknown_from(Epoch(0));
         self.log = PgLog::default();
         self.durable = 0;
         self.kept_head = None;

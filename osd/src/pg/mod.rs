@@ -352,6 +352,8 @@ pub struct Pg {
     tail_replies: TailReplies,
     interval_began: Instant,
     tenure: Tenure,
+    /// The epoch of the map from which the OSD has restarted. This copy had followed all maps up to that one.
+    stored_epoch: Epoch,
     /// Writes that have waited here and have not run, which holds until the tenure ends.
     unexecuted: BTreeSet<ReqId>,
     role: Role,
@@ -438,6 +440,7 @@ impl Pg {
             tail_replies: TailReplies::default(),
             interval_began: Instant::ZERO,
             tenure: Tenure::default(),
+            stored_epoch: Epoch(0),
             unexecuted: BTreeSet::new(),
             role: Role::Member { active: false, parked: BTreeMap::new() },
             announced: false,
@@ -629,14 +632,13 @@ impl Pg {
     /// The OSD restarts from this map. It lies in another store shard, and may have become durable before what this
     /// PG noted of its intervals.
     pub fn on_stored_map(&mut self, view: &dyn MapView) {
-        let Some(mapping) = view.mapping(self.local.id) else { return };
-        let info = &mut self.local.info;
-        if !same_interval(&info.mapping, &mapping) {
-            info.past.unknown |= info.since < view.epoch();
-        } else if info.last_started == info.since && info.mapping.pg_num == mapping.pg_num {
-            // Only the start of the interval is stored. It has lasted at least until this map.
-            self.local.epoch = self.local.epoch.max(view.epoch());
+        let differs = view
+            .mapping(self.local.id)
+            .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
+        if differs && self.local.info.since < view.epoch() {
+            self.local.info.past.note_unknown_from(Epoch(0));
         }
+        self.stored_epoch = view.epoch();
     }
 
     fn on_map(&mut self, now: Instant, view: &dyn MapView, gap: bool, fx: &mut Vec<Effect>) {
@@ -695,7 +697,9 @@ impl Pg {
             if !old.announced || old.primary.is_some_and(|osd| began(osd) || is_erased(osd)) {
                 self.local.info.past.add(self.local.info.since, last, &old);
             }
-            self.local.info.past.unknown |= gap;
+            if gap {
+                self.local.info.past.note_unknown_from(last.max(self.stored_epoch).next());
+            }
             self.local.info.since = self.local.epoch;
             self.local.persist_info(Token::Nothing, fx);
         }

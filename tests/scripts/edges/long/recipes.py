@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 from pathlib import Path
 
 from harness import KERMES, Cluster, run, until
@@ -182,8 +183,11 @@ def rescue_an_osd():
 
 
 def lose_the_site_with_most_monitors():
-    # Without a quorum, nothing marks the OSDs down.
-    for name in "mon.b", "mon.c", "osd.2", "osd.3":
+    # The site fails in stages. The last map begins intervals that cannot peer, and nothing marks osd.3 down.
+    os.kill(cluster.pid("osd.3"), signal.SIGSTOP)
+    cluster.kill("osd.2")
+    until("osd.2 is down", lambda: not cluster.is_up(2), pause=0.1)
+    for name in "mon.b", "mon.c", "osd.3":
         cluster.kill(name)
     cluster.stop("mon.a")
     follow("monitors", "Recover from the permanent loss of a majority")
