@@ -114,7 +114,7 @@ impl Balancer {
         if std::mem::replace(&mut self.last_pool, osd.map().pool_max) != self.last_pool {
             self.last.take_if(|last| last.is_needless);
         }
-        if self.run.is_none() && now.mono < self.next {
+        if self.run.is_none() && (now.mono < self.next || osd.has_unchecked_upmaps()) {
             return;
         }
         let settings = Settings::of(config, osd.map());
@@ -184,6 +184,9 @@ impl Balancer {
     ) -> Result<impl Future<Output = Changes> + use<>, String> {
         let (map, settings) = (osd.map(), Settings::of(config, osd.map()));
         may_move(map, stats, &settings).inspect_err(|why| self.note(now, now, why, false))?;
+        if osd.has_unchecked_upmaps() {
+            return Err("Upmaps are being checked; try again later".into());
+        }
         let pools = if pools.is_empty() { &settings.pools } else { pools };
         // No pool counts as empty, because the plan may be executed much later.
         Ok(step(osd, stats, pools, settings.limits).plan())
@@ -202,6 +205,7 @@ fn step(osd: &OsdService, stats: &PgStats, chosen: &[PoolId], limits: Limits) ->
     Step {
         map: osd.map().clone(),
         placements: osd.placements().clone(),
+        swaps: osd.swaps().clone(),
         cores: Cores::reported(osd),
         usage: Usage::reported(osd.map(), stats),
         pools: wanted_pools(osd.map(), chosen),
@@ -210,8 +214,8 @@ fn step(osd: &OsdService, stats: &PgStats, chosen: &[PoolId], limits: Limits) ->
     }
 }
 
-/// Whether a running daemon has another release. Each turn of an upgrade waits until all PGs are clean, and a leader of 0.4.0
-/// removes all items of a PG that has a swap.
+/// Whether a running daemon has another release. Each turn of an upgrade waits until all PGs are clean, and an earlier leader
+/// takes a swap for an operator's `pg_upmap`.
 fn is_upgrading(osd: &OsdService, mon: &MonService) -> bool {
     let up = osd.map().osds().filter(|id| osd.map().is_up(*id));
     let of_osds = up.filter_map(|id| osd.metadata(id.0)?["ceph_version"].as_str());
@@ -231,13 +235,8 @@ pub fn carry_out(osd: &mut OsdService, changes: Changes) {
     if changes.is_empty() {
         return;
     }
-    let exceptions = &mut osd.edit().pg_upmap_items;
-    for (pg, items) in changes {
-        match items.is_empty() {
-            true => drop(exceptions.remove(&pg)),
-            false => drop(exceptions.insert(pg, items)),
-        }
-    }
+    let (swaps, map) = osd.edit_swaps();
+    swaps.set(map, changes);
 }
 
 /// Pools whose PGs stay as many as they are: all, or those of `chosen`.

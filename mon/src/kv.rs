@@ -11,6 +11,7 @@
 //! | `osdmap/unconfirmed`   | empty; OSDs may have newer maps than this store     |
 //! | `osdmap/gap/EPOCH`     | u32, the last epoch before those that were skipped  |
 //! | `osdmap/dropped/EPOCH` | stamps of the map before that gap, and of those lost |
+//! | `swap/PG`              | the `pg_upmap` that the balancer has given the PG   |
 //! | `osdmeta/OSD`          | what the OSD said about itself, JSON                |
 //! | `fsmap/EPOCH`          | FSMap in Ceph's encoding, the last 100 epochs       |
 //! | `mdsmeta/GID`          | host and version of a metadata server               |

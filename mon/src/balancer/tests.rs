@@ -1,7 +1,8 @@
 //! The balancer together with the service that commits its changes.
 
 use super::*;
-use crate::osd_service::swap::Swap;
+use crate::kv;
+use crate::osd_service::swap::HoleSwap;
 use crate::osd_service::tests::{World, at};
 use crate::pg_stats::tests::active;
 use crate::pg_stats::{OsdStat, PgStat};
@@ -89,9 +90,10 @@ impl Cluster {
         while self.balancer.last.is_none() {
             self.balancer.on_tick(now, &mut self.w.osd, &mon, &stats, &config);
         }
-        let planned = self.w.osd.view().pg_upmap_items.clone();
+        let upmaps = |map: &OsdMap| (map.pg_upmap.clone(), map.pg_upmap_items.clone());
+        let planned = upmaps(self.w.osd.view());
         self.w.commit(now);
-        assert_eq!(self.w.osd.map().pg_upmap_items, planned, "an invalid upmap was dropped");
+        assert_eq!(upmaps(self.w.osd.map()), planned, "an invalid upmap was dropped");
         self.balancer.last.take().unwrap().result
     }
 
@@ -104,6 +106,19 @@ impl Cluster {
             }
         }
         panic!("the balancer does not come to rest");
+    }
+
+    /// Starts a monitor on the store, and lets it check the upmaps.
+    fn elect(&mut self) {
+        self.w.osd = OsdService::load(&self.w.store, &Default::default()).unwrap();
+        self.w.osd.edit();
+        self.w.commit(at(self.seconds));
+    }
+
+    /// Stores the next map as a leader of 0.5.0 would, which knows no records of swaps.
+    fn store_unchecked(&mut self, mut map: OsdMap) {
+        map.epoch = self.w.osd.next_epoch();
+        self.w.store.insert(kv::number_key("osdmap/full", map.epoch.0.into()), map.encode());
     }
 
     /// For each OSD, the PGs that each shard has or is getting.
@@ -171,6 +186,71 @@ fn nothing_moves_during_an_upgrade() {
     assert_eq!(c.step(), CREATED);
 }
 
+fn balanced() -> (Cluster, Rc<OsdMap>) {
+    let mut c = Cluster::new(8, 64);
+    (0..8).for_each(|osd| c.restart(osd, SHARDS, crate::VERSION));
+    c.settle();
+    let map = c.w.osd.map().clone();
+    assert!(map.pg_upmap.keys().any(|pg| map.pg_upmap_items.contains_key(pg)));
+    (c, map)
+}
+
+#[test]
+fn swaps_of_0_5_convert_without_changing_a_mapping() {
+    let (mut c, map) = balanced();
+    let mut old = OsdMap::clone(&map);
+    for pg in std::mem::take(&mut old.pg_upmap).into_keys() {
+        let [from, to] = [&old, &map].map(|map| map.pg_to_up_acting(pg).up_primary);
+        old.pg_upmap_items.entry(pg).or_default().extend(HoleSwap { from, to }.items());
+        assert_eq!(old.pg_to_up_acting(pg), map.pg_to_up_acting(pg));
+    }
+    c.w.store.retain(|key, _| !key.starts_with(b"swap/"));
+    c.store_unchecked(old);
+    c.elect();
+    let new = c.w.osd.map();
+    assert_eq!((&new.pg_upmap, &new.pg_upmap_items), (&map.pg_upmap, &map.pg_upmap_items));
+    assert!(!new.pg_upmap.keys().any(|pg| c.w.osd.swaps().is_pinned(new, *pg)));
+}
+
+#[test]
+fn swaps_that_became_stale_under_a_leader_of_0_5_are_dropped() {
+    let (mut c, map) = balanced();
+    let mut old = OsdMap::clone(&map);
+    old.weight[..4].fill(WEIGHT_IN / 2);
+    c.store_unchecked(old);
+    c.elect();
+    check_placement(&c.w.osd);
+    let left = c.w.osd.map().pg_upmap.len();
+    assert!(left < map.pg_upmap.len() && left == kv::scan(&c.w.store, "swap").count());
+}
+
+#[test]
+fn an_operators_upmap_stays_even_if_it_equals_a_swap() {
+    let (mut c, map) = balanced();
+    for (pg, osds) in &map.pg_upmap {
+        let (swaps, next) = c.w.osd.edit_swaps();
+        swaps.pin(next, *pg, osds.clone());
+    }
+    c.w.commit(at(c.seconds));
+    c.elect();
+    c.w.osd.edit().weight[..4].fill(WEIGHT_IN / 2);
+    c.w.commit(at(c.seconds));
+    c.settle();
+    let up = |map: &OsdMap, pg| map.pg_to_up_acting(pg).up;
+    assert!(map.pg_upmap.keys().all(|pg| up(c.w.osd.map(), *pg) == up(&map, *pg)));
+}
+
+#[test]
+fn swaps_are_recognised_in_a_map_from_the_osds() {
+    let (c, map) = balanced();
+    let mut found = OsdMap::clone(&map);
+    let plain = map.pgs_of_pool(POOL).find(|pg| !map.pg_upmap.contains_key(pg)).unwrap();
+    found.pg_upmap.insert(plain, c.w.osd.placements().raw(&map, plain));
+    let mut store = kv::KvMap::new();
+    kv::apply(&mut store, &crate::quorum::catch_up::store_after_gap(&found, Epoch(1)));
+    assert!(kv::scan(&store, "swap").eq(kv::scan(&c.w.store, "swap")));
+}
+
 /// Makes a random change that concerns `osd`.
 fn disturb(service: &mut OsdService, osd: usize, mut below: impl FnMut(u32) -> u32) {
     let map = service.edit();
@@ -202,7 +282,7 @@ fn check_placement(service: &OsdService) {
     let (map, placements) = (service.map(), service.placements());
     let host_of = map.failure_domains(&map.pools[&POOL]);
     let mut unswapped = OsdMap::clone(map);
-    unswapped.pg_upmap_items.values_mut().for_each(|items| *items = Swap::split(items).0.to_vec());
+    unswapped.pg_upmap.clear();
     for pg in map.pgs_of_pool(POOL) {
         let osds = BTreeSet::from_iter(placements.wanted(map, pg));
         assert!(!osds.contains(&OSD_NONE), "{pg}");

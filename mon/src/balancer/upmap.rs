@@ -1,4 +1,4 @@
-//! One step of the balancer: a pure function from a map to changes of its `pg_upmap_items`. docs/balancing.md
+//! One step of the balancer: a pure function from a map to changes of its upmaps. docs/balancing.md
 //!
 //! A step has three stages, and none changes what an earlier one counts:
 //!
@@ -17,9 +17,9 @@ mod space;
 
 use crate::osd_service::cores::Cores;
 use crate::osd_service::placements::Placements;
+use crate::osd_service::swap::{Exceptions, Swaps};
 pub use headroom::Usage;
 use maps::OsdMap;
-use maps::osd_map::UpmapItems;
 use pool::Pool;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -31,8 +31,8 @@ const PEERINGS_PER_MOVE: usize = 25;
 /// The time to examine one replica, OSD or core.
 const PER_ITEM: Duration = Duration::from_nanos(50);
 
-/// PG -> its exceptions from now on; empty for none.
-pub type Changes = BTreeMap<PgId, UpmapItems>;
+/// PG -> its exceptions from now on.
+pub type Changes = BTreeMap<PgId, Exceptions>;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Limits {
@@ -47,6 +47,7 @@ pub struct Step {
     pub map: Rc<OsdMap>,
     /// Those of `map`. The step is charged to their budget.
     pub placements: Placements,
+    pub swaps: Swaps,
     pub cores: Cores,
     pub usage: Usage,
     pub pools: Vec<PoolId>,
@@ -67,7 +68,7 @@ impl Step {
         space::even_out(&self, &mut pools, &mut left).await;
         exchanges::even_out(&self, &mut pools, &mut left).await;
         primaries::even_out(&self, &mut pools, &mut left.peerings).await;
-        pools.iter().flat_map(|pool| pool.changes(&self.map)).collect()
+        pools.iter().flat_map(|pool| pool.changes(&self)).collect()
     }
 
     async fn examine(&self, items: usize) {

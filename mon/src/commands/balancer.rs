@@ -5,6 +5,7 @@ use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
 use crate::balancer::upmap::Changes;
 use crate::balancer::{self, NEEDLESS, Plan, Settings, score};
+use crate::osd_service::swap::Exceptions;
 use crate::pg_stats::{PgStat, present};
 use maps::json::pretty;
 use serde_json::{Value, json};
@@ -178,9 +179,10 @@ fn eval(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             }
         },
     };
+    let mut swaps = s.osd.swaps().clone();
     Ok(defer(s, async move {
         let mut then = (*map).clone();
-        then.pg_upmap_items.extend(changes.clone());
+        swaps.set(&mut then, changes.clone());
         let members = |pg: &PgStat| match changes.contains_key(&pg.pgid) {
             true => then.pg_to_up_acting(pg.pgid).up_osds().collect(),
             false => present(&pg.up).collect(),
@@ -226,10 +228,20 @@ fn show(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let name = args.need("plan")?;
     let plan = cx.services.balancer.plans.get(&name).ok_or_else(|| not_found(&name))?;
     let mut out = "upmap plan".to_owned();
-    for (pg, items) in &plan.changes {
-        let pairs: String = items.iter().map(|(from, to)| format!(" {from} {to}")).collect();
-        let word = if items.is_empty() { "rm-pg-upmap-items" } else { "pg-upmap-items" };
-        out += &format!("\nceph osd {word} {pg}{pairs}");
+    let osd = &cx.services.osd;
+    for (pg, Exceptions { items, swap }) in &plan.changes {
+        let Some(now) = osd.swaps().exceptions(osd.map(), *pg) else { continue };
+        let mut add = |command: &str, osds: Vec<i32>| {
+            let prefix = if osds.is_empty() { "rm-" } else { "" };
+            out += &format!("\nceph osd {prefix}{command} {pg}");
+            out.extend(osds.iter().map(|osd| format!(" {osd}")));
+        };
+        if *swap != now.swap {
+            add("pg-upmap", swap.clone().unwrap_or_default());
+        }
+        if *items != now.items {
+            add("pg-upmap-items", items.iter().flat_map(|(from, to)| [*from, *to]).collect());
+        }
     }
     answer_text(out)
 }

@@ -3,7 +3,7 @@
 use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::osd_service::swap::Swap;
+use crate::osd_service::swap::HoleSwap;
 use crate::osd_service::upmaps::Rules;
 use crate::text;
 use maps::{AFFINITY_DEFAULT, Release, WEIGHT_IN, WEIGHT_OUT, osd_state};
@@ -418,7 +418,8 @@ fn pg_upmap(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let pg = need_pg(cx, args)?;
     let osds = replica_set(cx, args, pg)?;
     let status = format!("set {pg} pg_upmap mapping to {}", maps::text::list(&osds));
-    cx.services.osd.edit().pg_upmap.insert(pg, osds);
+    let (swaps, map) = cx.services.osd.edit_swaps();
+    swaps.pin(map, pg, osds);
     Ok(upmap_reply(cx, pg, status))
 }
 
@@ -445,8 +446,8 @@ fn pg_upmap_items(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         return Err(Failure::invalid("you must specify pairs of OSDs"));
     }
     let pairs = distinct(osds.chunks(2).map(|p| (p[0], p[1])).filter(|(from, to)| from != to));
-    // Tools send the balancer's items back with their own.
-    let (moves, swap) = Swap::split(&pairs);
+    // Items that were saved from 0.5.0 may end with a swap, which the next epoch converts.
+    let (moves, swap) = HoleSwap::split(&pairs);
     check_exist(cx, moves.iter().flat_map(|(from, to)| [*from, *to]))?;
     check_exist(cx, swap.iter().flat_map(|swap| [swap.from, swap.to]))?;
     let (count, size) = (moves.len(), cx.services.osd.view().pools[&pg.pool].size as usize);

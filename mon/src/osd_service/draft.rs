@@ -2,6 +2,7 @@
 
 use super::holds::{self, Holds};
 use super::placements::Placements;
+use super::swap::Swaps;
 use super::upmaps::Upmaps;
 use super::{OsdStoreError, diff, erasure};
 use bytes::Bytes;
@@ -17,6 +18,7 @@ const PER_ENTRY: Duration = Duration::from_nanos(500);
 pub struct Draft {
     pub(super) holds: Holds,
     pub(super) upmaps: Upmaps,
+    pub(super) swaps: Swaps,
     /// Those of the committed map at first, and then those of the new one.
     pub(super) placements: Placements,
     pub(super) dropped_upmaps: Vec<PgId>,
@@ -42,10 +44,12 @@ impl Draft {
         holds::prepare(&last, &self.placements, &edited).await;
         let before = (last.clone(), self.placements.clone());
         self.placements.follow(&edited);
-        self.dropped_upmaps = self.upmaps.clean(&last, &mut edited, &self.placements).await;
+        self.dropped_upmaps =
+            self.upmaps.clean(&last, &mut edited, &mut self.swaps, &self.placements).await;
         self.holds.update(&before, &mut edited, &self.placements).await;
 
-        let entries = edited.state.len() + edited.pg_temp.len() + edited.pg_upmap_items.len();
+        let upmaps = edited.pg_upmap.len() + edited.pg_upmap_items.len();
+        let entries = edited.state.len() + edited.pg_temp.len() + upmaps;
         let pass = PER_ENTRY * entries as u32;
         budget.step(pass).await;
         let mut inc = diff::diff(&last, &edited, now);

@@ -39,6 +39,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
+use swap::Swaps;
 use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
@@ -74,6 +75,7 @@ pub struct OsdService {
     joins: lent::Joins,
     holds: holds::Holds,
     upmaps: upmaps::Upmaps,
+    swaps: Swaps,
     /// See [`OsdService::pgs_against_rule`].
     against_rule: OnceCell<Vec<(PgId, Vec<i32>)>>,
     purged: snaps::Purged,
@@ -91,6 +93,7 @@ struct Proposed {
 struct Edited {
     map: OsdMap,
     crush: CrushMap,
+    swaps: Swaps,
     /// The incremental carries the CRUSH map even if that is unchanged.
     renews_crush: bool,
     placements: RefCell<Placements>,
@@ -138,7 +141,14 @@ impl OsdService {
             .collect();
         let crush = Rc::new(CrushMap::from_slice(&map.crush_raw)?);
         let (placements, purged) = (Placements::new(budget, &map), snaps::Purged::load(store));
-        Ok(Self::new((Rc::new(map), crush), placements, history, metadata, purged))
+        Ok(Self::new(
+            (Rc::new(map), crush),
+            placements,
+            history,
+            metadata,
+            purged,
+            Swaps::load(store),
+        ))
     }
 
     /// What [`OsdService::load`] would return, without decoding the store again.
@@ -150,6 +160,7 @@ impl OsdService {
             self.history.clone(),
             self.metadata.clone(),
             self.purged.committed(),
+            self.swaps.clone(),
         )
     }
 
@@ -159,6 +170,7 @@ impl OsdService {
         history: History,
         metadata: BTreeMap<u32, Rc<Value>>,
         purged: snaps::Purged,
+        swaps: Swaps,
     ) -> Self {
         Self {
             map,
@@ -176,6 +188,7 @@ impl OsdService {
             joins: lent::Joins::default(),
             holds: holds::Holds::default(),
             upmaps: upmaps::Upmaps::default(),
+            swaps,
             against_rule: OnceCell::new(),
             purged,
         }
@@ -187,6 +200,14 @@ impl OsdService {
     }
     pub fn crush(&self) -> &Rc<CrushMap> {
         &self.crush
+    }
+    /// Whether the committed map may still have invalid upmaps, or swaps of 0.5.0.
+    pub fn has_unchecked_upmaps(&self) -> bool {
+        self.upmaps.has_backlog(&self.map)
+    }
+    /// Those of the committed map.
+    pub fn swaps(&self) -> &Swaps {
+        &self.swaps
     }
     pub fn epoch(&self) -> Epoch {
         self.map.epoch
@@ -242,6 +263,11 @@ impl OsdService {
     pub fn edit(&mut self) -> &mut OsdMap {
         &mut self.edited().map
     }
+    /// As [`OsdService::edit`], with the swaps of that map.
+    pub fn edit_swaps(&mut self) -> (&mut Swaps, &mut OsdMap) {
+        let Edited { swaps, map, .. } = self.edited();
+        (swaps, map)
+    }
     /// The copy of the CRUSH map that becomes the next epoch's.
     pub fn edit_crush(&mut self) -> &mut CrushMap {
         self.placements.budget().charge(CRUSH_EDIT_PER_ITEM, self.crush_view().names.len());
@@ -255,6 +281,7 @@ impl OsdService {
         self.edited.get_or_insert_with(|| Edited {
             map: (*self.map).clone(),
             crush: (*self.crush).clone(),
+            swaps: self.swaps.clone(),
             renews_crush: false,
             placements: RefCell::new(self.placements.clone()),
         })
@@ -303,6 +330,7 @@ impl OsdService {
         let draft = Draft {
             holds: self.holds.clone(),
             upmaps: self.upmaps.clone(),
+            swaps: edited.swaps,
             placements: self.placements.clone(),
             dropped_upmaps: Vec::new(),
             epoch: None,
@@ -313,7 +341,8 @@ impl OsdService {
 
     /// Adds one incremental to the entry, or nothing if the edits cancel out.
     pub fn stage_draft(&mut self, draft: Draft, out: &mut Vec<KvChange>) {
-        let Draft { holds, upmaps, placements, dropped_upmaps, epoch } = draft;
+        let Draft { holds, upmaps, swaps, placements, dropped_upmaps, epoch } = draft;
+        self.swaps.stage(&swaps, out);
         (self.holds, self.upmaps) = (holds, upmaps);
         if let [first, others @ ..] = &dropped_upmaps[..] {
             let text =
@@ -368,6 +397,8 @@ impl OsdService {
             }
         } else if let Some(name) = snaps::name_in(key) {
             self.purged.apply(name, value);
+        } else if let Some(name) = kv::name_in(key, swap::SECTION) {
+            self.swaps.apply(name, value);
         }
         Ok(())
     }

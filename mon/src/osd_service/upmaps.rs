@@ -8,7 +8,7 @@
 use super::diff::changed;
 use super::holds::moved_pools;
 use super::placements::Placements;
-use super::swap::Swap;
+use super::swap::Swaps;
 use crush::demands::Demands;
 use maps::{OSD_NONE, OsdMap, osd_state};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,9 +39,10 @@ impl Upmaps {
         &mut self,
         last: &OsdMap,
         next: &mut OsdMap,
+        swaps: &mut Swaps,
         placements: &Placements,
     ) -> Vec<PgId> {
-        self.clean_within(CHOICES_MAX, last, next, placements).await
+        self.clean_within(CHOICES_MAX, last, next, swaps, placements).await
     }
 
     async fn clean_within(
@@ -49,6 +50,7 @@ impl Upmaps {
         mut choices: usize,
         last: &OsdMap,
         next: &mut OsdMap,
+        swaps: &mut Swaps,
         placements: &Placements,
     ) -> Vec<PgId> {
         let backlog = self.backlog.get_or_insert_with(|| upmapped(next).collect());
@@ -73,7 +75,7 @@ impl Upmaps {
         due.dedup();
         for pg in &due {
             placements.budget().step(PER_PG / 4).await;
-            drop_stale_swap(next, *pg, placements);
+            swaps.revise(next, *pg, placements);
         }
         let mut rules = Rules::of(next);
         let mut invalid = Vec::new();
@@ -87,24 +89,8 @@ impl Upmaps {
             next.pg_upmap.remove(pg);
             next.pg_upmap_items.remove(pg);
         }
+        swaps.prune(next);
         invalid
-    }
-}
-
-/// Drops the swap of a PG if it would move data, or reorder an operator's `pg_upmap`. The other items stay.
-fn drop_stale_swap(map: &mut OsdMap, pg: PgId, placements: &Placements) {
-    let Some(items) = map.pg_upmap_items.get(&pg) else { return };
-    let (moves, Some(swap)) = Swap::split(items) else { return };
-    let is_valid = !map.pg_upmap.contains_key(&pg)
-        && map.pool(pg.pool).is_some_and(|pool| pool.is_replicated())
-        && swap.position_in(&placements.wanted(map, pg)).is_some();
-    if is_valid {
-        return;
-    }
-    if moves.is_empty() {
-        map.pg_upmap_items.remove(&pg);
-    } else {
-        map.pg_upmap_items.insert(pg, moves.to_vec());
     }
 }
 
@@ -235,7 +221,10 @@ mod tests {
 
     fn clean(upmaps: &mut Upmaps, choices: usize, last: &OsdMap, next: &mut OsdMap) -> Vec<PgId> {
         let placements = Placements::new(&Budget::default(), next);
-        finish(placements.budget(), upmaps.clean_within(choices, last, next, &placements))
+        finish(
+            placements.budget(),
+            upmaps.clean_within(choices, last, next, &mut Swaps::default(), &placements),
+        )
     }
 
     /// The PGs whose upmaps `edit` invalidates. All are valid before.
@@ -291,37 +280,6 @@ mod tests {
             };
             let invalid: Vec<PgId> = next.pgs_of_pool(POOL).filter(shares_host).collect();
             assert_eq!(dropped_by(&map, change), invalid);
-        }
-    }
-
-    #[test]
-    fn a_swap_never_moves_data_or_overrides_an_operator() {
-        let plain = cluster();
-        let mut swapped = plain.clone();
-        for pg in plain.pgs_of_pool(POOL) {
-            let up = plain.pg_to_up_acting(pg).up;
-            swapped.pg_upmap_items.insert(pg, Swap { from: up[0], to: up[1] }.items().into());
-            assert_eq!(swapped.pg_to_up_acting(pg).up, [up[1], up[0]]);
-        }
-        let changes: [fn(&mut OsdMap); 5] = [
-            |map| map.weight[2] = 0,
-            |map| map.weight[2] = WEIGHT_IN / 2,
-            |map| pool(map).size = 1,
-            |map| pool(map).pgp_num = 7,
-            |map| drop(map.pg_upmap.insert(PG, cluster().pg_to_up_acting(PG).up)),
-        ];
-        for change in changes {
-            let (mut expected, mut next) = (plain.clone(), swapped.clone());
-            change(&mut expected);
-            change(&mut next);
-            let unchecked = next.clone();
-            assert_eq!(clean(&mut Upmaps::default(), CHOICES_MAX, &swapped, &mut next), []);
-            for pg in plain.pgs_of_pool(POOL) {
-                let osds = |map: &OsdMap| BTreeSet::from_iter(map.pg_to_up_acting(pg).up);
-                assert_eq!(osds(&next), osds(&expected));
-                assert_eq!(osds(&unchecked).len(), osds(&expected).len());
-            }
-            assert!(next.pg_upmap.iter().all(|(pg, osds)| next.pg_to_up_acting(*pg).up == *osds));
         }
     }
 

@@ -12,7 +12,7 @@ use super::history::{Branch, Claim, Gaps, Verdict};
 use super::witnesses::{Witnesses, may_hold_data, silence};
 use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
-use crate::osd_service::OsdService;
+use crate::osd_service::{OsdService, swap};
 use maps::{OsdMap, osd_state};
 use std::collections::{BTreeMap, BTreeSet};
 use types::node::KvChange;
@@ -71,8 +71,9 @@ fn outlast_dropped_epochs(map: &mut OsdMap, fork: Epoch, dropped: Epoch) {
 }
 
 /// The changes that make a map of [`skip_ahead`] current. `last` is the epoch that it continues.
-pub fn store_after_gap(map: &OsdMap, last: Epoch) -> [KvChange; 2] {
-    [kv::put_number("osdmap/full", map.epoch.0.into(), map.encode()), Gaps::record(last, map.epoch)]
+pub fn store_after_gap(map: &OsdMap, last: Epoch) -> Vec<KvChange> {
+    let full = kv::put_number("osdmap/full", map.epoch.0.into(), map.encode());
+    [full, Gaps::record(last, map.epoch)].into_iter().chain(swap::infer_records(map)).collect()
 }
 
 /// What the leader does about the map that an OSD has.

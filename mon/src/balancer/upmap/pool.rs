@@ -2,7 +2,7 @@
 
 use super::Step;
 use crate::osd_service::cores::Cores;
-use crate::osd_service::swap::Swap;
+use crate::osd_service::swap::{Exceptions, swapped};
 use crush::places::{Place, places};
 use maps::OsdMap;
 use maps::osd_map::UpmapItems;
@@ -19,6 +19,7 @@ const PGS_MIN: u32 = 64;
 pub struct Pool {
     pub id: PoolId,
     pub is_empty: bool,
+    is_replicated: bool,
     /// The pool is large enough for that, and all its OSDs are up or out.
     pub balances_cores: bool,
     pub places: BTreeMap<i32, Place>,
@@ -71,6 +72,7 @@ impl Pool {
         let mut pool = Self {
             id,
             is_empty: step.empty.contains(&id),
+            is_replicated: settings.is_replicated(),
             balances_cores: !is_small && osds_in().all(|osd| map.is_up(OsdId(osd as u32))),
             places,
             pgs: Vec::with_capacity(settings.pg_num as usize),
@@ -90,12 +92,11 @@ impl Pool {
         for core in pg.osds.iter().filter_map(|osd| step.cores.serving(*osd, pg.root)) {
             self.on_core[core] += 1;
         }
-        if !pg.is_pinned {
+        if let Some(exceptions) = step.swaps.exceptions(&step.map, id) {
             for osd in &pg.osds {
                 self.on_osd.entry(*osd).or_default().insert(seed);
             }
-            let items = step.map.pg_upmap_items.get(&id);
-            if items.is_some_and(|items| *items != pg.items()) {
+            if exceptions != pg.exceptions(&step.map, id) {
                 self.edited.insert(seed);
             }
         }
@@ -115,15 +116,19 @@ impl Pool {
         takes && self.places[&from].group == place.group
     }
 
-    /// Returns how many items the PG needs after a move. It is `None` if two replicas would share a failure domain, or if the
-    /// PG has already moved in this step.
+    /// Returns how many items the PG needs after a move. It is `None` if two replicas would share a failure domain, if the
+    /// PG has already moved in this step, or if an OSD would get another chunk than CRUSH gives it.
     pub fn items_after(&self, Move { seed, from, to }: Move) -> Option<usize> {
         let (pg, domain) = (&self.pgs[seed], self.places[&to].domain);
         if pg.has_moved || self.domains_without(seed, from).any(|other| other == domain) {
             return None;
         }
-        let then = Vec::from_iter(pg.osds.iter().map(|osd| if *osd == from { to } else { *osd }));
-        Some(items_between(&pg.raw, &then)?.len())
+        if !self.is_replicated
+            && pg.raw.iter().zip(&pg.osds).any(|(raw, now)| *raw == to && *now != from)
+        {
+            return None;
+        }
+        Some(items_between(&pg.raw, &pg.osds_after(from, to))?.len())
     }
 
     /// Returns the failure domains of a PG's other replicas.
@@ -147,7 +152,7 @@ impl Pool {
         self.on_osd.entry(from).or_default().remove(&seed);
         self.on_osd.entry(to).or_default().insert(seed);
         let pg = &mut self.pgs[seed];
-        pg.osds.iter_mut().filter(|osd| **osd == from).for_each(|osd| *osd = to);
+        pg.osds = pg.osds_after(from, to);
         pg.has_moved = true;
         self.edited.insert(seed);
     }
@@ -159,22 +164,22 @@ impl Pool {
         self.edited.insert(seed);
     }
 
-    pub fn changes(&self, map: &OsdMap) -> impl Iterator<Item = (PgId, UpmapItems)> {
+    pub fn changes(&self, step: &Step) -> impl Iterator<Item = (PgId, Exceptions)> {
         self.edited.iter().filter_map(|seed| {
-            let (pg, items) = (PgId { pool: self.id, seed: *seed as u32 }, self.pgs[*seed].items());
-            let before = map.pg_upmap_items.get(&pg).map_or(&[][..], Vec::as_slice);
-            (items != before).then_some((pg, items))
+            let pg = PgId { pool: self.id, seed: *seed as u32 };
+            let after = self.pgs[*seed].exceptions(&step.map, pg);
+            (step.swaps.exceptions(&step.map, pg)? != after).then_some((pg, after))
         })
     }
 }
 
 impl Pg {
-    fn survey(Step { map, placements, .. }: &Step, id: PgId) -> Self {
-        let is_pinned = map.pg_upmap.contains_key(&id);
+    fn survey(Step { map, placements, swaps, .. }: &Step, id: PgId) -> Self {
+        let is_pinned = swaps.is_pinned(map, id);
         let raw = placements.raw(map, id);
         let mut osds = placements.wanted(map, id);
-        let swap = map.pg_upmap_items.get(&id).and_then(|items| Swap::split(items).1);
-        let first = swap.and_then(|swap| swap.position_in(&osds)).unwrap_or(0);
+        let swap = map.pg_upmap.get(&id).filter(|swap| !is_pinned && swap.len() == raw.len());
+        let first = swap.and_then(|swap| raw.iter().position(|osd| *osd == swap[0])).unwrap_or(0);
         if first > 0 {
             osds.swap(0, first);
         }
@@ -191,12 +196,21 @@ impl Pg {
         cores.serving(*self.osds.get(position)?, self.root)
     }
 
-    fn items(&self) -> UpmapItems {
-        let mut items = items_between(&self.raw, &self.osds).expect("each move was checked");
-        if self.first > 0 {
-            items.extend(Swap { from: self.osds[0], to: self.osds[self.first] }.items());
+    /// An OSD that CRUSH has chosen returns to its own position. Otherwise it would be the source of one item and the target of
+    /// another, and pgremapper would drop the first as stale.
+    fn osds_after(&self, from: i32, to: i32) -> Vec<i32> {
+        let mut osds = self.osds.clone();
+        let at = osds.iter().position(|osd| *osd == from).expect("it has a replica");
+        osds[at] = to;
+        osds.swap(at, self.raw.iter().position(|osd| *osd == to).unwrap_or(at));
+        osds
+    }
+
+    fn exceptions(&self, map: &OsdMap, id: PgId) -> Exceptions {
+        Exceptions {
+            items: items_between(&self.raw, &self.osds).expect("each move was checked"),
+            swap: swapped(map, id, &self.raw, self.first),
         }
-        items
     }
 }
 

@@ -57,7 +57,8 @@ impl<'a> Search<'a> {
             // A new interval would interrupt the backfill.
             let is_moving =
                 step.map.pg_temp.contains_key(&PgId { pool: pool.id, seed: seed as u32 });
-            if !pg.is_pinned && !is_moving {
+            let is_short = pg.osds.len() < step.map.pools[&pool.id].size.into();
+            if !pg.is_pinned && !is_moving && !is_short {
                 led.entry(core).or_default().push(seed);
             }
         }

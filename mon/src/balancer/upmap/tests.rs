@@ -2,7 +2,6 @@ use super::pool::items_between;
 use super::*;
 use crate::budget::{Budget, Job};
 use crate::osd_service::cores::Layout;
-use crate::osd_service::swap::Swap;
 use maps::{PgPool, osd_state};
 use types::{Epoch, Fsid, UTime};
 
@@ -35,9 +34,13 @@ fn add_pool(map: &mut OsdMap, id: i64, pg_num: u32, size: u8, rule: u8) {
     map.pools.insert(PoolId(id), pool);
 }
 
+/// The only `pg_upmap` that a runner takes for an operator's.
+const PINNED: [i32; 3] = [4, 8, 12];
+
 /// Takes steps on a map whose hierarchy and pools stay as they are.
 struct Runner {
     placements: Placements,
+    swaps: Swaps,
     cores: Cores,
     empty: BTreeSet<PoolId>,
     /// The turns of the last step.
@@ -54,7 +57,13 @@ impl Runner {
         let layouts = cores.iter().map(|cores| Layout { shards: 8, cores: *cores });
         let cores = Cores::new(layouts.cycle().take(map.max_osd() as usize));
         let placements = Placements::new(&Budget::default(), map);
+        let mut swaps = Swaps::default();
+        let unpinned = map.pg_upmap.iter().filter(|(_, osds)| **osds != PINNED);
+        let swap = |osds: &Vec<i32>| Exceptions { swap: Some(osds.clone()), items: Vec::new() };
+        let mut blank = OsdMap::new(Fsid::default(), UTime::default());
+        swaps.set(&mut blank, unpinned.map(|(pg, osds)| (*pg, swap(osds))));
         Self {
+            swaps,
             placements,
             cores,
             empty: BTreeSet::new(),
@@ -69,6 +78,7 @@ impl Runner {
         let step = Step {
             map: Rc::new(map.clone()),
             placements: self.placements.clone(),
+            swaps: self.swaps.clone(),
             cores: self.cores.clone(),
             usage: Usage::default(),
             pools: map.pools.keys().copied().collect(),
@@ -85,13 +95,16 @@ impl Runner {
         let changes;
         (self.turns, changes) = (1..10_000).find_map(take_turn).unwrap();
         let mut moved = 0;
-        for (pg, items) in &changes {
+        for (pg, exceptions) in &changes {
             let before = self.placements.wanted(map, *pg);
-            map.pg_upmap_items.insert(*pg, items.clone());
+            self.swaps.set(map, [(*pg, exceptions.clone())]);
+            let raw = self.placements.raw(map, *pg);
+            assert!(
+                exceptions.items.iter().all(|(from, to)| raw.contains(from) && !raw.contains(to))
+            );
             moved +=
                 self.placements.wanted(map, *pg).iter().filter(|osd| !before.contains(osd)).count();
         }
-        map.pg_upmap_items.retain(|_, items| !items.is_empty());
         assert!(moved <= limits.moves || !self.empty.is_empty());
         assert!(changes.len() <= limits.moves.saturating_mul(1 + PEERINGS_PER_MOVE));
         self.moved += moved;
@@ -318,14 +331,14 @@ fn affinity_pinned_pgs_and_nearly_full_osds_are_respected() {
     let mut map = cluster(16, 256);
     map.primary_affinity = vec![maps::AFFINITY_DEFAULT; 16];
     map.primary_affinity[..2].copy_from_slice(&[0, maps::AFFINITY_DEFAULT / 8]);
-    map.pg_upmap.extend((0..8).map(|seed| (PgId { pool: PoolId(1), seed }, vec![4, 8, 12])));
+    map.pg_upmap.extend((0..8).map(|seed| (PgId { pool: PoolId(1), seed }, PINNED.into())));
     settle(&mut map, ALL);
     map.state[5] |= osd_state::NEARFULL;
     let mut runner = Runner::new(&map, &[4]);
     let before = runner.loads(&map, 3);
     runner.settle(&mut map, ALL);
     assert_eq!(runner.loads(&map, 3)[20..24], before[20..24]);
-    assert!(map.pg_upmap.iter().all(|(pg, osds)| map.pg_to_up_acting(*pg).up == *osds));
+    assert!(map.pgs_of_pool(PoolId(1)).take(8).all(|pg| map.pg_to_up_acting(pg).up == PINNED));
     let primaries = runner.loads(&map, 1);
     assert!(primaries[..4] == [0; 4] && primaries[4..8].iter().sum::<u32>() < 8, "{primaries:?}");
     assert_eq!(range(&primaries[8..]), [4, 5]);
@@ -355,7 +368,7 @@ fn erasure_coded_pools_get_exchanges_and_no_swaps() {
     let mut runner = Runner::new(&map, &[4]);
     runner.settle(&mut map, ALL);
     assert!(range(&runner.loads(&map, 3))[1] <= 7);
-    assert!(map.pg_upmap_items.values().all(|items| Swap::split(items).1.is_none()));
+    assert!(map.pg_upmap.is_empty());
 }
 
 #[test]

@@ -7,6 +7,7 @@ use mon::balancer::upmap::{Limits, Step};
 use mon::budget::{Budget, finish};
 use mon::osd_service::cores::{Cores, Layout};
 use mon::osd_service::placements::Placements;
+use mon::osd_service::swap::Swaps;
 use std::ops::Range;
 use std::rc::Rc;
 use types::{Epoch, Fsid, OsdId, PoolId, UTime};
@@ -39,10 +40,12 @@ pub fn spread(racks: Racks, replicas_per_osd: u32) -> [Spread; 2] {
     let mut map = Rc::new(map_of(racks, replicas_per_osd));
     let before = spread_of(&map);
     let placements = Placements::new(&Budget::default(), &map);
+    let mut swaps = Swaps::default();
     loop {
         let step = Step {
             map: map.clone(),
             placements: placements.clone(),
+            swaps: swaps.clone(),
             cores: Cores::new(map.osds().map(|_| Layout::ONE_CORE)),
             usage: Default::default(),
             pools: vec![POOL],
@@ -53,9 +56,7 @@ pub fn spread(racks: Racks, replicas_per_osd: u32) -> [Spread; 2] {
         if changes.is_empty() {
             return [before, spread_of(&map)];
         }
-        let exceptions = &mut Rc::make_mut(&mut map).pg_upmap_items;
-        exceptions.extend(changes);
-        exceptions.retain(|_, items| !items.is_empty());
+        swaps.set(Rc::make_mut(&mut map), changes);
     }
 }
 
