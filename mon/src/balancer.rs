@@ -4,6 +4,7 @@
 
 pub mod score;
 pub mod upmap;
+mod window;
 
 use crate::budget::Job;
 use crate::config_service::ConfigService;
@@ -18,9 +19,12 @@ use std::time::Duration;
 use types::time::Now;
 use types::{Epoch, Instant, PgId, PoolId, UTime};
 use upmap::{Changes, Limits, Step, Usage};
+use window::Window;
 
 pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
+const OUTSIDE_WINDOW: &str =
+    "Outside the times and weekdays (UTC) of mgr/balancer/begin_* and end_*";
 const UPGRADING: &str = "Daemons run different releases; try again after the upgrade";
 
 /// What the options say.
@@ -124,6 +128,9 @@ impl Balancer {
         }
         if self.run.is_none() {
             self.next = now.mono + settings.every;
+            if !Window::of(config).contains(now.wall) {
+                return self.note(now.wall, now.wall, OUTSIDE_WINDOW, false);
+            }
             if is_upgrading(osd, mon) {
                 return self.note(now.wall, now.wall, UPGRADING, false);
             }

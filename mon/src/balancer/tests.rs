@@ -21,6 +21,7 @@ struct Cluster {
     w: World,
     balancer: Balancer,
     seconds: u64,
+    options: BTreeMap<String, String>,
     /// The bytes of each OSD.
     capacity: u64,
     /// The map by which the data lies.
@@ -42,7 +43,14 @@ impl Cluster {
         w.osd.edit().pool_names.insert(POOL, "p".into());
         w.commit(at(1));
         let backfilled = w.osd.map().clone();
-        Self { w, balancer: Balancer::default(), seconds: 1, capacity: 1 << 40, backfilled }
+        Self {
+            w,
+            balancer: Balancer::default(),
+            seconds: 1,
+            options: BTreeMap::new(),
+            capacity: 1 << 40,
+            backfilled,
+        }
     }
 
     fn restart(&mut self, osd: u32, cores: u32, version: &str) {
@@ -85,7 +93,7 @@ impl Cluster {
         self.seconds += 60;
         let (now, stats) = (at(self.seconds), self.stats());
         let mon = MonService::load(&self.w.store, "a", now.wall).unwrap().unwrap();
-        let config = ConfigService::load(&self.w.store, "a", &BTreeMap::new());
+        let config = ConfigService::load(&self.w.store, "a", &self.options);
         self.balancer.last = None;
         while self.balancer.last.is_none() {
             self.balancer.on_tick(now, &mut self.w.osd, &mon, &stats, &config);
@@ -184,6 +192,28 @@ fn nothing_moves_during_an_upgrade() {
     assert!(c.w.osd.map().pg_upmap_items.is_empty());
     c.restart(3, 4, crate::VERSION);
     assert_eq!(c.step(), CREATED);
+}
+
+#[test]
+fn steps_begin_only_within_the_window() {
+    let mut c = Cluster::new(6, 8);
+    for (values, runs) in [
+        ("1347 1348 1 2", true),
+        ("0800 1347 0 7", false),
+        ("2200 0600 0 7", false),
+        ("2200 1400 6 2", true),
+        ("1300 0600 7 0", true),
+        ("0900 0900 3 3", true),
+        ("0000 2400 6 1", false),
+        ("0000 2400 2 7", false),
+    ] {
+        let names = ["begin_time", "end_time", "begin_weekday", "end_weekday"];
+        let names = names.map(|name| format!("mgr/balancer/{name}"));
+        c.options = names.into_iter().zip(values.split(' ').map(str::to_owned)).collect();
+        // Each step is on a Monday at 13:47.
+        assert_eq!(c.step() != OUTSIDE_WINDOW, runs, "{values}");
+        c.seconds += 7 * 86_400 - 60;
+    }
 }
 
 fn balanced() -> (Cluster, Rc<OsdMap>) {
