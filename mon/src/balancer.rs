@@ -11,7 +11,7 @@ use crate::config_service::ConfigService;
 use crate::mon_service::MonService;
 use crate::osd_service::OsdService;
 use crate::osd_service::cores::Cores;
-use crate::pg_stats::{PgStats, pg_state};
+use crate::pg_stats::{OsdStat, PgStats, pg_state};
 use maps::{OsdMap, PgPool, map_flags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -25,6 +25,7 @@ pub const CREATED: &str = "Optimization plan created successfully";
 pub const NEEDLESS: &str = "Unable to find further optimization, or pool(s) pg_num is decreasing, or distribution is already perfect";
 const OUTSIDE_WINDOW: &str =
     "Outside the times and weekdays (UTC) of mgr/balancer/begin_* and end_*";
+const OUTDATED: &str = "The cluster has changed during the planning; try again later";
 const UPGRADING: &str = "Daemons run different releases; try again after the upgrade";
 
 /// What the options say.
@@ -81,8 +82,8 @@ struct Run {
     map: Rc<OsdMap>,
     /// The pools that had no objects at the start.
     empty: BTreeSet<PoolId>,
-    /// The free bytes of the cluster at the start.
-    available: u64,
+    /// That of the cluster at the start.
+    space: OsdStat,
     job: Job<Changes>,
 }
 
@@ -90,8 +91,8 @@ struct Run {
 struct Settled {
     epoch: Epoch,
     settings: Settings,
-    /// The free bytes of the cluster. More may allow further exchanges.
-    available: u64,
+    /// That of the cluster. More free bytes may allow further exchanges, and more data may have changed the fullest OSD.
+    space: OsdStat,
 }
 
 #[derive(Default)]
@@ -137,11 +138,12 @@ impl Balancer {
             if let Err(why) = may_move(osd.map(), stats, &settings) {
                 return self.note(now.wall, now.wall, why, false);
             }
-            let available = stats.space().available;
+            let space = stats.space();
             let still_holds = |then: &Settled| {
                 then.epoch == osd.epoch()
                     && then.settings == settings
-                    && available <= then.available
+                    && space.available <= then.space.available
+                    && space.used.saturating_sub(then.space.used) <= then.space.used / 200
             };
             if self.settled.as_ref().is_some_and(still_holds) {
                 return self.note(now.wall, now.wall, NEEDLESS, true);
@@ -150,10 +152,10 @@ impl Balancer {
             step.empty.extend(step.pools.iter().filter(|pool| is_empty(osd.map(), stats, **pool)));
             let (map, empty) = (step.map.clone(), step.empty.clone());
             let job = Job::new(osd.placements().budget(), step.plan());
-            self.run = Some(Run { started: now.wall, map, empty, available, job });
+            self.run = Some(Run { started: now.wall, map, empty, space, job });
         }
         let Some(mut run) = self.run.take() else { return };
-        let Some(mut changes) = run.job.advance() else {
+        let Some(changes) = run.job.advance() else {
             self.run = Some(run);
             return;
         };
@@ -162,12 +164,12 @@ impl Balancer {
         }
         let is_needless = changes.is_empty();
         let has_filled = |pool| run.empty.contains(&pool) && !is_empty(osd.map(), stats, pool);
-        changes.retain(|pg, _| is_as_before(&run.map, osd.map(), *pg) && !has_filled(pg.pool));
-        self.settled = is_needless.then_some(Settled {
-            epoch: run.map.epoch,
-            settings,
-            available: run.available,
-        });
+        // A move may rely on the room that another one makes, so it is all or none.
+        if changes.keys().any(|pg| !is_as_before(&run.map, osd.map(), *pg) || has_filled(pg.pool)) {
+            return self.note(run.started, now.wall, OUTDATED, false);
+        }
+        self.settled =
+            is_needless.then_some(Settled { epoch: run.map.epoch, settings, space: run.space });
         self.note(run.started, now.wall, if is_needless { NEEDLESS } else { CREATED }, is_needless);
         carry_out(osd, changes);
     }

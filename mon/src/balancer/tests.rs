@@ -24,6 +24,8 @@ struct Cluster {
     options: BTreeMap<String, String>,
     /// The bytes of each OSD.
     capacity: u64,
+    /// The PGs that have twice the usual bytes.
+    grown: BTreeSet<PgId>,
     /// The map by which the data lies.
     backfilled: Rc<OsdMap>,
 }
@@ -49,6 +51,7 @@ impl Cluster {
             seconds: 1,
             options: BTreeMap::new(),
             capacity: 1 << 40,
+            grown: BTreeSet::new(),
             backfilled,
         }
     }
@@ -74,12 +77,14 @@ impl Cluster {
         let mut stats = PgStats::load(&Default::default());
         let stat = |pgid: PgId| {
             let [acting, up] = self.sets(pgid);
-            let (acting_primary, stored_bytes) = (acting.first().copied(), PG_BYTES);
+            let acting_primary = acting.first().copied();
+            let stored_bytes = if self.grown.contains(&pgid) { 2 * PG_BYTES } else { PG_BYTES };
             PgStat { pgid, up, acting, acting_primary, stored_bytes, log_entries: 1, ..active(0) }
         };
         let pgs = Vec::from_iter(self.backfilled.pgs_of_pool(POOL).map(stat));
         for osd in self.backfilled.osds() {
-            let used = PG_BYTES * pgs.iter().filter(|pg| pg.acting.contains(&osd)).count() as u64;
+            let used =
+                pgs.iter().filter(|pg| pg.acting.contains(&osd)).map(|pg| pg.stored_bytes).sum();
             let (total, available) = (self.capacity, self.capacity - used);
             let space = OsdStat { total, used, available, ..OsdStat::default() };
             let led = pgs.iter().filter(|pg| pg.acting_primary == Some(osd));
@@ -158,6 +163,23 @@ fn exchanges_in_flight_fill_no_osd_or_shard_and_resume_with_more_space() {
     }
     c.capacity *= 2;
     assert_eq!(c.step(), CREATED);
+}
+
+#[test]
+fn uneven_growth_wakes_the_balancer_unless_the_cluster_is_nearly_empty_or_tiny() {
+    for (capacity, pg_num, status) in
+        [(100, 64, CREATED), (10_000, 64, NEEDLESS), (100, 32, NEEDLESS)]
+    {
+        let mut c = Cluster::new(8, pg_num);
+        c.capacity = capacity * PG_BYTES;
+        c.settle();
+        c.grown = c
+            .backfilled
+            .pgs_of_pool(POOL)
+            .filter(|pg| c.sets(*pg)[0].contains(&OsdId(0)))
+            .collect();
+        assert_eq!(c.step(), status);
+    }
 }
 
 #[test]

@@ -1,14 +1,18 @@
 //! One step of the balancer: a pure function from a map to changes of its upmaps. docs/balancing.md
 //!
-//! A step has three stages, and none changes what an earlier one counts:
+//! A step has four stages:
 //!
-//! 1. `space` moves replicas until each OSD has the share of its weight.
-//! 2. `exchanges` trades replicas between OSDs until the cores of each have equal numbers.
-//! 3. `primaries` reorders PGs until all cores lead equal numbers.
+//! 1. `space` moves replicas until each OSD has the number that its weight asks for.
+//! 2. `fullest` moves replicas off the OSD that has the most bytes for its weight.
+//! 3. `exchanges` trades replicas between OSDs until the cores of each have equal numbers.
+//! 4. `primaries` reorders PGs until all cores lead equal numbers.
 //!
-//! Every change lowers the sum of squares of its stage, so the steps come to an end.
+//! No stage makes an OSD as full as the fullest (`fills`), so none undoes the second. Every other change lowers the sum of
+//! squares of its stage and keeps those of earlier ones. So the steps come to an end.
 
 mod exchanges;
+mod fills;
+mod fullest;
 mod headroom;
 mod loads;
 mod pool;
@@ -65,8 +69,10 @@ impl Step {
         }
         let Limits { moves, .. } = self.limits;
         let mut left = Allowance { moves, peerings: moves.saturating_mul(PEERINGS_PER_MOVE) };
-        space::even_out(&self, &mut pools, &mut left).await;
-        exchanges::even_out(&self, &mut pools, &mut left).await;
+        let mut fills = fills::Fills::survey(&self, &pools).await;
+        space::even_out(&self, &mut pools, &mut fills, &mut left).await;
+        fullest::relieve(&self, &mut pools, &mut fills, &mut left).await;
+        exchanges::even_out(&self, &mut pools, &mut fills, &mut left).await;
         primaries::even_out(&self, &mut pools, &mut left.peerings).await;
         pools.iter().flat_map(|pool| pool.changes(&self)).collect()
     }

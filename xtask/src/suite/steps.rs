@@ -116,8 +116,8 @@ pub const STEPS: &[Step] = &[
     Step::cpu("style", "rustfmt, clippy, the layering and links", style).quick(),
     Step::cpu("unit", "the tests of every crate", unit::run).quick().after(&["build-tests"]),
     Step::cpu("sim", "simulated clusters under faults", sim::twice).quick().after(&["build"]),
-    Step::cpu("oracles", "CRUSH and maps, compared with Ceph's tools", |job| {
-        unit::run_ignored(job, &["crush-tests", "maps-tests"])
+    Step::cpu("oracles", "CRUSH, maps and the balancer, compared with Ceph's tools", |job| {
+        unit::run_ignored(job, &["crush-tests", "maps-tests", "mon"])
     })
     .after(&["build-tests"])
     .needs(&[Programs("crushtool osdmaptool monmaptool")]),

@@ -1,8 +1,9 @@
 //! Evens out replicas over the cores of each OSD.
 //!
 //! A PG's ID decides its core. So an OSD gives a PG of a busy core to a partner, and gets one for an idle core in return. Both
-//! keep their use of space.
+//! keep their numbers of PGs, and neither becomes the fullest.
 
+use super::fills::{Ceilings, Fills};
 use super::headroom::Headroom;
 use super::loads::{Loads, tolerance};
 use super::pool::{Move, Pool};
@@ -14,7 +15,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 /// An OSD's partners include all that are at most this far away, in the order of failure domains.
 const NEIGHBOURS: usize = 8;
 
-pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
+pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: &mut Allowance) {
     let mut total = vec![0; step.cores.count()];
     for pool in &*pools {
         step.examine(pool.places.len()).await;
@@ -25,7 +26,8 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
         step.examine(total.len()).await;
         let left = left.of(pool);
         let loads = Loads { pool: pool.on_core.clone(), total: &mut total };
-        Search { step, pool, loads, headroom: &mut headroom }.run(left).await;
+        let ceilings = fills.ceilings(step, pool).await;
+        Search { step, pool, loads, fills, ceilings, headroom: &mut headroom }.run(left).await;
     }
 }
 
@@ -33,6 +35,8 @@ struct Search<'a, 's> {
     step: &'a Step,
     pool: &'a mut Pool,
     loads: Loads<'a>,
+    fills: &'a mut Fills,
+    ceilings: Ceilings,
     headroom: &'a mut Headroom<'s>,
 }
 
@@ -62,6 +66,7 @@ impl Search<'_, '_> {
             for moved in best.moves {
                 let (source, target) = self.pool.cores_of(&self.step.cores, moved);
                 self.loads.shift(source, target);
+                self.fills.shift(self.pool, moved);
                 self.headroom.reserve(self.pool, moved);
                 self.pool.apply(&self.step.cores, moved);
                 *left -= 1;
@@ -96,7 +101,11 @@ impl Search<'_, '_> {
         let (source, target) = self.pool.cores_of(&self.step.cores, there);
         let pg_num = self.pool.pgs.len();
         let fits = |gain, seed| {
-            gain_there + gain > 0 && is_double(seed, pg_num) == is_double(there.seed, pg_num)
+            let growth = self.pool.bytes(seed) - self.pool.bytes(there.seed);
+            gain_there + gain > 0
+                && is_double(seed, pg_num) == is_double(there.seed, pg_num)
+                && self.fills.allows(&self.ceilings, osd, growth)
+                && self.fills.allows(&self.ceilings, partner, -growth)
         };
         self.loads.shift(source, target);
         let back = self.best_move(partner, osd, fits);

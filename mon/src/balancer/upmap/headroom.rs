@@ -15,6 +15,8 @@ use types::PoolId;
 /// The use of space, as the OSDs have reported it.
 #[derive(Clone, Default)]
 pub struct Usage {
+    /// The bytes of each OSD's device.
+    pub capacity: BTreeMap<i32, u64>,
     /// The bytes that each OSD can take before it reaches any fullness ratio.
     pub free: BTreeMap<i32, u64>,
     /// The PGs of all pools, in order.
@@ -29,7 +31,8 @@ impl Usage {
             (osd as i32, space.available.saturating_sub(free_at(ratio, space.total)))
         });
         let pgs = map.pools.keys().map(|id| (*id, stats.snapshot_of(*id)));
-        Self { free: free.collect(), pgs: pgs.collect() }
+        let capacity = stats.spaces().map(|(osd, space)| (osd as i32, space.total)).collect();
+        Self { capacity, free: free.collect(), pgs: pgs.collect() }
     }
 }
 
@@ -78,25 +81,19 @@ impl<'a> Headroom<'a> {
     /// Whether the target stays within its limit, and its shard within an equal share of that.
     pub fn allows(&self, pool: &Pool, moved: Move) -> bool {
         let Osd { limit, shards } = &self.osds[moved.to as usize];
-        let bytes = self.bytes(pool, moved);
+        let bytes = pool.pgs[moved.seed].bytes;
         let on_osd = shards.iter().copied().fold(bytes, u64::saturating_add);
         let on_shard = shards[self.shard(pool, moved)].saturating_add(bytes);
         on_osd <= *limit && on_shard <= limit / shards.len() as u64
     }
 
     pub fn reserve(&mut self, pool: &Pool, moved: Move) {
-        let (shard, bytes) = (self.shard(pool, moved), self.bytes(pool, moved));
+        let (shard, bytes) = (self.shard(pool, moved), pool.pgs[moved.seed].bytes);
         self.osds[moved.to as usize].add(shard, bytes);
     }
 
     fn shard(&self, pool: &Pool, moved: Move) -> usize {
         self.step.cores.shard(moved.to, pool.pgs[moved.seed].root)
-    }
-
-    /// The balancer runs only when all PGs have reported, so a seed is an index.
-    fn bytes(&self, pool: &Pool, moved: Move) -> u64 {
-        let stat = self.step.usage.pgs.get(&pool.id).and_then(|stats| stats.get(moved.seed));
-        stat.map_or(0, |stat| replica_bytes(&self.step.map, stat))
     }
 }
 
@@ -107,6 +104,6 @@ impl Osd {
 }
 
 /// Returns the bytes of a PG on each of its OSDs.
-fn replica_bytes(map: &OsdMap, stat: &PgStat) -> u64 {
+pub fn replica_bytes(map: &OsdMap, stat: &PgStat) -> u64 {
     stat.stored_bytes / map.pools[&stat.pgid.pool].data_chunk_count() as u64
 }

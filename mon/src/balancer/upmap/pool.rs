@@ -1,6 +1,7 @@
 //! The placement of one pool, which the stages of a step edit.
 
 use super::Step;
+use super::headroom::replica_bytes;
 use crate::osd_service::cores::Cores;
 use crate::osd_service::swap::{Exceptions, swapped};
 use crush::places::{Place, places};
@@ -14,7 +15,7 @@ use types::{OsdId, PgId, PoolId};
 const PER_MEMBER: Duration = Duration::from_nanos(600);
 /// A pool with fewer cores and fewer PGs than these is balanced by space alone.
 const CORES_MIN: usize = 8;
-const PGS_MIN: u32 = 64;
+pub const PGS_MIN: u32 = 64;
 
 pub struct Pool {
     pub id: PoolId,
@@ -36,6 +37,8 @@ pub struct Pool {
 pub struct Pg {
     /// The PG that decides its store shard.
     pub root: PgId,
+    /// The size of each replica or chunk.
+    pub bytes: u64,
     /// An operator has placed it with `pg_upmap`.
     pub is_pinned: bool,
     /// Its OSDs, in their order before the swap.
@@ -109,6 +112,15 @@ impl Pool {
         self.on_osd.get(&osd).unwrap_or(&NONE)
     }
 
+    pub fn bytes(&self, seed: usize) -> f64 {
+        self.pgs[seed].bytes as f64
+    }
+
+    /// Returns the product of an OSD's CRUSH weight and its reweight.
+    pub fn weight(&self, map: &OsdMap, osd: i32) -> f64 {
+        self.places[&osd].weight * map.weight_of(OsdId(osd as u32)) as f64
+    }
+
     /// Whether `to` may take replicas from `from`, apart from failure domains.
     pub fn may_replace(&self, map: &OsdMap, from: i32, to: i32) -> bool {
         let (osd, place) = (OsdId(to as u32), &self.places[&to]);
@@ -174,7 +186,7 @@ impl Pool {
 }
 
 impl Pg {
-    fn survey(Step { map, placements, swaps, .. }: &Step, id: PgId) -> Self {
+    fn survey(Step { map, placements, swaps, usage, .. }: &Step, id: PgId) -> Self {
         let is_pinned = swaps.is_pinned(map, id);
         let raw = placements.raw(map, id);
         let mut osds = placements.wanted(map, id);
@@ -188,7 +200,19 @@ impl Pg {
         }
         let primary = placements.mapping(map, id).up_primary;
         let primary = osds.iter().position(|osd| *osd == primary).unwrap_or(first);
-        Self { root: map.shard_root_of(id), is_pinned, osds, primary, first, raw, has_moved: false }
+        // The balancer runs only when all PGs have reported, so a seed is an index.
+        let stat = usage.pgs.get(&id.pool).and_then(|stats| stats.get(id.seed as usize));
+        let bytes = stat.map_or(0, |stat| replica_bytes(map, stat));
+        Self {
+            root: map.shard_root_of(id),
+            bytes,
+            is_pinned,
+            osds,
+            primary,
+            first,
+            raw,
+            has_moved: false,
+        }
     }
 
     /// Returns the core that serves the replica at this position.

@@ -1,14 +1,14 @@
 //! Evens out replicas over OSDs.
 //!
 //! An OSD's share of a pool is that of its weight, as far as failure domains allow. A replica moves from an OSD with more to one
-//! with less while they are more than one PG apart, unless the target would become the pool's fullest OSD.
+//! with less while they are more than one PG apart, unless the target would become the pool's fullest OSD, in PGs or in bytes.
 //! Then replicas move among OSDs that have a pool's PGs evenly, so that their sums over all pools are even too.
 
+use super::fills::{Ceilings, Fills};
 use super::pool::{Move, Pool};
 use super::{Allowance, Step};
 use maps::OsdMap;
 use std::collections::BTreeMap;
-use types::OsdId;
 
 /// The pairs of a PG and an OSD after which a step gives up its search.
 const WORK_MAX: usize = 2_000_000;
@@ -18,7 +18,7 @@ const EPSILON: f64 = 1e-6;
 /// The PGs of each OSD beyond its share.
 type Deviations = BTreeMap<i32, f64>;
 
-pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
+pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: &mut Allowance) {
     let (mut by_pool, mut total) = (Vec::new(), Deviations::new());
     for pool in &*pools {
         step.examine(4 * pool.places.len()).await;
@@ -31,9 +31,21 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], left: &mut Allowance) {
     let mut work = WORK_MAX;
     for by_total in [false, true] {
         for (pool, own) in pools.iter_mut().zip(&mut by_pool) {
+            let ceilings = &fills.ceilings(step, pool).await;
+            let mean_bytes =
+                pool.pgs.iter().map(|pg| pg.bytes as f64).sum::<f64>() / pool.pgs.len() as f64;
             while *left.of(pool) > 0 {
-                let search = Search { step, pool, own, total: by_total.then_some(&total) };
+                let search = Search {
+                    step,
+                    pool,
+                    own,
+                    total: by_total.then_some(&total),
+                    fills,
+                    ceilings,
+                    mean_bytes,
+                };
                 let Some(found) = search.find(&mut work).await else { break };
+                fills.shift(pool, found);
                 pool.apply(&step.cores, found);
                 for deviations in [&mut *own, &mut total] {
                     *deviations.entry(found.from).or_default() -= 1.0;
@@ -50,7 +62,7 @@ fn deviations(map: &OsdMap, pool: &Pool) -> Deviations {
     for (osd, place) in &pool.places {
         let (group, seeds) = (groups.entry(&place.group).or_default(), pool.seeds_on(*osd));
         group.replicas += seeds.len() as f64;
-        *group.domains.entry(place.domain).or_default() += weight(map, pool, *osd);
+        *group.domains.entry(place.domain).or_default() += pool.weight(map, *osd);
         let is_inside = |osd: &&i32| pool.places.get(osd).is_some_and(|p| p.group == place.group);
         let inside =
             seeds.first().map(|seed| pool.pgs[*seed].osds.iter().filter(is_inside).count());
@@ -59,15 +71,11 @@ fn deviations(map: &OsdMap, pool: &Pool) -> Deviations {
     let rates = BTreeMap::from_iter(groups.iter().map(|(id, group)| (*id, group.rates())));
     let deviations = pool.places.iter().filter_map(|(osd, place)| {
         let rates = Some(&rates[&place.group[..]]).filter(|rates| !rates.is_empty())?;
-        let share = rates.get(&place.domain).unwrap_or(&0.0) * weight(map, pool, *osd);
+        let share = rates.get(&place.domain).unwrap_or(&0.0) * pool.weight(map, *osd);
         let has = pool.seeds_on(*osd).len() as f64;
         (share > 0.0 || has > 0.0).then_some((*osd, has - share))
     });
     deviations.collect()
-}
-
-fn weight(map: &OsdMap, pool: &Pool, osd: i32) -> f64 {
-    pool.places[&osd].weight * map.weight_of(OsdId(osd as u32)) as f64
 }
 
 /// OSDs that can replace each other.
@@ -106,6 +114,10 @@ struct Search<'a> {
     own: &'a Deviations,
     /// Over all pools; `None`: the pool alone counts.
     total: Option<&'a Deviations>,
+    fills: &'a Fills,
+    ceilings: &'a Ceilings,
+    /// Of the pool's replicas.
+    mean_bytes: f64,
 }
 
 impl Search<'_> {
@@ -116,17 +128,19 @@ impl Search<'_> {
         order.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(&b.1)));
         let far = self.step.limits.deviation - EPSILON;
         let fill = |osd: i32, more: usize| {
-            (self.pool.seeds_on(osd).len() + more) as f64 / weight(&self.step.map, self.pool, osd)
+            (self.pool.seeds_on(osd).len() + more) as f64 / self.pool.weight(&self.step.map, osd)
         };
         let fills = self.own.keys().map(|osd| fill(*osd, 0));
         let fullest = fills.filter(|fill| fill.is_finite()).fold(0.0, f64::max);
+        let has_room = |osd: i32| self.fills.allows(self.ceilings, osd, self.mean_bytes);
+        let targets = Vec::from_iter(order.iter().rev().filter(|(_, osd)| has_room(*osd)));
         for (above, from) in &order {
             let pgs = self.pool.seeds_on(*from).len();
             if pgs == 0 {
                 continue;
             }
             let mut domains = None;
-            for (below, to) in order.iter().rev() {
+            for (below, to) in &targets {
                 if above - below <= 1.0 + EPSILON || *above < far && *below > -far {
                     break;
                 }
@@ -158,7 +172,8 @@ impl Search<'_> {
     /// Picks the PG that does most for the cores, which saves later exchanges, and then the one with the fewest items.
     fn pick(&self, from: i32, to: i32) -> Option<Move> {
         let pool = self.pool;
-        let ranked = pool.seeds_on(from).iter().filter_map(|seed| {
+        let fits = |seed: &&usize| self.fills.allows(self.ceilings, to, pool.bytes(**seed));
+        let ranked = pool.seeds_on(from).iter().filter(fits).filter_map(|seed| {
             let moved = Move { seed: *seed, from, to };
             let (source, target) = pool.cores_of(&self.step.cores, moved);
             let uphill = pool.balances_cores.then(|| pool.on_core[target] - pool.on_core[source]);

@@ -1,3 +1,5 @@
+mod usable_space;
+
 use super::pool::items_between;
 use super::*;
 use crate::budget::{Budget, Job};
@@ -7,6 +9,13 @@ use types::{Epoch, Fsid, UTime};
 
 /// OSDs in hosts of four in racks of four hosts, with weights; copies in different hosts.
 fn map(weights: impl ExactSizeIterator<Item = f64>) -> OsdMap {
+    map_on_hosts(weights, |osd| osd / 4)
+}
+
+fn map_on_hosts(
+    weights: impl ExactSizeIterator<Item = f64>,
+    host_of: impl Fn(u32) -> u32,
+) -> OsdMap {
     let mut map = OsdMap::new(Fsid::default(), UTime::default());
     let count = weights.len() as u32;
     map.set_max_osd(count);
@@ -16,8 +25,8 @@ fn map(weights: impl ExactSizeIterator<Item = f64>) -> OsdMap {
         map.weight[osd as usize] = maps::osd_map::WEIGHT_IN;
         let at = [
             ("root", "default".into()),
-            ("rack", format!("r{}", osd / 16)),
-            ("host", format!("h{}", osd / 4)),
+            ("rack", format!("r{}", host_of(osd) / 4)),
+            ("host", format!("h{}", host_of(osd))),
         ];
         let at = at.map(|(kind, name)| (kind.to_owned(), name)).into();
         let name = format!("osd.{osd}");
@@ -42,6 +51,7 @@ struct Runner {
     placements: Placements,
     swaps: Swaps,
     cores: Cores,
+    usage: Usage,
     empty: BTreeSet<PoolId>,
     /// The turns of the last step.
     turns: usize,
@@ -67,6 +77,7 @@ impl Runner {
             placements,
             cores,
             empty: BTreeSet::new(),
+            usage: Usage::default(),
             turns: 0,
             longest_turn: Duration::ZERO,
             moved: 0,
@@ -80,7 +91,7 @@ impl Runner {
             placements: self.placements.clone(),
             swaps: self.swaps.clone(),
             cores: self.cores.clone(),
-            usage: Usage::default(),
+            usage: self.usage.clone(),
             pools: map.pools.keys().copied().collect(),
             empty: self.empty.clone(),
             limits,
