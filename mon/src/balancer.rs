@@ -98,7 +98,8 @@ struct Settled {
 #[derive(Default)]
 pub struct Balancer {
     run: Option<Run>,
-    next: Instant,
+    /// When the last step was due.
+    woke: Option<Instant>,
     settled: Option<Settled>,
     /// The highest pool ID at the last tick.
     last_pool: i32,
@@ -119,16 +120,17 @@ impl Balancer {
         if std::mem::replace(&mut self.last_pool, osd.map().pool_max) != self.last_pool {
             self.last.take_if(|last| last.is_needless);
         }
-        if self.run.is_none() && (now.mono < self.next || osd.has_unchecked_upmaps()) {
+        let settings = Settings::of(config, osd.map());
+        let sleeps = self.woke.is_some_and(|woke| now.mono < woke + settings.every);
+        if self.run.is_none() && (sleeps || osd.has_unchecked_upmaps()) {
             return;
         }
-        let settings = Settings::of(config, osd.map());
         if !settings.active || settings.mode != "upmap" {
             self.run = None;
             return;
         }
         if self.run.is_none() {
-            self.next = now.mono + settings.every;
+            self.woke = Some(now.mono);
             if !Window::of(config).contains(now.wall) {
                 return self.note(now.wall, now.wall, OUTSIDE_WINDOW, false);
             }

@@ -100,14 +100,17 @@ impl Cluster {
         let mon = MonService::load(&self.w.store, "a", now.wall).unwrap().unwrap();
         let config = ConfigService::load(&self.w.store, "a", &self.options);
         self.balancer.last = None;
-        while self.balancer.last.is_none() {
+        for _ in 0..1000 {
             self.balancer.on_tick(now, &mut self.w.osd, &mon, &stats, &config);
+            if self.balancer.last.is_some() {
+                break;
+            }
         }
         let upmaps = |map: &OsdMap| (map.pg_upmap.clone(), map.pg_upmap_items.clone());
         let planned = upmaps(self.w.osd.view());
         self.w.commit(now);
         assert_eq!(upmaps(self.w.osd.map()), planned, "an invalid upmap was dropped");
-        self.balancer.last.take().unwrap().result
+        self.balancer.last.take().expect("a step has ended").result
     }
 
     fn settle(&mut self) {
@@ -236,6 +239,15 @@ fn steps_begin_only_within_the_window() {
         assert_eq!(c.step() != OUTSIDE_WINDOW, runs, "{values}");
         c.seconds += 7 * 86_400 - 60;
     }
+}
+
+#[test]
+fn a_shorter_interval_ends_the_current_sleep() {
+    let mut c = Cluster::new(6, 8);
+    c.options.insert("mgr/balancer/sleep_interval".into(), "3600".into());
+    c.step();
+    c.options.clear();
+    c.step();
 }
 
 fn balanced() -> (Cluster, Rc<OsdMap>) {
