@@ -140,7 +140,20 @@ impl Pool {
         {
             return None;
         }
-        Some(items_between(&pg.raw, &pg.osds_after(from, to))?.len())
+        Some(items_between(&pg.raw, &self.osds_after(Move { seed, from, to }))?.len())
+    }
+
+    /// A replica takes the position that CRUSH has given to its failure domain, if any. pgremapper cannot edit items of which
+    /// one leaves a domain and another enters it.
+    fn osds_after(&self, Move { seed, from, to }: Move) -> Vec<i32> {
+        let Pg { osds, raw, .. } = &self.pgs[seed];
+        let domain = |osd: &i32| self.places.get(osd).map(|place| (place.domain, &place.group));
+        let own = raw.iter().position(|osd| self.is_replicated && domain(osd) == domain(&to));
+        let at = osds.iter().position(|osd| *osd == from).expect("it has a replica");
+        let mut osds = osds.clone();
+        osds[at] = to;
+        osds.swap(at, own.unwrap_or(at));
+        osds
     }
 
     /// Returns the failure domains of a PG's other replicas.
@@ -163,9 +176,8 @@ impl Pool {
         let Move { seed, from, to } = moved;
         self.on_osd.entry(from).or_default().remove(&seed);
         self.on_osd.entry(to).or_default().insert(seed);
-        let pg = &mut self.pgs[seed];
-        pg.osds = pg.osds_after(from, to);
-        pg.has_moved = true;
+        self.pgs[seed].osds = self.osds_after(moved);
+        self.pgs[seed].has_moved = true;
         self.edited.insert(seed);
     }
 
@@ -218,16 +230,6 @@ impl Pg {
     /// Returns the core that serves the replica at this position.
     pub fn core_at(&self, cores: &Cores, position: usize) -> Option<usize> {
         cores.serving(*self.osds.get(position)?, self.root)
-    }
-
-    /// An OSD that CRUSH has chosen returns to its own position. Otherwise it would be the source of one item and the target of
-    /// another, and pgremapper would drop the first as stale.
-    fn osds_after(&self, from: i32, to: i32) -> Vec<i32> {
-        let mut osds = self.osds.clone();
-        let at = osds.iter().position(|osd| *osd == from).expect("it has a replica");
-        osds[at] = to;
-        osds.swap(at, self.raw.iter().position(|osd| *osd == to).unwrap_or(at));
-        osds
     }
 
     fn exceptions(&self, map: &OsdMap, id: PgId) -> Exceptions {

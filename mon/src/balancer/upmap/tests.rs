@@ -283,6 +283,18 @@ fn what_is_even_enough_stays() {
 }
 
 #[test]
+fn no_item_enters_a_host_that_another_leaves() {
+    let mut map = cluster(16, 256);
+    Runner::new(&map, &[8]).settle(&mut map, USUAL);
+    for items in map.pg_upmap_items.values() {
+        assert!(
+            items.iter().all(|a| items.iter().all(|b| a == b || a.0 / 4 != b.1 / 4)),
+            "{items:?}"
+        );
+    }
+}
+
+#[test]
 fn members_change_in_an_order_in_which_all_count() {
     assert_eq!(items_between(&[1, 2, 3], &[4, 1, 3]), Some(vec![(1, 4), (2, 1)]));
     assert_eq!(items_between(&[1, 2, 3], &[2, 4, 3]), Some(vec![(2, 4), (1, 2)]));
