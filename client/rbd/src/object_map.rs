@@ -8,6 +8,9 @@
 //! that includes all objects of an invalid map.
 
 mod batches;
+mod states;
+
+pub use states::BURST_PERIOD;
 
 use crate::calls::lock::{self, Kind, NAME};
 use crate::calls::object_map::{self as calls, Map, State};
@@ -17,21 +20,25 @@ use crate::shared::{Shared, Waiters};
 use crate::signature::Signature;
 use crate::{Cluster, Image, IoError, found};
 use batches::{Batches, Changes};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use messenger::messages::Op;
 use objecter::Failure;
 use rbd_format::object_map::RANGES_MAX;
+use states::{States, Update};
 use std::cell::Cell;
 use std::ops::Range;
-use types::SnapId;
 use types::errno::{EBUSY, EDQUOT, EEXIST, EINVAL, EIO, ENOENT, ENOSPC, EOPNOTSUPP};
+use types::{Instant, SnapId};
 
 /// The largest number of objects that the class `rbd` allows in an object map.
 pub const OBJECTS_MAX: u64 = 256_000_000;
+/// The most blocks of the map in one request of a flush.
+const FLUSH_BLOCKS_MAX: usize = 16;
 
 /// The map of an open image. It is loaded only while this client owns the lock and the map is valid.
 pub struct ObjectMap {
     loaded: Shared<Option<Loaded>>,
+    last_load: Cell<LoadId>,
     has_checked_snapshots: Cell<bool>,
     updates: Batches,
     snapshot_updates: Batches,
@@ -39,15 +46,20 @@ pub struct ObjectMap {
     updates_singly: Cell<bool>,
 }
 
+/// Tells one load of the map from the next. Objects may have changed in any way between them.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct LoadId(u64);
+
 struct Loaded {
-    stored: Map,
+    states: States,
     signature: Signature,
 }
 
 impl ObjectMap {
-    pub fn new(waiters: &Waiters) -> Self {
+    pub fn new() -> Self {
         Self {
-            loaded: Shared::new(None, waiters),
+            loaded: Shared::new(None, &Waiters::default()),
+            last_load: Cell::default(),
             has_checked_snapshots: Cell::new(false),
             updates: Batches::new(),
             snapshot_updates: Batches::new(),
@@ -71,13 +83,17 @@ impl ObjectMap {
             repair_snapshots(image).await?;
         }
         let signature = signature.clone();
-        self.loaded.change(|map| *map = stored.map(|stored| Loaded { stored, signature }));
+        let first_own = image.object_count(image.parent.as_ref().map_or(0, |it| it.overlap));
+        let states = stored.map(|map| States::new(map, first_own));
+        self.last_load.update(|LoadId(count)| LoadId(count + 1));
+        self.loaded.change(|map| *map = states.map(|states| Loaded { states, signature }));
         self.updates_singly.set(false);
         Ok(())
     }
 
-    /// Unloads and unlocks the map.
+    /// Flushes, unloads and unlocks the map.
     pub async fn close<C: Cluster>(&self, image: &Image<C>) -> Result<(), Failure> {
+        self.flush(image).await;
         self.unload();
         if image.has(features::OBJECT_MAP) {
             let object = calls::object(&image.id, SnapId::HEAD);
@@ -96,7 +112,11 @@ impl ObjectMap {
 
     /// Returns `None` unless the map is loaded.
     pub fn read<T>(&self, read: impl FnOnce(&Map) -> T) -> Option<T> {
-        self.loaded.read(|map| map.as_ref().map(|map| read(&map.stored)))
+        self.states(|states| read(states.map()))
+    }
+
+    fn states<T>(&self, read: impl FnOnce(&States) -> T) -> Option<T> {
+        self.loaded.read(|map| map.as_ref().map(|map| read(&map.states)))
     }
 
     fn state(&self, object: u64) -> Option<State> {
@@ -113,7 +133,7 @@ impl ObjectMap {
         matches!(self.state(object), Some(State::Absent | State::Pending))
     }
 
-    /// Waits until the stored map has `state` for `object`. Changes that wait together share the next update.
+    /// Waits until the stored map has `state` for `object`, or has it marked ahead. Changes that wait together share the next update.
     /// [`IoError::Lost`] means that another client has broken the lock.
     pub async fn mark<C: Cluster>(
         &self,
@@ -124,8 +144,52 @@ impl ObjectMap {
         if self.state(object).is_none_or(|now| now == state) {
             return Ok(());
         }
+        let now = image.pool.cluster.monotonic();
+        let try_set = |map: &mut Loaded| map.states.try_set(object, state, now);
+        if self.loaded.change_quietly(|map| map.as_mut().is_some_and(try_set)) {
+            return Ok(());
+        }
         let update = async |batch: &Changes| self.update(image, batch).await;
         Box::pin(self.updates.submit(object, state, update)).await
+    }
+
+    /// Stores the states that only memory has. After a failure their objects stay pending, which is safe.
+    pub async fn flush<C: Cluster>(&self, image: &Image<C>) {
+        let _turn = self.updates.exclude().await;
+        let dirty = self.loaded.change_quietly(|map| Some(map.as_mut()?.states.take_dirty()));
+        for blocks in dirty.unwrap_or_default().chunks(FLUSH_BLOCKS_MAX) {
+            let Some(ops) = self.read(|map| calls::write_blocks(map, blocks)) else { return };
+            let store = || write(image, SnapId::HEAD, ops.clone());
+            if Box::pin(self.while_locked(image, store)).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until there is something to flush.
+    pub async fn dirtied(&self) {
+        self.loaded.until(|map| map.as_ref()?.states.is_dirty().then_some(())).await;
+    }
+
+    pub fn is_in_burst(&self, now: Instant) -> bool {
+        self.states(|states| states.is_in_burst(now)) == Some(true)
+    }
+
+    pub async fn loaded_after(&self, known: LoadId) -> LoadId {
+        self.loaded.until(|_| Some(self.last_load.get()).filter(|last| *last != known)).await
+    }
+
+    /// The first object from `from` on that is to be looked up, while `load` lasts.
+    pub fn next_pending(&self, load: LoadId, from: u64) -> Option<u64> {
+        self.states(|states| states.next_pending(from))?.filter(|_| load == self.last_load.get())
+    }
+
+    /// Records what a request has found that was sent during `load`.
+    pub fn on_looked_up(&self, load: LoadId, object: u64, found: State) {
+        if load == self.last_load.get() {
+            self.loaded
+                .change(|map| map.as_mut().map(|map| map.states.on_looked_up(object, found)));
+        }
     }
 
     /// Marks `object` in the maps of all snapshots, as pending before a copy-up makes it part of them and as existing after it.
@@ -164,11 +228,10 @@ impl ObjectMap {
     }
 
     async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {
+        let now = image.pool.cluster.monotonic();
         // The batch before this one may have invalidated the map.
-        if !self.is_loaded() {
-            return Ok(());
-        }
-        let is_valid = match self.store(image, batch).await {
+        let Some(update) = self.states(|states| states.plan(batch, now)) else { return Ok(()) };
+        let is_valid = match self.while_locked(image, || self.store(image, &update)).await {
             Ok(()) => Ok(true),
             Err(Failure::Errno(errno @ EBUSY)) => Err(IoError::Lost { errno }),
             Err(_) => invalidate(image, SnapId::HEAD, image.size)
@@ -179,7 +242,7 @@ impl ObjectMap {
         self.loaded.change(|loaded| {
             let Some(map) = loaded else { return };
             match is_valid {
-                Ok(true) => batch.iter().for_each(|(object, to)| map.stored.set(*object, *to)),
+                Ok(true) => map.states.on_stored(batch, &update, now),
                 Ok(false) => *loaded = None,
                 Err(_) => {}
             }
@@ -187,11 +250,25 @@ impl ObjectMap {
         is_valid.map(drop)
     }
 
-    /// Fails with EBUSY if another client has broken the map's lock.
-    async fn store<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), Failure> {
+    async fn store<C: Cluster>(&self, image: &Image<C>, update: &Update) -> Result<(), Failure> {
+        let ahead = update.ahead.iter().map(|objects| {
+            let op = calls::update(objects.start, objects.end, State::Pending, Some(State::Absent));
+            write(image, SnapId::HEAD, vec![op])
+        });
+        let (ahead, sent) =
+            join(join_all(ahead), self.send(image, SnapId::HEAD, &update.changes)).await;
+        ahead.into_iter().chain([sent]).collect()
+    }
+
+    /// Runs `store`, and again if the map's lock had to be moved. Fails with EBUSY if another client has broken that lock.
+    async fn while_locked<C: Cluster, F: Future<Output = Result<(), Failure>>>(
+        &self,
+        image: &Image<C>,
+        store: impl Fn() -> F,
+    ) -> Result<(), Failure> {
         let object = calls::object(&image.id, SnapId::HEAD);
         loop {
-            let result = self.send(image, SnapId::HEAD, batch).await;
+            let result = store().await;
             if result != Err(Failure::Errno(EBUSY)) || self.relock(image, &object).await != Ok(true)
             {
                 return result;
@@ -206,13 +283,9 @@ impl ObjectMap {
         at: SnapId,
         changes: &Changes,
     ) -> Result<(), Failure> {
-        let (object, ranges) = (calls::object(&image.id, at), ranges(changes));
+        let ranges = ranges(changes);
         // Each call is a request, because it does not see the writes of earlier calls in the same one, and would undo them.
-        let send = |update: Op| {
-            let lock =
-                (at == SnapId::HEAD).then(|| lock::assert_locked(NAME, Kind::Exclusive, "", ""));
-            image.pool.write_when_full(&object, lock.into_iter().chain([update]).collect())
-        };
+        let send = |update: Op| write(image, at, vec![update]);
         if !self.updates_singly.get() {
             let updates = ranges.chunks(RANGES_MAX).map(calls::update_ranges);
             match join_all(updates.map(send)).await.into_iter().collect() {
@@ -235,6 +308,13 @@ impl ObjectMap {
         let op = lock::lock(NAME, Kind::Exclusive, "", "", signature.as_str());
         image.pool.write_when_full(object, vec![op]).await.map(|()| true)
     }
+}
+
+/// Changes the stored map of a snapshot, or that of the image if this client has it locked.
+async fn write<C: Cluster>(image: &Image<C>, at: SnapId, ops: Vec<Op>) -> Result<(), Failure> {
+    let lock = (at == SnapId::HEAD).then(|| lock::assert_locked(NAME, Kind::Exclusive, "", ""));
+    let ops = lock.into_iter().chain(ops).collect();
+    image.pool.write_when_full(&calls::object(&image.id, at), ops).await
 }
 
 /// Flags a map that turns out to be missing, damaged or too small as invalid.

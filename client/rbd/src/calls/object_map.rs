@@ -3,7 +3,7 @@
 use super::{Call, change, input, read};
 use bytes::Bytes;
 use messenger::messages::Op;
-use rbd_format::object_map::{ObjectMap, PER_BYTE};
+use rbd_format::object_map::{ObjectMap, PER_BLOCK, PER_BYTE, Place, checksum_bytes};
 use std::ops::Range;
 use types::enc;
 use types::{Decode, Encode, Reader, SnapId};
@@ -42,6 +42,16 @@ impl Map {
         let bytes = (objects.start.min(end) / PER_BYTE) as usize..end.div_ceil(PER_BYTE) as usize;
         types::is_zero(&self.0.states[bytes])
             || (objects.start..end).all(|object| self.state(object) == Some(State::Absent))
+    }
+
+    /// The first pending object from `from` on.
+    pub(crate) fn next_pending(&self, from: u64) -> Option<u64> {
+        let bytes = (from / PER_BYTE..).zip(self.0.states.get((from / PER_BYTE) as usize..)?);
+        let with_pending =
+            bytes.filter(|(_, states)| **states & !(**states << 1) & 0b1010_1010 != 0);
+        with_pending
+            .flat_map(|(byte, _)| from.max(byte * PER_BYTE)..(byte + 1) * PER_BYTE)
+            .find(|object| self.state(*object) == Some(State::Pending))
     }
 
     /// The map of only `objects`, whose start is a multiple of [`PER_BYTE`].
@@ -109,6 +119,19 @@ pub(crate) fn update_ranges(ranges: &[(Range<u64>, State)]) -> Op {
 /// Replaces a map, in whatever state it is.
 pub(crate) fn write(map: Map) -> Op {
     Op::write_full(ObjectMap { has_checksums: true, ..map.0 }.to_vec().into())
+}
+/// Overwrites these ascending blocks of a stored map that has the size of `map`, and their checksums.
+pub(crate) fn write_blocks(map: &Map, blocks: &[u64]) -> Vec<Op> {
+    let writes = blocks.chunk_by(|a, b| a + 1 == *b).flat_map(|run| {
+        let run = run[0]..run[0] + run.len() as u64;
+        let states = map.part(run.start * PER_BLOCK..run.end * PER_BLOCK).0.states;
+        let place = Place::of(run, map.count());
+        [
+            Op::write(place.checksums.start, checksum_bytes(&states).into()),
+            Op::write(place.states.start, states.into()),
+        ]
+    });
+    writes.collect()
 }
 pub fn add_snapshot() -> Op {
     change("object_map_snap_add", input![])

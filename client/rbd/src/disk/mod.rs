@@ -15,6 +15,7 @@ mod inherited;
 pub mod read;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 pub mod write;
 
 use crate::header::image::{self, At, Image, ImageRef};
@@ -109,7 +110,7 @@ impl<C: Cluster> Disk<C> {
         if header.is_err() {
             notifier.unwatch().await;
         }
-        let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new(waiters)));
+        let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new()));
         let lock =
             Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));

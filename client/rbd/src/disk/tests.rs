@@ -4,6 +4,7 @@
 mod clones;
 mod denials;
 mod operations;
+mod thin;
 
 use super::read::PART_BYTES;
 use super::*;
@@ -18,6 +19,7 @@ use messenger::messages::op::OpRequest;
 use messenger::messages::{Op, OpCode, Outcome};
 use objecter::{Completion, Request, WatchId};
 use objecter::{Heard, Notified, OpReply, OpSpec, WatcherId};
+use rbd_format::object_map::{HEADER_BYTES, state};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -44,7 +46,10 @@ struct Store {
     /// The version that replies report for every object.
     version: u64,
     objects: BTreeMap<String, Vec<u8>>,
+    /// The state of each object of the image.
     map: Vec<u8>,
+    /// Whether no request may leave an object that the map lacks.
+    checks_map: bool,
     /// Holders of locks by object.
     locks: BTreeMap<String, (u64, String)>,
     /// The description with which each global ID has locked.
@@ -77,6 +82,7 @@ impl Store {
             version: 1,
             objects: BTreeMap::new(),
             map: vec![0; 8],
+            checks_map: false,
             locks: BTreeMap::new(),
             descriptions: BTreeMap::new(),
             watchers: Vec::new(),
@@ -119,6 +125,10 @@ impl Store {
                 break;
             }
         }
+        let data = self.objects.keys().filter_map(|name| name.strip_prefix("data."));
+        for index in data.take_while(|_| self.checks_map) {
+            assert_ne!(self.map[usize::from_str_radix(index, 16).unwrap()], 0, "{index} is hidden");
+        }
         OpReply { result, user_version: self.version, version: EVersion::default(), outcomes }
     }
 
@@ -140,6 +150,10 @@ impl Store {
                 let object = &self.objects[name];
                 let at = (extent.offset as usize).min(object.len());
                 return Ok(object[at..(at + extent.length as usize).min(object.len())].to_vec());
+            }
+            OpRequest::Write { extent, data } if name == MAP => {
+                let states = self.map.iter_mut().skip(4 * (extent.offset - HEADER_BYTES) as usize);
+                states.zip(0..4 * data.len() as u64).for_each(|(to, at)| *to = state(&data, at));
             }
             OpRequest::Write { extent, data } => {
                 let (object, at) = (self.change("write", name), extent.offset as usize);
@@ -184,7 +198,7 @@ impl Store {
         let parent = (PoolId(1), String::new(), "parent".to_owned(), SnapId(3));
         let is_clone = self.parent && name == HEADER;
         Ok(match method {
-            "rbd.get_size" => (self.order, 8u64 << self.order).to_vec(),
+            "rbd.get_size" => (self.order, (self.map.len() as u64) << self.order).to_vec(),
             "rbd.get_features" if name == HEADER => (self.features, 0u64).to_vec(),
             "rbd.get_features" if self.parent_map.is_some() => {
                 (features::OBJECT_MAP, 0u64).to_vec()
@@ -213,7 +227,7 @@ impl Store {
             "rbd.object_map_load" => {
                 let mut out = Vec::new();
                 let mut header = Vec::new();
-                versioned(&mut header, 1, 1, |out| 8u64.encode(out));
+                versioned(&mut header, 1, 1, |out| (self.map.len() as u64).encode(out));
                 put_blob(&mut out, &header);
                 let pack = |four: &[u8]| four.iter().fold(0, |byte, state| byte << 2 | state);
                 let map = self.parent_map.as_ref().filter(|_| name.contains("parent"));
@@ -222,11 +236,14 @@ impl Store {
                 out
             }
             "rbd.object_map_update" | "rbd.object_map_update_ranges" => {
+                let only_absent = input.len() == 19 && input[18] == 0;
                 for input in input.as_chunks::<17>().0 {
-                    let (first, end, state) = (input[0], input[8], input[16]);
+                    let ((first, end), state): ((u64, u64), u8) =
+                        types::Decode::from_slice(input).unwrap();
                     self.log.push(format!("map {first}..{end} {state}"));
                     if name == MAP {
-                        self.map[first as usize..end as usize].fill(state);
+                        let states = self.map[first as usize..end as usize].iter_mut();
+                        states.filter(|it| !only_absent || **it == 0).for_each(|it| *it = state);
                     }
                 }
                 Vec::new()
@@ -351,6 +368,7 @@ struct World<T> {
     open: Vec<(Asked, Question)>,
     /// Questions of which this is true wait.
     holds: fn(&Question) -> bool,
+    now: UTime,
     result: Option<T>,
 }
 
@@ -378,6 +396,7 @@ impl<T: 'static> World<T> {
             store: Rc::new(RefCell::new(store)),
             open: Vec::new(),
             holds: |_| false,
+            now: UTime::default(),
             result: None,
         }
     }
@@ -433,8 +452,8 @@ impl<T: 'static> World<T> {
         let mut idle = 0;
         while self.result.is_none() && idle < 3 {
             idle = if answers.is_empty() { idle + 1 } else { 0 };
-            let now = UTime::default();
-            self.result = self.procedure.step(now, std::mem::take(&mut answers), &mut self.open);
+            self.result =
+                self.procedure.step(self.now, std::mem::take(&mut answers), &mut self.open);
             for (asked, question) in std::mem::take(&mut self.open) {
                 match self.answer_now(&question) {
                     Some(answer) => answers.push((asked, answer)),
@@ -452,7 +471,7 @@ impl<T: 'static> World<T> {
         let listens = |(_, question): &(Asked, Question)| matches!(question, Question::Heard(_));
         let (asked, _) = self.open.remove(self.open.iter().position(listens).unwrap());
         self.result =
-            self.procedure.step(UTime::default(), [(asked, Answer::Heard(heard))], &mut self.open);
+            self.procedure.step(self.now, [(asked, Answer::Heard(heard))], &mut self.open);
         self.run();
     }
     fn hear_message(&mut self, message: Message) {

@@ -303,6 +303,6 @@ fn zero(run: Run, object_bytes: u64) -> Op {
     if run.at + run.len == object_bytes { Op::truncate(run.at) } else { Op::zero(run.at, run.len) }
 }
 
-async fn exists<C: Cluster>(image: &Image<C>, object: u64) -> Result<bool, Failure> {
+pub(super) async fn exists<C: Cluster>(image: &Image<C>, object: u64) -> Result<bool, Failure> {
     Ok(found(image.data.read(&image.data_object(object), vec![Op::stat()]).await)?.is_some())
 }

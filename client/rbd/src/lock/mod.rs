@@ -222,6 +222,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         let pause = self.pause();
         let drain = pin!(async {
             self.drain_to(1).await?;
+            self.map.flush(&before).await;
             // Snapshots are protected and cloned without the lock.
             self.header.expire_image();
             let image = self.header.layers().await?[0].clone();

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use objecter::{Failure, Heard, Request, WatchId};
+use std::convert::Infallible;
 use types::errno::EOPNOTSUPP;
 
 enum Event {
@@ -19,12 +20,13 @@ enum Event {
     Done,
 }
 
-/// Runs until the image is closed or lost.
+/// Runs until the image is closed or lost, and `upkeep` for as long.
 pub async fn serve<C: Cluster>(
     lock: &ExclusiveLock<C>,
     lease: &Lease<C>,
     forwarder: &Forwarder<C>,
     run: &impl Run,
+    upkeep: impl Future<Output = Infallible>,
 ) {
     let notifier = &lock.notifier;
     let Some(watch) = notifier.watch_id() else { return };
@@ -34,6 +36,7 @@ pub async fn serve<C: Cluster>(
     let next_queued = || notifier.next_queued().map(Event::Queued).boxed_local();
     let mut tasks = FuturesUnordered::from_iter([listen(watch), next_queued()]);
     tasks.push(lock.acquire_for_reads().map(|never| match never {}).boxed_local());
+    tasks.push(upkeep.map(|never| match never {}).boxed_local());
     let errno = loop {
         match tasks.next().await.expect("a task always waits for the queue") {
             Event::Heard(_, Heard::Lost { errno })

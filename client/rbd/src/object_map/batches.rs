@@ -49,6 +49,14 @@ impl Batches {
         }
         outcome.wait().await
     }
+
+    /// Waits until no batch is in flight, and starts none until the result is dropped.
+    pub async fn exclude(&self) -> impl Sized {
+        self.0
+            .until(|queue| queue.in_flight.is_none().then(|| queue.in_flight = Some(Rc::default())))
+            .await;
+        OnDrop(|| self.0.change(|queue| queue.in_flight = None))
+    }
 }
 
 impl Queue {

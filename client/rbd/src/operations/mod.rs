@@ -86,7 +86,8 @@ impl<C: Cluster> Disk<C> {
     /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
     /// all use of the disk, and ends when the disk is closed or lost.
     pub async fn attend(&self) {
-        watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self).await;
+        watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self, self.keep_map_exact())
+            .await;
     }
 }
 
