@@ -4,6 +4,7 @@
 //! Data are copied by `pread` and `pwrite` on the device's character file (`UBLK_F_USER_COPY`), so the kernel holds
 //! no address of ours between two calls. Layouts are those of `linux/ublk_cmd.h`, in the machine's byte order.
 
+mod orphans;
 mod queues;
 
 pub use queues::{Channel, Operation, Queues, Request};
@@ -22,12 +23,15 @@ const BLOCK_SHIFT: u8 = 12;
 /// A discard or a write of zeros is 1 GiB at most.
 const DISCARD_SECTORS_MAX: u32 = 1 << 21;
 
+const GET_DEV_INFO: u32 = 0x02;
 const ADD_DEV: u32 = 0x04;
 const DEL_DEV: u32 = 0x05;
 const START_DEV: u32 = 0x06;
 const STOP_DEV: u32 = 0x07;
 const SET_PARAMS: u32 = 0x08;
 const UPDATE_SIZE: u32 = 0x15;
+/// The kernel chooses the number.
+const ANY_ID: u32 = u32::MAX;
 const F_CMD_IOCTL_ENCODE: u64 = 1 << 6;
 const F_USER_COPY: u64 = 1 << 7;
 /// Linux 6.16 has this flag, and earlier kernels clear it.
@@ -66,17 +70,26 @@ pub struct Control {
 
 impl Control {
     /// A device without a volatile cache. It gets no more queues than there are CPUs.
-    pub fn add(bytes: u64, queues: u16, is_read_only: bool) -> io::Result<Self> {
+    ///
+    /// `identity` names its contents. It takes the number of a killed server's device with the same one, which may block for seconds.
+    pub fn add(identity: &str, bytes: u64, queues: u16, is_read_only: bool) -> io::Result<Self> {
         let file = File::options().read(true).write(true).open("/dev/ublk-control")?;
-        // `ublksrv_ctrl_dev_info`. The kernel chooses the id.
+        // Servers that start together must not take each other's numbers.
+        file.lock()?;
+        let key = types::hash::crc32c(0, identity.as_bytes());
+        let wanted = orphans::reclaim(&file, key).unwrap_or(ANY_ID);
+        // `ublksrv_ctrl_dev_info`.
         let mut info: [u8; 64] = laid_out(&[
             (0, &queues.to_ne_bytes()),
             (2, &DEPTH.to_ne_bytes()),
             (8, &REQUEST_BYTES_MAX.to_ne_bytes()),
-            (12, &u32::MAX.to_ne_bytes()),
+            (12, &wanted.to_ne_bytes()),
             (24, &(F_CMD_IOCTL_ENCODE | F_USER_COPY | F_UPDATE_SIZE).to_ne_bytes()),
+            (orphans::KEY_AT, &key.to_ne_bytes()),
+            (orphans::PID_AT, &std::process::id().to_ne_bytes()),
         ]);
-        command(&file, u32::MAX, ADD_DEV, &mut info, 0)?;
+        command(&file, wanted, ADD_DEV, &mut info, 0)?;
+        file.unlock()?;
         let id = u32::from_ne_bytes(info[12..16].try_into().expect("four bytes"));
         let flags = u64::from_ne_bytes(info[24..32].try_into().expect("eight bytes"));
         let control = Self { file, id, queues: u16::from_ne_bytes([info[0], info[1]]), flags };

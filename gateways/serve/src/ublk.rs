@@ -25,8 +25,11 @@ pub async fn serve(
     end: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let name = &threads.description().name;
-    let size = disk.size().await?;
-    let control = Control::add(size, queues, disk.is_read_only());
+    let image = disk.image().await?;
+    let (size, is_read_only) = (image.size, disk.is_read_only());
+    let identity = format!("{} {} {} {is_read_only}", image.pool.id.0, image.id, image.at.0);
+    let control =
+        spawn_blocking(move || Control::add(&identity, size, queues, is_read_only)).await?;
     let control = Arc::new(
         control
             .context("/dev/ublk-control, which needs root, Linux 6.5 and `modprobe ublk_drv`")?,

@@ -49,3 +49,22 @@ else
     timeout 60 sh -c 'until grep -q "keeps its size" /tmp/warned; do sleep 0.1; done'
 fi
 stop
+# After a kill the disk keeps its name, although a lower number is free. A live server keeps its own.
+serve --read-only
+lower=$!
+serve --read-only
+name=$disk
+kill $lower
+wait $lower
+kill -KILL $!
+wait $! || true
+serve --read-only
+[ "$disk" = "$name" ]
+cmp -n 1M "$disk" /dev/zero
+# A disk that is still open cannot give up its number, and does not keep the next server from starting.
+exec 3< "$disk"
+kill -KILL $!
+wait $! || true
+serve --read-only
+[ "$disk" != "$name" ]
+stop
