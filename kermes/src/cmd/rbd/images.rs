@@ -20,7 +20,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 /// The layout and features of a new image.
 #[derive(Debug, Args)]
 pub struct ShapeArgs {
-    /// Object size: a power of two from 4K to 32M; 4M by default
+    /// Object size: a power of two from 4K to 32M. The default is the parent's or source's, or else 4M. Give templates 256K
     #[arg(long, value_parser = crate::cmd::connect::parse_bytes)]
     object_size: Option<u64>,
     /// Features, separated by commas: layering, exclusive-lock, object-map, fast-diff, deep-flatten (these by default)
