@@ -8,7 +8,7 @@
 set -euo pipefail
 kermes=$(realpath "$1") out=$(realpath "$2")
 shift 2
-(($#)) || set -- trace trace_clone guest aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
+(($#)) || set -- trace trace_clone guest large_thin database database_256k aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
 read -ra compare <<<"${COMPARE:-cargo xtask compare}"
 seconds=${RUN_SECONDS:-10}
 runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "$seconds")
@@ -58,6 +58,9 @@ trace() { replay 8 113872 trace,trace-thin; }
 # Vitastor's new store aborts in this load.
 trace_clone() { META_FORMAT=2 replay 14 60000 trace-clone; }
 guest() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --loads read,clone-read,chain-read,snapshot-write,thin-write; }
+large_thin() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --thin-gib 16384 --loads thin-write; }
+database() { beside_vitastor 1 14 --start kermes --mib 3072 --no-prefill --loads clone-database --object-size "${OBJECT_SIZE:-4M}"; }
+database_256k() { OBJECT_SIZE=256K database; }
 aged() { beside_vitastor 1 3 --start kermes --fill 87 --precondition 1 --scatter 60000 --out "$out/aged" --loads write,first-64k,first-pass,write-4m; }
 new() { beside_vitastor 1 3 --start kermes,kermes-librbd,ceph --out "$out/new" --loads write-4m,seqread,read,read-1,write,write-1; }
 replicas() { beside_vitastor 3 2 --start kermes,ceph --loads write-4m,read,write; }

@@ -79,6 +79,8 @@ pub enum Load {
     TraceThin,
     /// The same on a new clone
     TraceClone,
+    /// 7,000 random requests of 8 KiB at queue depth 8 to a new clone, of which 63% are reads
+    CloneDatabase,
 }
 
 impl Load {
@@ -109,6 +111,7 @@ impl Load {
             Self::Trace => "the trace on a filled image",
             Self::TraceThin => "the trace on an empty image",
             Self::TraceClone => "the trace on a new clone",
+            Self::CloneDatabase => "a database on a new clone",
         }
     }
 
@@ -117,7 +120,7 @@ impl Load {
         match self {
             Self::ThinWrite | Self::TraceThin => Some(Content::Empty),
             Self::SnapshotWrite | Self::Trace => Some(Content::Filled { clones: 0 }),
-            Self::CloneRead | Self::CloneWrite | Self::TraceClone => {
+            Self::CloneRead | Self::CloneWrite | Self::TraceClone | Self::CloneDatabase => {
                 Some(Content::Filled { clones: 1 })
             }
             Self::ChainRead => Some(Content::Filled { clones: 8 }),
@@ -133,7 +136,10 @@ impl Load {
     pub fn writes(self) -> bool {
         self.writes_small()
             || self.replays_trace()
-            || matches!(self, Self::Seqwrite | Self::Write4m | Self::CloneWrite)
+            || matches!(
+                self,
+                Self::Seqwrite | Self::Write4m | Self::CloneWrite | Self::CloneDatabase
+            )
     }
 
     /// Returns whether the measured run writes single blocks, which scatters the data.
@@ -171,6 +177,12 @@ impl Load {
                 extent.job("randwrite", "4k", 32, &limit)
             }
             Self::CloneWrite => extent.job("write", "64k", 32, ""),
+            Self::CloneDatabase => extent.job(
+                "randrw",
+                "8k",
+                8,
+                "--rwmixread=63 --io_size=56000k --unified_rw_reporting=1",
+            ),
             // The trace's options follow, and replace the pattern and the block size.
             Self::Trace | Self::TraceThin | Self::TraceClone => extent.job("rw", "4k", 8, ""),
         }

@@ -38,7 +38,7 @@ const COLUMNS: [Metric; 5] = [IOPS, MEAN, P99, DAEMON_CPU, CLIENT_CPU];
 const AGED_COLUMNS: [Metric; 5] = [IOPS, P99, DAEMON_CPU, WRITTEN, READ];
 
 /// The panels of the chart. Those whose load was not run are left out.
-const HEADLINES: [(Load, Metric); 20] = [
+const HEADLINES: [(Load, Metric); 21] = [
     (Load::Read, IOPS),
     (Load::Write, IOPS),
     (Load::Read, DAEMON_CPU),
@@ -58,6 +58,7 @@ const HEADLINES: [(Load, Metric); 20] = [
     (Load::Trace, IOPS),
     (Load::TraceThin, IOPS),
     (Load::TraceClone, IOPS),
+    (Load::CloneDatabase, IOPS),
     (Load::CloneWrite, BANDWIDTH),
 ];
 
