@@ -6,7 +6,7 @@
 
 use clap::{Parser, ValueEnum};
 use sim::cluster::Outcome;
-use sim::plan::{Fault, Plan};
+use sim::plan::{Fault, Plan, Program};
 use sim::scenario::run;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -44,6 +44,9 @@ struct Args {
     /// Pass over seeds in which no block rots.
     #[arg(long, conflicts_with_all = ["seed", "story", "drives"])]
     rot: bool,
+    /// Pass over seeds in which no image is backed up or mirrored.
+    #[arg(long, conflicts_with_all = ["seed", "story", "drives", "full"])]
+    backups: bool,
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, group = "story")]
     unfound: bool,
@@ -101,6 +104,11 @@ impl Args {
             && (!self.erasure || plan.erasure.is_some())
             && (!self.drives || plan.drives.is_some())
             && (!self.rot || plan.faults.contains(&Fault::Rot))
+            && (!self.backups
+                || plan
+                    .programs
+                    .iter()
+                    .any(|it| matches!(it, Program::Backups | Program::Mirroring)))
     }
 }
 
@@ -211,7 +219,8 @@ fn main() -> ExitCode {
         || args.nvmeof
         || args.drain
         || args.shares;
-    let is_selection = args.full || args.pg_num || args.erasure || args.drives || args.rot;
+    let is_selection =
+        args.full || args.pg_num || args.erasure || args.drives || args.rot || args.backups;
     let is_ordinary = !(is_selection || is_story);
     let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));

@@ -45,7 +45,7 @@ fn races_and_interruptions_lose_no_data() {
     assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
 }
 
-/// `BACKUP_SEEDS=N` runs N worlds from seed `BACKUP_SEED` on. They are calm, so that the program reaches its last step.
+/// `BACKUP_SEEDS=N` runs N worlds from seed `BACKUP_SEED` on. They are calm, so that the programs reach their last steps.
 #[test]
 fn backups_restore_exactly() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse().expect(name));
@@ -54,7 +54,7 @@ fn backups_restore_exactly() {
     let run = |seed| {
         let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, |plan| {
             focus(plan);
-            plan.programs = vec![Program::Backups];
+            plan.programs = vec![Program::Backups, Program::Mirroring];
             plan.faults.clear();
             plan.weather = Weather::calm();
             plan.splits = false;

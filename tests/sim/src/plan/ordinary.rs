@@ -50,6 +50,7 @@ impl Plan {
         plan.to_cores = chance.once_in(2);
         plan.episodes = Episode::draw(&plan, chance);
         plan.programs.extend(Program::draw_races(&plan, chance));
+        plan.programs.extend(Program::draw_backups(seed, &plan));
         // A quorum whose log restarts every few entries has no leader at many ticks.
         plan.streams_commands = chance.once_in(8) && (plan.mons == 1 || !plan.shrinks_bounds);
         plan

@@ -18,6 +18,7 @@ pub enum Program {
     Comparisons,
     ImageOperations,
     Backups,
+    Mirroring,
 }
 
 impl Program {
@@ -47,14 +48,29 @@ impl Program {
     pub(super) fn draw_races(plan: &Plan, chance: &mut Chance) -> Vec<Self> {
         let habits = plan.habits;
         let needs_three_replicas = plan.loses_disk() || habits.read_errors;
-        let has_errors = habits.read_errors || habits.refusals || habits.forgets;
         let drawn = [
             (Self::PoolMoves, chance.once_in(4) && plan.osds >= 4 && !needs_three_replicas),
             (Self::Copies, chance.once_in(8) && plan.shrinks_bounds),
             (Self::Comparisons, chance.once_in(16) || habits.full),
-            // It makes hundreds of requests one after the other, and has to know the cause of each error.
-            (Self::ImageOperations, chance.once_in(3) && plan.iops_limit.is_none() && !has_errors),
+            (Self::ImageOperations, chance.once_in(3) && suits_images(plan)),
         ];
         drawn.into_iter().filter(|(_, is_drawn)| *is_drawn).map(|(program, _)| program).collect()
     }
+
+    /// Returns the programs that share an image with librbd.
+    pub(super) fn draw_backups(seed: u64, plan: &Plan) -> Vec<Self> {
+        let mut chance = Chance::new(seed ^ 0x0062_6163_6b75_7073);
+        // Under a new global ID, a client would blocklist itself for the lock that an interrupted write has left.
+        let suits = suits_images(plan) && !plan.habits.full && plan.short_ticket_ttl().is_none();
+        [Self::Backups, Self::Mirroring]
+            .into_iter()
+            .filter(|_| chance.once_in(2) && suits)
+            .collect()
+    }
+}
+
+/// Programs that interrupt images make hundreds of requests one after the other, and have to know the cause of each error.
+fn suits_images(plan: &Plan) -> bool {
+    let habits = plan.habits;
+    plan.iops_limit.is_none() && !(habits.read_errors || habits.refusals || habits.forgets)
 }

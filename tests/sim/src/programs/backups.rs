@@ -30,15 +30,16 @@ const COPY: &str = "copy";
 const ORIGIN: &str = "origin";
 const ORDER: u8 = 12;
 const OBJECT: usize = 1 << ORDER;
-const OBJECTS: usize = 5;
+const OBJECTS: usize = 4;
 const SIZE: usize = OBJECTS * OBJECT;
-const STEPS: u64 = 24;
-const FLATTEN_AT_STEP: u64 = 16;
-const SNAPSHOTS_MAX: usize = 5;
+const STEPS: u64 = 6;
+/// These run even after the chaos has ended.
+const STEPS_MIN: u64 = 3;
+const SNAPSHOTS_MAX: usize = 4;
 /// More than our client sends for a first write under snapshots, with its lock.
 const WRITES_MAX: u64 = 16;
 const REST: Duration = Duration::from_millis(500);
-const TRIM_POLLS_MAX: usize = 30;
+const TRIM_POLLS_MAX: usize = 15;
 
 /// A snapshot or the head of the middle image, and the bytes that it must show.
 #[derive(Clone)]
@@ -60,15 +61,16 @@ pub async fn run(host: &Host) -> Checked {
     let client = &Client::connect(host, "").await?;
     let mut story = Story::begin(client).await?;
     let mut shown = story.head.clone();
+    let flatten_at = host.within(STEPS_MIN - 1..STEPS - 1);
     let run_guest = async |guest: &Disk<Interruptible>| {
-        for step in (0..STEPS).take_while(|_| host.has_time()) {
-            if step == FLATTEN_AT_STEP {
+        for step in (0..STEPS).take_while(|step| *step < STEPS_MIN || host.has_time()) {
+            if step == flatten_at {
                 story.drop_base().await?;
             } else {
                 story.step(step).await?;
             }
             host.waits_for("the guest");
-            if host.once_in(8) {
+            if host.once_in(4) {
                 let (offset, data) = story.draw_write();
                 guest.write(offset as u64, data.clone()).await?;
                 shown = written(&shown, offset, &data);
@@ -107,33 +109,37 @@ impl<'a> Story<'a> {
         Ok(story)
     }
 
+    /// A write that may be killed, one that completes, a snapshot, and perhaps a rollback to an earlier one.
     async fn step(&mut self, number: u64) -> Checked {
         let (host, image) = (self.client.host, &self.open(MIDDLE, At::Head).await?);
-        let chosen = host.index(self.snapshots.len());
         host.waits_for("a change of the image");
-        match host.within(0..12) {
-            0..4 if self.snapshots.len() < SNAPSHOTS_MAX => {
-                self.take_snapshot(format!("step {number}")).await?
-            }
-            0..4 if chosen > 0 => {
-                snapshot::remove(image, &self.snapshots.remove(chosen).name).await?
-            }
-            0..7 => self.write_as_librbd(image).await?,
-            7 | 8 => {
-                self.write_until_interrupted().await?;
-                librbd::rebuild_map(image).await?;
-            }
-            kind => {
-                let State { id, name, data } = self.snapshots[chosen].clone();
-                match kind {
-                    9 => snapshot::rollback(image, &name, &|_, _| ()).await?,
-                    _ => librbd::rollback(image, id).await?,
-                }
-                self.head = data;
-                self.check(&self.states()).await?;
-            }
+        if host.once_in(3) {
+            self.write_until_interrupted().await?;
+        } else {
+            let mut steps = self.plan_write(image, self.draw_write()).await?;
+            steps.truncate(host.index(steps.len()));
+            librbd::run(image, steps).await?;
         }
-        Ok(())
+        self.write_beside_backup(image).await?;
+        if host.once_in(3) {
+            librbd::rebuild_map(image).await?;
+        }
+        if self.snapshots.len() == SNAPSHOTS_MAX {
+            let removed = self.snapshots.remove(1 + host.index(SNAPSHOTS_MAX - 1));
+            snapshot::remove(image, &removed.name).await?;
+        }
+        // Later snapshots are preferred, because the first has no clean objects.
+        let [one, other] = [(); 2].map(|()| host.index(self.snapshots.len()));
+        let State { id, name, data } = self.snapshots[one.max(other)].clone();
+        self.take_snapshot(format!("step {number}")).await?;
+        let image = &self.open(MIDDLE, At::Head).await?;
+        match host.within(0..6) {
+            0 => snapshot::rollback(image, &name, &|_, _| ()).await?,
+            1..5 => librbd::rollback(image, id).await?,
+            _ => return Ok(()),
+        }
+        self.head = data;
+        self.check_last(&self.states()).await
     }
 
     async fn take_snapshot(&mut self, name: String) -> Checked {
@@ -142,18 +148,21 @@ impl<'a> Story<'a> {
         Ok(())
     }
 
-    /// Half of these writes are killed, and the others run beside backups of the snapshots.
-    async fn write_as_librbd(&mut self, image: &Image) -> Checked {
-        let (host, (offset, data)) = (self.client.host, self.draw_write());
-        let (object, op) = (offset / OBJECT, Op::write((offset % OBJECT) as u64, data.clone()));
-        let before = &self.head[object * OBJECT..][..OBJECT];
-        let mut steps = librbd::write(image, object as u64, before, op).await?;
-        if host.once_in(2) {
-            steps.truncate(host.index(steps.len()));
-            return librbd::run(image, steps).await;
-        }
+    async fn plan_write(
+        &self,
+        image: &Image,
+        (offset, data): (usize, Bytes),
+    ) -> Checked<Vec<librbd::Step>> {
+        let (object, op) = (offset / OBJECT, Op::write((offset % OBJECT) as u64, data));
+        librbd::write(image, object as u64, &self.head[object * OBJECT..][..OBJECT], op).await
+    }
+
+    async fn write_beside_backup(&mut self, image: &Image) -> Checked {
+        let (offset, data) = self.draw_write();
+        let steps = self.plan_write(image, (offset, data.clone())).await?;
         self.head = written(&self.head, offset, &data);
-        let (wrote, checked) = join(librbd::run(image, steps), self.check(&self.snapshots)).await;
+        let (wrote, checked) =
+            join(librbd::run(image, steps), self.check_last(&self.snapshots)).await;
         wrote.and(checked)
     }
 
@@ -189,14 +198,14 @@ impl<'a> Story<'a> {
         Ok(())
     }
 
-    /// Until then the OSDs refuse reads of the snapshot. Faults may delay the trim for longer than this waits.
+    /// Until then the map tells the OSDs that the snapshot is gone. Faults may delay the trim for longer than this waits.
     async fn await_trim(&self, SnapId(id): SnapId) -> Checked {
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
         let has_it = |range: Value| {
             let [first, count] = ["begin", "length"].map(|key| range[key].as_u64().unwrap_or(0));
             (first..first + count).contains(&id)
         };
-        for _ in (0..TRIM_POLLS_MAX).take_while(|_| self.client.host.has_time()) {
+        for _ in 0..TRIM_POLLS_MAX {
             let cmd = json!({ "prefix": "osd dump", "format": "json" }).to_string();
             let request = Request::Command { cmd, input: Default::default() };
             let Completion::Command { output, .. } = self.client.request(request).await? else {
@@ -214,17 +223,21 @@ impl<'a> Story<'a> {
 
     /// Checks each of `states`, and the backups between each pair of them.
     async fn check(&self, states: &[State]) -> Checked {
+        try_join_all((1..=states.len()).map(|count| self.check_last(&states[..count])))
+            .await
+            .map(drop)
+    }
+
+    /// Checks the last of `states`, and its backups since each of the others.
+    async fn check_last(&self, states: &[State]) -> Checked {
         self.client.host.waits_for("backups");
-        let check = async |index: usize| {
-            let (image, to) =
-                (self.open(MIDDLE, At::SnapshotId(states[index].id)).await?, &states[index]);
-            check_allocation(&image, to).await?;
-            for from in states[..index].iter().map(Some).chain([None]) {
-                check_backup(&image, from, to, self.client.host.once_in(2)).await?;
-            }
-            Checked::Ok(())
-        };
-        try_join_all((0..states.len()).map(check)).await.map(drop)
+        let (to, earlier) = states.split_last().expect("the first snapshot stays");
+        let image = self.open(MIDDLE, At::SnapshotId(to.id)).await?;
+        check_allocation(&image, to).await?;
+        for from in earlier.iter().map(Some).chain([None]) {
+            check_backup(&image, from, to, self.client.host.once_in(2)).await?;
+        }
+        Ok(())
     }
 
     async fn check_deep_copy(&self) -> Checked {

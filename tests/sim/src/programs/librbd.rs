@@ -3,15 +3,19 @@
 //! * A copy-up lists its object as existing, in one map after the other, before the object exists.
 //! * A rollback copies the snapshot's map with its clean states.
 //! * A write to an image without snapshots has an empty snapshot context, which forgets the newest ID.
+//! * A mirror copies only the objects that a snapshot's map lists, and not the clean ones.
 //!
 //! It takes no lock, so its caller must keep other writers away.
 
 use super::Checked;
 use super::interruptible::Interruptible;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use messenger::messages::{Op, OpCode};
+use objecter::OpSpec;
 use rbd::calls::clones;
-use rbd::calls::object_map::{self, State};
-use rbd::found;
+use rbd::calls::object_map::{self, Map, State};
+use rbd::{Cluster, found};
 use types::{SnapContext, SnapId};
 
 pub type Image = rbd::Image<Interruptible>;
@@ -56,6 +60,28 @@ pub async fn rebuild_map(image: &Image) -> Checked {
         }
     }
     Ok(())
+}
+
+/// Brings a copy of the first objects to the snapshot `id` from the one before it.
+pub async fn replay(image: &Image, id: SnapId, copy: &mut [Bytes]) -> Checked {
+    let map = image.pool.ask(&object_map::object(&image.id, id), object_map::load()).await?;
+    let map = &Map::from_answer(&map)?;
+    let copies = (0..).zip(copy).map(|(object, data)| async move {
+        match map.state(object) {
+            Some(State::ExistsClean) => {}
+            Some(State::Exists | State::Pending) => *data = read(image, id, object).await?,
+            Some(State::Absent) | None => data.clear(),
+        }
+        Ok(())
+    });
+    try_join_all(copies).await.map(drop)
+}
+
+/// An absent object has no bytes.
+pub async fn read(image: &Image, snap: SnapId, object: u64) -> Checked<Bytes> {
+    let spec = image.pool.spec(&image.data_object(object), vec![Op::read(0, 0)]);
+    let reply = found(image.pool.cluster.op(OpSpec { snap, ..spec }).await)?;
+    Ok(reply.map(|reply| reply.output(0).to_bytes()).unwrap_or_default())
 }
 
 pub async fn run(image: &Image, steps: Vec<Step>) -> Checked {
