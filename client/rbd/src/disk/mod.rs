@@ -15,7 +15,7 @@ mod inherited;
 pub mod read;
 #[cfg(test)]
 mod tests;
-mod upkeep;
+pub(crate) mod upkeep;
 pub mod write;
 
 use crate::header::image::{self, At, Image, ImageRef};

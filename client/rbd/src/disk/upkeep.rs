@@ -1,6 +1,6 @@
 //! The background work that makes the stored object map exact again, after a burst of first writes or a crash in one.
 
-use super::Disk;
+use super::Parts;
 use super::write::exists;
 use crate::Cluster;
 use crate::calls::features::flag;
@@ -18,8 +18,10 @@ const LOOK_UPS: usize = 4;
 /// A command that holds the lock for less than this looks nothing up.
 const LOOK_UP_DELAY: Duration = Duration::from_secs(1);
 
-impl<C: Cluster> Disk<C> {
-    pub(crate) async fn keep_map_exact(&self) -> Infallible {
+pub(crate) struct Upkeep<'a, C>(pub &'a Parts<C>);
+
+impl<C: Cluster> Upkeep<'_, C> {
+    pub async fn run(self) -> Infallible {
         join(self.flush_after_bursts(), self.look_up_after_loads()).await.0
     }
 

@@ -15,7 +15,7 @@ pub mod trim;
 use crate::calls::clones::ParentImage;
 use crate::calls::directory::{DIRECTORY, Source, TRASH, get_trash, name_of_id};
 use crate::calls::header;
-use crate::disk::Disk;
+use crate::disk::{Disk, upkeep::Upkeep};
 use crate::header::{image::Snapshot, support};
 use crate::lock::forward::{Outcome, Run};
 use crate::lock::watcher;
@@ -86,7 +86,7 @@ impl<C: Cluster> Disk<C> {
     /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
     /// all use of the disk, and ends when the disk is closed or lost.
     pub async fn attend(&self) {
-        watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self, self.keep_map_exact())
+        watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self, Upkeep(&self.0).run())
             .await;
     }
 }
