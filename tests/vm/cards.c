@@ -1,7 +1,8 @@
 // A preloaded library that makes soft RoCE respond as the provider of another card does. $CARD names the card:
 //
 //   e810      has no shared receive queue, and takes at most 101 bytes inline (irdma, generation 2)
-//   broadcom  announces send with invalidate and refuses it, and takes at most 96 bytes inline (bnxt_re, rdma-core 44)
+//   broadcom  announces send with invalidate and refuses it, and takes at most 96 bytes inline. It garbles those, and
+//             crashes in the poll after a queue pair with a shared receive queue has failed (bnxt_re, rdma-core 50.0)
 //   iwarp     uses iWARP
 //   mtu512    has a port with an MTU of 512 bytes
 //   narrow    cannot receive full packets of the MTU that it announces, as behind a switch with a smaller one
@@ -20,6 +21,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <infiniband/verbs.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +34,8 @@ static struct ibv_qp *(*real_create_qp)(struct ibv_pd *, struct ibv_qp_init_attr
 static int (*real_modify_qp)(struct ibv_qp *, struct ibv_qp_attr *, int);
 static int (*real_post_send)(struct ibv_qp *, struct ibv_send_wr *, struct ibv_send_wr **);
 static struct ibv_mr *(*real_reg_mr_iova2)(struct ibv_pd *, void *, size_t, uint64_t, unsigned);
+static int (*real_poll_cq)(struct ibv_cq *, int, struct ibv_wc *);
+static int has_shared_pair_failed;
 static unsigned posts, requests, signals, exposed_regions, ordered_regions;
 
 static int is(const char *card) {
@@ -62,10 +66,20 @@ static int post_send(struct ibv_qp *pair, struct ibv_send_wr *first, struct ibv_
         signals += !!((*bad)->send_flags & IBV_SEND_SIGNALED);
         if (is("broadcom") && (*bad)->opcode >= IBV_WR_LOCAL_INV)
             return EINVAL;
+        if (is("broadcom") && (*bad)->send_flags & IBV_SEND_INLINE)
+            memfrob((void *)(*bad)->sg_list->addr, (*bad)->sg_list->length);
         if ((*bad)->opcode == IBV_WR_RDMA_READ && !misread(pair, *bad))
             return 0;
     }
     return real_post_send(pair, first, bad);
+}
+
+static int poll_cq(struct ibv_cq *queue, int count, struct ibv_wc *completions) {
+    if (is("broadcom") && has_shared_pair_failed) {
+        signal(SIGSEGV, SIG_DFL);
+        raise(SIGSEGV);
+    }
+    return real_poll_cq(queue, count, completions);
 }
 
 static struct ibv_mr *reg_mr_iova2(struct ibv_pd *domain, void *start, size_t length, uint64_t iova, unsigned access) {
@@ -89,6 +103,8 @@ static struct ibv_context *open_device(struct ibv_device *device) {
     if (context) {
         real_post_send = context->ops.post_send;
         context->ops.post_send = post_send;
+        real_poll_cq = context->ops.poll_cq;
+        context->ops.poll_cq = poll_cq;
     }
     if (context && is("no-keys"))
         context->ops.alloc_mw = no_window;
@@ -138,6 +154,9 @@ static struct ibv_qp *create_qp(struct ibv_pd *domain, struct ibv_qp_init_attr *
 static int modify_qp(struct ibv_qp *pair, struct ibv_qp_attr *attributes, int mask) {
     if (is("narrow"))
         attributes->path_mtu = IBV_MTU_256;
+    if (mask & IBV_QP_STATE && attributes->qp_state == IBV_QPS_ERR) {
+        has_shared_pair_failed |= !!pair->srq;
+    }
     return real_modify_qp(pair, attributes, mask);
 }
 

@@ -92,6 +92,20 @@ def no_shared_receive_queue():
             client(end(), way, "--bs 200k --depth 2")
 
 
+def broadcom_closes():
+    for way in WAYS:
+        with server(end("broadcom"), way) as process:
+            attempt(end(), way, "--bs 1k --depth 1")
+            until("the queue pairs are gone", lambda: held("qp") == 0)
+            assert process.poll() is None, f"the server has ended with {process.returncode}"
+            client(end(), way)
+
+
+def broadcom_small_messages():
+    with server(end(), "cm"):
+        client(end("broadcom"), "cm", "--bs 64 --depth 32")
+
+
 def iwarp():
     with server(end(), "cm"):
         assert "only RoCE and InfiniBand" in client(end("iwarp"), "cm", is_rdma=False)["log"]
@@ -243,6 +257,8 @@ CHECKS = [
     old_library,
     overcommitted_receives,
     no_shared_receive_queue,
+    broadcom_closes,
+    broadcom_small_messages,
     iwarp,
     two_mtus,
     narrow_path,

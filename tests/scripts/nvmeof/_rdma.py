@@ -174,7 +174,7 @@ def other_cards(cluster, guest):
         restart(card)
         before = resources(guest)
         guest.run(connect)
-        assert (resources(guest)["srq"] == 0) == (card == "e810")
+        assert resources(guest)["srq"] == 0
         round_trip(guest, uuid, ("4k", "100k"))
         # These commands fill the queue, so each receive buffer is used several times.
         device = disk(guest, uuid)

@@ -1,7 +1,7 @@
 //! The receive buffers of a core's connections.
 //!
 //! A peer may send as many messages as it has credits, so that many buffers are posted for each connection. Most devices
-//! have one receive queue for all queue pairs of a core. Intel's E810 has none, and there each queue pair has its own. A
+//! have one receive queue for all queue pairs of a core. On Intel's and Broadcom's, each queue pair has its own. A
 //! buffer is a piece of a [`Pool`], and is named by that piece's number.
 //!
 //! A shared queue stops growing at its [`Capacity`], and is then *overcommitted*: a message that finds it empty is sent

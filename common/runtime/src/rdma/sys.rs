@@ -396,6 +396,7 @@ pub const MW_TYPE_2: c_int = 2;
 
 pub const DEVICE_MEM_MGT_EXTENSIONS: u32 = 1 << 21;
 pub const DEVICE_MEM_WINDOW_TYPE_2B: u32 = 1 << 24;
+pub const VENDOR_BROADCOM: u32 = 0x14e4;
 pub const VENDOR_MELLANOX: u32 = 0x02c9;
 pub const VENDOR_SOFT_ROCE: u32 = 0xff_ffff;
 pub const TRANSPORT_IWARP: c_int = 1;

@@ -72,8 +72,13 @@ fn set_nonblocking(fd: RawFd) -> Result<(), OpenError> {
 pub struct Limits {
     pub completions: u32,
     pub queue_pairs: u32,
-    /// The capacity of a shared receive queue. It is `None` for a device without any, such as Intel's E810.
+    /// The capacity of a shared receive queue. It is `None` for a device without any, such as Intel's E810, and for
+    /// Broadcom's: before rdma-core 64 their provider crashes when a queue pair on a shared queue fails, and later it
+    /// loses the flushed buffers.
     pub shared_receives: Option<u32>,
+    /// Whether small messages may be copied into their work requests. Broadcom's provider garbles those in rdma-core 47
+    /// to 56.
+    pub can_inline: bool,
     /// The RDMA READs in flight on a queue pair that the device serves. `reads_begun` are those that it starts.
     pub reads_served: u8,
     pub reads_begun: u8,
@@ -166,7 +171,9 @@ impl Context {
                 && INVALIDATING_VENDORS.contains(&attr.vendor_id)
                 && (attr.vendor_id != sys::VENDOR_MELLANOX || release::binds_safely()),
             is_soft_roce: attr.vendor_id == sys::VENDOR_SOFT_ROCE,
-            shared_receives: (attr.max_srq > 0).then_some(attr.max_srq_wr.max(1) as u32),
+            shared_receives: (attr.max_srq > 0 && attr.vendor_id != sys::VENDOR_BROADCOM)
+                .then_some(attr.max_srq_wr.max(1) as u32),
+            can_inline: attr.vendor_id != sys::VENDOR_BROADCOM,
             reads_served: attr.max_qp_rd_atom.clamp(1, 255) as u8,
             reads_begun: attr.max_qp_init_rd_atom.clamp(1, 255) as u8,
             can_invalidate: attr.device_cap_flags & sys::DEVICE_MEM_MGT_EXTENSIONS != 0
@@ -584,7 +591,8 @@ impl QueuePair {
             unsafe { (context.lib.ibv_create_qp)(context.pd, &mut attr) }
         };
         // Devices differ in how many bytes they take inline, and verbs has no query for that.
-        for inline_bytes in [220, 64, 0] {
+        let sizes: &[u32] = if context.limits.can_inline { &[220, 64, 0] } else { &[0] };
+        for &inline_bytes in sizes {
             let raw = make(inline_bytes);
             if !raw.is_null() {
                 counters::QUEUE_PAIRS.add(1);
