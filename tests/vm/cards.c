@@ -8,7 +8,8 @@
 //   narrow    cannot receive full packets of the MTU that it announces, as behind a switch with a smaller one
 //   small     has a shared receive queue of eight buffers
 //   no-keys   announces memory windows, and has none left
-//   counting  has NVIDIA's ID, and reports its work requests and registrations when the program ends
+//   counting  has NVIDIA's ID, and reports its work requests and registrations when the program ends, and queries of its
+//             port and path MTUs at once
 //
 // These read what was not offered to them, which the peer's card must refuse:
 //
@@ -133,7 +134,9 @@ static int query_device(struct ibv_context *context, struct ibv_device_attr *att
 static int query_port(struct ibv_context *context, uint8_t port, struct ibv_port_attr *attributes) {
     int result = real_query_port(context, port, attributes);
     if (is("mtu512"))
-        attributes->active_mtu = IBV_MTU_512;
+        attributes->active_mtu = attributes->max_mtu = IBV_MTU_512;
+    if (is("counting"))
+        fputs("the port is queried\n", stderr);
     return result;
 }
 
@@ -154,6 +157,8 @@ static struct ibv_qp *create_qp(struct ibv_pd *domain, struct ibv_qp_init_attr *
 static int modify_qp(struct ibv_qp *pair, struct ibv_qp_attr *attributes, int mask) {
     if (is("narrow"))
         attributes->path_mtu = IBV_MTU_256;
+    if (is("counting") && mask & IBV_QP_PATH_MTU)
+        fprintf(stderr, "path MTU %d\n", 128 << attributes->path_mtu);
     if (mask & IBV_QP_STATE && attributes->qp_state == IBV_QPS_ERR) {
         has_shared_pair_failed |= !!pair->srq;
     }

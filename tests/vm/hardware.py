@@ -119,6 +119,22 @@ def two_mtus():
             client(end(options="--rdma-mtu 512"), way)
 
 
+def changed_mtu():
+    for way in WAYS:
+        run("ip", "link", "set", "eth0", "mtu", 700)
+        with server(end(), way):
+            assert "path MTU 512" in client(end("counting"), way)["log"]
+            run("ip", "link", "set", "eth0", "mtu", 1500)
+            log = client(end("counting"), way)["log"]
+            assert "path MTU 1024" in log, log
+
+
+def port_is_queried_once():
+    with server(end(), "cm"):
+        queries = client(end("counting"), "cm")["log"].count("the port is queried")
+        assert queries == 1, queries
+
+
 def narrow_path():
     for way in WAYS:
         with server(end("narrow"), way):
@@ -261,6 +277,8 @@ CHECKS = [
     broadcom_small_messages,
     iwarp,
     two_mtus,
+    changed_mtu,
+    port_is_queried_once,
     narrow_path,
     huge_pages,
     released_peers,

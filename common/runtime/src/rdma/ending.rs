@@ -26,11 +26,12 @@ fn is_up(interface: &str) -> bool {
 }
 
 impl Rdma {
-    /// Whether rdma_cm can send a disconnect now. This asks the port, because its event may arrive after the failures
-    /// that it has caused. A RoCE port also stays active for a moment after its interface has gone down.
+    /// Whether rdma_cm may send a disconnect now. Only soft RoCE is harmed by one that it cannot send. There this asks
+    /// the port, whose event may arrive after the failures that it has caused, and the interface, which goes down first.
     fn can_tell(&self) -> bool {
-        self.context.port_state().is_some_and(|port| port.is_active)
-            && self.interface.as_deref().is_none_or(is_up)
+        !self.context.limits.is_soft_roce
+            || (self.context.query_port().is_some_and(|port| port.is_active)
+                && self.interface.as_deref().is_none_or(is_up))
     }
 
     /// Closes a connection for the node. What the node has sent is still delivered, and it gets no further event.

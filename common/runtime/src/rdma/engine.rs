@@ -20,9 +20,7 @@ use super::refusals::Refusals;
 use super::send_queue::Work;
 use super::stream::{Kept, Offered, Refusal};
 use super::sys;
-use super::verbs::{
-    AsyncEvent, Context, OpenError, PortState, Queues, RNR_RETRIES, Request, Route,
-};
+use super::verbs::{AsyncEvent, Context, OpenError, Queues, RNR_RETRIES, Request, Route};
 use super::{Event, Fault, RdmaConfig, Watch, Way, counters};
 use crate::rdma::Slabs;
 use bytes::Bytes;
@@ -90,9 +88,9 @@ pub struct Rdma {
     pub(super) slabs: Rc<Slabs>,
     pub(super) context: Rc<Context>,
     pub(super) config: RdmaConfig,
+    /// Its MTU is the configured limit. Each link has its own.
     pub(super) route: Route,
     pub(super) gids: Vec<Gid>,
-    pub(super) port: PortState,
     /// The network interface under a RoCE port.
     pub(super) interface: Option<String>,
     pub(super) events: VecDeque<Event>,
@@ -134,18 +132,17 @@ impl Rdma {
             "" => Context::choose(listen.last().map(SocketAddr::ip), config.port)?,
             name => Context::open(name, config.port)?,
         };
-        let port = context.port_state().ok_or(OpenError::NoPort(config.port))?;
         let gids = context.gids();
         if let Some(index) = config.gid_index
             && !gids.iter().any(|gid| gid.index == index)
         {
             return Err(OpenError::NoGid(index));
         }
-        let mtu = config.mtu.map_or(port.mtu, |bytes| (bytes / 256).max(1).ilog2() as u8 + 1);
+        let mtu = config.mtu.map_or(u8::MAX, |bytes| (bytes / 256).max(1).ilog2() as u8 + 1);
         let limits = context.limits;
         let route = Route {
             traffic_class: config.traffic_class,
-            mtu: mtu.min(port.mtu),
+            mtu,
             reads: config.reads.clamp(1, limits.reads_served.min(limits.reads_begun)),
             timeout: config.timeout,
             shares_receives: limits.shared_receives.is_some(),
@@ -185,7 +182,6 @@ impl Rdma {
             channel: None,
             route,
             gids,
-            port,
             interface: context.interface(),
             events: VecDeque::new(),
             dirty: Vec::new(),
@@ -198,7 +194,7 @@ impl Rdma {
             armed: false,
             is_behind: false,
             heard: Instant::ZERO,
-            is_up: port.is_active,
+            is_up: context.known_port().is_active,
             is_dead: false,
             now: Instant::ZERO,
             random: Xorshift::new(u64::from_le_bytes(
@@ -387,7 +383,10 @@ impl Rdma {
     /// Reads the port's addresses and state again.
     fn look_at_port(&mut self) {
         self.gids = self.context.gids();
-        self.port = self.context.port_state().unwrap_or(self.port);
+        // Only on InfiniBand can anything else have changed: a subnet manager assigns the LID and the MTU.
+        if !self.context.known_port().is_ethernet {
+            self.context.query_port();
+        }
         // The kernel names no interface while it is down.
         self.interface = self.context.interface().or(self.interface.take());
     }

@@ -119,6 +119,8 @@ pub struct Link {
     pub packet: u32,
     /// The index of its source GID, for a set-up over TCP.
     pub gid: u8,
+    /// The MTU in its hello. The port's may change during the set-up.
+    pub mtu: u8,
 }
 
 impl Link {
@@ -148,6 +150,7 @@ impl Link {
             posted: BTreeSet::new(),
             packet: 0,
             gid: 0,
+            mtu: 0,
         }
     }
 

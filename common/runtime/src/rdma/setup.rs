@@ -102,22 +102,26 @@ impl Rdma {
         self.watch(fd, libc::POLLIN, HANDED);
     }
 
-    fn hello(&self) -> Hello {
+    fn mtu_of(&self, key: Key) -> u8 {
+        self.links[key as usize].as_ref().expect("the caller's").mtu
+    }
+
+    fn hello(&self, key: Key) -> Hello {
         Hello {
             credits: self.config.buffers,
             message_bytes: self.config.buffer_bytes,
             piece_bytes: self.config.piece_bytes,
             reads: self.route.reads as u32,
-            mtu: Some(self.route.mtu),
+            mtu: Some(self.mtu_of(key)),
             takes_padding: true,
             overcommits: self.receives.overcommits(),
         }
     }
 
     /// Returns the route to a peer. Both ends must use the same path MTU, or a message of several packets is an error.
-    fn route_to(&self, peer: &Hello) -> Route {
+    fn route_to(&self, key: Key, peer: &Hello) -> Route {
         Route {
-            mtu: self.route.mtu.min(peer.mtu.unwrap_or(u8::MAX)),
+            mtu: self.mtu_of(key).min(peer.mtu.unwrap_or(u8::MAX)),
             reads: self.route.reads.min(peer.reads as u8),
             rnr_retries: if peer.overcommits { FOREVER } else { self.route.rnr_retries },
             ..self.route
@@ -223,7 +227,7 @@ impl Rdma {
         if let (State::Opening(Opening::TcpProbe | Opening::TcpReady), Wire::Tcp(stream)) =
             (&link.state, &link.wire)
             && let Ok(local) = stream.local_addr()
-            && self.port.is_ethernet
+            && self.context.known_port().is_ethernet
             && !self.gids.iter().any(|gid| gid.is_of(local.ip()))
         {
             self.refuse_other_card();
@@ -267,6 +271,7 @@ impl Rdma {
             Wire::Tcp(_) | Wire::None => pair.init()?,
         }
         link.sends_max = sends;
+        link.mtu = self.route.mtu.min(self.context.mtu());
         self.by_pair.insert(pair.number, key);
         link.pair = Some(pair);
         link.packet = (self.random.draw() >> 24) as u32 & 0xff_ffff;
@@ -276,7 +281,7 @@ impl Rdma {
     /// Creates the connection's stream, on the terms of both hellos.
     fn agree(&mut self, key: Key, peer: &Hello) {
         let rendezvous_bytes = if self.lends() { self.config.rendezvous_bytes } else { usize::MAX };
-        let terms = self.hello().terms(peer, rendezvous_bytes);
+        let terms = self.hello(key).terms(peer, rendezvous_bytes);
         if let Some(link) = self.links[key as usize].as_mut() {
             link.reads_max = terms.offers_max as u32;
             link.stream = Some(super::stream::Stream::new(terms));
@@ -337,12 +342,12 @@ impl Rdma {
     fn answer(&mut self, key: Key, hello: &Hello) -> io::Result<()> {
         self.make_pair(key)?;
         self.agree(key, hello);
-        let data = self.hello().encode();
+        let data = self.hello(key).encode();
         let link = self.links[key as usize].as_ref().expect("the caller's");
         let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { unreachable!("made so") };
         id.set_tag(key as u64 + 1);
-        id.ready(pair, self.route_to(hello))?;
-        id.accept(told(pair.number, self.config.fault), &data, self.route_to(hello))
+        id.ready(pair, self.route_to(key, hello))?;
+        id.accept(told(pair.number, self.config.fault), &data, self.route_to(key, hello))
     }
 
     fn on_cm(&mut self, key: Key, event: &CmEvent) -> io::Result<()> {
@@ -359,7 +364,7 @@ impl Rdma {
             }
             (cm_event::ROUTE_RESOLVED, State::Opening(Opening::CmRoute)) => {
                 self.make_pair(key)?;
-                let data = self.hello().encode();
+                let data = self.hello(key).encode();
                 let link = self.links[key as usize].as_mut().expect("as above");
                 let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { return Ok(()) };
                 id.connect(told(pair.number, self.config.fault), &data, self.route)?;
@@ -371,7 +376,7 @@ impl Rdma {
                 self.agree(key, &hello);
                 let link = self.links[key as usize].as_ref().expect("as above");
                 let (Wire::Cm(id), Some(pair)) = (&link.wire, &link.pair) else { return Ok(()) };
-                id.ready(pair, self.route_to(&hello))?;
+                id.ready(pair, self.route_to(key, &hello))?;
                 self.begin_probe(key, Opening::CmProbe, &hello)?;
             }
             (cm_event::ESTABLISHED, State::Opening(Opening::CmConfirm)) => {
@@ -401,7 +406,7 @@ impl Rdma {
 
     fn begin_probe(&mut self, key: Key, opening: Opening, peer: &Hello) -> io::Result<()> {
         // With its header the probe exceeds one full packet, so it fails if a switch has a smaller MTU than both ends.
-        let padding = if peer.takes_padding { mtu_bytes(self.route_to(peer).mtu) } else { 0 };
+        let padding = if peer.takes_padding { mtu_bytes(self.route_to(key, peer).mtu) } else { 0 };
         let link = self.links[key as usize].as_mut().expect("the caller's");
         link.state = State::Opening(opening);
         match self.config.fault {
@@ -568,8 +573,9 @@ impl Rdma {
     /// Creates the queue pair, and sends the hello with its address.
     fn make_and_tell(&mut self, key: Key) -> io::Result<()> {
         self.make_pair(key)?;
-        let hello = self.hello();
-        let Self { links, gids, config, port, .. } = self;
+        let hello = self.hello(key);
+        let port = self.context.known_port();
+        let Self { links, gids, config, .. } = self;
         let link = links[key as usize].as_mut().expect("the caller's");
         let (Wire::Tcp(stream), Some(pair)) = (&mut link.wire, &link.pair) else { return Ok(()) };
         let gid = match config.gid_index {
@@ -596,7 +602,7 @@ impl Rdma {
         self.agree(key, hello);
         let link = self.links[key as usize].as_ref().expect("the caller's");
         let pair = link.pair.as_ref().expect("made before");
-        pair.connect(place, link.packet, link.gid, self.route_to(hello))
+        pair.connect(place, link.packet, link.gid, self.route_to(key, hello))
     }
 }
 

@@ -14,6 +14,7 @@ use super::gid::Gid;
 use super::hello::Place;
 use super::sys::{self, Verbs, event, mask};
 use libc::{c_int, c_void};
+use std::cell::Cell;
 use std::ffi::CStr;
 use std::io;
 use std::net::IpAddr;
@@ -90,10 +91,11 @@ pub struct Limits {
     pub is_soft_roce: bool,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct PortState {
     pub is_active: bool,
-    pub mtu: u8,
+    mtu: u8,
+    mtu_max: u8,
     pub lid: u16,
     /// Whether the port uses RoCE. Otherwise it uses InfiniBand.
     pub is_ethernet: bool,
@@ -134,6 +136,7 @@ pub struct Context {
     pd: *mut sys::ibv_pd,
     pub limits: Limits,
     pub port: u8,
+    known_port: Cell<PortState>,
     name: String,
 }
 
@@ -150,8 +153,15 @@ impl Context {
             return Err(e);
         }
         // From here on, an early return drops `context`, which frees both.
-        let mut context =
-            Self { lib, raw, pd, limits: Limits::default(), port, name: name.to_owned() };
+        let mut context = Self {
+            lib,
+            raw,
+            pd,
+            limits: Limits::default(),
+            port,
+            known_port: Cell::default(),
+            name: name.to_owned(),
+        };
         // SAFETY: the context is open. The attributes consist of integers, for which zero is valid, and have the size
         // of the library's structure.
         let (result, attr) = unsafe {
@@ -183,7 +193,7 @@ impl Context {
         if unsafe { (*(*raw).device).transport_type } == sys::TRANSPORT_IWARP {
             return Err(OpenError::Iwarp);
         }
-        context.port_state().ok_or(OpenError::NoPort(port))?;
+        context.query_port().ok_or(OpenError::NoPort(port))?;
         set_nonblocking(context.async_fd())?;
         Ok(Rc::new(context))
     }
@@ -197,7 +207,7 @@ impl Context {
         let has_address = |gid: &Gid| address.is_some_and(|address| gid.is_of(address));
         let rank = |opened: &Result<Rc<Self>, OpenError>| match opened {
             Ok(device) if device.gids().iter().any(has_address) => 0,
-            Ok(device) if device.port_state().is_some_and(|port| port.is_active) => 1,
+            Ok(device) if device.known_port().is_active => 1,
             Ok(_) => 2,
             Err(_) => 3,
         };
@@ -209,19 +219,37 @@ impl Context {
         &self.name
     }
 
-    pub fn port_state(&self) -> Option<PortState> {
+    /// Returns the result of the last [`Context::query_port`]. The first is part of opening the device.
+    pub fn known_port(&self) -> PortState {
+        self.known_port.get()
+    }
+
+    /// Returns the port's MTU. On RoCE it follows that of the network interface, and no event reports a change.
+    pub fn mtu(&self) -> u8 {
+        let of_interface = |name| {
+            let text = std::fs::read_to_string(format!("/sys/class/net/{name}/mtu")).ok()?;
+            text.trim().parse().ok().map(roce_mtu)
+        };
+        let port = self.known_port();
+        self.interface().and_then(of_interface).map_or(port.mtu, |mtu| mtu.min(port.mtu_max))
+    }
+
+    /// Asks the driver, which can block: it waits for the firmware, or for the host's lock of all network configuration.
+    pub fn query_port(&self) -> Option<PortState> {
         // SAFETY: `self` keeps the context open. The attributes consist of integers, for which zero is valid, and are
         // at least as large as the library's structure.
         let (result, attr) = unsafe {
             let mut attr: sys::ibv_port_attr = std::mem::zeroed();
             ((self.lib.ibv_query_port)(self.raw, self.port, &mut attr), attr)
         };
-        (result == 0).then_some(PortState {
+        let state = (result == 0).then_some(PortState {
             is_active: attr.state == sys::PORT_STATE_ACTIVE,
             mtu: attr.active_mtu.clamp(1, 5) as u8,
+            mtu_max: attr.max_mtu.clamp(1, 5) as u8,
             lid: attr.lid,
             is_ethernet: attr.link_layer == sys::LINK_LAYER_ETHERNET,
-        })
+        });
+        state.inspect(|state| self.known_port.set(*state))
     }
 
     fn gid_at(&self, index: u8) -> Option<[u8; 16]> {
@@ -548,6 +576,12 @@ pub fn mtu_bytes(mtu: u8) -> usize {
     128 << mtu
 }
 
+/// Returns the largest MTU whose packets fit in an interface's MTU of `bytes`, with the room that Linux leaves for headers.
+fn roce_mtu(bytes: usize) -> u8 {
+    const HEADER_BYTES: usize = 96;
+    (1..=5).rfind(|mtu| mtu_bytes(*mtu) + HEADER_BYTES <= bytes).unwrap_or(1)
+}
+
 /// How often a packet is retransmitted before the connection fails. With the default timeout, an unreachable peer is
 /// noticed within 0.5 to 2 s. Soft RoCE takes 7 to mean no limit.
 pub const RETRIES: u8 = 6;
@@ -802,5 +836,16 @@ impl Drop for QueuePair {
         // `Context::async_event` acknowledges each before it returns.
         unsafe { (self.queues.context.lib.ibv_destroy_qp)(self.raw) };
         counters::QUEUE_PAIRS.add(-1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mtu_of_roce_leaves_room_for_headers() {
+        let mtus = [68, 1119, 1120, 1500, 4191, 4192, 9000].map(|bytes| mtu_bytes(roce_mtu(bytes)));
+        assert_eq!(mtus, [256, 512, 1024, 1024, 2048, 4096, 4096]);
     }
 }

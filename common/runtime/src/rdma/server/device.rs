@@ -151,7 +151,7 @@ impl Device {
         }
         // The peer has fixed the path MTU, and this port would drop its full packets.
         let peer = id.requested_mtu().map_err(Error::Setup)?;
-        let own = self.context.port_state().ok_or(Error::Device)?.mtu;
+        let own = self.context.mtu();
         if peer > own {
             return Err(Error::Mtu { peer: mtu_bytes(peer), own: mtu_bytes(own) });
         }
@@ -312,6 +312,9 @@ impl Device {
                 }
                 AsyncEvent::Port { port, is_up: false } if port == self.context.port => {
                     self.abort_all(now, || Error::PortDown, events);
+                }
+                AsyncEvent::Port { .. } if !self.context.known_port().is_ethernet => {
+                    self.context.query_port();
                 }
                 AsyncEvent::Fatal { .. } => self.fail(now, events),
                 AsyncEvent::Port { .. } | AsyncEvent::Gids | AsyncEvent::Other { .. } => {}
