@@ -8,6 +8,7 @@
 //   narrow    cannot receive full packets of the MTU that it announces, as behind a switch with a smaller one
 //   small     has a shared receive queue of eight buffers
 //   no-keys   announces memory windows, and has none left
+//   dying     fails with its 20th queue pair, and reports how many were created, and how many stopped, between two polls
 //   counting  has NVIDIA's ID, and reports its work requests and registrations when the program ends, and queries of its
 //             port and path MTUs at once
 //
@@ -37,6 +38,7 @@ static int (*real_post_send)(struct ibv_qp *, struct ibv_send_wr *, struct ibv_s
 static struct ibv_mr *(*real_reg_mr_iova2)(struct ibv_pd *, void *, size_t, uint64_t, unsigned);
 static int (*real_poll_cq)(struct ibv_cq *, int, struct ibv_wc *);
 static int has_shared_pair_failed;
+static unsigned pairs, created, stopped;
 static unsigned posts, requests, signals, exposed_regions, ordered_regions;
 
 static int is(const char *card) {
@@ -80,7 +82,10 @@ static int poll_cq(struct ibv_cq *queue, int count, struct ibv_wc *completions) 
         signal(SIGSEGV, SIG_DFL);
         raise(SIGSEGV);
     }
-    return real_poll_cq(queue, count, completions);
+    if (is("dying") && created + stopped > 0)
+        fprintf(stderr, "created %u, stopped %u\n", created, stopped);
+    created = stopped = 0;
+    return is("dying") && pairs >= 20 ? -1 : real_poll_cq(queue, count, completions);
 }
 
 static struct ibv_mr *reg_mr_iova2(struct ibv_pd *domain, void *start, size_t length, uint64_t iova, unsigned access) {
@@ -148,6 +153,8 @@ static struct ibv_srq *create_srq(struct ibv_pd *domain, struct ibv_srq_init_att
 }
 
 static struct ibv_qp *create_qp(struct ibv_pd *domain, struct ibv_qp_init_attr *attributes) {
+    pairs++;
+    created++;
     if (attributes->cap.max_inline_data <= (is("e810") ? 101 : is("broadcom") ? 96 : UINT32_MAX))
         return real_create_qp(domain, attributes);
     errno = EINVAL;
@@ -161,6 +168,7 @@ static int modify_qp(struct ibv_qp *pair, struct ibv_qp_attr *attributes, int ma
         fprintf(stderr, "path MTU %d\n", 128 << attributes->path_mtu);
     if (mask & IBV_QP_STATE && attributes->qp_state == IBV_QPS_ERR) {
         has_shared_pair_failed |= !!pair->srq;
+        stopped++;
     }
     return real_modify_qp(pair, attributes, mask);
 }

@@ -135,6 +135,15 @@ def port_is_queried_once():
         assert queries == 1, queries
 
 
+def bounded_turns():
+    for way in WAYS:
+        with server(end(), way):
+            log = attempt(end("dying"), way, "--bs 1k --depth 1 --connections 24").stderr
+        for step in ("created", "stopped"):
+            counts = [int(count) for count in re.findall(rf"{step} (\d+)", log)]
+            assert 0 < max(counts) <= 8 < sum(counts), f"by {way}: {log}"
+
+
 def narrow_path():
     for way in WAYS:
         with server(end("narrow"), way):
@@ -279,6 +288,7 @@ CHECKS = [
     two_mtus,
     changed_mtu,
     port_is_queried_once,
+    bounded_turns,
     narrow_path,
     huge_pages,
     released_peers,

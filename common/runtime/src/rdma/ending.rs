@@ -3,6 +3,8 @@
 //! A connection that the node closes first *lingers*, to send what is queued. Then, or at once after an error, it
 //! *drains*: its queue pair is put into the error state, which completes every work request. Only when the queue pair
 //! is destroyed may the memory of those requests be used again.
+//!
+//! Both steps wait for the card. They therefore run only from deadlines, of which a turn handles a bounded number.
 
 use super::Event;
 use super::engine::Rdma;
@@ -70,6 +72,7 @@ impl Rdma {
         match &link.state {
             State::Opening(_) => self.opening_failed(key, true),
             State::Lingering => self.drain(key),
+            State::Draining if !link.is_stopped => self.stop(key),
             // Destroying the queue pair ends the work requests that have not completed.
             State::Draining => {
                 self.reap_all();
@@ -104,7 +107,7 @@ impl Rdma {
         }
     }
 
-    /// Disconnects, and puts the queue pair into the error state, so that all of its work requests complete.
+    /// Takes a connection from the node, and schedules [`Rdma::stop`].
     pub(super) fn drain(&mut self, key: Key) {
         let Some(link) = self.links[key as usize].as_mut() else { return };
         if self.by_conn.get(&link.conn) == Some(&key) {
@@ -112,6 +115,13 @@ impl Rdma {
         }
         link.recv = None;
         link.state = State::Draining;
+        self.set_deadline(key, Some(self.now));
+    }
+
+    /// Disconnects, and puts the queue pair into the error state, so that all of its work requests complete.
+    fn stop(&mut self, key: Key) {
+        let Some(link) = self.links[key as usize].as_mut() else { return };
+        link.is_stopped = true;
         let is_cm = matches!(link.wire, Wire::Cm(_));
         let can_tell = is_cm && self.can_tell();
         let link = self.links[key as usize].as_ref().expect("just looked at");
@@ -124,14 +134,14 @@ impl Rdma {
         self.end_drain(key);
     }
 
-    /// Removes a draining connection once the device holds none of its memory.
+    /// Schedules the removal of a draining connection once the device holds none of its memory.
     pub(super) fn end_drain(&mut self, key: Key) {
         if let Some(link) = self.links[key as usize].as_ref()
-            && link.state == State::Draining
+            && link.is_stopped
             && self.receives.is_drained(link)
             && link.works.is_idle()
         {
-            self.remove(key);
+            self.set_deadline(key, Some(self.now));
         }
     }
 

@@ -21,7 +21,7 @@ use super::send_queue::Work;
 use super::stream::{Kept, Offered, Refusal};
 use super::sys;
 use super::verbs::{AsyncEvent, Context, OpenError, Queues, RNR_RETRIES, Request, Route};
-use super::{Event, Fault, RdmaConfig, Watch, Way, counters};
+use super::{Event, Fault, RdmaConfig, STEPS_PER_TURN, Watch, Way, counters};
 use crate::rdma::Slabs;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -102,6 +102,8 @@ pub struct Rdma {
     pub(super) watches: Vec<Watch>,
     /// The links whose TCP sockets are polled, by the tokens of those polls.
     pub(super) sockets: BTreeMap<u64, Key>,
+    /// The tokens of the sockets that are ready, and wait for their turn.
+    ready_sockets: VecDeque<u64>,
     pub(super) token_next: u64,
     pub(super) accepted_next: u64,
     armed: bool,
@@ -189,6 +191,7 @@ impl Rdma {
             deadlines: BTreeSet::new(),
             watches: Vec::new(),
             sockets: BTreeMap::new(),
+            ready_sockets: VecDeque::new(),
             token_next: SOCKETS,
             accepted_next: accepted_first.0,
             armed: false,
@@ -273,6 +276,9 @@ impl Rdma {
 
     /// Returns the latest time for the next [`Rdma::turn`].
     pub fn deadline(&self) -> Instant {
+        if !self.ready_sockets.is_empty() {
+            return Instant::ZERO;
+        }
         self.deadlines.first().map_or(Instant::NEVER, |(at, _)| *at)
     }
 
@@ -300,10 +306,15 @@ impl Rdma {
     /// Handles completions and expired deadlines, and posts the work that follows from them.
     pub fn turn(&mut self, now: Instant) {
         self.now = now;
+        for _ in 0..STEPS_PER_TURN {
+            let Some(token) = self.ready_sockets.pop_front() else { break };
+            self.on_socket(token);
+        }
         self.reap();
-        while let Some((at, key)) = self.deadlines.first().copied()
-            && at <= now
-        {
+        for _ in 0..STEPS_PER_TURN {
+            let Some(&(at, key)) = self.deadlines.first().filter(|(at, _)| *at <= now) else {
+                break;
+            };
             self.deadlines.remove(&(at, key));
             self.on_deadline(key);
         }
@@ -329,7 +340,7 @@ impl Rdma {
             }
             MANAGER => self.on_manager(),
             HANDED => self.on_handed(),
-            token => self.on_socket(token),
+            token => self.ready_sockets.push_back(token),
         }
     }
 

@@ -4,6 +4,7 @@
 //! cores share a [`Handout`]. Each has a [`Seat`] there, with a queue of requests and an eventfd that its ring polls.
 //! TCP connections are distributed by `hop.rs` instead.
 
+use super::STEPS_PER_TURN;
 use super::cm::CmId;
 use std::collections::VecDeque;
 use std::fs::File;
@@ -108,12 +109,15 @@ impl Seat {
         self.handout.pass(request, Some(self.number))
     }
 
-    /// Returns the requests that wait for this core.
-    pub fn take(&self) -> VecDeque<Request> {
-        let _ = (&*self.wake).read(&mut [0; 8]);
+    /// Returns as many of the requests that wait for this core as a turn may serve.
+    pub fn take(&self) -> Vec<Request> {
         let mut seats = self.handout.seats();
         let own = seats.taken.iter_mut().find(|place| place.number == self.number);
-        own.map(|place| std::mem::take(&mut place.waiting)).unwrap_or_default()
+        let Some(Place { waiting, .. }) = own else { return Vec::new() };
+        if waiting.len() <= STEPS_PER_TURN {
+            let _ = (&*self.wake).read(&mut [0; 8]);
+        }
+        waiting.drain(..waiting.len().min(STEPS_PER_TURN)).collect()
     }
 }
 

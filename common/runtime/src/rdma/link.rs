@@ -25,7 +25,7 @@ pub enum State {
     Open,
     /// The node has closed the connection, and what it has queued is still being sent.
     Lingering,
-    /// The queue pair is in the error state, and its work requests are completing.
+    /// The connection has ended, and the device may still hold its memory.
     Draining,
 }
 
@@ -107,6 +107,8 @@ pub struct Link {
     /// The completed reads that the node has not consumed, by the stream's IDs.
     pub landed: BTreeMap<u64, Landing>,
     pub deadline: Option<Instant>,
+    /// The queue pair of a draining link has been put into the error state.
+    pub is_stopped: bool,
     /// The device has reported that the queue pair takes no more buffers from the shared receive queue.
     pub is_drained: bool,
     /// The link is on the list for the next flush.
@@ -144,6 +146,7 @@ impl Link {
             loans: VecDeque::new(),
             reads_max: 0,
             deadline: None,
+            is_stopped: false,
             is_drained: false,
             is_dirty: false,
             has_buffers: false,

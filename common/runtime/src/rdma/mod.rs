@@ -50,6 +50,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use types::node::{CloseReason, ConnId, LogLevel};
 
+/// The most steps that a turn takes from each queue of set-ups and closes. A step waits for the card's firmware.
+const STEPS_PER_TURN: usize = 8;
+
 /// How the two ends of a connection exchange the addresses of their queue pairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {

@@ -11,7 +11,7 @@ use super::link::{Key, Link, Opening, State, Wire};
 use super::reach::Tried;
 use super::sys::{self, cm_event};
 use super::verbs::{AsyncEvent, FOREVER, QueuePair, Route, mtu_bytes};
-use super::{Event, Fault, Way, counters, gid};
+use super::{Event, Fault, STEPS_PER_TURN, Way, counters, gid};
 use crate::socket::{self, SHARED_LISTENER};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -288,10 +288,10 @@ impl Rdma {
         }
     }
 
-    /// Handles the events of rdma_cm.
+    /// Handles events of rdma_cm. Those that are left keep the channel readable.
     pub(super) fn on_manager(&mut self) {
         let Some(channel) = self.channel.clone() else { return };
-        while let Some(event) = channel.event() {
+        for event in std::iter::from_fn(|| channel.event()).take(STEPS_PER_TURN) {
             if event.kind == cm_event::DEVICE_REMOVAL {
                 // This also applies to a listener, which would never get a request again.
                 self.on_device(AsyncEvent::Fatal { event: sys::event::DEVICE_FATAL });

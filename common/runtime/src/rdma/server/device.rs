@@ -5,6 +5,7 @@
 
 use super::buffers::{Buffer, Buffers, Keys};
 use super::{Error, Event, Remote, Sizes};
+use crate::rdma::STEPS_PER_TURN;
 use crate::rdma::cm::CmId;
 use crate::rdma::sys::{self, ibv_wc};
 use crate::rdma::verbs::{AsyncEvent, Context, QueuePair, Queues, mtu_bytes};
@@ -64,6 +65,10 @@ struct Link {
     state: State,
     messages: u32,
     is_confirmed: bool,
+    /// The queue pair of a draining link has been put into the error state.
+    is_stopped: bool,
+    /// The queue pair holds no receive buffer, and takes none.
+    is_drained: bool,
 }
 
 #[derive(PartialEq)]
@@ -71,7 +76,7 @@ enum State {
     Open,
     /// The owner has closed it, and its last sends are in flight.
     Lingering,
-    /// The queue pair is in the error state, and may still hold a receive buffer.
+    /// The connection has ended, and its queue pair may still hold a receive buffer.
     Draining,
 }
 
@@ -161,7 +166,17 @@ impl Device {
         id.ready_as_reader(&pair, reads).map_err(Error::Setup)?;
         self.by_pair.insert(pair.number, conn);
         let (works, posted, state) = (VecDeque::new(), BTreeSet::new(), State::Open);
-        let link = Link { pair, id, works, posted, state, messages, is_confirmed: false };
+        let link = Link {
+            pair,
+            id,
+            works,
+            posted,
+            state,
+            messages,
+            is_confirmed: false,
+            is_stopped: false,
+            is_drained: false,
+        };
         self.links.insert(conn, link);
         let accepted = self.post_first_receives(conn, messages).and_then(|()| {
             let Link { pair, id, .. } = &self.links[&conn];
@@ -270,9 +285,27 @@ impl Device {
             State::Lingering => {}
             State::Draining => return,
         }
+        self.deadlines.insert(conn, now);
+    }
+
+    /// Takes the next step in closing a link whose deadline has passed.
+    fn on_deadline(&mut self, now: Instant, conn: ConnId, events: &mut Events) {
+        self.abort(now, conn, None, events);
+        let Some(link) = self.links.get_mut(&conn) else { return };
+        if std::mem::replace(&mut link.is_stopped, true) {
+            return self.remove(now, conn, events);
+        }
         link.pair.fail();
         link.id.disconnect();
-        self.deadlines.insert(conn, now + PATIENCE);
+        let is_done = link.is_drained || self.has_failed;
+        self.deadlines.insert(conn, if is_done { now } else { now + PATIENCE });
+    }
+
+    fn on_drained(&mut self, now: Instant, conn: ConnId) {
+        if let Some(link) = self.links.get_mut(&conn) {
+            link.is_drained = true;
+            self.deadlines.insert(conn, now);
+        }
     }
 
     fn abort_all(&mut self, now: Instant, error: fn() -> Error, events: &mut Events) {
@@ -308,7 +341,7 @@ impl Device {
                     self.poll(now, events);
                     let error = Error::QueuePair(sys::event::QP_LAST_WQE_REACHED);
                     self.abort(now, conn, Some(error), events);
-                    self.deadlines.insert(conn, now);
+                    self.on_drained(now, conn);
                 }
                 AsyncEvent::Port { port, is_up: false } if port == self.context.port => {
                     self.abort_all(now, || Error::PortDown, events);
@@ -325,12 +358,8 @@ impl Device {
     pub fn turn(&mut self, now: Instant, events: &mut Events) {
         self.poll(now, events);
         let due = self.deadlines.iter().filter(|(_, at)| **at <= now).map(|(conn, _)| *conn);
-        for conn in Vec::from_iter(due) {
-            if self.links[&conn].state == State::Lingering {
-                self.abort(now, conn, None, events);
-            } else {
-                self.remove(now, conn, events);
-            }
+        for conn in Vec::from_iter(due.take(STEPS_PER_TURN)) {
+            self.on_deadline(now, conn, events);
         }
     }
 
@@ -425,7 +454,7 @@ impl Device {
             }
             // An own receive queue raises no event for its last buffer.
             if link.state == State::Draining && link.posted.is_empty() {
-                self.deadlines.insert(conn, now);
+                self.on_drained(now, conn);
             }
         }
         if let Some(conn) = conn
