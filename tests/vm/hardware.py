@@ -38,8 +38,9 @@ def end(card="", program=KERMES, options=""):
 def command(which, words, way):
     prefix, options = which
     # An emulated peer may acknowledge later than the default timeout allows.
-    rdma = ["--transport", "rdma", "--rdma-device", "rxe0", "--rdma-setup", way, "--rdma-timeout", "18"]
-    return [*prefix, *words, *rdma, *options]
+    timeout = [] if "--rdma-timeout" in options else ["--rdma-timeout", "18"]
+    rdma = ["--transport", "rdma", "--rdma-device", "rxe0", "--rdma-setup", way]
+    return [*prefix, *words, *rdma, *timeout, *options]
 
 
 @contextlib.contextmanager
@@ -142,6 +143,12 @@ def bounded_turns():
         for step in ("created", "stopped"):
             counts = [int(count) for count in re.findall(rf"{step} (\d+)", log)]
             assert 0 < max(counts) <= 8 < sum(counts), f"by {way}: {log}"
+
+
+def timeout_below_the_cards():
+    with server(end(), "cm"):
+        log = attempt(end("counting", options="--rdma-timeout 16"), "cm", "--bs 1k --depth 1").stderr
+        assert "--rdma-timeout 16 acts as 17" in log, log
 
 
 def narrow_path():
@@ -289,6 +296,7 @@ CHECKS = [
     changed_mtu,
     port_is_queried_once,
     bounded_turns,
+    timeout_below_the_cards,
     narrow_path,
     huge_pages,
     released_peers,

@@ -44,7 +44,8 @@ pub struct RdmaArgs {
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_buffers: Option<u16>,
     /// Retransmission timeout, as N in 4.096 us * 2^N: 8 to 20. Packets are resent up to six times. Raise
-    /// it for peers that respond late under load, as soft RoCE does [default: 14, 67 ms]
+    /// it for peers that respond late under load, as soft RoCE does. ConnectX uses at least 17,
+    /// 537 ms [default: 14, 67 ms]
     #[arg(long, value_name = "N", requires = "rdma_device")]
     pub rdma_timeout: Option<u8>,
     /// Payloads of at least this size are fetched by RDMA READ, smaller ones use SEND [default: 65536]

@@ -206,12 +206,21 @@ impl Rdma {
             config,
             context,
         };
-        rdma.watch(rdma.queues.fd(), libc::POLLIN, COMPLETIONS);
-        rdma.watch(rdma.context.async_fd(), libc::POLLIN, DEVICE);
-        if rdma.config.way == Way::Cm {
-            rdma.begin_manager(core, listen);
-        }
+        rdma.start(core, listen);
         Ok(rdma)
+    }
+
+    fn start(&mut self, core: CoreId, listen: &[SocketAddr]) {
+        let (timeout, least) = (self.config.timeout, self.context.limits.timeout_min);
+        if timeout != super::DEFAULT_TIMEOUT && timeout < least {
+            let text = format!("--rdma-timeout {timeout} acts as {least} on {}", self.device());
+            self.say(LogLevel::Warn, text);
+        }
+        self.watch(self.queues.fd(), libc::POLLIN, COMPLETIONS);
+        self.watch(self.context.async_fd(), libc::POLLIN, DEVICE);
+        if self.config.way == Way::Cm {
+            self.begin_manager(core, listen);
+        }
     }
 
     pub fn device(&self) -> &str {

@@ -52,6 +52,8 @@ use types::node::{CloseReason, ConnId, LogLevel};
 
 /// The most steps that a turn takes from each queue of set-ups and closes. A step waits for the card's firmware.
 const STEPS_PER_TURN: usize = 8;
+/// This is 67 ms.
+const DEFAULT_TIMEOUT: u8 = 14;
 
 /// How the two ends of a connection exchange the addresses of their queue pairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +97,8 @@ pub struct RdmaConfig {
     pub allows_remote_reads: bool,
     /// The most RDMA READs in flight on a connection.
     pub reads: u8,
-    /// How long the set-up of a connection may take before it falls back to TCP.
+    /// How long the set-up of a connection may take before it falls back to TCP. The default outlasts ConnectX's
+    /// retransmissions, and leaves time for TCP within the 5 s that an OSD waits for a session.
     pub patience: Duration,
     /// The retransmission timeout, which is 4.096 us * 2^timeout.
     pub timeout: u8,
@@ -134,8 +137,8 @@ impl RdmaConfig {
             piece_bytes: 512 << 10,
             allows_remote_reads: true,
             reads: 8,
-            patience: Duration::from_secs(3),
-            timeout: 14,
+            patience: Duration::from_millis(3500),
+            timeout: DEFAULT_TIMEOUT,
             spin: Duration::from_micros(20),
             except: Vec::new(),
             returns: false,

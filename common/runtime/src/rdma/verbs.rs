@@ -89,6 +89,8 @@ pub struct Limits {
     pub has_windows: bool,
     /// The windows of soft RoCE have faults that need workarounds (docs/design/0004-rdma.md).
     pub is_soft_roce: bool,
+    /// A [`Route::timeout`] below this acts as this. ConnectX's firmware waits at least 537 ms.
+    pub timeout_min: u8,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -180,6 +182,7 @@ impl Context {
             has_windows: attr.device_cap_flags & sys::DEVICE_MEM_WINDOW_TYPE_2B != 0
                 && INVALIDATING_VENDORS.contains(&attr.vendor_id)
                 && (attr.vendor_id != sys::VENDOR_MELLANOX || release::binds_safely()),
+            timeout_min: if attr.vendor_id == sys::VENDOR_MELLANOX { 17 } else { 0 },
             is_soft_roce: attr.vendor_id == sys::VENDOR_SOFT_ROCE,
             shared_receives: (attr.max_srq > 0 && attr.vendor_id != sys::VENDOR_BROADCOM)
                 .then_some(attr.max_srq_wr.max(1) as u32),
@@ -583,7 +586,7 @@ fn roce_mtu(bytes: usize) -> u8 {
 }
 
 /// How often a packet is retransmitted before the connection fails. With the default timeout, an unreachable peer is
-/// noticed within 0.5 to 2 s. Soft RoCE takes 7 to mean no limit.
+/// noticed within 0.5 to 2 s, and on ConnectX after 3.1 s. Soft RoCE takes 7 to mean no limit.
 pub const RETRIES: u8 = 6;
 /// The pause after a message has found no receive buffer (RNR), in the numbering of verbs: 0.64 ms.
 pub const RNR_TIMER: u8 = 12;
