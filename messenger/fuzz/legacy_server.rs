@@ -128,6 +128,7 @@ impl Server {
                 Effect::Recv { buf, .. } => self.lent = Some(recv_room(buf, 4096)),
                 Effect::Send { bufs, .. } => self.output.extend(bufs),
                 Effect::Close { .. } => self.is_closed = true,
+                Effect::Log { .. } => {}
                 other => panic!("{other:?}"),
             }
         }

@@ -51,7 +51,16 @@ pub struct LinkContext<'a> {
     pub out: &'a mut Vec<Bytes>,
     /// Wrong keys, unknown names and refused methods are counted here.
     pub auth_refused: &'a mut u64,
+    /// Takes the reason of a refusal that leaves the connection open.
+    pub refusal: &'a mut Option<CloseCause>,
     pub frames_aborted: &'a mut u64,
+}
+
+impl LinkContext<'_> {
+    fn note_auth_refused(&mut self, errno: i32) {
+        *self.auth_refused += 1;
+        *self.refusal = Some(CloseCause::AuthRefused { errno });
+    }
 }
 
 /// Who the other end is, after authentication.

@@ -2,10 +2,12 @@
 //!
 //! Start with [`Messenger::handle`]. `conn.rs` has what is kept per connection and per session,
 //! `sessions.rs` decides what IDENT and SESSION_* frames mean, `timers.rs` what happens with time,
-//! `oversized.rs` what becomes of a message above the limits, `throttle.rs` which large message is received next.
+//! `oversized.rs` what becomes of a message above the limits, `throttle.rs` which large message is received next,
+//! and `rejections.rs` which peers are named in the log.
 
 mod conn;
 mod oversized;
+mod rejections;
 mod sessions;
 mod throttle;
 mod timers;
@@ -42,6 +44,7 @@ pub struct Messenger {
     config: MessengerConfig,
     rng: ChaCha12Rng,
     counters: Counters,
+    rejections: rejections::Rejections,
     /// TCP connections. Ids come from us and the driver, not from strangers.
     transports: FixedMap<ConnId, Transport>,
     sessions: FixedMap<ConnId, Session>,
@@ -75,6 +78,7 @@ impl Messenger {
             config,
             rng,
             counters: Counters::default(),
+            rejections: Default::default(),
             transports: FixedMap::default(),
             sessions: FixedMap::default(),
             peers: BTreeMap::new(),
@@ -254,6 +258,13 @@ impl Messenger {
         }
     }
 
+    /// Logs why the peer of a ready session is not served. Repetitions are left out.
+    pub fn log_rejection<H>(&mut self, now: Now, conn: ConnId, why: &str, fx: &mut Vec<Effect<H>>) {
+        if let Some(peer) = self.sessions.get(&conn).and_then(|s| s.peer.as_ref()) {
+            self.rejections.log(now, peer.socket, Some(peer), why, fx);
+        }
+    }
+
     /// Ends the session; what was sent before still goes out. No event.
     pub fn close<H>(&mut self, conn: ConnId, fx: &mut Vec<Effect<H>>) {
         if self.sessions.contains_key(&conn) {
@@ -367,6 +378,7 @@ impl Messenger {
         self.counters.accepted += 1;
         if self.accepted_count >= self.config.limits.accepted_max {
             self.counters.refused_too_many += 1;
+            self.rejections.log(now, peer, None, &CloseCause::TooMany.to_string(), fx);
             fx.push(Effect::Close { conn });
             return;
         }
@@ -424,6 +436,7 @@ impl Messenger {
                 rng: &mut self.rng,
                 out: &mut out,
                 auth_refused: &mut self.counters.auth_refused,
+                refusal: &mut t.refusal,
                 frames_aborted: &mut self.counters.frames_aborted,
             };
             let step = t.link.next(&mut cx, &mut buf);
@@ -627,6 +640,12 @@ impl Messenger {
             CloseCause::Protocol(_) => self.counters.protocol_errors += 1,
             CloseCause::Timeout(_) => self.counters.timeouts += 1,
             _ => {}
+        }
+        if let Some(t) = self.transports.get(&conn)
+            && let Some(why) = rejections::reason(t, &why)
+        {
+            let peer = t.session.and_then(|id| self.sessions.get(&id)?.peer.as_ref());
+            self.rejections.log(now, t.socket, peer, &why, fx);
         }
         let session = self.transports.get(&conn).and_then(|t| t.session);
         self.drop_transport(conn, fx);

@@ -264,6 +264,7 @@ impl Net {
                         pipe.open[side] = false;
                     }
                 }
+                Effect::Log { .. } => {}
                 other => panic!("{other:?}"),
             }
         }

@@ -351,7 +351,7 @@ impl Link {
         method: u32,
         errno: i32,
     ) -> Result<(), CloseCause> {
-        *cx.auth_refused += 1;
+        cx.note_auth_refused(errno);
         self.session_key = None;
         let kind = self.peer_kind.expect("HELLO came before");
         let claimed = self.claimed_kind.expect("AUTH_REQUEST came before");

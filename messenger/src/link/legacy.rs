@@ -190,10 +190,15 @@ impl LegacyLink {
         let identity =
             self.on_connect(cx, &request, &bytes[Connect::BYTES..], challenge, &mut reply);
         match reply.tag {
-            ReplyTag::BadAuthorizer => *cx.auth_refused += 1,
+            ReplyTag::BadAuthorizer => cx.note_auth_refused(types::errno::EACCES),
+            ReplyTag::BadProtocolVersion => {
+                *cx.refusal = Some(CloseCause::Protocol("msgr v1 version, or not a client"))
+            }
             // The client reports which of these it lacks.
             ReplyTag::Features => {
                 reply.features = request.features & self.our_features | self.features_required;
+                *cx.refusal =
+                    Some(CloseCause::MissingFeatures(self.features_required & !request.features));
             }
             _ => {}
         }

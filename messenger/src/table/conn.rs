@@ -48,6 +48,8 @@ pub(super) struct Transport {
     pub timer: Instant,
     /// The driver knows that it is gone.
     pub closed: bool,
+    /// The last refusal of the handshake, after which the peer may try again or hang up.
+    pub refusal: Option<crate::api::CloseCause>,
 }
 
 impl Transport {
@@ -67,6 +69,7 @@ impl Transport {
             keepalive_at: now,
             timer: Instant::NEVER,
             closed: false,
+            refusal: None,
         }
     }
 

@@ -59,6 +59,7 @@ impl Messenger {
             }
         }
         self.counters.send_queue_full += 1;
+        self.log_rejection(now, conn, &CloseCause::SendQueueFull.to_string(), fx);
         self.end_session(conn, fx);
         self.pending.push(Event::Closed { conn, why: CloseCause::SendQueueFull });
     }

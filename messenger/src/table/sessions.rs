@@ -290,6 +290,8 @@ impl Messenger {
         let kind = self.transports[&conn].link.peer_kind().expect("HELLO came before");
         let missing = self.features_required(kind) & !ident.supported;
         if missing != 0 {
+            let t = self.transports.get_mut(&conn).expect("looked up");
+            t.refusal = Some(CloseCause::MissingFeatures(missing));
             let payload = missing.to_le_bytes();
             return self.send_control(conn, tag::IDENT_MISSING_FEATURES, &payload, fx);
         }

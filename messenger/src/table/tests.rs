@@ -20,6 +20,7 @@ pub(super) struct End {
     pub m: Messenger,
     pub auth: Keys,
     pub events: Vec<Event>,
+    pub log: Vec<String>,
     pub addr: SocketAddr,
 }
 
@@ -59,7 +60,7 @@ impl Net {
             n += 1;
             let fallback: SocketAddr = format!("10.0.0.{n}:1").parse().unwrap();
             let addr = config.addrs.msgr2().and_then(|a| a.sock).unwrap_or(fallback);
-            End { m: Messenger::new(config, seed), auth, events: Vec::new(), addr }
+            End { m: Messenger::new(config, seed), auth, events: Vec::new(), log: Vec::new(), addr }
         });
         let ends: Vec<End> = ends.collect();
         let now = Now { mono: Instant(1_000_000_000), wall: wall() };
@@ -94,6 +95,7 @@ impl Net {
                     self.input(side, Input::Sent { conn, bytes });
                 }
                 Effect::Close { conn } => self.pipe(side, conn).open[side] = false,
+                Effect::Log { text, .. } => self.ends[side].log.push(text),
                 other => panic!("{other:?}"),
             }
         }
@@ -535,6 +537,7 @@ fn a_wrong_key_is_refused_with_its_errno() {
                 panic!("{:?}", net.ends[0].events)
             };
             assert_eq!(reply.tickets.len(), 4);
+            assert!(net.ends[1].log.is_empty());
             assert_eq!(peer.mode, Mode::Secure);
             let other = ready_conn(&net.ends[1].events);
             let peer = net.ends[1].m.peer(other).unwrap();
@@ -549,6 +552,8 @@ fn a_wrong_key_is_refused_with_its_errno() {
             };
             assert_eq!((*c, why), (conn, &CloseCause::AuthRefused { errno: -13 }));
             assert_eq!(net.ends[1].m.counters().auth_refused, 1);
+            let [line] = &net.ends[1].log[..] else { panic!("{:?}", net.ends[1].log) };
+            assert!(line.starts_with("the peer at 10.0.0.1:1 is rejected: authentication"));
             assert!(net.ends[1].events.is_empty());
         }
     }

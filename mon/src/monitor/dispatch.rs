@@ -198,7 +198,12 @@ impl Monitor {
             Ok(None) => {}
             Ok(Some(reply)) => self.reply(conn, reply),
             Err(_) => {
-                self.cx.log_line(LogLevel::Warn, format!("bad message of kind {:#x}", msg.kind));
+                let (cx, why) = (&mut self.cx, format!("bad message of kind {:#x}", msg.kind));
+                match cx.messenger.peer(conn) {
+                    Some(_) => cx.messenger.log_rejection(cx.now, conn, &why, &mut cx.fx),
+                    // Another monitor has forwarded it.
+                    None => cx.log_line(LogLevel::Warn, why),
+                }
                 self.close_session(conn);
             }
         }
@@ -210,7 +215,11 @@ impl Monitor {
         let Some(session) = cx.sessions.get(&conn) else { return Ok(None) };
         let reply = match msg.kind {
             _ if session.manager => return command::on_manager_message(cx, conn, msg),
-            other if !session.may_send(other) => return Ok(None),
+            other if !session.may_send(other) => {
+                let why = format!("its mon capabilities do not allow messages of kind {other:#x}");
+                cx.messenger.log_rejection(cx.now, conn, &why, &mut cx.fx);
+                return Ok(None);
+            }
             kind::MON_GET_MAP => publisher::mon_map_message(&cx.services),
             kind::MON_SUBSCRIBE => {
                 let mut request = messages::Subscribe::from_message(msg)?;

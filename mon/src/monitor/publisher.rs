@@ -82,6 +82,12 @@ impl Publisher {
         for (what, mut item) in request.what {
             // A session follows the log at one level, and one file system: the last that it asked for.
             match what.as_str() {
+                // No client can work without these.
+                "monmap" | "osdmap" if !session.may_subscribe(&what) => {
+                    let why = format!("its mon capabilities do not allow reading the {what}");
+                    cx.messenger.log_rejection(cx.now, conn, &why, &mut cx.fx);
+                    continue;
+                }
                 what if !session.may_subscribe(what) => continue,
                 what if log_service::followed(what).is_some() => {
                     if item.start == 0 {

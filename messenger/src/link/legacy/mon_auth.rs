@@ -44,7 +44,7 @@ impl MonAuth {
             // Nothing is wrong with the client: it finds another monitor, or connects again.
             Err(EAGAIN) => Err(CloseCause::AuthRefused { errno: EAGAIN }),
             Err(result) => {
-                *cx.auth_refused += 1;
+                cx.note_auth_refused(result);
                 Ok((AuthReply { result, ..reply(request.protocol, 0, Vec::new()) }, None))
             }
         }
