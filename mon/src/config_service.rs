@@ -480,6 +480,9 @@ mod tests {
         assert_eq!(set("bogus!", "osd_max_backfills", "2"), ConfigError::UnknownTarget);
         assert!(matches!(set("osd", "osd_max_backfills", "abc"), ConfigError::Value(_)));
         assert_eq!(set("global", "mon_host", "10.0.0.1"), ConfigError::OnlyInFiles);
+        for name in ["ms_crc_data", "ms_crc_header"] {
+            assert!(matches!(set("global", name, "off"), ConfigError::Value(_)));
+        }
         assert!(!config.has_staged());
         config.set("osd", "nosuch_option", "2", true).unwrap();
     }

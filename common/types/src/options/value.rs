@@ -107,6 +107,9 @@ impl fmt::Display for BadValue {
         match self {
             Self::Form { text, kind } => write!(f, "'{text}' is not {}", kind.expected()),
             Self::Limits { text, limits } => match limits.split_once("..") {
+                None if !limits.contains('|') => {
+                    write!(f, "Kermes supports only '{limits}', not '{text}'")
+                }
                 None => write!(f, "'{text}' is none of {}", limits.replace('|', ", ")),
                 Some(("", most)) => write!(f, "{text} is more than {most}"),
                 Some((least, "")) => write!(f, "{text} is less than {least}"),
