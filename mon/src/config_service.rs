@@ -33,6 +33,14 @@ const MANAGERS: [&str; 10] = [
     "target_max_misplaced_ratio",
 ];
 
+/// The options that Ceph's OSDs obey, and here the monitor. It also takes them from the section `osd`.
+pub const OF_OSDS: [&str; 4] = [
+    "osd_deep_scrub_interval",
+    "osd_max_markdown_count",
+    "osd_max_markdown_period",
+    "osd_scrub_max_interval",
+];
+
 /// Why a setting is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigError {
@@ -356,15 +364,13 @@ impl ConfigService {
         (seconds("auth_mon_ticket_ttl"), seconds("auth_service_ticket_ttl"))
     }
 
-    /// An option that Ceph's OSDs obey, and here the monitor: it may be set for them.
-    fn number_of_osds(&self, name: &str) -> u64 {
-        let set = self.options.get(&Target::section("osd")).and_then(|of_osds| of_osds.get(name));
-        set.and_then(|text| text.parse().ok()).unwrap_or_else(|| self.number(name))
-    }
-
-    fn seconds_of_osds(&self, name: &str) -> f64 {
-        let set = self.options.get(&Target::section("osd")).and_then(|of_osds| of_osds.get(name));
-        set.map_or_else(|| self.value(name), String::as_str).parse().unwrap_or_default()
+    /// The value of one of [`OF_OSDS`]. As in an OSD, ceph.conf wins over the central configuration.
+    fn of_osds<T: std::str::FromStr + Default>(&self, name: &str) -> T {
+        debug_assert!(OF_OSDS.contains(&name));
+        let is_local = self.settings.given(name).any(|(source, _)| source != "mon");
+        let section = self.options.get(&Target::section("osd")).filter(|_| !is_local);
+        let central = section.and_then(|section| section.get(name)?.parse().ok());
+        central.unwrap_or_else(|| self.value(name).parse().unwrap_or_default())
     }
 
     /// How long a PG may go without a scrub.
@@ -372,11 +378,11 @@ impl ConfigService {
         let ratio = |name| self.value(name).parse().unwrap_or_default();
         Patience {
             light: (
-                self.seconds_of_osds("osd_scrub_max_interval"),
+                self.of_osds("osd_scrub_max_interval"),
                 ratio("mon_warn_pg_not_scrubbed_ratio"),
             ),
             deep: (
-                self.seconds_of_osds("osd_deep_scrub_interval"),
+                self.of_osds("osd_deep_scrub_interval"),
                 ratio("mon_warn_pg_not_deep_scrubbed_ratio"),
             ),
         }
@@ -390,8 +396,8 @@ impl ConfigService {
             reporters_level: self.value("mon_osd_reporter_subtree_level").to_owned(),
             in_ratio_min: self.value("mon_osd_min_in_ratio").parse().unwrap_or_default(),
             out_level: self.value("mon_osd_down_out_subtree_limit").to_owned(),
-            markdowns_max: self.number_of_osds("osd_max_markdown_count") as usize,
-            markdowns_within: Duration::from_secs(self.number_of_osds("osd_max_markdown_period")),
+            markdowns_max: self.of_osds("osd_max_markdown_count"),
+            markdowns_within: Duration::from_secs(self.of_osds("osd_max_markdown_period")),
         }
     }
 }

@@ -28,7 +28,9 @@ pub fn limits(settings: &Settings) -> Limits {
 
 fn seconds(settings: &Settings, name: &str) -> Duration {
     let text = settings.get(name).unwrap_or_default();
-    Duration::try_from_secs_f64(text.parse().unwrap_or_default()).unwrap_or_default()
+    // This exceeds any difference of two time stamps, and can still be multiplied.
+    let seconds = text.parse().map_or(0.0, |seconds: f64| seconds.min(1e10));
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
 pub fn scrubs(settings: &Settings) -> Policy {
@@ -86,6 +88,14 @@ pub fn tracking(settings: &Settings) -> Tracking {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_scrub_interval_may_have_any_length() {
+        for text in ["137438953472", "1.8e19", "inf"] {
+            let file = [("osd_deep_scrub_interval".to_owned(), text.to_owned())].into();
+            assert_eq!(scrubs(&Settings::new(By::OSD, &file)).deep_every.as_secs(), 10_000_000_000);
+        }
+    }
 
     use std::collections::BTreeMap;
     use types::options::By;

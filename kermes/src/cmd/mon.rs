@@ -17,6 +17,7 @@ use crate::{daemon, notify, private};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use client::conf::{Conf, Entity};
 use client::files;
 use messenger::auth::AuthName;
 use messenger::auth::crypto::{Cipher, CryptoKey};
@@ -25,6 +26,7 @@ use messenger::messages::quorum::DiskRoom;
 use mon::manager::schedules::Task;
 use runtime::tokio_driver;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -295,6 +297,18 @@ fn watch_disk(data: &Path, monitor: &tokio_driver::Handle<mon::Monitor>) {
     }
 }
 
+/// What ceph.conf sets for a monitor, with those options of `[osd]` that it follows on behalf of OSDs.
+fn file_options(conf: &Conf, entity: &Entity) -> BTreeMap<String, String> {
+    let any_osd = files::entity(AuthName::new(EntityKind::Osd, ""));
+    let mut options = conf.options(entity);
+    for name in mon::config_service::OF_OSDS {
+        if let (false, Some(value)) = (options.contains_key(name), conf.get(&any_osd, name)) {
+            options.insert(name.to_owned(), value);
+        }
+    }
+    options
+}
+
 fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let data = args.data.as_deref().expect("clap requires it");
     let path = store_path(data);
@@ -324,7 +338,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         let text = format!("{EMERGENCY_CIPHERS} overrides auth_allowed_ciphers");
         log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
     }
-    let options = conf.as_ref().map(|c| c.options(&entity)).unwrap_or_default();
+    let options = conf.as_ref().map(|conf| file_options(conf, &entity)).unwrap_or_default();
     let service = mon::mon_service::MonService::load(&store, &args.name, daemon::wall_now())?
         .with_context(|| format!("{} holds no MonMap", path.display()))?;
     let Some(addrs) = service.map.mons.get(&args.name).map(|mon| mon.addrs.clone()) else {
