@@ -22,6 +22,31 @@ struct Level {
     spelled: &'static str,
 }
 
+/// Gives a new cluster the ratios in this monitor's ceph.conf. Once it has had a pool, a stale file must not stop its
+/// writes, so this only returns a warning for each ratio that differs.
+pub fn apply_configured_ratios(s: &mut Services) -> Vec<String> {
+    let map = s.osd.view();
+    let (is_new, old) =
+        (map.pool_max <= 0, [map.full_ratio, map.backfillfull_ratio, map.nearfull_ratio]);
+    let (mut new, mut warnings) = (old, Vec::new());
+    for (Level { word, .. }, ratio) in LEVELS.iter().zip(&mut new) {
+        let name = format!("mon_osd_{word}_ratio");
+        match s.config.settings().given(&name).find_map(|(_, text)| text.parse().ok()) {
+            Some(wanted) if is_new => *ratio = wanted,
+            Some(wanted) if wanted != *ratio => warnings.push(format!(
+                "{name} in ceph.conf applies only to a new cluster; \
+                 the ratio stays {ratio} until `ceph osd set-{word}-ratio {wanted}`"
+            )),
+            _ => {}
+        }
+    }
+    if new != old {
+        let map = s.osd.edit();
+        [map.full_ratio, map.backfillfull_ratio, map.nearfull_ratio] = new;
+    }
+    warnings
+}
+
 /// The most severe comes first.
 const LEVELS: [Level; 3] = [
     Level {

@@ -102,6 +102,7 @@ pub struct Monitor {
     /// This monitor has dropped requests of others. They repeat those, and it takes them again, only in a new term.
     needs_new_term: bool,
     has_started: bool,
+    has_applied_ratios: bool,
     /// The driver has asked the monitor to stop. It commits at most one more entry.
     is_stopping: bool,
     /// When the monitor exits, once it has been removed from the MonMap.
@@ -136,6 +137,7 @@ impl Monitor {
             postponed_tick: None,
             needs_new_term: false,
             has_started: false,
+            has_applied_ratios: false,
             is_stopping: false,
             exit_at: None,
         })
@@ -675,6 +677,18 @@ impl Monitor {
         }
     }
 
+    fn apply_ratios_once(&mut self) {
+        // A monitor that is catching up must make no epoch.
+        if self.has_applied_ratios || self.cx.services.catch_up.is_waiting() {
+            return;
+        }
+        self.has_applied_ratios = true;
+        for warning in crate::fullness::apply_configured_ratios(&mut self.cx.services) {
+            self.cx.log_line(LogLevel::Warn, warning.clone());
+            self.cx.note(crate::log_service::priority::WARN, warning);
+        }
+    }
+
     /// Makes the next entry. This monitor leads, and the log is idle.
     fn lead(&mut self) {
         // Under a stream of commands, no tick ever finds the log idle.
@@ -689,6 +703,7 @@ impl Monitor {
         self.peers.record_moves(&mut self.cx);
         // A new leader begins when its term is committed, which proves that it has every earlier entry.
         if !self.is_stopping && self.cx.services.mon.leads() {
+            self.apply_ratios_once();
             self.queue_forwarded();
             self.run_queue();
             if self.proposer.is_in_batch() {

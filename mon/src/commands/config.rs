@@ -106,7 +106,12 @@ fn refused(e: ConfigError, who: &str, name: &str) -> Failure {
         ConfigError::UnknownTarget => format!("unrecognized config target '{who}'"),
         ConfigError::Value(why) => format!("error parsing value: {why}"),
         ConfigError::OnlyInFiles => {
-            format!("{name} is read before the monitors are contacted: it belongs in ceph.conf")
+            match name.strip_prefix("mon_osd_").and_then(|rest| rest.strip_suffix("_ratio")) {
+                Some(word) => format!("{name} is in the OSDMap: use `ceph osd set-{word}-ratio`"),
+                None => format!(
+                    "{name} is read before the monitors are contacted: it belongs in ceph.conf"
+                ),
+            }
         }
     })
 }
