@@ -120,23 +120,27 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (who, name, value) = (args.need("who")?, args.need("name")?, args.need("value")?);
     let set = cx.services.config.set(&who, &name, &value, args.flag("force"));
     set.map_err(|e| refused(e, &who, &name))?;
-    let option = options::find(&normal_name(&name));
-    Ok(Reply::status(option.map(remark).unwrap_or_default()))
+    Ok(Reply::status(remark(&who, &normal_name(&name)).unwrap_or_default()))
+}
+
+/// Whether daemons need an option before they have the central configuration.
+fn is_read_early(option: OptionInfo) -> bool {
+    option.when == When::Early && option.by != By::CLIENTS
 }
 
 /// What to know of a setting that daemons of Kermes do not take from here; most have none.
-fn remark(option: OptionInfo) -> String {
-    let name = option.name;
+fn remark(who: &str, name: &str) -> Option<String> {
+    let option = options::find(name)?;
+    let readers = match who.split(['.', '/']).next() {
+        Some("mon" | "osd") => By::MON.and(By::OSD),
+        _ => By::ALL,
+    };
     // Ceph's metadata servers read their options from here.
-    if option.by == By::NONE && !name.starts_with("mds_") {
-        return format!("{name} is stored, but Kermes does not use it");
+    if !option.by.meets(readers) && !name.starts_with("mds_") {
+        return Some(format!("{name} is stored, but Kermes does not use it"));
     }
-    match option.when {
-        When::Early if option.by != By::CLIENTS => {
-            format!("daemons read {name} from ceph.conf when they start, and not from here")
-        }
-        _ => String::new(),
-    }
+    is_read_early(option)
+        .then(|| format!("daemons read {name} from ceph.conf when they start, and not from here"))
 }
 
 fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -203,18 +207,29 @@ fn reset(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn assimilate(cx: &mut Cx<'_>, _: &Args) -> Outcome {
     let text = types::text::decode(&cx.input);
-    let mut left = String::new();
+    let (mut left, mut remarks) = (String::new(), Vec::new());
     for section in types::ini::parse(&text) {
-        let mut heading = format!("\n[{}]\n", section.name);
+        let who = &section.name;
+        let mut heading = format!("\n[{who}]\n");
         for setting in &section.settings {
-            let (name, value) = (&setting.name, &setting.value);
-            if cx.services.config.set(&section.name, name, value, false).is_err() {
-                left += &format!("{heading}\t{} = {value}\n", normal_name(name));
+            let (name, value) = (normal_name(&setting.name), &setting.value);
+            let stored = cx.services.config.set(who, &name, value, false);
+            if stored.is_err() || options::find(&name).is_some_and(is_read_early) {
+                left += &format!("{heading}\t{name} = {value}\n");
                 heading.clear();
             }
+            let remark = match stored {
+                Ok(()) => remark(who, &name),
+                Err(ConfigError::OnlyInFiles) => options::find(&name)
+                    .filter(|option| option.by == By::NONE)
+                    .map(|_| format!("Kermes does not use {name}")),
+                Err(ConfigError::UnknownOption) => Some(format!("{name} is unknown")),
+                Err(e) => Some(format!("{name}: {}", refused(e, who, &name).status)),
+            };
+            remarks.extend(remark.map(|remark| format!("[{who}] {remark}")));
         }
     }
-    Ok(Reply::data(left))
+    Ok(Reply::data(left).with_status(remarks.join("\n")))
 }
 
 /// Of an OSD the monitor knows what it has told it, and not what its own ceph.conf says.
