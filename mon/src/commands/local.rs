@@ -133,7 +133,8 @@ pub fn run(cx: &mut Cx<'_>, local: &Local, text: &str) -> Outcome {
                 "value_type": "integer",
                 "description": counter.help,
                 "nick": counter.nick,
-                "priority": 5,
+                // `ceph daemonperf` shows the counters from 8 up, and fails if there is none.
+                "priority": if counter.nick.is_empty() { 5 } else { 8 },
                 "units": "none",
             })
         }),
@@ -249,40 +250,46 @@ fn counters(cx: &Cx<'_>, local: &Local, args: &Args, of: fn(&Counter) -> Value) 
         nick,
         help,
     };
-    let count = |name, value, help| Counter {
+    let count = |name, value, nick, help| Counter {
         section: "messenger",
         name,
         value,
         grows: true,
-        nick: "",
+        nick,
         help,
     };
     let space = cx.services.stats.space();
     let longest_turn = cx.services.longest_turn.as_micros() as usize;
     let all = [
         gauge("cluster", "num_mon", cx.services.mon.map.ranks.len(), "", "monitors"),
-        gauge("cluster", "num_mon_quorum", cx.services.mon.term.quorum.len(), "", "of the quorum"),
+        gauge(
+            "cluster",
+            "num_mon_quorum",
+            cx.services.mon.term.quorum.len(),
+            "quor",
+            "of the quorum",
+        ),
         gauge("cluster", "num_osd", osds().filter(|o| map.exists(*o)).count(), "", "OSDs"),
         gauge(
             "cluster",
             "num_osd_up",
             osds().filter(|o| map.is_up(*o)).count(),
-            "",
+            "up",
             "of those, up",
         ),
-        gauge("cluster", "osd_epoch", map.epoch.0 as usize, "", "epoch of the OSDMap"),
+        gauge("cluster", "osd_epoch", map.epoch.0 as usize, "epoc", "epoch of the OSDMap"),
         gauge("cluster", "osd_bytes", space.total as usize, "", "size of all OSDs"),
         gauge("cluster", "osd_bytes_used", space.used as usize, "", "of that, used"),
         gauge("cluster", "osd_bytes_avail", space.available as usize, "", "of that, free"),
         gauge("cluster", "num_pool", map.pools.len(), "", "pools"),
         gauge("mon", "num_sessions", local.sessions.len(), "sess", "sessions"),
         gauge("turns", "longest_us", longest_turn, "", "CPU time of the longest turn"),
-        count("msgr_recv_messages", c.messages_in, "messages received"),
-        count("msgr_send_messages", c.messages_out, "messages sent"),
-        count("msgr_recv_bytes", c.bytes_in, "bytes received"),
-        count("msgr_send_bytes", c.bytes_out, "bytes sent"),
-        count("protocol_errors", c.protocol_errors, "peers that broke the protocol"),
-        count("auth_refused", c.auth_refused, "peers that were refused"),
+        count("msgr_recv_messages", c.messages_in, "recv", "messages received"),
+        count("msgr_send_messages", c.messages_out, "sent", "messages sent"),
+        count("msgr_recv_bytes", c.bytes_in, "", "bytes received"),
+        count("msgr_send_bytes", c.bytes_out, "", "bytes sent"),
+        count("protocol_errors", c.protocol_errors, "", "peers that broke the protocol"),
+        count("auth_refused", c.auth_refused, "", "peers that were refused"),
     ];
     let wanted = |name: &str, of: &str| args.text(name).is_none_or(|text| text == of);
     let mut out = Map::new();
