@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use types::Xorshift;
 
 pub const RUN_NAME: &str = "kermes_bench";
+static OMAP_KEY: Bytes = Bytes::from_static(b"bench");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Pattern {
@@ -38,7 +39,7 @@ pub struct BenchArgs {
     #[arg(short = 'b', long, default_value = "4M", value_parser = parse_bytes)]
     pub block_size: u64,
     /// Queue depth: the number of operations in flight
-    #[arg(short = 't', long, default_value_t = 16)]
+    #[arg(short = 't', long, visible_alias = "concurrent-ios", default_value_t = 16)]
     pub threads: usize,
     /// Leave the objects for `seq` and `rand`
     #[arg(long)]
@@ -47,8 +48,14 @@ pub struct BenchArgs {
     #[arg(long, default_value = RUN_NAME)]
     pub run_name: String,
     /// Stop after N operations
-    #[arg(long)]
+    #[arg(long, visible_alias = "max-objects")]
     pub max_ops: Option<u64>,
+    /// Keep each object's bytes in one omap value; `seq` and `rand` then need this option too
+    #[arg(long)]
+    pub write_omap: bool,
+    /// With `object_set_id`, cbt puts a second word after the run's name. Ceph's `rados` ignores it too.
+    #[arg(hide = true, requires = "run_name")]
+    pub ignored: Option<String>,
 }
 
 /// What one run counted.
@@ -58,6 +65,7 @@ struct Tally {
     done: Cell<u64>,
     next: Cell<u64>,
     errors: Cell<u64>,
+    rates: RefCell<Vec<f64>>,
 }
 
 /// The same bytes in every object of a size, so that reads can be checked.
@@ -105,6 +113,8 @@ pub struct Summary {
     pub wrong: u64,
     pub elapsed: Duration,
     pub latency_us: Histogram<u64>,
+    /// The IOPS of each second.
+    pub rates: Vec<f64>,
 }
 impl Summary {
     pub fn iops(&self) -> f64 {
@@ -150,6 +160,7 @@ async fn run_workers(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
         done: Cell::new(0),
         next: Cell::new(0),
         errors: Cell::new(0),
+        rates: RefCell::default(),
     });
     let until = tally.started + Duration::from_secs(args.seconds);
     // A sequential read ends with its last object.
@@ -163,6 +174,7 @@ async fn run_workers(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
                 pool: pool.clone(),
                 run: args.run_name.clone(),
                 pattern: args.pattern,
+                uses_omap: args.write_omap,
                 data: data.clone(),
                 tally: tally.clone(),
                 objects,
@@ -202,6 +214,7 @@ async fn run_workers(pool: &Pool, args: &BenchArgs) -> Result<Summary> {
         operations: tally.done.get(),
         wrong: tally.errors.get(),
         elapsed,
+        rates: tally.rates.take(),
         latency_us: tally.latency_us.borrow().clone(),
     })
 }
@@ -211,6 +224,7 @@ struct Work {
     pool: Pool,
     run: String,
     pattern: Pattern,
+    uses_omap: bool,
     data: Bytes,
     tally: Rc<Tally>,
     objects: u64,
@@ -229,6 +243,12 @@ impl Work {
                 _ => index,
             };
             let ops = match self.pattern {
+                Pattern::Write if self.uses_omap => {
+                    vec![Op::omap_set_vals(&[(OMAP_KEY.clone(), self.data.clone())])]
+                }
+                _ if self.uses_omap => {
+                    vec![Op::omap_get_vals_by_keys(std::slice::from_ref(&OMAP_KEY))]
+                }
                 Pattern::Write => {
                     vec![Op::set_alloc_hint(size, size), Op::write(0, self.data.clone())]
                 }
@@ -239,7 +259,8 @@ impl Work {
             let took = begun.elapsed().as_micros() as u64;
             self.tally.latency_us.borrow_mut().saturating_record(took.max(1));
             self.tally.done.set(self.tally.done.get() + 1);
-            if self.pattern != Pattern::Write && reply.output(0).to_bytes() != self.data {
+            // An omap value comes after its key.
+            if self.pattern != Pattern::Write && !reply.output(0).to_bytes().ends_with(&self.data) {
                 self.tally.errors.set(self.tally.errors.get() + 1);
             }
         }
@@ -256,6 +277,7 @@ async fn progress(tally: Rc<Tally>, size: u64, threads: usize) {
         ticks.tick().await;
         let (done, now) = (tally.done.get(), Instant::now());
         let rate = (done - before) as f64 / now.duration_since(at).as_secs_f64();
+        tally.rates.borrow_mut().push(rate);
         let p50 = tally.latency_us.borrow().value_at_quantile(0.5);
         let line = format!(
             "{:>4} s  {threads} in flight  {done:>9} done  {rate:>9.0} IOPS  {:>8.1} MB/s  p50 {} ms",
@@ -307,7 +329,34 @@ fn report(summary: &Summary, format: Format) {
             println!("p99          {:>12.3} ms", ms(0.99));
             println!("p99.9        {:>12.3} ms", ms(0.999));
             println!("max          {:>12.3} ms", latency.max() as f64 / 1e3);
+            report_as_ceph(summary);
         }
+    }
+}
+
+/// Prints the totals under Ceph's names and in its units, where MB is 2^20 bytes. cbt parses all lines from the first of these on.
+fn report_as_ceph(summary: &Summary) {
+    let Summary { rates, latency_us, .. } = summary;
+    let mean = rates.iter().sum::<f64>() / rates.len().max(1) as f64;
+    let squares = rates.iter().fold(0.0, |sum, rate| sum + (rate - mean).powi(2));
+    let deviation = (squares / (rates.len().max(2) - 1) as f64).sqrt();
+    let made = match summary.pattern {
+        Pattern::Write => "Total writes made:",
+        Pattern::Seq | Pattern::Rand => "Total reads made:",
+    };
+    println!();
+    for (name, value, decimals) in [
+        ("Total time run:", summary.elapsed.as_secs_f64(), 4),
+        (made, summary.operations as f64, 0),
+        ("Object size:", summary.object_size as f64, 0),
+        ("Bandwidth (MB/sec):", summary.megabytes_per_second() * 1e6 / f64::from(1 << 20), 4),
+        ("Average IOPS:", summary.iops(), 0),
+        ("Stddev IOPS:", deviation, 2),
+        ("Average Latency(s):", latency_us.mean() / 1e6, 6),
+        ("Max latency(s):", latency_us.max() as f64 / 1e6, 6),
+        ("Min latency(s):", latency_us.min() as f64 / 1e6, 6),
+    ] {
+        println!("{name:<20} {value:.decimals$}");
     }
 }
 

@@ -132,6 +132,8 @@ fn show(args: &DemoArgs, started: &dev::Started, dir: &Path) -> anyhow::Result<(
                 no_cleanup: true,
                 run_name: "demo".into(),
                 max_ops: None,
+                write_omap: false,
+                ignored: None,
             };
             let before = osd_cpu_us(dir)?;
             let summary = measure(&pool, &load).await?;

@@ -30,7 +30,7 @@ use types::{Decode, HObject, UTime};
 ///
 /// Exit code: 0 success, 1 error, 2 wrong usage. Works with any cluster that speaks Ceph's protocol.
 #[derive(Debug, Args)]
-#[command(verbatim_doc_comment)]
+#[command(verbatim_doc_comment, arg_required_else_help = true)]
 pub struct RadosArgs {
     #[command(flatten)]
     pub connect: ConnectArgs,
@@ -43,7 +43,7 @@ pub struct RadosArgs {
     #[arg(short = 'N', long, global = true, default_value = "")]
     pub namespace: String,
     #[command(subcommand)]
-    pub command: RadosCommand,
+    pub command: Option<RadosCommand>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -105,10 +105,19 @@ const WINDOW: usize = 8;
 const PAGE: u64 = 1000;
 
 pub fn run(args: RadosArgs) -> Result<ExitCode> {
+    let Some(command) = args.command else {
+        if !args.connect.verbose {
+            runtime::reportln!("kermes: no command given; see `kermes rados --help`");
+            return Ok(ExitCode::from(2));
+        }
+        // This is `--version` in Ceph's `rados`, by which cbt chooses its options.
+        println!("{}", mon::VERSION);
+        return Ok(ExitCode::SUCCESS);
+    };
     block_on(async move {
         let cluster = args.connect.connect().await?;
         let format = args.format.format;
-        match args.command {
+        match command {
             RadosCommand::Lspools => usage::lspools(&cluster, format).await?,
             RadosCommand::Df => usage::df(&cluster, format).await?,
             command => {

@@ -97,6 +97,7 @@ fn run(
         wrong: 0,
         elapsed: begin.elapsed(),
         latency_us,
+        rates: Vec::new(),
     })
 }
 
