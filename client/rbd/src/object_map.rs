@@ -229,6 +229,11 @@ impl ObjectMap {
 
     async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {
         let now = image.pool.cluster.monotonic();
+        if self.updates_singly.get() {
+            // Such an OSD forgets the writes to a snapshot's pending objects when that snapshot is removed.
+            self.loaded.change_quietly(|map| map.as_mut().map(|map| map.states.end_burst()));
+        }
+
         // The batch before this one may have invalidated the map.
         let Some(update) = self.states(|states| states.plan(batch, now)) else { return Ok(()) };
         let is_valid = match self.while_locked(image, || self.store(image, &update)).await {

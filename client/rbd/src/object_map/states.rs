@@ -58,6 +58,10 @@ impl States {
         now < self.burst.until
     }
 
+    pub fn end_burst(&mut self) {
+        self.burst = Burst::default();
+    }
+
     pub fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()
     }

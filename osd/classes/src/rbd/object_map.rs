@@ -180,6 +180,8 @@ pub fn add_snapshot(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
 }
 
 /// Input: the map of a snapshot that goes. What was written between it and the one before is not clean.
+///
+/// Unlike in Ceph, that includes its pending objects, because our clients write to those that they have marked ahead.
 pub fn remove_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let snapshot: ObjectMap = input.get()?;
     let mut before = snapshot.states;
@@ -191,7 +193,7 @@ pub fn remove_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer 
     before.resize(map.states.len(), LOWER);
     let states = map.states.iter().zip(&before).map(|(states, before)| {
         let ((lower, upper), (exists, clean)) = (split(*states), split(*before));
-        states & !((lower & upper & exists & !clean) << 1)
+        states & !((lower & upper & (exists ^ clean)) << 1)
     });
     let states = states.collect();
     change(map, object, states)

@@ -6,6 +6,7 @@ import sys
 import traceback
 from pathlib import Path
 
+import rados
 import rbd
 from harness import ceph, run, until
 
@@ -183,6 +184,30 @@ def flatten_of_nothing(name):
     theirs.snap(f"{name}-parent", "unprotect", "origin")
     theirs.snap(f"{name}-parent", "rm", "origin")
     assert theirs.export(name, None) == b""
+
+
+def call(name, method, data):
+    with rados.WriteOpCtx() as op:
+        op.execute("rbd", method, data)
+        io.operate_write_op(op, name)
+
+
+@check
+def pending_in_a_removed_snapshot(name):
+    """A client that is killed while it marks ahead leaves a written object pending."""
+    create(name)
+    with rbd.Image(io, name) as image:
+        image.create_snap("old")
+        image.write(b"new", 0)
+        object_map = f"rbd_object_map.{image.id()}"
+    call(object_map, "object_map_update", struct.pack("<QQBB", 0, 1, PENDING, 0))
+    changed = []
+    with rbd.Image(io, name) as image:
+        image.create_snap("removed")
+        image.rebuild_object_map()
+        image.remove_snap("removed")
+        image.diff_iterate(0, len(DATA), "old", lambda offset, *_: changed.append(offset), whole_object=True)
+    assert changed == [0], changed
 
 
 print(f"{len(failed)} checks failed: {failed}")

@@ -108,6 +108,13 @@ fn nothing_is_marked_ahead_within_the_parent_overlap() {
 }
 
 #[test]
+fn nothing_is_marked_ahead_on_cephs_osds() {
+    let mut store = thin(200);
+    store.failing.extend([("rbd.object_map_update_ranges", -95)]);
+    assert!(is_exact(&written(store, 0..150).store.borrow()));
+}
+
+#[test]
 fn the_next_owner_looks_up_what_a_crash_has_left() {
     let crashed = written(thin(200), 0..150).store.replace(Store::new());
     let mut world = written(crashed, 160..161);
