@@ -83,7 +83,7 @@ impl ObjectMap {
             repair_snapshots(image).await?;
         }
         let signature = signature.clone();
-        let first_own = image.object_count(image.parent.as_ref().map_or(0, |it| it.overlap));
+        let first_own = image.inherited_object_count();
         let states = stored.map(|map| States::new(map, first_own));
         self.last_load.update(|LoadId(count)| LoadId(count + 1));
         self.loaded.change(|map| *map = states.map(|states| Loaded { states, signature }));

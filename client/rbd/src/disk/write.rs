@@ -208,7 +208,7 @@ impl<C: Cluster> Disk<C> {
         let is_entire = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
         let result = if matches!(change, Change::Discard | Change::Trim)
             && is_entire
-            && layers.parent_runs(object).is_empty()
+            && object >= image.inherited_object_count()
         {
             self.0.claims.take_exclusive(object).await;
             Box::pin(self.remove_object(image, object, fence)).await

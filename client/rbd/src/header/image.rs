@@ -106,6 +106,10 @@ impl<C: Cluster> Image<C> {
     pub fn object_count(&self, size: u64) -> u64 {
         object_count(size, self.order, self.stripe)
     }
+    /// The number of objects within the parent overlap. Other clients read the parent wherever one of these is absent.
+    pub(crate) fn inherited_object_count(&self) -> u64 {
+        self.object_count(self.parent.as_ref().map_or(0, |parent| parent.overlap))
+    }
     pub fn has(&self, feature: u64) -> bool {
         self.features & feature != 0
     }

@@ -111,7 +111,7 @@ pub async fn flatten<C: Cluster>(
     let layers = disk.0.header.layers().await?;
     let image = &layers[0];
     attached_parent(image).await?.ok_or(Error::NoParent)?;
-    let count = image.object_count(image.parent.as_ref().map_or(0, |parent| parent.overlap));
+    let count = image.inherited_object_count();
     let objects = select(0..count, |objects| layers.may_inherit(0, objects));
     trim::for_each(objects, count, progress, |object| disk.copy_up(object)).await?;
     let finish = async |image: &Image<C>| {

@@ -210,5 +210,24 @@ def pending_in_a_removed_snapshot(name):
     assert changed == [0], changed
 
 
+@check
+def zeros_after_a_killed_flatten(name):
+    """The flatten has copied everything and released the parent, which the clone's header still names."""
+    parent = f"{name}-parent"
+    create(parent)
+    run("rbd", "snap", "create", f"{parent}@origin")
+    run("rbd", "clone", "--rbd-default-clone-format", "2", f"{parent}@origin", name)
+    with rbd.Image(io, parent) as image:
+        header, snapshot = f"rbd_header.{image.id()}", image.snap_get_id("origin")
+        image.remove_snap("origin")
+    with rbd.Image(io, name) as image:
+        image.write(DATA, 0)
+        child = struct.pack("<qI", io.get_pool_id(), len(image.id())) + image.id().encode() + bytes(4)
+    call(header, "child_detach", struct.pack("<QBBI", snapshot, 2, 1, len(child)) + child)
+    with Nbd(name) as disk:
+        disk.write_zeroes(0, OBJECT)
+    assert theirs.export(name, None) == bytes(OBJECT) + DATA[OBJECT:]
+
+
 print(f"{len(failed)} checks failed: {failed}")
 sys.exit(bool(failed))
