@@ -165,6 +165,8 @@ fn settle(
     // An edit of the serving set alone may have replaced the whole entry. A new PG lies where its parent did.
     let earlier = || match (temp.held, last.pg_temp_of(pg).held) {
         ([], []) => placed_before.keepers(before, before.fold_pg(pg)),
+        // A hand-over is void if its destination goes down in the same epoch.
+        (new, old) if count_up(next, new) < count_up(next, old) => old.to_vec(),
         ([], held) | (held, _) => held.to_vec(),
     };
     let held = if pool.is_replicated() {
@@ -381,6 +383,20 @@ mod tests {
             (last, epochs) = (Rc::new(next), epochs + 1);
         }
         assert_eq!((epochs, hosts(&last)), (3, [3].into()));
+    }
+
+    #[test]
+    fn no_position_goes_to_an_osd_that_the_same_epoch_marks_down() {
+        let map = after(&cluster(), |map| map.weight[0] = 0);
+        let pg = *map.pg_temp.keys().find(|pg| pg.pool == CODED).unwrap();
+        let mapping = map.pg_to_up_acting(pg);
+        let destination = mapping.up.iter().find(|osd| !mapping.acting.contains(osd)).unwrap();
+
+        let next = after(&map, |next| {
+            next.set_pg_temp(pg, PgTemp { serving: &[], held: &mapping.up });
+            next.state[*destination as usize] = osd_state::EXISTS;
+        });
+        assert_eq!(next.pg_to_up_acting(pg).keepers(), mapping.keepers());
     }
 
     #[test]
