@@ -8,7 +8,7 @@
 set -euo pipefail
 kermes=$(realpath "$1") out=$(realpath "$2")
 shift 2
-(($#)) || set -- trace trace_clone guest large_thin database database_256k aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
+(($#)) || set -- trace trace_clone guest large_thin database database_256k database_64k aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
 read -ra compare <<<"${COMPARE:-cargo xtask compare}"
 seconds=${RUN_SECONDS:-10}
 runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "$seconds")
@@ -61,6 +61,7 @@ guest() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --loads read,c
 large_thin() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --thin-gib 16384 --loads thin-write; }
 database() { beside_vitastor 1 14 --start kermes --mib 3072 --no-prefill --loads clone-database --object-size "${OBJECT_SIZE:-4M}"; }
 database_256k() { OBJECT_SIZE=256K database; }
+database_64k() { OBJECT_SIZE=64K database; }
 aged() { beside_vitastor 1 3 --start kermes --fill 87 --precondition 1 --scatter 60000 --out "$out/aged" --loads write,first-64k,first-pass,write-4m; }
 new() { beside_vitastor 1 3 --start kermes,kermes-librbd,ceph --out "$out/new" --loads write-4m,seqread,read,read-1,write,write-1; }
 replicas() { beside_vitastor 3 2 --start kermes,ceph --loads write-4m,read,write; }
