@@ -132,7 +132,8 @@ fn an_osd_that_is_given_up_counts_as_up_beyond_the_epochs_that_are_dropped() {
     let dropped = w.epoch();
     assert!(dropped > newest.epoch);
 
-    let survivor = subscribe(&mut w, 0, newest.epoch);
+    // A subscription without a stamp has to be ahead for the monitor to ask for the map.
+    let survivor = subscribe(&mut w, 0, dropped.next());
     answer(&mut w, survivor, &newest);
     assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["1"]}"#).0, 0);
     w.after(Duration::from_secs(2));
