@@ -62,6 +62,8 @@ pub struct Boot {
     /// The central configuration has come: it says where the OSD belongs.
     configured: bool,
     stored: Epoch,
+    /// This OSD's `up_thru` in the last map that this process has stored.
+    stored_up_thru: Epoch,
     store_at: Instant,
     keys_at: Instant,
     /// Going down: the process ends by then, with this code.
@@ -305,12 +307,14 @@ impl Leader {
         let is_far_behind =
             STORE_MAP_EPOCHS.is_reached_by(map.epoch.0.saturating_sub(boot.stored.0) as usize);
         // Monitors that are restored tell by the stored map whether this OSD has served in epochs that they lack.
-        let begins_to_serve = map.info_of(core.me).is_some_and(|info| info.up_thru >= boot.stored);
+        let up_thru = map.info_of(core.me).map_or(Epoch(0), |info| info.up_thru);
+        let begins_to_serve = up_thru != boot.stored_up_thru;
         let is_due = at_once || begins_to_serve || is_far_behind || now.mono >= boot.store_at;
         if map.epoch == boot.stored || !is_due {
             return;
         }
         boot.stored = map.epoch;
+        boot.stored_up_thru = up_thru;
         boot.store_at = now.mono + STORE_MAP_EVERY;
         let o = Rc::new(osd_object());
         let pairs = vec![(Bytes::from_static(MAP_KEY), Bytes::from(map.encode()))];
