@@ -461,7 +461,12 @@ impl Pg {
         let (children, meta) = self.local.split(epoch, pg_num);
         let tenure = Tenure { known_since: epoch, ..Tenure::default() };
         let child = |Child { pg, meta }| Child {
-            pg: Self { interval_began: self.interval_began, tenure, ..Self::of(pg) },
+            pg: Self {
+                interval_began: self.interval_began,
+                stored_epoch: self.stored_epoch,
+                tenure,
+                ..Self::of(pg)
+            },
             meta,
         };
         (children.into_iter().map(child).collect(), meta)
@@ -697,8 +702,10 @@ impl Pg {
             if !old.announced || old.primary.is_some_and(|osd| began(osd) || is_erased(osd)) {
                 self.local.info.past.add(self.local.info.since, last, &old);
             }
-            if gap {
-                self.local.info.past.note_unknown_from(last.max(self.stored_epoch).next());
+            // An OSD without a stored map starts from the newest one, and may have imported copies.
+            let unseen = last.max(self.stored_epoch).next();
+            if gap || first_map && unseen < view.epoch() {
+                self.local.info.past.note_unknown_from(unseen);
             }
             self.local.info.since = self.local.epoch;
             self.local.persist_info(Token::Nothing, fx);
