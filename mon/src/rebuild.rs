@@ -7,6 +7,7 @@
 use crate::kv;
 use crate::mkfs::{MkfsError, MkfsParams, mkfs, osd_caps};
 use crate::quorum::catch_up;
+use crate::quorum::history::have_diverged;
 use maps::OsdMap;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::keyring::{Keyring, KeyringEntry};
@@ -156,6 +157,9 @@ pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {
     let first = kv::number_key("osdmap/full", 1);
     changes.retain(|change| !matches!(change, KvChange::Put { key, .. } if *key == first));
     let mut next = map.clone();
+    if found.iter().flat_map(|found| &found.map).any(|other| have_diverged(other, map)) {
+        catch_up::outlast_dropped_epochs(&mut next, Epoch(0), seen);
+    }
     catch_up::skip_ahead(&mut next, seen, unseen.is_empty(), now);
     let epoch = next.epoch;
     changes.extend(catch_up::store_after_gap(&next, seen));

@@ -8,7 +8,7 @@
 //!
 //! An OSD whose history cannot be taken any more gets no maps. docs/design/0011-quorum.md#a-store-that-is-out-of-date
 
-use super::history::{Branch, Claim, Gaps, Verdict};
+use super::history::{Branch, Claim, Gaps, Verdict, have_diverged};
 use super::witnesses::{Witnesses, may_hold_data, silence};
 use crate::health_check::{Check, Severity};
 use crate::kv::{self, KvMap};
@@ -25,7 +25,7 @@ pub const EPOCHS_SKIPPED: u32 = 10_000;
 const SNAPS_SKIPPED: u64 = 10_000;
 /// Pool IDs that are skipped if an OSD's map is unknown. An OSD stores a map with a new pool at once.
 const POOLS_SKIPPED: i32 = 1000;
-/// The maps that the leader asks for in one tick. All OSDs may be ahead, and one map is enough.
+/// The maps that the leader asks for in one tick. All OSDs may be ahead, and most have the same map.
 const REQUESTS_PER_TICK: u32 = 8;
 
 const UNCONFIRMED: &[u8] = b"osdmap/unconfirmed";
@@ -64,7 +64,7 @@ fn mark_down(map: &mut OsdMap, osds: &[OsdId], epoch: Epoch, now: UTime) {
 ///
 /// An OSD may have followed the monitors' own maps up to `dropped`. It takes those epochs for known, although others
 /// have served under the same numbers, so its PGs must still wait for those.
-fn outlast_dropped_epochs(map: &mut OsdMap, fork: Epoch, dropped: Epoch) {
+pub fn outlast_dropped_epochs(map: &mut OsdMap, fork: Epoch, dropped: Epoch) {
     for info in map.info.iter_mut().filter(|info| info.down_at > fork) {
         info.down_at = info.down_at.max(dropped.next().next());
     }
@@ -90,8 +90,8 @@ pub enum Reaction {
 pub struct CatchUp {
     pub gaps: Gaps,
     pub witnesses: Witnesses,
-    /// The OSDs that have reported, each with the epoch of its map if the monitors need that map.
-    heard: BTreeMap<OsdId, Option<Epoch>>,
+    /// The OSDs that have reported, each with its claim if the monitors need that map.
+    heard: BTreeMap<OsdId, Option<Claim>>,
     /// The OSDs that get no maps, each with the UUID that the map has for it and the reason.
     refused: BTreeMap<OsdId, (Option<Fsid>, String)>,
     requests: u32,
@@ -105,6 +105,10 @@ struct Survey {
     given_up: BTreeSet<OsdId>,
     /// The newest foreign map of any OSD.
     newest: Option<OsdMap>,
+    /// The foreign maps that have arrived.
+    examined: Vec<Claim>,
+    /// Two of them are of different histories. Continuing either could destroy data, so the operator has to choose.
+    has_diverged: bool,
     /// The result is on its way through the log.
     is_finished: bool,
 }
@@ -163,8 +167,8 @@ impl CatchUp {
             Verdict::Foreign
                 if self.has_map(claim.epoch) || Branch::if_unused(maps, claim).is_some() =>
             {
-                self.heard.insert(osd, Some(claim.epoch));
-                let asks = !self.has_map(claim.epoch) && self.requests < REQUESTS_PER_TICK;
+                self.heard.insert(osd, Some(claim));
+                let asks = !self.has_examined(claim) && self.requests < REQUESTS_PER_TICK;
                 self.requests += u32::from(asks);
                 return if asks { Reaction::AskForMap } else { Reaction::Nothing };
             }
@@ -187,15 +191,31 @@ impl CatchUp {
         self.survey.iter().flat_map(|survey| &survey.newest).any(|map| map.epoch >= epoch)
     }
 
-    /// Takes the map of an OSD, after its claim. If that is the newest foreign one, the leader begins to catch up.
+    /// An OSD that names only its epoch may be unable to send its map, so any later one stands in for that.
+    fn has_examined(&self, claim: Claim) -> bool {
+        match claim.modified {
+            Some(_) => self.survey.as_ref().is_some_and(|survey| survey.examined.contains(&claim)),
+            None => self.has_map(claim.epoch),
+        }
+    }
+
+    /// Takes the map of an OSD, after its claim. With the first foreign one, the leader begins to catch up.
     pub fn on_map(&mut self, osd: OsdId, map: OsdMap) {
-        if self.heard.get(&osd) != Some(&Some(map.epoch)) || self.has_map(map.epoch) {
+        let claim = map.stamp().into();
+        if self.heard.get(&osd) != Some(&Some(claim)) || self.has_examined(claim) {
             return;
         }
         if self.survey.is_none() {
             self.staged.push(mark_unconfirmed());
         }
-        self.survey.get_or_insert_default().newest = Some(map);
+
+        let is_newest = !self.has_map(map.epoch);
+        let survey = self.survey.get_or_insert_default();
+        survey.examined.push(claim);
+        survey.has_diverged |= survey.newest.iter().any(|newest| have_diverged(newest, &map));
+        if is_newest {
+            survey.newest = Some(map);
+        }
     }
 
     /// The operator says that `osd` will not report.
@@ -206,14 +226,14 @@ impl CatchUp {
         }
     }
 
-    /// The OSDs that may hold data and have not reported, and those whose foreign map has yet to arrive.
+    /// The OSDs that may hold data and have not reported, and those whose foreign map has yet to arrive or is disputed.
     fn awaited(&self, survey: &Survey, own: &OsdMap) -> BTreeSet<OsdId> {
         let map = survey.newest.as_ref().unwrap_or(own);
         let is_silent =
             |osd: &OsdId| !self.heard.contains_key(osd) && !survey.given_up.contains(osd);
         let silent = map.osds().filter(|osd| may_hold_data(map, *osd)).filter(is_silent);
-        let ahead =
-            self.heard.iter().filter(|(_, epoch)| epoch.is_some_and(|at| !self.has_map(at)));
+        let is_open = |claim| survey.has_diverged || !self.has_examined(claim);
+        let ahead = self.heard.iter().filter(|(_, claim)| claim.is_some_and(is_open));
         silent.chain(ahead.map(|(osd, _)| *osd)).collect()
     }
 
@@ -275,7 +295,12 @@ impl CatchUp {
     pub fn check(&self, own: &OsdMap) -> Option<Check> {
         let Some(survey) = &self.survey else { return self.witnesses.check() };
         let line = |osd: &OsdId| match self.heard.get(osd).copied().flatten() {
-            Some(epoch) => format!(
+            Some(Claim { epoch, modified }) if survey.has_diverged => format!(
+                "osd.{osd} has epoch {epoch} of {}, and the OSDs' maps are of different histories; \
+                 stop the OSDs that have run under an earlier restore, and restart the monitors",
+                maps::text::stamp(modified.unwrap_or_default())
+            ),
+            Some(Claim { epoch, .. }) => format!(
                 "osd.{osd} has epoch {epoch} and has not sent that map; an OSD of an earlier release must be upgraded first"
             ),
             None => silence(osd),

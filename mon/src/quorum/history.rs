@@ -102,6 +102,22 @@ impl Gaps {
     }
 }
 
+/// Whether two maps are of different histories. Maps do not name their ancestors, but a descendant keeps a record of all
+/// that data depend on: pools, snapshots, boots, and intervals that have served.
+pub fn have_diverged(a: &OsdMap, b: &OsdMap) -> bool {
+    let (earlier, later) = if a.epoch <= b.epoch { (a, b) } else { (b, a) };
+    let lacks_ids = earlier.pools.iter().any(|(id, old)| {
+        let new = later.pools.get(id);
+        new.is_some_and(|new| new.create_time != old.create_time || new.snap_seq < old.snap_seq)
+    });
+    let lacks_service = earlier.info.iter().zip(&later.info).any(|(old, new)| {
+        // The removal of an OSD resets its record, so `up_thru` counts only for the same boot.
+        new.up_from > Epoch(0) && (new.up_from, new.up_thru) < (old.up_from, old.up_thru)
+    });
+    let is_twin = earlier.epoch == later.epoch && earlier.modified != later.modified;
+    later.pool_max < earlier.pool_max || lacks_ids || lacks_service || is_twin
+}
+
 /// The monitors' epochs that a foreign map does not descend from, the newest first.
 pub struct Branch(Vec<Incremental>);
 

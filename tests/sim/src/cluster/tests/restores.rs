@@ -150,6 +150,27 @@ fn a_history_that_has_been_used_is_kept_and_a_second_restore_drops_it() {
 }
 
 #[test]
+fn a_second_restore_continues_no_map_while_osds_of_two_histories_run() {
+    let mut r = Restore::new(0, 1, 5, 1);
+    r.restore(true);
+    r.c.start_osd(0);
+    r.toggle_flags();
+    r.c.world.run_for(Duration::from_secs(10));
+
+    r.restore(true);
+    r.c.restart_some(1);
+    r.c.world.run_for(Duration::from_secs(20));
+    assert!(has_check(&r.c, "MON_CATCHING_UP"));
+
+    r.restore(true);
+    (1..5).for_each(|index| r.c.start_osd(index));
+    r.c.world.run_for(Duration::from_secs(10));
+    r.order([json!({ "prefix": "osd down", "ids": ["0"] })]);
+    r.c.world.run_for(Duration::from_secs(10));
+    assert_eq!(r.pools(), [(1, POOL), (2, "payroll")]);
+}
+
+#[test]
 fn neither_a_lagging_follower_nor_an_election_looks_like_a_restore() {
     let mut r = Restore::new(0, 3, 3, 0);
     for rank in 0..3 {
