@@ -117,11 +117,13 @@ fn at_every_moment_each_stripe_of_a_clean_pool_has_all_its_chunks() {
 
 #[test]
 fn with_fewer_than_k_chunks_objects_are_unfound_until_their_osds_return_as_strays() {
-    let mut edited = Edited::new(3, 1, 6);
+    // A stripe has four blocks, so the last of three data chunks would be empty.
+    let mut edited = Edited::new(4, 1, 7);
     let map = map_of(&edited.cluster);
     let locator = types::ObjectLocator::new(map.pool_id(POOL).unwrap(), "");
     // These two positions have chunks and no log.
-    let lost = map.pg_to_up_acting(map.object_to_pg(&locator, "edited0").unwrap()).up[2..].to_vec();
+    let lost =
+        map.pg_to_up_acting(map.object_to_pg(&locator, "edited0").unwrap()).up[2..4].to_vec();
     for osd in &lost {
         edited.cluster.crash(edited.cluster.osds[*osd as usize].host);
         edited.order(json!({ "prefix": "osd out", "ids": [osd.to_string()] }));
