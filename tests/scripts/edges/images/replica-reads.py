@@ -46,6 +46,11 @@ def expect(what, read, osds):
     until(f"{what} reads from {osds}", is_shared)
 
 
+def is_stopped(pid):
+    """After SIGSTOP, all threads run on until the one that has got the signal is scheduled."""
+    return all("State:\tT" in status.read_text() for status in Path(f"/proc/{pid}/task").glob("*/status"))
+
+
 def block(number):
     return (b"%7d\n" % number) * (BLOCK // 8)
 
@@ -84,6 +89,7 @@ with Image(client, "disk") as image, rbd.Image(pool, "disk") as writer:
     # The OSD stays up in the map, so only the client's own time limit can move the reads.
     command("osd set", key="nodown")
     os.kill(osd_pid(second), signal.SIGSTOP)
+    until("the replica has stopped", lambda: is_stopped(osd_pid(second)), pause=0.01)
     resume = threading.Timer(3, os.kill, (osd_pid(second), signal.SIGCONT))
     resume.start()
     assert image.read(0, BLOCK) == block(number)
