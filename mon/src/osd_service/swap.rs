@@ -83,7 +83,7 @@ impl Swaps {
         Rc::make_mut(&mut self.0).remove(&pg);
     }
 
-    /// Drops the records of swaps that `map` no longer has.
+    /// Drops the records of swaps that are not in `map`.
     pub(super) fn prune(&mut self, map: &OsdMap) {
         let is_current = |pg: &PgId, osds: &Vec<i32>| map.pg_upmap.get(pg) == Some(osds);
         if !self.0.iter().all(|(pg, osds)| is_current(pg, osds)) {
