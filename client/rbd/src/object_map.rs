@@ -229,14 +229,18 @@ impl ObjectMap {
 
     async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {
         let now = image.pool.cluster.monotonic();
-        if self.updates_singly.get() {
-            // Such an OSD forgets the writes to a snapshot's pending objects when that snapshot is removed.
+        let (update, stored) = loop {
+            // The batch before this one may have invalidated the map.
+            let Some(update) = self.states(|states| states.plan(batch, now)) else { return Ok(()) };
+            let stored = self.while_locked(image, || self.store(image, &update)).await;
+            if update.ahead.is_empty() || stored != Err(Failure::Errno(EOPNOTSUPP)) {
+                break (update, stored);
+            }
+            // The OSD does not mark ahead. The next burst asks again, because it may have been upgraded.
             self.loaded.change_quietly(|map| map.as_mut().map(|map| map.states.end_burst()));
-        }
+        };
 
-        // The batch before this one may have invalidated the map.
-        let Some(update) = self.states(|states| states.plan(batch, now)) else { return Ok(()) };
-        let is_valid = match self.while_locked(image, || self.store(image, &update)).await {
+        let is_valid = match stored {
             Ok(()) => Ok(true),
             Err(Failure::Errno(errno @ EBUSY)) => Err(IoError::Lost { errno }),
             Err(_) => invalidate(image, SnapId::HEAD, image.size)
@@ -256,10 +260,10 @@ impl ObjectMap {
     }
 
     async fn store<C: Cluster>(&self, image: &Image<C>, update: &Update) -> Result<(), Failure> {
-        let ahead = update.ahead.iter().map(|objects| {
-            let op = calls::update(objects.start, objects.end, State::Pending, Some(State::Absent));
-            write(image, SnapId::HEAD, vec![op])
-        });
+        let ahead = update
+            .ahead
+            .iter()
+            .map(|objects| write(image, SnapId::HEAD, vec![calls::mark_ahead(objects)]));
         let (ahead, sent) =
             join(join_all(ahead), self.send(image, SnapId::HEAD, &update.changes)).await;
         ahead.into_iter().chain([sent]).collect()

@@ -114,17 +114,21 @@ fn empty_map(objects: u64) -> Vec<u8> {
     [&objects.to_le_bytes()[..], &[0]].concat()
 }
 
-/// Calls of a method that Ceph does not have.
-fn own_calls() -> [RecordedCall; 2] {
+/// Calls of the methods that Ceph does not have.
+fn own_calls() -> [RecordedCall; 3] {
     let ranges = [existing(1, 2), existing(7, 9)].concat();
-    [("object_map_resize", empty_map(9)), ("object_map_update_ranges", ranges)].map(
-        |(method, input)| RecordedCall {
-            object: "ranges".into(),
-            class: "rbd".into(),
-            method: method.into(),
-            input,
-        },
-    )
+    let ahead = [&0u64.to_le_bytes()[..], &9u64.to_le_bytes(), &[2, 1, 0]].concat();
+    [
+        ("object_map_resize", empty_map(9)),
+        ("object_map_update_ranges", ranges),
+        ("object_map_mark_ahead", ahead),
+    ]
+    .map(|(method, input)| RecordedCall {
+        object: "ranges".into(),
+        class: "rbd".into(),
+        method: method.into(),
+        input,
+    })
 }
 
 #[test]

@@ -110,6 +110,11 @@ pub fn resize(count: u64, state: State) -> Op {
 pub fn update(first: u64, end: u64, to: State, from: Option<State>) -> Op {
     change("object_map_update", input![first, end, to as u8, from.map(|state| state as u8)])
 }
+/// Makes absent objects pending. Ceph and Kermes 0.5.0, whose diffs could then miss a write, fail with EOPNOTSUPP.
+pub(crate) fn mark_ahead(objects: &Range<u64>) -> Op {
+    let (to, from) = (State::Pending as u8, Some(State::Absent as u8));
+    change("object_map_mark_ahead", input![objects.start, objects.end, to, from])
+}
 /// Several updates, in ascending order. Ceph and Kermes 0.4.0 fail with EOPNOTSUPP.
 pub(crate) fn update_ranges(ranges: &[(Range<u64>, State)]) -> Op {
     let encoded =

@@ -235,7 +235,9 @@ impl Store {
                 0u32.encode(&mut out);
                 out
             }
-            "rbd.object_map_update" | "rbd.object_map_update_ranges" => {
+            "rbd.object_map_update"
+            | "rbd.object_map_update_ranges"
+            | "rbd.object_map_mark_ahead" => {
                 let only_absent = input.len() == 19 && input[18] == 0;
                 for input in input.as_chunks::<17>().0 {
                     let ((first, end), state): ((u64, u64), u8) =

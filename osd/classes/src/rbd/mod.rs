@@ -96,6 +96,8 @@ pub const CLASS: Class = Class {
         changes("object_map_resize", object_map::resize),
         changes("object_map_update", object_map::update),
         changes("object_map_update_ranges", object_map::update_ranges),
+        // Only OSDs whose `remove_snapshot` counts pending objects as changed know this name.
+        changes("object_map_mark_ahead", object_map::update),
         changes("object_map_snap_add", object_map::add_snapshot),
         changes("object_map_snap_remove", object_map::remove_snapshot),
         // The images of a pool.

@@ -108,10 +108,13 @@ fn nothing_is_marked_ahead_within_the_parent_overlap() {
 }
 
 #[test]
-fn nothing_is_marked_ahead_on_cephs_osds() {
+fn nothing_is_marked_ahead_on_osds_that_lack_the_method() {
     let mut store = thin(200);
-    store.failing.extend([("rbd.object_map_update_ranges", -95)]);
-    assert!(is_exact(&written(store, 0..150).store.borrow()));
+    store.failing.extend([("rbd.object_map_mark_ahead", -95)]);
+    let world = written(store, 0..150);
+    let store = world.store.borrow();
+    assert!(is_exact(&store));
+    assert_eq!((store.map[149], store.flags), (EXISTS, 0));
 }
 
 #[test]
