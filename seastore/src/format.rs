@@ -15,7 +15,7 @@ pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
-use features::{ALIGNED, EXTENDED, GROWN, RESHARDED, SHARED, VERSIONED, ZONED};
+use features::{ALIGNED, EXTENDED, GROWN, HASHED, RESHARDED, SHARED, VERSIONED, ZONED};
 use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
@@ -99,6 +99,9 @@ pub struct Superblock {
     pub is_extended: bool,
     /// Logical addresses may have versions, which releases up to 0.4.0 lack. [`Superblock::upgraded`] sets this.
     pub has_versions: bool,
+    /// Checksums may be hashes, and the store may hold every other encoding that releases up to 0.5.0 lack.
+    /// [`Superblock::upgraded`] sets this. A shard writes those encodings whatever this says.
+    pub has_hashes: bool,
     /// Its segments begin at multiples of 64 KiB. Only `mkfs` sets this, and not on a zoned device.
     pub is_aligned: bool,
 }
@@ -308,7 +311,9 @@ impl Superblock {
 
     fn features(&self) -> u32 {
         let bit = |is_set: bool, bit: u32| if is_set { bit } else { 0 };
-        let extended = bit(self.is_extended, EXTENDED) | bit(self.has_versions, VERSIONED);
+        let extended = bit(self.is_extended, EXTENDED)
+            | bit(self.has_versions, VERSIONED)
+            | bit(self.has_hashes, HASHED);
         if self.zones.is_some() {
             return ZONED | extended;
         }
@@ -324,7 +329,7 @@ impl Superblock {
     /// if either copy has a version that it knows.
     pub fn upgraded(self) -> Self {
         if self.zones.is_some() || self.shares_segments() {
-            return Self { is_extended: true, has_versions: true, ..self };
+            return Self { is_extended: true, has_versions: true, has_hashes: true, ..self };
         }
         let sizes = std::iter::successors(Some(self.shards), |n| (*n > 1).then_some(n / 2));
         let mut possible = sizes.filter(|group_shards| self.can_group(*group_shards));
@@ -332,6 +337,7 @@ impl Superblock {
             group_shards: possible.next().unwrap_or(1),
             is_extended: true,
             has_versions: true,
+            has_hashes: true,
             ..self
         }
     }
@@ -491,6 +497,7 @@ impl Superblock {
             }),
             is_extended,
             has_versions: features & VERSIONED != 0,
+            has_hashes: features & HASHED != 0,
             is_aligned: features & ALIGNED != 0,
         };
         let segments_sane = match &sb.zones {
@@ -613,6 +620,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         resharded: None,
         is_extended: false,
         has_versions: false,
+        has_hashes: false,
         is_aligned: false,
     };
     Ok(aligned(superblock).unwrap_or(superblock).upgraded())

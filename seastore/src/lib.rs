@@ -24,6 +24,7 @@ mod backoff;
 mod blob;
 mod check;
 mod checkpointer;
+pub mod checksum;
 mod cleaner;
 mod cold_stream;
 mod config;

@@ -27,7 +27,9 @@ pub(super) const GROWN: u32 = 1 << 4;
 pub(super) const VERSIONED: u32 = 1 << 5;
 /// Segments begin at multiples of 64 KiB.
 pub(super) const ALIGNED: u32 = 1 << 6;
-const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED;
+/// Checksums may be hashes, and the store may hold every other encoding that releases up to 0.5.0 lack.
+pub(super) const HASHED: u32 = 1 << 7;
+const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED | HASHED;
 
 /// The versions that need no mask, with their features. A new feature gets a bit, and no row.
 const VERSIONS: [(u32, u32); 10] = [

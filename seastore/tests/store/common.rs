@@ -349,6 +349,7 @@ pub fn format_oldest(device_bytes: u64, shards: u16) -> (Disk, Superblock) {
         group_shards: 1,
         is_extended: false,
         has_versions: false,
+        has_hashes: false,
         is_aligned: false,
         ..new
     };

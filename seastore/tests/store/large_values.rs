@@ -165,8 +165,12 @@ fn a_queued_transaction_waits_for_the_format_too() {
 fn a_zoned_store_of_the_older_format_refuses_large_values() {
     let new = World::zoned(1 << 20);
     assert_eq!(versions(&new), [17, 17]);
-    let superblock =
-        Superblock { is_extended: false, has_versions: false, ..new.config.superblock };
+    let superblock = Superblock {
+        is_extended: false,
+        has_versions: false,
+        has_hashes: false,
+        ..new.config.superblock
+    };
     let mut old = World::formatted(new.disk, StoreConfig { superblock, nonce: 9, ..new.config });
     let refused = old.submit(vec![xattr(0, "x", Rng(1).bytes(MIB))], 0);
     assert!(matches!(refused, Err(SubmitError::Invalid { .. })), "{refused:?}");
