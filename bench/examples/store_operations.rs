@@ -209,7 +209,7 @@ impl World {
             let mut fx = Vec::new();
             self.store.end_of_turn(&mut fx);
             self.fx.extend(fx);
-            if self.fx.is_empty() {
+            if self.fx.is_empty() && !self.store.wants_turn() {
                 return;
             }
             while let Some(effect) = self.fx.pop_front() {

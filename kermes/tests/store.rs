@@ -82,7 +82,7 @@ impl Writer {
     fn settle(&mut self) {
         loop {
             self.store.end_of_turn(&mut self.fx);
-            if self.fx.is_empty() {
+            if self.fx.is_empty() && !self.store.wants_turn() {
                 return;
             }
             for effect in std::mem::take(&mut self.fx) {

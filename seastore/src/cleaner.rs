@@ -132,8 +132,8 @@ impl Cleaner {
 
     /// Trims the page cache, unless a step of the cleaner is collecting its pages.
     pub fn evict_pages(&self, core: &mut Core) {
-        if self.pages.waiting.is_none() {
-            core.meta.pager.evict();
+        if self.pages.waiting.is_none() && core.meta.pager.evict() {
+            core.request_turn();
         }
     }
 

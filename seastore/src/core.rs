@@ -66,6 +66,7 @@ pub(crate) struct Core {
     pub has_changed: bool,
     /// The time to within a tenth of a second; `None` if the caller passes none.
     pub now: Option<Instant>,
+    is_turn_requested: bool,
     status: Status,
     format_upgrade: FormatUpgrade,
 }
@@ -99,6 +100,7 @@ impl Core {
             client_blocks: 0,
             has_changed: true,
             now: None,
+            is_turn_requested: false,
             status: Status::Unmounted,
             format_upgrade: FormatUpgrade::default(),
         }
@@ -128,6 +130,28 @@ impl Core {
             self.device.stop();
             self.events.push(StoreEvent::Failed(error));
         }
+    }
+
+    /// Makes another step of all parts follow at once, after the driver's other inputs. It is for a
+    /// part that has worked for the length of a turn and has more to do, also in the settlement of
+    /// a zoned mount. A request lasts for one step. A part that waits must not ask: the driver
+    /// would spin.
+    pub fn request_turn(&mut self) {
+        self.is_turn_requested = true;
+    }
+
+    pub fn is_turn_requested(&self) -> bool {
+        self.is_turn_requested
+    }
+
+    /// Begins a step. Returns whether it was requested.
+    pub fn take_turn_request(&mut self) -> bool {
+        std::mem::take(&mut self.is_turn_requested)
+    }
+
+    /// Whether another step will come even if the caller does nothing new.
+    pub fn expects_turn(&self) -> bool {
+        self.is_turn_requested || self.device.has_requests()
     }
 
     /// Whether every submitted transaction is durable.

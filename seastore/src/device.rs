@@ -65,8 +65,6 @@ pub(crate) enum Io {
     Injected {
         token: u64,
     },
-    /// A read whose only purpose is that another turn follows.
-    NextTurn,
     Relocation(RelocationIo),
     Discard {
         segment: u32,
@@ -181,7 +179,7 @@ impl Device {
         self.zones.is_some()
     }
 
-    /// Whether a completion is still to come, and with it another loop iteration.
+    /// Whether a completion is still to come.
     pub fn has_requests(&self) -> bool {
         !self.requests.is_empty()
     }

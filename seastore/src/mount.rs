@@ -116,12 +116,17 @@ impl Mount {
         if let Err(error) = result {
             self.core.fail(error);
         }
+        self.settle_zones();
+        true
+    }
+
+    /// Advances the last stage on a zoned device, after a completion or in a requested turn.
+    pub fn settle_zones(&mut self) {
         if let Stage::SettlingZones(settlement) = &mut self.stage
             && settlement.advance(&mut self.core)
         {
             self.finish();
         }
-        true
     }
 
     fn on_completion(&mut self, done: Completion) -> Result<(), StoreError> {

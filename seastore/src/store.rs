@@ -75,6 +75,14 @@ impl Phase {
         core.has_changed = true;
         core
     }
+
+    fn end_finished_mount(&mut self) {
+        if let Self::Mounting(mount) = self
+            && let Some(core) = mount.take_finished()
+        {
+            *self = Self::Running(Box::new(core));
+        }
+    }
 }
 
 /// One shard of a device.
@@ -166,7 +174,18 @@ impl Store {
 
     /// When [`Store::end_of_turn`] is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
+        if self.wants_turn() {
+            return Instant::ZERO;
+        }
         self.relocator.wake_at().min(self.retry_at())
+    }
+
+    /// Whether work has stopped only to keep a turn short. The driver then passes the inputs that
+    /// it has at hand, and calls [`Store::end_of_turn`] without waiting for more, even during the
+    /// mount. [`Store::wake_at`] says so too.
+    #[inline]
+    pub fn wants_turn(&self) -> bool {
+        self.core().is_turn_requested()
     }
 
     /// When a read that has failed is tried again, or a search for blocks goes on.
@@ -365,18 +384,41 @@ impl Store {
         if !self.needs_step() {
             return;
         }
+        if self.phase.core_mut().take_turn_request() {
+            self.continue_work();
+        }
         self.edge_reads.submit(self.phase.core_mut());
         while self.core().is_ready() && !self.core().config.salvage && self.step_parts() {}
+        self.queue.end_turn();
         let core = self.phase.core_mut();
         core.device.take_effects(fx);
-        // Eviction is bounded in each step, and no completion announces the rest.
+        // Pages that were held for this turn can go in the next one, whenever that comes.
         core.has_changed = core.meta.pager.is_over_budget();
     }
 
-    /// Whether [`Store::end_of_turn`] can have anything to do: the store has had an input since, or a caller waits for space.
+    /// Continues the work that has requested this turn, and that the step of the parts leaves out.
+    fn continue_work(&mut self) {
+        match &mut self.phase {
+            Phase::Mounting(mount) => {
+                mount.settle_zones();
+                self.phase.end_finished_mount();
+                if self.core().is_ready() {
+                    self.phase.core_mut().reap_segments();
+                }
+            }
+            Phase::Running(core) if core.is_ready() => {
+                self.queue.continue_paused(core, &mut self.reads, &mut self.relocator)
+            }
+            Phase::Running(_) => {}
+        }
+    }
+
+    /// Whether [`Store::end_of_turn`] can have anything to do: the store has had an input since, it
+    /// wants a turn, or a caller waits for space.
     #[inline]
     pub fn needs_step(&self) -> bool {
-        self.core().has_changed || self.core().claims.free_bytes_wanted.get() > 0
+        let core = self.core();
+        core.has_changed || core.is_turn_requested() || core.claims.free_bytes_wanted.get() > 0
     }
 
     /// Returns whether the parts need another step, because what they wait for has changed. There may be no request in
@@ -411,7 +453,7 @@ impl Store {
         core.meta.fit_spots(core.config.cache_bytes / SPOTS_PART);
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
         let may_get_space =
-            || core.device.has_requests() || core.waits_for_space() || core.segments.has_failing();
+            || core.expects_turn() || core.waits_for_space() || core.segments.has_failing();
         if core.claims.queue.is_held && !may_get_space() {
             if core.segments.free_count() == free {
                 self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
@@ -442,9 +484,7 @@ impl Store {
         let has_ended = match &mut self.phase {
             Phase::Mounting(mount) => {
                 let has_ended = mount.on_io(done);
-                if let Some(core) = mount.take_finished() {
-                    self.phase = Phase::Running(Box::new(core));
-                }
+                self.phase.end_finished_mount();
                 has_ended
             }
             Phase::Running(core) => core.complete(done).map(|done| self.dispatch(done)).is_some(),
@@ -487,7 +527,6 @@ impl Store {
                     .for_each(|arrival| self.resume(arrival));
             }
             Io::Injected { token } => self.injected_misses.on_read(core, token, done.result),
-            Io::NextTurn => self.queue.on_next_turn(core, &mut self.reads, &mut self.relocator),
             Io::Relocation(io) => self.relocator.on_io(core, io, done),
             Io::Discard { segment } => discard::on_done(core, segment, &done),
             // The mount has read ahead of what it needed.

@@ -276,7 +276,7 @@ impl Sweeper {
         if !core.has_segments_for_moves() || core.is_ahead_of_checkpoint() {
             return Vec::new();
         }
-        let is_busy = core.device.has_requests()
+        let is_busy = core.expects_turn()
             || !core.journal.is_idle()
             || core.checkpoint.is_requested
             || core.meta.pager.is_frozen();

@@ -105,7 +105,11 @@ impl Rig {
         mount.start();
         let mut core = loop {
             mount.core_mut().device.take_effects(&mut effects);
-            mount.on_io(disk.perform(effects.remove(0)));
+            if mount.core_mut().take_turn_request() {
+                mount.settle_zones();
+            } else {
+                mount.on_io(disk.perform(effects.remove(0)));
+            }
             if let Some(core) = mount.take_finished() {
                 break core;
             }

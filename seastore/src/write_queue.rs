@@ -15,7 +15,6 @@ mod omap_work;
 mod page_wait;
 
 use crate::core::{Core, FetchError, Status, StoredBlock};
-use crate::device::Io;
 use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::format::BLOCK;
 use crate::meta::touch::{Needs, Takes, Toucher};
@@ -28,7 +27,6 @@ use omap_work::{OmapWork, TURN_STEPS};
 use page_wait::PageWait;
 use std::collections::{BTreeMap, VecDeque};
 use types::HObject;
-use types::node::BLOCK_SIZE;
 
 /// The pages of this many waiting transactions are fetched together.
 const PREFETCH: usize = 64;
@@ -82,7 +80,7 @@ pub(crate) struct WriteQueue {
     begun: Option<Begun>,
     /// The steps that have been taken in this turn.
     steps: u64,
-    /// Those were all, and [`WriteQueue::on_next_turn`] continues.
+    /// Those were all, and [`WriteQueue::continue_paused`] continues.
     is_paused: bool,
     /// A prerequisite has been refused, and the caller may not know that yet.
     is_halted: bool,
@@ -214,7 +212,7 @@ impl WriteQueue {
         tokens
     }
 
-    /// Ends a turn, and tries again if the first transaction waits for free space.
+    /// Tries again if the first transaction waits for free space.
     pub fn step(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
         if std::mem::take(&mut core.claims.queue.is_held) {
             self.drain(core, reads, relocator);
@@ -223,20 +221,26 @@ impl WriteQueue {
             core.fetcher.staged.forget_unreadable();
             core.fetcher.staged.trim();
         }
+    }
+
+    pub fn end_turn(&mut self) {
         self.steps = 0;
     }
 
-    /// Stops until the next turn. The caller runs a turn only after an input, so a read of the superblock brings one.
+    /// Stops until the next turn.
     fn pause(&mut self, core: &mut Core) {
-        if !std::mem::replace(&mut self.is_paused, true) {
-            core.device.read(Io::NextTurn, 0, BLOCK_SIZE);
-        }
+        (self.is_paused, self.steps) = (true, TURN_STEPS.get() as u64);
+        core.request_turn();
     }
 
-    /// Takes the completion of [`Io::NextTurn`].
-    pub fn on_next_turn(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
-        (self.is_paused, self.steps) = (false, 0);
-        if core.is_ready() {
+    /// Goes on after a pause. In the turn in which the pause began, it only pauses again.
+    pub fn continue_paused(
+        &mut self,
+        core: &mut Core,
+        reads: &mut Reads,
+        relocator: &mut Relocator,
+    ) {
+        if std::mem::take(&mut self.is_paused) {
             self.drain(core, reads, relocator);
         }
     }
@@ -458,6 +462,7 @@ fn prepare(
 mod tests {
     use super::*;
     use crate::core::Waiter;
+    use crate::device::Io;
     use crate::testing::{Rig, name, write};
 
     fn submit(

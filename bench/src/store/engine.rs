@@ -234,6 +234,11 @@ impl Engine {
         }
     }
 
+    /// Whether a store wants the next turn at once.
+    pub fn wants_turn(&self) -> bool {
+        self.stores.iter().any(Store::wants_turn)
+    }
+
     fn perform<H>(&mut self, shard: usize, out: &mut Vec<Effect<H>>) {
         for effect in self.fx.drain(..) {
             match &effect {

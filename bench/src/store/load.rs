@@ -695,6 +695,9 @@ impl Node for Load {
     }
 
     fn next_deadline(&self) -> Instant {
+        if self.engine.wants_turn() {
+            return Instant::ZERO;
+        }
         let mut due = Instant::NEVER;
         if !self.idle.is_empty() {
             due = match self.phase {

@@ -584,7 +584,7 @@ mod tests {
     }
 
     fn settle(store: &mut Store, device: &Device, mut fx: Vec<StoreEffect>) {
-        while !fx.is_empty() {
+        while !fx.is_empty() || store.wants_turn() {
             for effect in std::mem::take(&mut fx) {
                 let done = match effect {
                     StoreEffect::Read { io, offset, len } => {

@@ -194,6 +194,9 @@ impl<'a> Shard<'a> {
         };
         this.store.mount(&mut this.fx);
         loop {
+            if this.store.wants_turn() {
+                this.store.end_of_turn(&mut this.fx);
+            }
             this.pump()?;
             for event in std::mem::take(&mut this.events) {
                 match event {

@@ -363,6 +363,11 @@ impl World {
         self.input(core, input);
     }
 
+    fn wants_turn(&self, core: usize) -> bool {
+        let node = &self.nodes[core];
+        !node.core.device_failed && node.shards.iter().any(|shard| shard.store().wants_turn())
+    }
+
     /// Until nothing happens without time.
     fn settle(&mut self) {
         let stuck = self.stuck_core;
@@ -388,7 +393,7 @@ impl World {
                 self.mon_input(Input::Received { conn, buf });
             } else if let Some((core, effect)) = self.ios.pop_front_if(|_| !self.is_device_hung) {
                 self.device(core, effect);
-            } else {
+            } else if !(0..self.nodes.len()).filter(runs).any(|core| self.wants_turn(core)) {
                 return;
             }
         }

@@ -410,6 +410,10 @@ impl Shard {
                 break;
             }
             self.on_events(now, view, out);
+            // The next turn follows at once. Another step in this one would make it long.
+            if self.shared.store.wants_turn() {
+                break;
+            }
         }
         self.shared.recorder.on_submitted(self.shared.store.submitted(), now.mono);
         self.shared.recorder.end_of_turn(now);

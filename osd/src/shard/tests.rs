@@ -225,7 +225,7 @@ impl World {
         panic!("the device is asked without end");
     }
 
-    /// Ends the turn and completes one device request. False if there is none, and no task has waited for a turn.
+    /// Ends the turn and completes one device request. False if there is none, and nothing has waited for a turn.
     pub(crate) fn step(&mut self) -> bool {
         let has_run_task = self.shard.shared.tasks.give_turn();
         if has_run_task {
@@ -234,7 +234,7 @@ impl World {
         let mut out = Vec::new();
         self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
         self.take(out);
-        self.one() || has_run_task
+        self.one() || has_run_task || self.shard.shared.store.wants_turn()
     }
 
     /// Completes the oldest device request, if there is one.

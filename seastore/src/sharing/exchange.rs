@@ -182,7 +182,7 @@ impl Exchange {
         }
         let count = count.min(BATCH_MAX).min(self.spare_segments(core)) as u64;
         // Nothing in flight means that the cleaner has found nothing to do.
-        let is_last_resort = !core.device.has_requests();
+        let is_last_resort = !core.expects_turn();
         let reserves = core.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING;
         let queued = core.claims.queue.bytes.div_ceil(core.segment_bytes());
         let kept = reserves + queued + if is_last_resort { 0 } else { 1 };

@@ -459,18 +459,19 @@ impl Pager {
     }
 
     /// Gives up clean pages until the rest is within the budget or there are no more, but at most [`EVICTIONS_MAX`].
-    pub fn evict(&mut self) {
+    /// Returns whether that limit has stopped it.
+    pub fn evict(&mut self) -> bool {
         self.settle();
         for _ in 0..EVICTIONS_MAX {
             if !self.is_over_budget() {
-                return;
+                return false;
             }
             let slots = &self.slots;
             let pinned = |id: PageId| {
                 let slot = &slots[id.0 as usize];
                 slot.dirty || slot.frozen
             };
-            let Some(id) = self.cache.evict_next(pinned) else { return };
+            let Some(id) = self.cache.evict_next(pinned) else { return false };
             let slot = &mut self.slots[id.0 as usize];
             if slot.holds > 0 {
                 self.set_aside(id);
@@ -478,6 +479,7 @@ impl Pager {
                 self.generations.invalidate_paths(inner.kind());
             }
         }
+        true
     }
     /// The pages that begin at these places. One may come twice.
     pub fn pages_at(&self, places: Range<u32>) -> impl Iterator<Item = PageId> {
@@ -717,7 +719,7 @@ mod tests {
                         durable = at_freeze.clone();
                         used_ids = now.keys().chain(durable.keys()).copied().collect();
                     },
-                    _ => pager.evict(),
+                    _ => drop(pager.evict()),
                 }
                 pager.check().map_err(TestCaseError::fail)?;
                 for (id, value) in &now {

@@ -129,7 +129,7 @@ impl Bench {
     pub fn run(&mut self) {
         loop {
             self.turn();
-            if self.waiting.is_empty() {
+            if self.waiting.is_empty() && !self.store.wants_turn() {
                 return;
             }
         }
@@ -139,7 +139,7 @@ impl Bench {
     fn rest(&mut self) {
         for _ in 0..10_000 {
             self.store.end_of_turn(&mut self.waiting);
-            while !self.waiting.is_empty() {
+            while !self.waiting.is_empty() || self.store.wants_turn() {
                 self.perform();
                 self.store.end_of_turn(&mut self.waiting);
             }

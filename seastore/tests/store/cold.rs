@@ -41,7 +41,7 @@ fn copy_of(world: &World) -> World {
 
 /// Completes all requests in flight, and ends the turn. Returns whether another follows.
 fn whole_turn(world: &mut World) -> bool {
-    (0..world.waiting.len()).for_each(|_| world.perform(0));
+    world.perform_requests();
     world.turn();
     !world.waiting.is_empty()
 }

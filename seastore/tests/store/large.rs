@@ -170,7 +170,7 @@ impl Large {
     fn run(&mut self) {
         loop {
             self.turn();
-            if self.fx.is_empty() {
+            if self.fx.is_empty() && !self.store.wants_turn() {
                 return;
             }
             while !self.fx.is_empty() {

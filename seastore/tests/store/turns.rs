@@ -28,3 +28,47 @@ fn a_step_follows_writes_and_periods_but_not_lookups_or_the_start_of_a_read() {
     store.on_time(now + Duration::from_secs(1));
     assert!(store.needs_step());
 }
+
+/// A store with an omap that takes many turns to remove, and some thousand clean pages.
+fn with_large_omap() -> World {
+    let mut world = World::new(256 << 20, 64 << 20);
+    for batch in 0..50u32 {
+        let pair = |n: u32| ((batch << 16 | n).to_be_bytes().to_vec().into(), vec![1; 3000].into());
+        let pairs = (0..100).map(pair).collect();
+        world.submit(vec![TxnOp::OmapSet { o: name(1), pairs }], 1).unwrap();
+    }
+    world.run();
+    world.store.request_checkpoint();
+    world.run();
+    world
+}
+
+#[test]
+fn a_long_transaction_asks_for_its_turns_and_reads_nothing() {
+    let mut world = with_large_omap();
+    let (first, last) = (vec![0].into(), vec![1].into());
+    world.store.submit(vec![TxnOp::OmapRemoveRange { o: name(1), first, last }].into(), 2).unwrap();
+    let lookups = world.store.page_lookups();
+    world.store.end_of_turn(&mut world.waiting);
+    assert_eq!(world.store.page_lookups(), lookups, "a second part in the turn of the first");
+    let mut turns = 0;
+    while world.store.wants_turn() {
+        assert!(world.store.needs_step() && world.store.wake_at() == Instant::ZERO);
+        world.store.end_of_turn(&mut world.waiting);
+        turns += 1;
+    }
+    assert!(turns > 1, "{turns}");
+    assert!(!world.waiting.iter().any(|effect| matches!(effect, StoreEffect::Read { .. })));
+    world.run();
+    assert!(world.events.contains(&StoreEvent::Durable { token: 2 }));
+}
+
+#[test]
+fn an_eviction_asks_for_turns_until_it_has_ended() {
+    let mut world = with_large_omap();
+    world.store.set_cache_bytes(StoreConfig::CACHE_BYTES_MIN);
+    world.turn();
+    assert!(world.store.wants_turn());
+    world.run();
+    assert!(!world.store.needs_step());
+}

@@ -18,6 +18,14 @@ use types::{HObject, Instant, PgId, PoolId};
 /// Says whether device request number `n` fails.
 pub type Fault = Box<dyn FnMut(u64, &StoreEffect) -> bool>;
 
+/// Stands in [`World::waiting`] for the turn that the store wants. So the list is empty only when a
+/// driver would sleep, and a test orders the turn among the completions as it orders those.
+const WANTED_TURN: StoreEffect = StoreEffect::ReportZones { io: u64::MAX, offset: 0, len: 0 };
+
+fn is_wanted_turn(effect: &StoreEffect) -> bool {
+    matches!(effect, StoreEffect::ReportZones { io: u64::MAX, .. })
+}
+
 /// Where a request goes to; `None` for a flush.
 pub fn offset_of(effect: &StoreEffect) -> Option<u64> {
     match effect {
@@ -170,6 +178,9 @@ impl World {
     /// Performs one waiting effect.
     pub fn perform(&mut self, index: usize) {
         let effect = self.waiting.remove(index);
+        if is_wanted_turn(&effect) {
+            return self.end_turn();
+        }
         let fails = self.fault.as_mut().is_some_and(|f| f(self.io_count, &effect));
         self.io_count += 1;
         let answer = |ok: ()| if fails { Err(IoError::Os(5)) } else { Ok(ok) };
@@ -237,7 +248,19 @@ impl World {
         };
         self.store.on_io(done, &mut self.events, &mut self.waiting);
         self.note_flushes();
+        self.note_wanted_turn();
         self.check_zones();
+    }
+    /// Performs the requests that wait now, and ends no turn.
+    pub fn perform_requests(&mut self) {
+        self.waiting.retain(|effect| !is_wanted_turn(effect));
+        (0..self.waiting.len()).for_each(|_| self.perform(0));
+        self.note_wanted_turn();
+    }
+    fn note_wanted_turn(&mut self) {
+        if self.store.wants_turn() && !self.waiting.iter().any(is_wanted_turn) {
+            self.waiting.push(WANTED_TURN);
+        }
     }
     /// One request that writes is under way in each zone.
     fn check_zones(&self) {
@@ -269,8 +292,13 @@ impl World {
             self.tick();
             self.tick();
         }
+        self.end_turn();
+    }
+    fn end_turn(&mut self) {
+        self.waiting.retain(|effect| !is_wanted_turn(effect));
         self.store.end_of_turn(&mut self.waiting);
         self.note_flushes();
+        self.note_wanted_turn();
         self.store.take_events(&mut self.events);
         self.check_discards();
         self.check_zones();
@@ -391,6 +419,7 @@ impl World {
         match started {
             ReadStart::Ready(data) => Ok(data.into_bytes()),
             ReadStart::Pending => loop {
+                self.note_wanted_turn();
                 let own = |e: &StoreEvent| matches!(e, StoreEvent::ReadDone { token: 77, .. });
                 let at = self.events.iter().position(own);
                 if let Some(at) = at {

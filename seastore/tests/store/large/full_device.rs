@@ -96,7 +96,8 @@ fn random_io(large: &mut Large, what: &str, objects: u64, operations: u64, mut w
             large.store.take_events(&mut large.events);
         }));
         most_lookups = most_lookups.max(large.store.page_lookups() - turn_start);
-        assert!(!fx.is_empty() || !large.events.is_empty(), "{}", large.store.space_line());
+        let goes_on = !fx.is_empty() || !large.events.is_empty() || large.store.wants_turn();
+        assert!(goes_on, "{}", large.store.space_line());
         large.fx.extend(fx);
         for event in large.events.drain(..).filter(|event| *event != StoreEvent::Room) {
             ended += 1;

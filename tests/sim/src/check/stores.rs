@@ -60,7 +60,7 @@ impl Mounted {
 
     /// Serves the store's requests until it has none.
     fn perform(&mut self, mut fx: Vec<StoreEffect>) {
-        while !fx.is_empty() {
+        while !fx.is_empty() || self.store.wants_turn() {
             for effect in std::mem::take(&mut fx) {
                 let done = match effect {
                     StoreEffect::Read { io, offset, len } => {
