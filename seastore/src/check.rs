@@ -14,9 +14,9 @@ pub(crate) mod walk;
 use crate::core::{Core, no_object};
 use crate::event::ReadError;
 use crate::format::BLOCK;
-use crate::meta::address::{Slot, base_of, version_of};
-use crate::meta::group::BlockRef;
+use crate::meta::address::{base_of, version_of};
 use crate::meta::group::homes::Places;
+use crate::meta::group::{BlockRef, Group};
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
 use crate::meta::{GROUP, group_of};
@@ -341,9 +341,15 @@ impl Check {
     }
 
     fn check_group(&mut self, core: &Core, group: u64, value: &[u8]) {
-        let (stored, mut present, first) = (group_of(value), 0u64, self.more.len());
-        let plain = stored.iter().map(|(index, block)| (Slot::plain(index), block));
-        for (slot, BlockRef { place, refs, .. }) in plain.chain(stored.versions().iter()) {
+        let stored = match Group::new(value) {
+            Ok(stored) => stored,
+            Err(e) => {
+                let what = format!("the group of the blocks from {:#x} on: {e}", group * GROUP);
+                return self.report(Finding::new(what));
+            }
+        };
+        let (mut present, first) = (0u64, self.more.len());
+        for (slot, BlockRef { place, refs, .. }) in stored.iter() {
             let laddr = slot.laddr_in(group);
             present |= u64::from(slot.version == 0) << slot.index;
             let left = refs - u16::from(slot.version == 0);

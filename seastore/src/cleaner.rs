@@ -529,7 +529,8 @@ mod tests {
     fn the_blocks_of_a_victim_are_not_looked_up_again_for_each_page() {
         let mut rig = Rig::new();
         for block in (0..3600).step_by(200) {
-            rig.commit(vec![write(1, block, 200, 1)]);
+            // Blocks that are out of line take more leaves.
+            rig.commit((block..block + 200).rev().map(|block| write(1, block, 1, 1)).collect());
             rig.checkpoint();
         }
         // The scattered blocks begin a segment.

@@ -209,13 +209,14 @@ impl Sweeper {
         planned_reads: impl FnOnce() -> Vec<u64>,
     ) {
         if self.batch.is_none() && self.pages.missing.is_empty() {
-            let moves = self.plan(core, stream);
+            let Plan { moves, is_under_load, .. } = self.plan(core, stream);
             if !moves.is_empty() {
                 let is_paced = self.backlog_limit.is_some()
                     && self.option() == RewriteInPlace::Idle
                     && moves.iter().all(Move::is_to_home);
                 let pacer = Pacer::new(core, is_paced);
-                self.batch = Some(Batch::new(moves, planned_reads(), pacer, core));
+                let batch = self.batch.insert(Batch::new(moves, planned_reads(), pacer, core));
+                batch.is_at_rest = !is_under_load;
             }
         }
         if self.batch.as_ref().is_some_and(|batch| batch.is_unconfirmed(core)) {
@@ -271,10 +272,10 @@ impl Sweeper {
         Some((Reason::Load, LOAD_BATCH, max))
     }
 
-    fn plan(&mut self, core: &mut Core, stream: &ColdStream) -> Vec<Move> {
-        let Some((reason, size, backlog_max)) = self.reason(core) else { return Vec::new() };
+    fn plan(&mut self, core: &mut Core, stream: &ColdStream) -> Plan {
+        let Some((reason, size, backlog_max)) = self.reason(core) else { return Plan::default() };
         if !core.has_segments_for_moves() || core.is_ahead_of_checkpoint() {
-            return Vec::new();
+            return Plan::default();
         }
         let is_busy = core.expects_turn()
             || !core.journal.is_idle()
@@ -303,7 +304,7 @@ impl Sweeper {
         if plan.is_under_load && !plan.moves.is_empty() {
             self.backlog_limit = Some(backlog_max.max(self.agenda.blocks() + WRITES_PER_BATCH));
         }
-        plan.moves
+        plan
     }
 
     /// Adds chunks to the plan until it is complete, a page is missing, or the turn has taken long enough.
@@ -322,6 +323,9 @@ impl Sweeper {
                     self.agenda.credit -=
                         (plan.gathered - before) as i64 * i64::from(plan.is_under_load);
                     self.pages.fetches = 0;
+                    if reason == Reason::Rest {
+                        chunk.group_numbers().for_each(|group| batch::pack_leaves(core, group));
+                    }
                     if !takes_more {
                         return;
                     }

@@ -14,6 +14,7 @@ pub(crate) mod check;
 mod cursor;
 mod generations;
 pub(crate) mod orphans;
+mod pack;
 pub(crate) mod page;
 pub(crate) mod pager;
 pub(crate) mod pages;
@@ -23,6 +24,8 @@ pub(crate) mod s3fifo;
 mod sound;
 pub(crate) mod spot;
 pub(crate) mod table;
+
+pub(crate) use pack::PACKED_LEAVES_MAX;
 
 use crate::tree::page::{LEVEL_MAX, PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{MissingPage, PageId, Pages};
@@ -282,28 +285,11 @@ impl Tree {
         if leaf.is_overfull() {
             let path = missed(self.path(pages, key));
             self.split(pages, &path);
-        } else if leaf.used_bytes() < before {
+        } else if leaf.used_bytes() < before.min(PAGE_BYTES / 2) {
             let path = missed(self.path(pages, key));
             self.shrink(pages, path);
         }
         item.is_ok()
-    }
-
-    /// Changes the value of `key` in place, if it has one; says whether it has.
-    ///
-    /// # Panics
-    /// If [`Tree::touch`] of the key would not succeed.
-    pub fn update(
-        &mut self,
-        pages: &mut impl Pages,
-        near: &Cell<Spot>,
-        key: &[u8],
-        change: impl FnOnce(&mut [u8]),
-    ) -> bool {
-        let Some(found) = missed(self.seek(pages, near, key, Way::Any)) else { return false };
-        let (id, Ok(i)) = (found.id, found.item) else { return false };
-        change(pages.get_mut(id).value_mut(i));
-        true
     }
 
     /// Removes `key`; says whether it was there.

@@ -1,7 +1,7 @@
 //! Each account altered by itself: the check says which.
 
 use super::*;
-use crate::meta::group::Group;
+use crate::meta::address::Slot;
 use crate::testing::{Rig, name, write};
 use crate::txn::TxnOp;
 use bytes::Bytes;
@@ -27,21 +27,15 @@ fn findings(core: &Core) -> Vec<String> {
     check.take_findings().iter().map(Finding::to_string).collect()
 }
 
-fn with_group(core: &mut Core, laddr: u64, change: impl FnOnce(&mut Group)) {
-    let key = key::lba_key(laddr / GROUP);
-    let value = core.meta.lba.get(&core.meta.pager, &Default::default(), &key).unwrap();
-    let mut group = value.map_or_else(Group::default, |value| Group::from(group_of(value)));
-    change(&mut group);
-    let mut bytes = Vec::new();
-    group.encode_into(&mut bytes);
-    core.meta.lba.insert(&mut core.meta.pager, &Default::default(), &key, &bytes);
+fn with_group(core: &mut Core, laddr: u64, change: impl FnOnce(&mut Group<'_>)) {
+    core.meta.change_group(laddr / GROUP, change);
 }
 
-fn set(group: &mut Group, index: u8, place: u32) {
+fn set(group: &mut Group<'_>, index: u8, place: u32) {
     group.put(Slot::plain(index), BlockRef { place, crc: 1, refs: 1 });
 }
 
-fn set_refs(group: &mut Group, slot: Slot, refs: u16) {
+fn set_refs(group: &mut Group<'_>, slot: Slot, refs: u16) {
     group.put(slot, BlockRef { refs, ..group.get(slot).unwrap() });
 }
 
@@ -85,6 +79,15 @@ fn each_account_is_checked() {
     says(
         &|s| with_group(s, 0, |g| set_refs(g, Slot::plain(0), 0)),
         "segment 0: 10 blocks live, not 11",
+    );
+    says(
+        &|s| {
+            let (key, spot) = (key::lba_key(0), Default::default());
+            let mut value = s.meta.lba.get(&s.meta.pager, &spot, &key).unwrap().unwrap().to_vec();
+            value[0] = 0;
+            s.meta.lba.insert(&mut s.meta.pager, &spot, &key, &value);
+        },
+        "the group of the blocks from 0x0 on",
     );
     says(&|s| s.meta.objects += 1, "3 objects, not 4");
     says(&|s| s.meta.next_laddr = 5, "block 0x0 was never given out");

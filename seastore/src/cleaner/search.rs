@@ -52,11 +52,9 @@ impl Search {
         let mut groups = 0;
         core.meta.lba.scan(&core.meta.pager, &from, &mut |key, value| {
             let Ok(number) = key::lba_group(key) else { return true };
-            let group = group_of(value);
-            let versions = group.versions().iter().map(|(slot, block)| (slot.index, block));
-            for (index, block) in group.iter().chain(versions) {
+            for (slot, block) in group_of(value).iter() {
                 if let Some(found) = self.by_segment.get_mut(&core.segments.of(block.place)) {
-                    let laddr = number * GROUP + u64::from(index);
+                    let laddr = number * GROUP + u64::from(slot.index);
                     found.count += 1;
                     if let Some(blocks) = &mut found.blocks {
                         blocks.push(Candidate { laddr, place: block.place });

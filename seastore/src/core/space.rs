@@ -22,6 +22,8 @@ const REPLAY_STEPS: Bound = Bound { name: "seastore.replay_steps", value: 250_00
 /// The cleaner keeps one more segment free for every this many that the shard has, up to [`CUSHION_MAX`].
 const SEGMENTS_PER_CUSHION: u64 = 128;
 const CUSHION_MAX: u64 = 3;
+/// A leaf holds seven groups whose blocks are all out of line.
+const SCATTERED_BLOCKS_PER_LEAF: u64 = 7 * crate::meta::GROUP;
 /// Transactions wait while the write queue is longer than this.
 const QUEUE_LEN_MAX: Bound = Bound { name: "seastore.queued_transactions", value: 4096, least: 4 };
 
@@ -203,8 +205,10 @@ impl Core {
         }
         // A chain needs the space of two more copies, for the running checkpoint and the next one.
         let tails = 2 * squares / blocks + 2 * chained * blocks;
+        // Overwrites and moves make groups grow, which must not take the available space of a full store.
+        let pages = pager.projected_blocks().max(self.meta.data_blocks / SCATTERED_BLOCKS_PER_LEAF);
         // The cleaner leaves a segment of pages alone while three quarters of it are live.
-        (pager.projected_blocks() + more_bytes / BLOCK) * 4 / 3 + tails
+        (pages + more_bytes / BLOCK) * 4 / 3 + tails
     }
 
     /// Whether `level` blocks may become available without another transaction: from the broker, or from garbage.

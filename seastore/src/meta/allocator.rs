@@ -74,10 +74,10 @@ impl Allocator<'_> {
                     return None;
                 }
                 let Some(group) = self.meta.group_ref(span.group).ok()? else { continue };
-                if VERSIONS_MAX.is_exceeded_by(group.versions().len() + span.indexes.len()) {
+                if VERSIONS_MAX.is_exceeded_by(group.version_count() + span.indexes.len()) {
                     return None;
                 }
-                group.versions().of(span.indexes).for_each(|(slot, _)| taken |= 1 << slot.version);
+                taken |= group.versions_of(span.indexes);
             }
             let version = taken.trailing_ones() as u8;
             (version <= VERSION_MAX).then(|| with_version(base, version))

@@ -3,18 +3,17 @@
 use super::address::{self, Slot, Span, base_of};
 use super::block_map::Run;
 use super::change::Moved;
-use super::group::{BlockRef, Group, GroupRef, set_in_place};
+use super::group::{BlockRef, Group, Step, is_old};
 use super::{GROUP, Meta, RESIDENT, key};
 use crate::segments::Segments;
 use crate::tree::TreeError;
-use crate::tree::pages::PageId;
+use crate::tree::page::{PAGE_BYTES, Page, PageKind};
+use crate::tree::pages::{PageId, Pages};
 use std::ops::Range;
 use types::HObject;
 
 /// The spans of one group that take a step to share or to give up.
 const SPANS_PER_STEP: usize = 8;
-/// The highest count of shares. A block that has reached it is never given up: its count is not known.
-const REFS_STUCK: u16 = u16::MAX;
 
 impl Meta {
     /// The leaf that holds a group of blocks or will.
@@ -81,129 +80,99 @@ impl Meta {
 
     fn set_in_group(&mut self, span: &Span, place: u32, crcs: &[u32], segments: &mut Segments) {
         self.steps += 1;
-        let number = span.group;
-        let first = usize::from(span.indexes.start);
-        // Nearly all writes replace blocks that are there: eight bytes each, in place.
-        let mut done = 0;
-        let mut born = 0;
-        let leaving = span.mask();
-        let keeps_homes = self.keeps_homes && leaving != u64::MAX;
-        let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
-        self.lba.update(&mut self.pager, spot, &key, |bytes| {
-            let stored = group_of(bytes);
-            let has_versions = span.version != 0 || !stored.versions().is_empty();
-            if has_versions || stored.changes_homes(leaving, keeps_homes) {
-                return;
-            }
-            // A single block makes no hole, so the most frequent write is spared the work.
-            let homes = (crcs.len() > 1).then(|| group_of(bytes).homes());
-            for (i, crc) in crcs.iter().enumerate() {
-                let old = group_of(bytes).place((first + i) as u8);
-                let Some(old) = old else { return };
-                set_in_place(bytes, Slot::plain((first + i) as u8), place + i as u32, *crc);
-                segments.kill(old);
-                segments.birth(place + i as u32);
-                if homes.is_some_and(|homes| homes.home((first + i) as u8) != Some(old)) {
-                    segments.vacate(old);
+        let is_whole = span.mask() == u64::MAX;
+        let keeps_homes = self.keeps_homes && !is_whole;
+        let mut born = crcs.len() as u64;
+        self.change_group(span.group, |group| {
+            let (homes, mut left) = (*group.homes(), Vec::new());
+            for slot in span.slots() {
+                let Some(old) = group.get(slot) else { continue };
+                if keeps_homes {
+                    group.leave(slot.index, old.place, |place| segments.of(place));
                 }
-                done += 1;
+                segments.kill(old.place);
+                born -= 1;
+                // A single block makes no hole, so the most frequent write is spared that work.
+                left.extend((crcs.len() > 1).then_some((slot.index, old.place)));
             }
+            (place..).take(crcs.len()).for_each(|place| segments.birth(place));
+            let is_plain = |(slot, block): (Slot, BlockRef)| slot.version == 0 && block.refs == 1;
+            if span.version == 0 && (group.is_empty() || is_whole && group.iter().all(is_plain)) {
+                *group = Group::in_line(span, place, crcs);
+            } else {
+                for ((slot, place), &crc) in span.slots().zip(place..).zip(crcs) {
+                    let refs = group.get(slot).map_or(1, |old| old.refs);
+                    group.put(slot, BlockRef { place, crc, refs });
+                }
+            }
+            if is_whole {
+                // The new blocks are in line, although older versions may still occupy the homes.
+                group.forget_homes(u64::MAX);
+            }
+            group.vacate(&homes, &left, |place| segments.vacate(place));
         });
-        if done == crcs.len() {
-            return;
-        }
-        let mut group = self.group(number);
-        let before = group.clone();
-        for slot in span.slots().skip(done).filter(|_| keeps_homes) {
-            if let Some(old) = group.get(slot) {
-                group.keep_home(slot.index, old.place, |place| segments.of(place));
-            }
-        }
-        for ((slot, place), &crc) in span.slots().zip(place..).zip(crcs).skip(done) {
-            let old = group.get(slot);
-            match old {
-                Some(old) => segments.kill(old.place),
-                None => born += 1,
-            }
-            segments.birth(place);
-            group.put(slot, BlockRef { place, crc, refs: old.map_or(1, |old| old.refs) });
-        }
-        if leaving == u64::MAX {
-            // The new blocks are in line, although older versions may still occupy the homes.
-            group.forget_homes(leaving);
-        }
         self.data_blocks += born;
-        group.vacated_since(&before, leaving, |place| segments.vacate(place));
-        self.store_group(number, &group);
     }
 
-    pub fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
+    #[inline]
+    pub fn group_ref(&self, number: u64) -> Result<Option<Group<'_>>, TreeError> {
         let spot = self.lba_spots.of(number);
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
     }
-    fn group(&self, number: u64) -> Group {
-        self.group_ref(number).expect(RESIDENT).map_or_else(Group::default, Group::from)
-    }
-    fn store_group(&mut self, number: u64, group: &Group) {
+
+    /// Lets `change` alter a group, which may be empty before or afterwards. No page becomes dirty if it stays the same.
+    pub fn change_group(&mut self, number: u64, change: impl FnOnce(&mut Group<'_>)) {
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
+        let stored = self.lba.get(&self.pager, spot, &key).expect(RESIDENT);
+        let mut group = stored.map_or_else(Group::default, group_of);
+        group.convert();
+        change(&mut group);
         if group.is_empty() {
             self.lba.remove(&mut self.pager, spot, &key);
             return;
         }
-        let mut value = std::mem::take(&mut self.scratch);
-        value.clear();
-        group.encode_into(&mut value);
-        self.lba.insert(&mut self.pager, spot, &key, &value);
-        self.scratch = value;
+        self.scratch.clear();
+        group.encode_into(&mut self.scratch);
+        if stored != Some(&self.scratch) {
+            self.lba.insert(&mut self.pager, spot, &key, &self.scratch);
+        }
     }
 
     /// Gives up one share of each block of `runs` that is there. With `keeps_homes` their places may become homes.
     pub(super) fn drop_blocks(&mut self, runs: &[Run], keeps_homes: bool, segments: &mut Segments) {
-        self.change_groups(runs, |meta, group, spans| {
-            let (before, mut cleared) = (group.clone(), 0);
-            for slot in spans.iter().flat_map(Span::slots) {
-                let Some(block) = group.get(slot).filter(|b| b.refs != REFS_STUCK) else {
-                    continue;
-                };
-                if keeps_homes {
-                    group.keep_home(slot.index, block.place, |place| segments.of(place));
-                }
-                group.put(slot, BlockRef { refs: block.refs - 1, ..block });
-                if block.refs == 1 {
-                    segments.kill(block.place);
-                    meta.data_blocks -= 1;
-                    cleared |= 1 << slot.index;
+        let mut freed = 0;
+        self.change_groups(runs, |group, spans| {
+            let (homes, mut left) = (*group.homes(), Vec::new());
+            for slot in spans.iter().filter(|_| keeps_homes).flat_map(Span::slots) {
+                if let Some(block) = group.get(slot) {
+                    group.leave(slot.index, block.place, |place| segments.of(place));
                 }
             }
-            group.vacated_since(&before, cleared, |place| segments.vacate(place));
+            group.step_refs(spans, Step::Remove, |slot, place| left.push((slot.index, place)));
+            left.iter().for_each(|(_, place)| segments.kill(*place));
+            freed += left.len() as u64;
+            group.vacate(&homes, &left, |place| segments.vacate(place));
         });
+        self.data_blocks -= freed;
     }
+
     /// One share more of each block that is there.
     pub(super) fn share_blocks(&mut self, runs: &[Run]) {
-        self.change_groups(runs, |_, group, spans| {
-            for slot in spans.iter().flat_map(Span::slots) {
-                if let Some(block) = group.get(slot) {
-                    group.put(slot, BlockRef { refs: block.refs.saturating_add(1), ..block });
-                }
-            }
-        });
+        self.change_groups(runs, |group, spans| group.step_refs(spans, Step::Add, |_, _| {}));
     }
+
     /// Changes each group that has blocks of `runs` once.
-    fn change_groups(
-        &mut self,
-        runs: &[Run],
-        mut change: impl FnMut(&mut Self, &mut Group, &[Span]),
-    ) {
+    fn change_groups(&mut self, runs: &[Run], mut change: impl FnMut(&mut Group<'_>, &[Span])) {
         let spans = runs.iter().flat_map(|run| address::spans(run.laddr, run.blocks.into()));
         let mut spans: Vec<Span> = spans.collect();
         spans.sort_unstable_by_key(|span| span.group);
         for spans in spans.chunk_by(|a, b| a.group == b.group) {
             self.steps += spans.len().div_ceil(SPANS_PER_STEP) as u64;
-            let mut group = self.group(spans[0].group);
-            if !group.is_empty() {
-                change(self, &mut group, spans);
-                self.store_group(spans[0].group, &group);
-            }
+            self.change_group(spans[0].group, |group| {
+                if !group.is_empty() {
+                    change(group, spans);
+                }
+            });
         }
     }
 
@@ -212,53 +181,196 @@ impl Meta {
     /// A block that has left its old place meanwhile stays where it is, and the new place may become its home.
     pub(super) fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
         self.steps += moves.len() as u64;
-        let (mut outdated, mut found) = (Vec::new(), Vec::new());
-        for (to, moved) in (to..).zip(moves) {
-            let (number, index) = (moved.laddr / GROUP, (moved.laddr % GROUP) as u8);
-            let Some(group) = self.group_ref(number).expect(RESIDENT) else { continue };
-            // Only a salvaging mount, which leaves changes out, can have several versions at one place.
-            found.extend(group.at(index, moved.from));
-            if found.is_empty() {
-                let may_keep = self.keeps_homes && group.has_block(index);
-                outdated.extend(may_keep.then_some((number, index, to)));
-                continue;
-            }
-            let leaves_home = group.homes().home(index) == Some(moved.from);
-            // Older versions would keep the homes of gathered blocks, and draw those back.
-            let ends_extent = leaves_home
-                && (!group.versions().is_empty() || group.changes_homes(1 << index, false));
-            for (slot, block) in found.drain(..) {
-                self.update_block(slot.laddr_in(number), to, block.crc);
-                segments.kill(moved.from);
-                segments.birth(to);
-            }
-            if ends_extent {
-                let mut group = self.group(number);
-                group.forget_homes(1 << index);
-                self.store_group(number, &group);
-            }
+        let (mut places, mut outdated) = (to.., Vec::new());
+        for moves in moves.chunk_by(|a, b| a.laddr / GROUP == b.laddr / GROUP) {
+            self.change_group(moves[0].laddr / GROUP, |group| {
+                for (moved, to) in moves.iter().zip(&mut places) {
+                    let index = Slot::of(moved.laddr).index;
+                    if !move_block(group, index, moved.from, to, segments) && group.has_block(index)
+                    {
+                        outdated.push((moved.laddr, to));
+                    }
+                }
+            });
         }
-        for (number, index, place) in outdated {
-            let mut group = self.group(number);
-            group.keep_home(index, place, |place| segments.of(place));
-            self.store_group(number, &group);
+        if !self.keeps_homes {
+            return;
+        }
+        for (laddr, place) in outdated {
+            self.change_group(laddr / GROUP, |group| {
+                group.keep_home(Slot::of(laddr).index, place, |place| segments.of(place));
+            });
         }
     }
 
     /// Changes the place and the checksum of a block that exists.
     pub(super) fn update_block(&mut self, laddr: u64, place: u32, crc: u32) {
-        let number = base_of(laddr) / GROUP;
-        let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
-        self.lba.update(&mut self.pager, spot, &key, |bytes| {
-            set_in_place(bytes, Slot::of(laddr), place, crc);
+        self.change_group(base_of(laddr) / GROUP, |group| {
+            if let Some(block) = group.get(Slot::of(laddr)) {
+                group.put(Slot::of(laddr), BlockRef { place, crc, ..block });
+            }
         });
     }
+
+    /// Frees a page if the leaf of this group and some of its neighbours in memory fit in fewer. Up to
+    /// [`crate::tree::PACKED_LEAVES_MAX`] leaves and their parent become dirty then.
+    ///
+    /// Old groups stay in their leaves, so that a conversion which visits each page once meets them all.
+    pub fn pack_leaves(&mut self, group: u64) {
+        self.lba.pack(&mut self.pager, &key::lba_key(group), |leaf| !has_old_groups(leaf));
+    }
+
+    /// Gives the old groups of a leaf the new encoding, and then [packs](Self::pack_leaves) it, which may free it.
+    ///
+    /// It splits no page: a group that would outgrow the leaf stays as it is until it is written. The error names the
+    /// leaf or a page above it, and nothing has changed then.
+    #[cfg_attr(not(test), allow(dead_code))]
+    pub fn convert_leaf(&mut self, id: PageId) -> Result<(), TreeError> {
+        let leaf = self.pager.get(id)?;
+        if !has_old_groups(leaf) {
+            return Ok(());
+        }
+        let (mut converted, mut leaf_bytes) = (Vec::new(), leaf.used_bytes());
+        for item in (0..leaf.len()).filter(|item| is_old(leaf.value(*item))) {
+            let Ok(number) = key::lba_group(leaf.key(item)) else { continue };
+            if self.touch_group(number)? != Some(id) {
+                continue;
+            }
+            let (mut group, mut value) = (group_of(leaf.value(item)), Vec::new());
+            group.convert();
+            group.encode_into(&mut value);
+            let bytes = leaf_bytes - leaf.value(item).len() + value.len();
+            if bytes <= PAGE_BYTES {
+                leaf_bytes = bytes;
+                converted.push((number, item, value));
+            }
+        }
+        let Some(&(number, ..)) = converted.first() else { return Ok(()) };
+        let leaf = self.pager.get_mut(id);
+        converted.iter().for_each(|(_, item, value)| leaf.replace(*item, value));
+        self.pack_leaves(number);
+        Ok(())
+    }
+}
+
+/// Moves the version of the block `index` that is at `from`. Returns whether there is one.
+fn move_block(
+    group: &mut Group<'_>,
+    index: u8,
+    from: u32,
+    to: u32,
+    segments: &mut Segments,
+) -> bool {
+    let mut has_moved = false;
+    // Only a salvaging mount, which leaves changes out, can have several versions at one place.
+    let find = |group: &Group<'_>| group.at(index, from).next().filter(|_| from != to);
+    while let Some((slot, block)) = find(group) {
+        group.put(slot, BlockRef { place: to, ..block });
+        segments.kill(from);
+        segments.birth(to);
+        has_moved = true;
+    }
+    if has_moved && group.homes().home(index) == Some(from) {
+        // Older versions would keep the homes of gathered blocks, and draw those back.
+        if group.version_count() > 0 {
+            group.forget_homes(1 << index);
+        }
+        group.prune_homes();
+    }
+    has_moved
+}
+
+/// Whether a page is a leaf of the LBA tree that has groups of the old encoding. It looks only at their lengths.
+pub(crate) fn has_old_groups(page: &Page) -> bool {
+    page.kind() == PageKind::Lba
+        && page.level() == 0
+        && (0..page.len()).any(|item| is_old(page.value(item)))
 }
 
 /// Whether a value of the LBA tree is one.
 pub(crate) fn is_group(value: &[u8]) -> bool {
-    GroupRef::new(value).is_ok()
+    Group::new(value).is_ok()
 }
-pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
-    GroupRef::parse(value).expect("a page's values are checked when it is read")
+#[inline]
+pub(crate) fn group_of(value: &[u8]) -> Group<'_> {
+    Group::parse(value).expect("a page's values are checked when it is read")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{Rig, write};
+
+    /// Gives all groups, which have only plain blocks, the old encoding in full leaves. Returns those leaves.
+    fn make_old(meta: &mut Meta, groups: u64) -> Vec<PageId> {
+        let old = |number| {
+            let blocks: Vec<_> = meta.group_ref(number).unwrap().unwrap().iter().collect();
+            let present: u64 = blocks.iter().map(|(slot, _)| 1 << slot.index).sum();
+            let blocks = blocks.iter().map(|(_, b)| u64::from(b.place) | u64::from(b.crc) << 32);
+            [present, 0].into_iter().chain(blocks).flat_map(u64::to_le_bytes).collect()
+        };
+        let values: Vec<Vec<u8>> = (0..groups).map(old).collect();
+        for (number, value) in (0..).zip(values) {
+            meta.lba.insert(&mut meta.pager, &Default::default(), &key::lba_key(number), &value);
+        }
+        leaves(meta, groups)
+    }
+
+    fn leaves(meta: &Meta, groups: u64) -> Vec<PageId> {
+        let mut leaves: Vec<_> = (0..groups).filter_map(|n| meta.touch_group(n).unwrap()).collect();
+        leaves.dedup();
+        leaves
+    }
+
+    fn old_rig() -> (Rig, Vec<PageId>) {
+        let mut rig = Rig::new();
+        for part in 0..20 {
+            rig.commit(vec![write(1, part * 192, 192, part as u8)]);
+            rig.checkpoint();
+        }
+        let leaves = make_old(&mut rig.core.meta, 60);
+        (rig, leaves)
+    }
+
+    #[test]
+    fn one_visit_of_each_old_leaf_converts_and_packs_all() {
+        let (mut rig, old) = old_rig();
+        let meta = &mut rig.core.meta;
+        let blocks = |meta: &Meta| (0..60 * 64).map(|n| meta.block(n).unwrap()).collect::<Vec<_>>();
+        let before = blocks(meta);
+        for id in &old {
+            assert!(has_old_groups(meta.pager.get(*id).unwrap()));
+            meta.convert_leaf(*id).unwrap();
+        }
+        let new = leaves(meta, 60);
+        assert!(old.len() >= 9 && new.len() == 5, "{} and {}", old.len(), new.len());
+        assert!(new.iter().all(|id| !has_old_groups(meta.pager.get(*id).unwrap())));
+        assert_eq!(blocks(meta), before);
+    }
+
+    #[test]
+    fn an_old_group_is_converted_when_it_is_written_and_its_block_gets_a_home() {
+        let (mut rig, _) = old_rig();
+        let (_, home) = rig.locate(1, 70);
+        rig.commit(vec![write(1, 70, 1, 99)]);
+        let meta = &rig.core.meta;
+        let stored = |n| meta.lba.get(&meta.pager, &Default::default(), &key::lba_key(n)).unwrap();
+        assert_eq!([0, 1, 2].map(|n| is_old(stored(n).unwrap())), [true, false, true]);
+        assert_eq!(group_of(stored(1).unwrap()).homes().home(6), Some(home));
+    }
+
+    #[test]
+    fn a_conversion_splits_no_leaf() {
+        let meta = &mut Rig::new().core.meta;
+        // Two blocks out of line take five bytes more in the new encoding.
+        let value = [3, 0, 100, 7].map(u64::to_le_bytes).concat();
+        for number in 0..84 {
+            meta.lba.insert(&mut meta.pager, &Default::default(), &key::lba_key(number), &value);
+        }
+        let leaf = meta.lba.root;
+        meta.convert_leaf(leaf).unwrap();
+        let page = meta.pager.get(leaf).unwrap();
+        assert!(meta.lba.root == leaf && page.encoded_len() == PAGE_BYTES);
+        assert!(!is_old(page.value(0)) && is_old(page.value(83)));
+    }
 }

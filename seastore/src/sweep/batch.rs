@@ -11,7 +11,7 @@ use crate::format::BLOCK;
 use crate::meta::GROUP;
 use crate::meta::change::{Change, Moved};
 use crate::meta::group::homes::Places;
-use crate::tree::TreeError;
+use crate::tree::{PACKED_LEAVES_MAX, TreeError};
 use bytes::Bytes;
 use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
@@ -78,6 +78,8 @@ pub(super) struct Batch {
     /// It includes the requests that wait in `pacer`.
     in_flight: usize,
     pacer: Pacer,
+    /// The store rests, so the groups that the moves shrink will stay small.
+    pub is_at_rest: bool,
 }
 
 impl Batch {
@@ -100,6 +102,7 @@ impl Batch {
             stage,
             in_flight: 0,
             pacer,
+            is_at_rest: false,
         }
     }
 
@@ -224,7 +227,12 @@ impl Batch {
             let mut group = vec![first];
             group.extend(std::iter::from_fn(|| moves.next_if(|m| m.laddr / GROUP == number)));
             match core.meta.touch_group(number) {
-                Ok(_) if core.has_segments_for_moves() => commit_group(group, core, &mut again),
+                Ok(_) if core.has_segments_for_moves() => {
+                    commit_group(group, core, &mut again);
+                    if self.is_at_rest {
+                        pack_leaves(core, number);
+                    }
+                }
                 Ok(_) => again.extend(group.iter().map(|m| m.position)),
                 Err(error @ TreeError::Missing(_)) => {
                     missing.push(error);
@@ -244,12 +252,21 @@ impl Batch {
     }
 }
 
+/// Packs the leaves around a group, if there is space for the pages that this makes dirty.
+pub(super) fn pack_leaves(core: &mut Core, group: u64) {
+    if core.can_spare((PACKED_LEAVES_MAX as u64 + 1) * BLOCK) {
+        core.meta.pack_leaves(group);
+    }
+}
+
 /// Journals moves of blocks of one group. A move applies only if its block has not changed its place meanwhile.
 fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>) {
     let group = core.meta.group_ref(moves[0].laddr / GROUP).ok().flatten();
     moves.retain(|m| {
         let index = (m.laddr % GROUP) as u8;
-        let Some(group) = group.filter(|group| group.has_block(index)) else { return false };
+        let Some(group) = group.as_ref().filter(|group| group.has_block(index)) else {
+            return false;
+        };
         let is_unchanged = group.is_at(index, m.from);
         // A home that has lost its last occupant meanwhile may be in a hole.
         let is_home = || group.homes().home(index) == m.to && core.segments.may_revive(m.place());
@@ -262,6 +279,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
         // The place that was appended for a block becomes its home even if the move does not apply.
         applies || !m.is_to_home
     });
+    drop(group);
     let segments = &core.segments;
     let follows = |a: &Move, b: &Move| {
         a.is_to_home == b.is_to_home

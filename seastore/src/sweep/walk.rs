@@ -65,9 +65,13 @@ impl Chunk {
         self.spans.chunk_by(|a, b| a.1.group == b.1.group).map(|spans| (spans[0].1.group, spans))
     }
 
+    pub fn group_numbers(&self) -> impl Iterator<Item = u64> {
+        self.groups().map(|(number, _)| number)
+    }
+
     /// Returns the errors of the groups that cannot be changed now.
     fn touch(&self, meta: &Meta) -> impl Iterator<Item = TreeError> {
-        self.groups().filter_map(|(number, _)| meta.touch_group(number).err())
+        self.group_numbers().filter_map(|number| meta.touch_group(number).err())
     }
 
     /// Returns the blocks that exist, in the object's order.

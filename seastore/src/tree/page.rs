@@ -14,7 +14,7 @@ pub(crate) const LEVEL_MAX: u8 = 31;
 pub(crate) const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSpg");
-const HEADER: usize = 32;
+pub(super) const HEADER: usize = 32;
 const SLOT: usize = 8;
 /// In a slot: the value's length stands before the key, as u32.
 const LONG: u16 = u16::MAX;
@@ -32,6 +32,16 @@ pub(crate) enum PageKind {
     Onode = 1,
     Lba = 2,
     Omap = 3,
+}
+
+impl PageKind {
+    /// The bytes up to which leaves are filled where there is a choice.
+    ///
+    /// A group grows while blocks are away from their homes. So twelve share a leaf, which has room for six such blocks
+    /// in each.
+    pub fn leaf_fill_bytes(self) -> usize {
+        if self == Self::Lba { PAGE_BYTES - 480 } else { PAGE_BYTES }
+    }
 }
 
 /// A page of one of the trees. docs/formats.md#page
@@ -388,7 +398,13 @@ impl Page {
         let after = item_bytes(old.key_len, value.len());
         let used = self.used_bytes() - before + after;
         let shorter = self.buf.len() > PAGE_BYTES && self.buf.len() >= 2 * whole_blocks(used);
-        if shorter || HEADER + SLOT * self.len() + after > self.heap as usize {
+        let free = self.heap as usize - HEADER - SLOT * self.len();
+        // Groups change their lengths by a few bytes with most writes, and a copy would soon fill the page.
+        let is_group =
+            self.kind == PageKind::Lba && old.key_len > 0 && before.max(after) <= PAGE_BYTES;
+        if !shorter && is_group && after <= before + free {
+            self.resize_in_place(i, value);
+        } else if shorter || after > free {
             self.rebuild(whole_blocks(used), Some((i, value)));
         } else {
             self.heap -= after as u32;
@@ -409,6 +425,24 @@ impl Page {
         }
         if after > before {
             self.grew(i, i + 1 == self.next as usize);
+        }
+    }
+
+    /// Gives item `i` a value of another length by shifting the heap before it. Its key is not empty, and neither
+    /// value is [`LONG`].
+    fn resize_in_place(&mut self, i: usize, value: &[u8]) {
+        let (old, heap) = (self.slot(i), self.heap as usize);
+        let growth = (value.len() as u32).wrapping_sub(old.value_len as u32);
+        (self.heap, self.live) = (self.heap.wrapping_sub(growth), self.live.wrapping_add(growth));
+        self.buf.copy_within(heap..old.value(), self.heap as usize);
+        self.buf[old.end() - value.len()..old.end()].copy_from_slice(value);
+        let slots = self.buf[HEADER..][..SLOT * self.count as usize].as_chunks_mut::<SLOT>().0;
+        slots[i][6..].copy_from_slice(&(value.len() as u16).to_le_bytes());
+        for slot in slots {
+            let packed = u64::from_le_bytes(*slot);
+            if packed as u32 as usize <= old.item {
+                *slot = packed.wrapping_sub(growth as i32 as u64).to_le_bytes();
+            }
         }
     }
 
@@ -436,6 +470,12 @@ impl Page {
     /// Bytes in use: header, slots and items.
     pub fn used_bytes(&self) -> usize {
         HEADER + SLOT * self.len() + self.live as usize
+    }
+
+    /// The part of them that item `i` takes.
+    pub fn bytes_of(&self, i: usize) -> usize {
+        let s = self.slot(i);
+        SLOT + s.end() - s.item
     }
 
     /// Bytes on the device, a multiple of 4096.
@@ -619,6 +659,7 @@ impl Page {
         }
         let sequence = sequence == Some(n);
         let used = self.used_bytes();
+        let fill = if self.level == 0 { self.kind.leaf_fill_bytes() } else { PAGE_BYTES };
         let (mut cut, mut left, mut best) = (keep, HEADER, usize::MAX);
         for i in 1..n {
             let s = self.slot(i - 1);
@@ -626,7 +667,7 @@ impl Page {
             let right = used + HEADER - left;
             let cost = if sequence {
                 // The fullest left page that is not too full; when there is none, the first.
-                if left > PAGE_BYTES { left } else { PAGE_BYTES - left }
+                if left > fill { left } else { fill - left }
             } else {
                 left.max(right)
             };

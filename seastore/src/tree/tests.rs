@@ -117,10 +117,6 @@ fn insert(tree: &mut Tree, store: &mut Store, key: &[u8], value: &[u8]) -> bool 
     let near = near(store, key);
     tree.insert(store, &near, key, value)
 }
-fn update(tree: &mut Tree, store: &mut Store, key: &[u8], change: impl FnOnce(&mut [u8])) -> bool {
-    let near = near(store, key);
-    tree.update(store, &near, key, change)
-}
 fn remove(tree: &mut Tree, store: &mut Store, key: &[u8]) -> bool {
     let near = near(store, key);
     tree.remove(store, &near, key)
@@ -164,6 +160,7 @@ fn check(store: &mut Store, tree: &Tree) {
 enum Op {
     Insert(Vec<u8>, Vec<u8>),
     Update(usize, u8),
+    Pack(usize),
     Remove(usize),
     /// Several keys touched first, then all changed: removed, or with true inserted again after.
     Batch(Vec<(usize, bool)>),
@@ -194,6 +191,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         30 => (key(), value()).prop_map(|(k, v)| Op::Insert(k, v)),
         5 => (any::<usize>(), any::<u8>()).prop_map(|(i, b)| Op::Update(i, b)),
+        5 => any::<usize>().prop_map(Op::Pack),
         10 => any::<usize>().prop_map(Op::Remove),
         2 => vec((any::<usize>(), any::<bool>()), 1..30).prop_map(Op::Batch),
         1 => (key(), key(), 0..4usize, 1..100usize)
@@ -223,15 +221,14 @@ fn apply(store: &mut Store, tree: &mut Tree, model: &mut Model, op: Op) {
         Op::Update(i, byte) => {
             let key = nth(model, i);
             store.until_found(tree, |t, s| touch(t, s, &key).map(drop));
+            let Some(value) = model.get_mut(&key) else { return };
             let dirty = std::mem::take(&mut store.dirty);
-            let had = update(tree, store, &key, |v| v.fill(byte));
-            assert_eq!(store.dirty.len(), usize::from(had), "the leaf alone is changed");
+            value.fill(byte);
+            assert!(insert(tree, store, &key, value));
+            assert_eq!(store.dirty.len(), 1, "the leaf alone is changed");
             store.dirty.extend(dirty);
-            if let Some(value) = model.get_mut(&key) {
-                value.fill(byte);
-            }
-            assert_eq!(had, model.contains_key(&key));
         }
+        Op::Pack(i) => tree.pack(store, &nth(model, i), |_| true),
         Op::Remove(i) => {
             let key = nth(model, i);
             store.until_found(tree, |t, s| touch_remove(t, s, &key));
@@ -344,7 +341,7 @@ fn pages_are_well_filled() {
     for size in [10, 40, 120, 530, 1000] {
         let n = 4_000_000 / (size + 300) as u64;
         let value = vec![1; size];
-        let (mut store, tree) = filled(PageKind::Lba, 0..n, &value);
+        let (mut store, tree) = filled(PageKind::Omap, 0..n, &value);
         let (sequential, _) = fill(&store, &tree);
         check(&mut store, &tree);
         let (mut store, tree) = filled(PageKind::Lba, shuffled(n), &value);
@@ -364,6 +361,30 @@ fn a_sequence_in_the_middle_fills_its_pages() {
 }
 
 #[test]
+fn leaves_whose_items_have_shrunk_are_packed() {
+    let (mut store, mut tree) = filled(PageKind::Lba, shuffled(3000), &[1; 529]);
+    let leaves = |store: &Store| store.memory.values().filter(|page| page.level() == 0).count();
+    for n in shuffled(3000) {
+        insert(&mut tree, &mut store, &n.to_be_bytes(), &[2; 277]);
+    }
+    let joined = leaves(&store);
+    (0..3000u64).for_each(|n| tree.pack(&mut store, &n.to_be_bytes(), |_| false));
+    assert_eq!(leaves(&store), joined);
+    for n in shuffled(3000) {
+        let (before, key) = (leaves(&store), n.to_be_bytes());
+        store.dirty.clear();
+        tree.pack(&mut store, &key, |_| true);
+        assert!(
+            store.dirty.len() <= if leaves(&store) < before { PACKED_LEAVES_MAX + 1 } else { 0 }
+        );
+    }
+    assert!(joined > 3000 / 10 && leaves(&store) <= 3000 / 11, "{joined}, {}", leaves(&store));
+    assert!(store.memory.values().all(|page| page.level() > 0 || page.len() <= 13));
+    check(&mut store, &tree);
+    assert_eq!(content(&mut store, &tree).len(), 3000);
+}
+
+#[test]
 fn values_that_grow_in_sequence_fill_their_pages() {
     // As groups do while an object is written: 8 bytes more with each block.
     let (mut store, mut tree) = (Store::default(), Tree::empty(PageKind::Lba));
@@ -372,7 +393,7 @@ fn values_that_grow_in_sequence_fill_their_pages() {
             insert(&mut tree, &mut store, &n.to_be_bytes(), &vec![1; 16 + 8 * blocks]);
         }
     }
-    assert!(fill(&store, &tree).0 >= 0.9);
+    assert!(fill(&store, &tree).0 >= 0.79, "six of them, which leave room for growth");
 }
 
 #[test]
@@ -456,12 +477,10 @@ fn a_change_dirties_no_more_than_it_must() {
     let (mut store, mut tree) = filled(PageKind::Lba, 0..3000, &[1; 530]);
     let key = 1000u64.to_be_bytes();
     store.dirty.clear();
-    assert!(update(&mut tree, &mut store, &key, |v| v[0] = 2));
     assert!(insert(&mut tree, &mut store, &key, &[3; 530]));
     assert!(insert(&mut tree, &mut store, &key, &[3; 400]));
     assert_eq!(store.dirty.len(), 1);
     store.dirty.clear();
-    assert!(!update(&mut tree, &mut store, &[9; 9], |v| v[0] = 2));
     assert!(!remove(&mut tree, &mut store, &[9; 9]));
     assert_eq!(store.dirty.len(), 0, "what is not there changes nothing");
 }

@@ -1,5 +1,6 @@
 //! A store that ages: what the cleaner and the checkpoints write on top of what users write.
 
+mod resident;
 mod snapshots;
 mod steady;
 

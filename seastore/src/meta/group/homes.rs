@@ -7,7 +7,6 @@
 
 use super::ones;
 
-/// With this many in each, seven full groups still fit in a page.
 pub(crate) const EXTENTS_MAX: usize = 3;
 pub(crate) const EXTENT_BYTES: usize = 12;
 
@@ -15,13 +14,6 @@ pub(crate) const EXTENT_BYTES: usize = 12;
 pub(crate) trait Places {
     /// Whether some version of the block `index` is at `place`.
     fn is_at(&self, index: u8, place: u32) -> bool;
-}
-
-/// The place of each block, in a group that has only version 0.
-impl<F: Fn(u8) -> Option<u32>> Places for F {
-    fn is_at(&self, index: u8, place: u32) -> bool {
-        self(index) == Some(place)
-    }
 }
 
 /// Blocks of one group whose homes are in line.
@@ -38,9 +30,9 @@ impl Extent {
         self.base.wrapping_add(index.into())
     }
 
-    /// Whether one of the members in `among` is at its home.
-    fn has_occupant(&self, among: u64, places: &impl Places) -> bool {
-        ones(self.members & among).any(|index| places.is_at(index, self.home(index)))
+    /// Whether one of the members is at its home.
+    fn has_occupant(&self, places: &impl Places) -> bool {
+        ones(self.members).any(|index| places.is_at(index, self.home(index)))
     }
 }
 
@@ -62,11 +54,13 @@ impl Homes {
         homes
     }
 
-    pub fn encode_into(&self, out: &mut Vec<u8>) {
-        for extent in self.used() {
+    /// Returns the number of extents.
+    pub fn encode_into(&self, out: &mut Vec<u8>) -> u8 {
+        self.used().fold(0, |count, extent| {
             out.extend_from_slice(&extent.base.to_le_bytes());
             out.extend_from_slice(&extent.members.to_le_bytes());
-        }
+            count + 1
+        })
     }
 
     fn used(&self) -> impl Iterator<Item = &Extent> {
@@ -83,36 +77,11 @@ impl Homes {
         self.used().find(|extent| extent.members >> index & 1 == 1).map(|extent| extent.home(index))
     }
 
-    /// Whether an extent loses its last occupant when the blocks in `leaving` change their places.
-    pub fn loses_extent(&self, leaving: u64, places: &impl Places) -> bool {
-        self.used()
-            .any(|extent| extent.members & leaving != 0 && !extent.has_occupant(!leaving, places))
-    }
-
-    /// Whether [`Homes::keep`] is worth calling for the consecutive blocks in `leaving`: one at an end of them has no
-    /// home, and is in line with its neighbour outside. This is cheap enough for every write.
-    pub fn gains_extent(&self, leaving: u64, places: &impl Fn(u8) -> Option<u32>) -> bool {
-        let (first, last) = (leaving.trailing_zeros() as u8, 63 - leaving.leading_zeros() as u8);
-        let is_in_line = |index: u8, neighbour: u8| {
-            let base = |index: u8| Some(places(index)?.wrapping_sub(index.into()));
-            self.members() >> index & 1 == 0
-                && base(index).is_some_and(|b| base(neighbour) == Some(b))
-        };
-        self.used().count() < EXTENTS_MAX
-            && (first > 0 && is_in_line(first, first - 1)
-                || last < 63 && is_in_line(last, last + 1))
-    }
-
-    /// Makes `place` the home of a block that has none, if an occupant can be found for it.
+    /// Makes `place` the home of a block that has none, if an occupant can be found for it. `in_line`
+    /// has a bit for each block of which some version is in line with `place`.
     ///
     /// `place` must have been written for this block, and its segment must not have been freed since.
-    pub fn keep(
-        &mut self,
-        index: u8,
-        place: u32,
-        places: &impl Places,
-        segment_of: impl Fn(u32) -> u32,
-    ) {
+    pub fn keep(&mut self, index: u8, place: u32, in_line: u64, segment_of: impl Fn(u32) -> u32) {
         let taken = self.members();
         if taken >> index & 1 == 1 {
             return;
@@ -126,11 +95,12 @@ impl Homes {
             extent.members |= new.members;
             return;
         }
-        let in_line =
-            ones(!taken & !new.members).filter(|other| places.is_at(*other, new.home(*other)));
+        let Some(unused) = self.extents.iter_mut().find(|extent| extent.members == 0) else {
+            return;
+        };
+        let in_line = ones(in_line & !taken & !new.members);
         let occupants = in_line.filter(is_near).fold(0, |all, other| all | 1 << other);
-        let unused = self.extents.iter_mut().find(|extent| extent.members == 0);
-        if let Some(unused) = unused.filter(|_| occupants != 0) {
+        if occupants != 0 {
             *unused = Extent { members: new.members | occupants, ..new };
         }
     }
@@ -144,8 +114,10 @@ impl Homes {
 
     /// Drops the extents that have no occupant.
     pub fn prune(&mut self, places: &impl Places) {
-        for extent in self.extents.iter_mut().filter(|extent| !extent.has_occupant(!0, places)) {
-            *extent = Extent::default();
+        for extent in &mut self.extents {
+            if extent.members != 0 && !extent.has_occupant(places) {
+                *extent = Extent::default();
+            }
         }
     }
 
@@ -153,7 +125,7 @@ impl Homes {
     pub fn is_sound(&self, places: &impl Places, segment_of: impl Fn(u32) -> u32) -> bool {
         let is_sound = |extent: &Extent| {
             let segments = || ones(extent.members).map(|index| segment_of(extent.home(index)));
-            extent.has_occupant(!0, places) && segments().min() == segments().max()
+            extent.has_occupant(places) && segments().min() == segments().max()
         };
         let memberships: u32 = self.used().map(|extent| extent.members.count_ones()).sum();
         self.used().all(is_sound) && memberships == self.members().count_ones()
@@ -163,6 +135,12 @@ impl Homes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl<F: Fn(u8) -> Option<u32>> Places for F {
+        fn is_at(&self, index: u8, place: u32) -> bool {
+            self(index) == Some(place)
+        }
+    }
 
     fn segment_of(place: u32) -> u32 {
         place / 256
@@ -178,14 +156,11 @@ mod tests {
     #[test]
     fn homes_last_as_long_as_an_occupant() {
         let mut homes = Homes::default();
-        assert!(homes.gains_extent(1 << 5, &places(10, 0)));
-        homes.keep(5, 15, &places(10, 0), segment_of);
+        homes.keep(5, 15, !0, segment_of);
         assert_eq!((homes.home(5), homes.home(63)), (Some(15), Some(73)));
-        assert!(!homes.gains_extent(1 << 20, &places(10, 1 << 5)));
         let one_left = places(10, !(1 << 40));
         homes.prune(&one_left);
         assert!(homes.home(5).is_some() && homes.is_sound(&one_left, segment_of));
-        assert!(homes.loses_extent(1 << 40, &one_left) && !homes.loses_extent(1 << 5, &one_left));
         assert!(!homes.is_sound(&places(10, !0), segment_of));
         homes.prune(&places(10, !0));
         assert_eq!(homes, Homes::default());
@@ -194,10 +169,10 @@ mod tests {
     #[test]
     fn a_block_in_another_segment_is_no_occupant() {
         let mut homes = Homes::default();
-        homes.keep(5, 255, &places(250, 0b11111), segment_of);
+        homes.keep(5, 255, !0b11111, segment_of);
         assert_eq!(homes.home(5), None);
-        homes.keep(6, 256, &places(250, 0), segment_of);
-        homes.keep(4, 254, &places(250, 0), segment_of);
+        homes.keep(6, 256, !0, segment_of);
+        homes.keep(4, 254, !0, segment_of);
         assert_eq!(homes.used().count(), 2);
         homes.prune(&places(250, 0b111111));
         assert_eq!((homes.home(4), homes.home(6)), (None, Some(256)));
@@ -207,7 +182,7 @@ mod tests {
     #[test]
     fn a_block_that_was_not_in_line_gets_no_home() {
         let mut homes = Homes::default();
-        homes.keep(5, 15, &places(10, 1 << 9), segment_of);
+        homes.keep(5, 15, !(1 << 9), segment_of);
         assert_eq!(homes.home(9), None);
     }
 }

@@ -234,7 +234,7 @@ fn the_scattered_objects_of_an_earlier_format_improve_as_they_are_rewritten() {
     let all = image.is_allocated.len() as u64;
     (0..all).for_each(|n| image.write(n * 7919 % all, 1));
     let improved = image.pages_of_an_object();
-    assert!(improved <= 12 && scattered > 16, "{improved} pages, {scattered} before");
+    assert!(improved <= 4 && scattered > 8, "{improved} pages, {scattered} before");
     image.bench.assert_consistent();
 }
 

@@ -246,7 +246,7 @@ fn the_sweep_works_when_the_metadata_exceeds_the_cache() {
     let mut image = Image::new(Case { cache_kib: 0, ..SHORT });
     let (_, _, requests) = image.overwrite(0.4, Load::Uniform);
     let counters = image.bench.store.counters();
-    assert!(requests <= 2.5 && counters.page_reads > 5000, "{requests}, {counters:?}");
+    assert!(requests <= 2.5 && counters.page_reads > 4000, "{requests}, {counters:?}");
 }
 
 #[test]
