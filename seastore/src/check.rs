@@ -276,14 +276,6 @@ impl Check {
         for offset in &core.checkpoint.bad_anchors {
             self.report(Finding::new("a copy of a checkpoint anchor is damaged").at(*offset));
         }
-        for bad in &core.checkpoint.bad_copies {
-            let why = match bad.error {
-                Some(error) => format!("cannot be read ({error})"),
-                None => "is damaged".to_owned(),
-            };
-            let what = format!("a copy of the checkpoint's {} {why}", bad.part);
-            self.report(Finding::new(what).at(bad.device_offset));
-        }
         if let Err(wrong) = core.meta.pager.check() {
             self.report(Finding::new(wrong));
         }
@@ -544,12 +536,25 @@ impl Check {
         if !done {
             return if self.lba_to == u64::MAX { Stage::Omap } else { Stage::Lba };
         }
+        self.check_copies(core);
         self.check_accounts(core);
         self.check_segments(core);
         Stage::Done
     }
 
     // -- accounts -------------------------------------------------------------------------------
+
+    /// The bad copies that the mount and the reads of pages have met.
+    fn check_copies(&mut self, core: &Core) {
+        for bad in &core.checkpoint.bad_copies {
+            let why = match bad.error {
+                Some(error) => format!("cannot be read ({error})"),
+                None => "is damaged".to_owned(),
+            };
+            let what = format!("a copy of the checkpoint's {} {why}", bad.part);
+            self.report(Finding::new(what).at(bad.device_offset));
+        }
+    }
 
     fn check_accounts(&mut self, core: &Core) {
         let [onodes, lba, omap] = self.lost;
@@ -558,6 +563,7 @@ impl Check {
                 .meta
                 .pager
                 .places()
+                .filter(|(_, place)| place.kind != PageKind::Log)
                 .filter(|(id, _)| !self.pages.has(id.0 as u64) && !core.meta.pager.is_unused(*id))
                 .map(|(id, _)| id.0)
                 .collect();
@@ -605,17 +611,10 @@ impl Check {
             }
         };
         if !core.meta.pager.is_frozen() {
-            let pages = core.meta.pager.places().map(|(_, p)| (p.addr, p.blocks.into()));
+            let pages = core.meta.pager.places().flat_map(|(_, place)| place.extents());
             let extents = |page| core.checkpoint.chains.extents(page, core.segments.blocks());
             pages.flat_map(extents).for_each(|(addr, blocks)| add(addr, blocks));
-            for chunk in &core.checkpoint.places.chunks {
-                if *chunk != crate::root::ChunkPlace::NONE {
-                    chunk.addr.into_iter().for_each(|addr| add(addr, 1));
-                }
-            }
-            if let Some(root) = &core.checkpoint.places.root {
-                root.addr.into_iter().for_each(|addr| add(addr, root.blocks));
-            }
+            core.checkpoint.extents().for_each(|(addr, blocks)| add(addr, blocks));
             for (i, s) in core.segments.iter().enumerate() {
                 let holds = matches!(s.usage(), Use::Meta | Use::MetaClosed);
                 if holds && s.live() != meta[i] {
@@ -662,7 +661,7 @@ fn order_of(laddr: u64) -> (u64, u8) {
 
 /// The device offset of a page.
 fn page_offset(core: &Core, id: PageId) -> Option<u64> {
-    core.meta.pager.place_of(id).map(|p| core.device_offset(p.addr))
+    core.meta.pager.place_of(id).map(|p| core.device_offset(p.addr[0]))
 }
 
 /// The finding about a page that cannot be examined.
@@ -671,6 +670,7 @@ pub(crate) fn lost_page_finding(core: &Core, kind: PageKind, id: PageId, why: &W
         PageKind::Onode => "onode",
         PageKind::Lba => "LBA",
         PageKind::Omap => "omap",
+        PageKind::Log => unreachable!("no tree has pages of the table log"),
     };
     let what = match why {
         Why::Unreadable(ReadError::Metadata { error: None, .. }) => {

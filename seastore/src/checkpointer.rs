@@ -1,28 +1,31 @@
-//! Checkpoints: writes the dirty pages to new places, so that a mount can skip the journal up to that point.
+//! Checkpoints: stores what has changed in the metadata, so that a mount can skip the journal up to that point.
 //!
-//! A checkpoint first reserves the place of everything that it will write (`placement`), and waits if it cannot.
+//! Most changes become records of the table log (`preparation`). A checkpoint then reserves the place of everything that it
+//! will write (`placement`), and waits if it cannot.
 //!
-//! It then freezes the state between two journal records. It writes the frozen pages a few at a time while
-//! transactions continue, which copy the pages that they change. The changed chunks of the page table and the root
-//! follow, twice each, then a flush, and then the two copies of the anchor. Nothing that the previous checkpoint refers
-//! to is overwritten before both copies are durable.
+//! It freezes the state between two journal records, and writes its `output` a little at a time while transactions
+//! continue, which copy the pages that they change. A flush follows, and then the two copies of the anchor. Nothing that
+//! the previous checkpoint refers to is overwritten before both copies are durable.
 
+mod output;
 mod placement;
+mod preparation;
 
-use crate::core::{Core, RootPlaces, Shortage, Unwritten};
+use crate::core::{Core, Shortage, Unwritten};
 use crate::device::{Completion, Io};
 use crate::format::BLOCK;
-use crate::format::anchor::{Anchor, JournalPosition, RootPlace};
-use crate::root::{ChunkPlace, Root};
-use crate::tree::page::Page;
-use crate::tree::pages::PageId;
-use crate::tree::table::Place;
+use crate::format::anchor::{Anchor, JournalPosition};
+use crate::root::Root;
+use crate::table_log::{self, record::Record};
+use crate::tree::page::PageKind;
+use crate::tree::pager::{Pager, Rewrite};
+use crate::tree::table::{COPIES, Place};
 use bytes::Bytes;
-use placement::{Item, Placement, Position};
+use output::Output;
+use placement::{Extent, Item, Placement};
+use preparation::Preparation;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
-use std::rc::Rc;
-use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
 /// The most blocks of one write, unless a page is larger.
@@ -35,6 +38,7 @@ const GAP_WRITES_MAX: u32 = 16;
 /// Runs one checkpoint at a time.
 #[derive(Default)]
 pub(crate) struct Checkpointer {
+    preparation: Preparation,
     running: Option<Checkpoint>,
 }
 
@@ -44,7 +48,11 @@ impl Checkpointer {
         if core.has_failed() {
             return false;
         }
-        if self.running.is_none() && core.is_checkpoint_due() && !core.has_excess_garbage() {
+        if self.running.is_none()
+            && core.is_checkpoint_due()
+            && self.preparation.step(core)
+            && !core.has_excess_garbage()
+        {
             self.running = Checkpoint::start(core);
         }
         let Some(checkpoint) = &mut self.running else { return false };
@@ -63,10 +71,9 @@ impl Checkpointer {
             return;
         };
         checkpoint.in_flight -= 1;
-        for (id, place) in checkpoint.pages_in_flight.remove(&done.offset).unwrap_or_default() {
-            if let Some(old) = core.meta.pager.placed(id, place) {
-                checkpoint.superseded.push((old.addr, old.blocks as u32));
-            }
+        for item in checkpoint.items_in_flight.remove(&done.offset).unwrap_or_default() {
+            let old = checkpoint.output.on_written(core, item);
+            checkpoint.superseded.extend(old.into_iter().flat_map(Place::extents));
         }
     }
 }
@@ -74,53 +81,22 @@ impl Checkpointer {
 /// What a checkpoint submits next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    Pages,
-    /// Both copies of the changed chunks of the page table and of the root.
-    Table,
+    Output,
     Flush,
     /// This copy of the anchor, once the journal is durable. 2 means that both have been submitted.
     Anchor(usize),
 }
 
-/// One write of [`Stage::Table`].
-#[derive(Debug, Clone)]
-struct TableWrite {
-    place: u32,
-    /// Blocks of zeros at its start, which separate the two copies on a zoned device.
-    gap: u32,
-    /// Indexes into the list of changed chunks.
-    chunks: Range<usize>,
-    /// The blocks of the root that follows the chunks; 0 if it does not.
-    root: u32,
-}
-
-impl TableWrite {
-    fn blocks(&self) -> u32 {
-        self.gap + self.chunks.len() as u32 + self.root
-    }
-}
-
 /// A checkpoint in progress.
 struct Checkpoint {
     stage: Stage,
-    root: Root,
-    /// The root as its first copy was written. It may have megabytes, so it is encoded once.
-    encoded_root: Option<Bytes>,
+    output: Output,
     /// Where the journal continues after the last record that the checkpoint includes.
     journal: JournalPosition,
-    /// The frozen pages that have not been submitted.
-    pages: VecDeque<(PageId, Rc<Page>)>,
-    /// Where those go, and after them the chunks and the root, twice. A chain has an entry for each segment.
-    positions: VecDeque<Position>,
-    /// The pages of each write in flight, by its device offset. A page may be evicted and read again only once it is
-    /// where the page table says, so the table changes when the write has ended.
-    pages_in_flight: BTreeMap<u64, Vec<(PageId, Place)>>,
-    /// The first of `pages` and the segments that it has got so far, if it is being written to a chain.
-    chain: Option<(Bytes, Vec<u32>)>,
-    changed_chunks: Vec<u32>,
-    /// The first copies, then the second ones.
-    table_writes: VecDeque<TableWrite>,
-    places: RootPlaces,
+    /// What has not been submitted.
+    extents: VecDeque<Extent>,
+    /// The items of each write in flight, by its device offset.
+    items_in_flight: BTreeMap<u64, Vec<usize>>,
     /// The extents that only the previous checkpoint refers to: place and blocks.
     superseded: Vec<(u32, u32)>,
     /// The blocks to which nothing refers, and that only the previous checkpoint counts: segment and blocks.
@@ -142,6 +118,10 @@ impl Checkpoint {
         if core.has_failed() {
             return None;
         }
+        preparation::log_segments(core, usize::MAX);
+        while let Some(id) = core.table_log.pop_obsolete() {
+            core.meta.pager.free_unread(id);
+        }
         if core.checkpoint.shortage.take().is_none() && core.needs_compaction() {
             // A segment that this checkpoint leaves nearly empty is freed for the cost of its few other pages.
             let segment = core.segments.blocks();
@@ -150,27 +130,33 @@ impl Checkpoint {
             let sparse = core.segments.sparse_meta_without(left, most.clamp(segment / 4, segment));
             core.evacuate_meta_segments(&sparse);
         }
-        let (mut root, changed_chunks) = (root_of(core), core.meta.pager.chunks_to_write());
-        let items = items_of(core, &mut root, &changed_chunks);
-        let Some(placement) = Placement::find(core, &items) else {
+
+        // The largest pages come first, because each ends a run of small ones, and a chain ends its segment.
+        let mut pages: Vec<Rewrite> = core.meta.pager.rewrites().collect();
+        pages.sort_by_key(|rewrite| Reverse(item_of(rewrite).blocks));
+        let mut root = root_of(core);
+        let Some((items, placement)) = place(core, &pages, &mut root) else {
             core.checkpoint.shortage = Some(shortage_of(core));
             return None;
         };
         let writes_max = if placement.fills_gaps { GAP_WRITES_MAX } else { WRITES_MAX };
-        let positions = placement.reserve(core, &items).into();
+        let extents = placement.reserve(core, &items);
+        root.chains = core.checkpoint.chains.clone();
+        let left = core.meta.pager.places_to_leave().flat_map(Place::copies);
+        left.for_each(|place| drop(root.chains.remove(place)));
+
         core.checkpoint.is_requested = false;
         let is_reading = core.evacuation.blocks() > 0;
         core.evacuation.retain(|_| is_reading);
         let head = core.journal.head;
-        let mut frozen = core.meta.pager.freeze();
-        // Chains come first, because each ends the segment that is open.
-        frozen.pages.sort_by_key(|(_, page)| page.encoded_len() as u64 <= core.segment_bytes());
-        let blocks = frozen.pages.iter().map(|(_, page)| page.encoded_len() as u64 / BLOCK).sum();
+        freed_records(&core.meta.pager).for_each(|record| core.table_log.append(record));
+        let mut superseded: Vec<_> = core.checkpoint.extents().collect();
+        superseded.extend(core.meta.pager.freeze().into_iter().flat_map(Place::extents));
+        let blocks = extents.iter().map(|extent| u64::from(extent.blocks)).sum();
         core.checkpoint.unwritten = Some(Unwritten { blocks, total_blocks: blocks });
         Some(Self {
-            stage: Stage::Pages,
-            root,
-            encoded_root: None,
+            stage: Stage::Output,
+            output: Output::new(core, root, pages, &items, &extents),
             journal: JournalPosition {
                 sequence: head.sequence,
                 previous: head.previous,
@@ -178,14 +164,9 @@ impl Checkpoint {
                 segment: head.segment,
                 next: head.next,
             },
-            pages: frozen.pages.into(),
-            positions,
-            pages_in_flight: BTreeMap::new(),
-            chain: None,
-            changed_chunks,
-            table_writes: VecDeque::new(),
-            places: core.checkpoint.places.clone(),
-            superseded: frozen.freed_places.iter().map(|p| (p.addr, p.blocks as u32)).collect(),
+            extents: extents.into(),
+            items_in_flight: BTreeMap::new(),
+            superseded,
             leaks: core.segments.take_leaks(),
             in_flight: 0,
             writes_max,
@@ -198,24 +179,11 @@ impl Checkpoint {
     fn advance(&mut self, core: &mut Core) {
         while self.in_flight < self.writes_max && !core.has_failed() {
             match self.stage {
-                Stage::Pages if self.pages.is_empty() && self.in_flight > 0 => return,
-                Stage::Pages if self.pages.is_empty() => {
-                    let changed = core.meta.pager.table().take_dirty();
-                    assert_eq!(changed, self.changed_chunks, "only these chunks have places");
-                    self.stage = Stage::Table;
+                Stage::Output if self.extents.is_empty() => {
+                    self.stage = Stage::Flush;
                     core.checkpoint.unwritten = None;
-                    self.plan_table_writes(core);
                 }
-                Stage::Pages if self.pages[0].1.encoded_len() as u64 <= core.segment_bytes() => {
-                    self.write_pages(core)
-                }
-                // The page is placed when its last part has been written, so the others must have been.
-                Stage::Pages if self.in_flight > 0 => return,
-                Stage::Pages => self.write_chain_part(core),
-                Stage::Table => match self.table_writes.pop_front() {
-                    None => self.stage = Stage::Flush,
-                    Some(write) => self.write_table(core, write),
-                },
+                Stage::Output => self.write_next(core),
                 Stage::Flush if self.in_flight > 0 => return,
                 Stage::Flush => {
                     core.device.flush(Io::Checkpoint);
@@ -230,7 +198,7 @@ impl Checkpoint {
                         return;
                     }
                     let (checkpoint, journal, root) =
-                        (self.root.checkpoint, self.journal, self.places.root);
+                        (self.output.root.checkpoint, self.journal, self.output.root_place);
                     core.write_anchor(
                         &Anchor { checkpoint, journal, root, first_segments: None },
                         copy,
@@ -243,144 +211,33 @@ impl Checkpoint {
         }
     }
 
-    fn write(&mut self, core: &mut Core, place: u32, parts: &[Bytes]) {
+    /// Submits as many of the next extents as fit in one write.
+    fn write_next(&mut self, core: &mut Core) {
+        let first = self.extents[0];
+        // A zone must be written without holes.
+        let padding = if core.device.is_zoned() { first.padding } else { 0 };
+        let (start, mut end) = (first.place - padding, first.place);
+        let mut parts = vec![Bytes::from(vec![0; padding as usize * BLOCK_SIZE])];
+        let mut items = Vec::new();
+        while let Some(extent) = self.extents.pop_front_if(|next| {
+            let follows = next.place == end && core.segments.of(end) == core.segments.of(start);
+            items.is_empty() || follows && end + next.blocks - start <= WRITE_BLOCKS
+        }) {
+            parts.push(self.output.take(core, &extent));
+            items.push(extent.item);
+            end += extent.blocks;
+        }
+
         let parts: Vec<&[u8]> = parts.iter().map(AsRef::as_ref).collect();
-        let buf = core.journal.memory.join(&parts);
+        let (buf, offset) = (core.journal.memory.join(&parts), core.device_offset(start));
         core.counters.checkpoint_bytes += buf.len() as u64;
+        if let Some(left) = &mut core.checkpoint.unwritten {
+            left.blocks -= u64::from(end - first.place);
+        }
+        self.items_in_flight.insert(offset, items);
         // The flush before the anchor makes all of these writes durable at once.
-        core.write(Io::Checkpoint, core.device_offset(place), buf, false);
+        core.write(Io::Checkpoint, offset, buf, false);
         self.in_flight += 1;
-    }
-
-    /// Submits as many of the next pages as fit in one write.
-    fn write_pages(&mut self, core: &mut Core) {
-        let start = self.positions[0].place;
-        let (mut parts, mut placed, mut used) = (Vec::new(), Vec::new(), 0);
-        while let Some((id, page)) = self.pages.front() {
-            let blocks = page.encoded_len() as u32 / BLOCK as u32;
-            let place = self.positions[0].place;
-            let follows =
-                place == start + used && core.segments.of(place) == core.segments.of(start);
-            if used > 0 && (!follows || used + blocks > WRITE_BLOCKS) {
-                break;
-            }
-            let bytes = page.encode(*id);
-            placed.push((*id, Place::of(start + used, &bytes, page.kind())));
-            parts.push(bytes);
-            used += blocks;
-            self.pages.pop_front();
-            self.positions.pop_front();
-        }
-        core.checkpoint.unwritten.iter_mut().for_each(|left| left.blocks -= u64::from(used));
-        self.pages_in_flight.insert(core.device_offset(start), placed);
-        self.write(core, start, &parts);
-    }
-
-    /// Writes the next part of a page that is larger than a segment, to a segment of its own.
-    fn write_chain_part(&mut self, core: &mut Core) {
-        let (id, page) = self.pages[0].clone();
-        let (bytes, mut starts) =
-            self.chain.take().unwrap_or_else(|| (page.encode(id), Vec::new()));
-        let (start, segment_bytes) = (self.next_position().place, core.segment_bytes() as usize);
-        let from = starts.len() * segment_bytes;
-        let to = bytes.len().min(from + segment_bytes);
-        let blocks = ((to - from) / BLOCK_SIZE) as u32;
-        starts.push(start);
-        self.write(core, start, &[bytes.slice(from..to)]);
-        core.checkpoint.unwritten.iter_mut().for_each(|left| left.blocks -= u64::from(blocks));
-        if to < bytes.len() {
-            self.chain = Some((bytes, starts));
-            return;
-        }
-        let placed = (id, Place::of(starts[0], &bytes, page.kind()));
-        self.pages_in_flight.insert(core.device_offset(start), vec![placed]);
-        self.pages.pop_front();
-        core.checkpoint.chains.insert(starts);
-        if !core.config.superblock.is_extended && !core.device.is_zoned() {
-            // An earlier release then refuses the store by its version, and not by its root.
-            core.upgrade_format();
-        }
-    }
-
-    fn next_position(&mut self) -> Position {
-        self.positions.pop_front().expect("all that is written has been placed")
-    }
-
-    /// Records the places of both copies of the chunks and the root before any is written, because a root names both
-    /// copies of each chunk.
-    fn plan_table_writes(&mut self, core: &Core) {
-        let chunks = self.changed_chunks.len();
-        let end = self.changed_chunks.last().map_or(0, |index| *index as usize + 1);
-        let places = &mut self.places.chunks;
-        places.resize(places.len().max(end), ChunkPlace::NONE);
-        for index in &self.changed_chunks {
-            let old = std::mem::replace(&mut places[*index as usize], ChunkPlace::NONE);
-            if old != ChunkPlace::NONE {
-                self.superseded.extend(old.addr.map(|addr| (addr, 1)));
-            }
-        }
-        if let Some(old) = self.places.root {
-            self.superseded.extend(old.addr.map(|addr| (addr, old.blocks)));
-        }
-        self.root.chains = core.checkpoint.chains.clone();
-        self.superseded.iter().for_each(|(place, _)| drop(self.root.chains.remove(*place)));
-        let blocks = self.root.blocks(places.len());
-        let mut root = RootPlace { addr: [0; 2], blocks, crc: 0 };
-        for copy in 0..2 {
-            for index in 0..=chunks {
-                let Position { place, padding } = self.next_position();
-                // A zone must be written without holes.
-                let gap = if core.device.is_zoned() { padding } else { 0 };
-                let mut write =
-                    TableWrite { place: place - gap, gap, chunks: index..index, root: 0 };
-                if let Some(chunk) = self.changed_chunks.get(index) {
-                    self.places.chunks[*chunk as usize].addr[copy] = place;
-                    write.chunks.end += 1;
-                } else {
-                    root.addr[copy] = place;
-                    write.root = blocks;
-                }
-                self.add_table_write(core, write);
-            }
-        }
-        self.places.root = Some(root);
-    }
-
-    /// Appends a write, or merges it into the previous one if it continues that within the same copy.
-    fn add_table_write(&mut self, core: &Core, write: TableWrite) {
-        match self.table_writes.back_mut() {
-            Some(last)
-                if last.root == 0
-                    && write.gap == 0
-                    && core.segments.of(last.place) == core.segments.of(write.place)
-                    && last.place + last.blocks() == write.place
-                    && last.blocks() + write.blocks() <= WRITE_BLOCKS =>
-            {
-                last.chunks.end = write.chunks.end;
-                last.root = write.root;
-            }
-            _ => self.table_writes.push_back(write),
-        }
-    }
-
-    fn write_table(&mut self, core: &mut Core, write: TableWrite) {
-        let mut parts = vec![Bytes::from(vec![0; write.gap as usize * BLOCK_SIZE])];
-        for index in &self.changed_chunks[write.chunks] {
-            let bytes = core.meta.pager.table().encode_chunk(*index);
-            self.places.chunks[*index as usize].crc = crc32c(!0, &bytes);
-            parts.push(bytes);
-        }
-        if write.root > 0 && self.encoded_root.is_none() {
-            self.root.pages = core.meta.pager.table().len() as u32;
-            self.root.chunks = self.places.chunks.clone();
-            let bytes = self.root.encode();
-            if let Some(root) = &mut self.places.root {
-                root.crc = crc32c(!0, &bytes);
-            }
-            self.encoded_root = Some(bytes.into());
-        }
-        parts.extend(self.encoded_root.clone().filter(|_| write.root > 0));
-        self.write(core, write.place, &parts);
     }
 
     fn is_durable(&self) -> bool {
@@ -389,9 +246,11 @@ impl Checkpoint {
 
     /// Makes the durable checkpoint the current one, and frees what only the previous one needed.
     fn finish(self, core: &mut Core) {
-        core.checkpoint.number = self.root.checkpoint;
-        core.checkpoint.places = self.places;
-        // The mount marked the chunks with bad copies as changed, so they have been rewritten.
+        let Output { root, root_place, .. } = self.output;
+        core.checkpoint.number = root.checkpoint;
+        core.checkpoint.root = root_place;
+        // For either of these, the mount had the whole tables restated.
+        core.checkpoint.chunks = Vec::new();
         core.checkpoint.bad_copies.clear();
         core.counters.checkpoints += 1;
         core.journal.start = self.journal.sequence;
@@ -403,7 +262,7 @@ impl Checkpoint {
             }
         }
         core.segments.release_kills(&self.leaks);
-        core.checkpoint.chains = self.root.chains;
+        core.checkpoint.chains = root.chains;
         core.meta.pager.thawed();
         core.segments.changed();
         core.reap_segments();
@@ -419,11 +278,9 @@ impl Checkpoint {
     }
 }
 
-/// The root of the next checkpoint, without the page table.
+/// The root of the next checkpoint, without its log and its chains.
 fn root_of(core: &Core) -> Root {
-    let (meta, mut segments) =
-        (&core.meta, Vec::with_capacity(core.segments.sound_count() as usize));
-    core.segments.owned().for_each(|(i, s)| segments.push((i, s.state())));
+    let meta = &core.meta;
     Root {
         checkpoint: core.checkpoint.number + 1,
         store: core.config.superblock.store_uuid,
@@ -437,9 +294,9 @@ fn root_of(core: &Core) -> Root {
         data_blocks: meta.data_blocks,
         collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
         garbage: meta.garbage.iter().cloned().collect(),
-        segments,
-        pages: 0,
-        chunks: Vec::new(),
+        cursor: Default::default(),
+        log: Vec::new(),
+        listed: None,
         chains: Default::default(),
     }
 }
@@ -448,34 +305,49 @@ fn shortage_of(core: &Core) -> Shortage {
     Shortage {
         free: core.segments.free_count(),
         reserve: core.cleaner_reserve(),
-        is_rebuilding: core.fetcher.is_rebuilding(),
         stalled_at: core.claims.cleaner.is_stalled.then(|| core.journal.newest()),
     }
 }
 
-/// All that a checkpoint which froze now would write, in that order. `root` gets chains of the lengths that it will have.
-fn items_of(core: &Core, root: &mut Root, chunks: &[u32]) -> Vec<Item> {
-    let (pager, segment) = (&core.meta.pager, core.segments.blocks());
-    let pages = pager.dirty_pages().map(|(_, page)| (page.encoded_len() / BLOCK_SIZE) as u32);
-    let (chains, pages): (Vec<u32>, Vec<u32>) = pages.partition(|blocks| *blocks > segment);
+fn item_of(rewrite: &Rewrite) -> Item {
+    Item { blocks: (rewrite.page.encoded_len() / BLOCK_SIZE) as u32, copies: rewrite.copies }
+}
+
+fn freed_records(pager: &Pager) -> impl Iterator<Item = Record<'static>> {
+    let freed = pager.freed().filter(|(_, place)| place.kind != PageKind::Log);
+    freed.map(|(id, _)| Record::Freed { id })
+}
+
+/// Finds the places of `pages`, and of the log's new pages and the root that follow them.
+fn place(core: &Core, pages: &[Rewrite], root: &mut Root) -> Option<(Vec<Item>, Placement)> {
+    // Only the lengths of these records and chains are known yet.
+    let in_trees = pages.iter().filter(|rewrite| rewrite.page.kind() != PageKind::Log);
+    let placed = in_trees.map(|rewrite| {
+        let (addr, blocks) = ([1, rewrite.copies.into()], item_of(rewrite).blocks as u16);
+        let place = Place { addr, checksum: 0, blocks, kind: rewrite.page.kind() };
+        Record::Placed { id: rewrite.id, place, delta: &[] }
+    });
+    let chunks = core.table_log.chunks_after(freed_records(&core.meta.pager).chain(placed));
+    let segment_blocks = core.segments.blocks();
     root.chains = core.checkpoint.chains.clone();
-    pager.places_to_leave().for_each(|place| drop(root.chains.remove(place.addr)));
-    let mut items = Vec::new();
-    for (index, blocks) in (0..).zip(chains) {
-        let parts = (0..blocks).step_by(segment as usize).map(|from| segment.min(blocks - from));
+    let left = core.meta.pager.places_to_leave().flat_map(Place::copies);
+    left.for_each(|place| drop(root.chains.remove(place)));
+    let chained = pages.iter().map(item_of).take_while(|item| item.blocks > segment_blocks);
+    for (index, item) in (0..).zip(chained.flat_map(|item| vec![item; item.copies.into()])) {
         // No chain begins at this place, because it is not the start of a segment.
-        root.chains.insert(vec![2 * index + 1; parts.len()]);
-        items.extend(parts.map(|blocks| Item { is_chained: true, ..Item::of(blocks) }));
+        root.chains.insert(vec![2 * index + 1; item.blocks.div_ceil(segment_blocks) as usize]);
     }
-    items.extend(pages.into_iter().map(Item::of));
-    let first_copies = items.len()..=items.len() + chunks.len();
-    items.extend(chunks.iter().map(|_| Item::of(1)));
-    let end = chunks.last().map_or(0, |index| *index as usize + 1);
-    items.push(Item::of(root.blocks(end.max(core.checkpoint.places.chunks.len()))));
-    for index in first_copies {
-        items.push(Item { copy_of: Some(index), ..items[index] });
-    }
-    items
+
+    // Gaps may be too short for anything but single blocks.
+    let mut page_chunks = vec![table_log::page_chunks(core.table_bytes(), segment_blocks), 1];
+    page_chunks.dedup();
+    page_chunks.into_iter().find_map(|most| {
+        let twice = |blocks| Item { blocks, copies: COPIES as u8 };
+        let log = (0..chunks).step_by(most as usize).map(|from| twice(most.min(chunks - from)));
+        let root = twice(root.blocks(core.table_log.pages().len() + log.len()));
+        let items: Vec<Item> = pages.iter().map(item_of).chain(log).chain([root]).collect();
+        Placement::find(core, &items).map(|placement| (items, placement))
+    })
 }
 
 #[cfg(test)]

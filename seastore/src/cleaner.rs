@@ -425,7 +425,7 @@ fn request_checkpoint(core: &mut Core) -> bool {
     if core.checkpoint.shortage.is_some() || core.has_excess_garbage() {
         return false;
     }
-    let has_changes = |core: &Core| core.journal.blocks > 0 || core.meta.pager.dirty_bytes() > 0;
+    let has_changes = |core: &Core| core.journal.blocks > 0 || core.dirty_bytes() > 0;
     if !has_changes(core) && core.evacuation.blocks() == 0 {
         core.compact_metadata();
     }

@@ -6,11 +6,12 @@
 
 mod checkpoint;
 mod claims;
+mod deltas;
 mod evacuation;
 mod fetch;
 mod space;
 
-pub(crate) use checkpoint::{COPIES_APART, CheckpointState, RootPlaces, Shortage, Unwritten};
+pub(crate) use checkpoint::{COPIES_APART, CheckpointState, Shortage, Unwritten};
 pub(crate) use claims::Claims;
 pub(crate) use fetch::{Arrival, FetchError, Staged, StoredBlock, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};
@@ -26,6 +27,7 @@ use crate::journal::Journal;
 use crate::meta::Meta;
 use crate::meta::change::{self, Change};
 use crate::segments::{Obstacle, Segments};
+use crate::table_log::TableLog;
 use crate::tree::pager::Pager;
 use bytes::Bytes;
 use evacuation::Evacuation;
@@ -52,6 +54,7 @@ pub(crate) struct Core {
     pub fetcher: Fetcher,
     pub evacuation: Evacuation,
     pub data_cache: DataCache,
+    pub table_log: TableLog,
     pub checkpoint: CheckpointState,
     pub claims: Claims,
     /// The places of blocks that a partial write made from an unreadable block, while they may be in memory. Their
@@ -92,6 +95,7 @@ impl Core {
             fetcher: Fetcher::default(),
             evacuation: Evacuation::default(),
             data_cache: DataCache::new(config.cache_budget() / 2),
+            table_log: TableLog::default(),
             checkpoint: CheckpointState::default(),
             claims: Claims::new(&config),
             incomplete: BTreeSet::new(),

@@ -58,10 +58,6 @@ pub(crate) enum Io {
     Edges {
         request: u64,
     },
-    Rebuild {
-        lost: PageId,
-        page: PageId,
-    },
     Injected {
         token: u64,
     },

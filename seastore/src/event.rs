@@ -86,11 +86,9 @@ pub enum StoreEvent {
     /// The segment that begins here has a block or depends on a page that has been unreadable for 15 s, so it cannot be
     /// emptied. Its dead space counts as used, until a later try succeeds.
     Uncleanable { device_offset: u64 },
-    /// One of the two copies of a part of the checkpoint is of no use. The mount goes on with the
-    /// other one, and the store has both written anew.
+    /// One of the two copies of a page, or of another part of the checkpoint, is of no use. The store goes on with the
+    /// other one, and has both rewritten.
     BadCopy(BadCopy),
-    /// An inner page of a tree could not be read, and has been made again from its children. Nothing is lost.
-    PageRebuilt { page: u32, device_offset: u64 },
     /// The removal of garbage or the cleaner cannot read a page, which no object may lead to any more. What depends on
     /// the page is skipped until a later read succeeds.
     PageUnreadable(ReadError),
@@ -279,9 +277,9 @@ impl std::error::Error for ReadError {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckpointPart {
     Root,
-    /// A chunk of the page table.
+    /// A page of the table log.
     PageTable,
-    /// A page that the replay of the journal needs.
+    /// A page of a tree.
     Page,
 }
 impl fmt::Display for CheckpointPart {
@@ -289,7 +287,7 @@ impl fmt::Display for CheckpointPart {
         f.write_str(match self {
             Self::Root => "root",
             Self::PageTable => "page table",
-            Self::Page => "page that the journal changes",
+            Self::Page => "metadata page",
         })
     }
 }

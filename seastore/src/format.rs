@@ -584,7 +584,7 @@ impl Superblock {
 fn group_segments_max(segment_bytes: u32) -> u64 {
     let segment_bytes = u64::from(segment_bytes);
     let addressed = u64::from(u32::MAX) / (segment_bytes / BLOCK);
-    addressed.min(segment_bytes / 2 / crate::root::SEGMENT as u64)
+    addressed.min(segment_bytes / 2 / crate::root::listed::SEGMENT as u64)
 }
 
 /// Whether zones like these can be segments.

@@ -10,13 +10,14 @@ use crate::meta::key;
 use crate::meta::touch::Toucher;
 use crate::root::Garbage;
 use crate::tree::pages::PageSet;
+use crate::tree::table::COPIES;
 use std::time::Duration;
 use types::Instant;
 
 /// The keys or blocks that one step removes.
 const COLLECT_STEPS: u32 = 512;
-/// The most pages that the step of one entry makes dirty: the leaves of nine groups, their neighbours and their parents.
-const ENTRY_PAGES: u64 = 32;
+/// The most blocks that the step of one entry makes dirty: the leaves of nine groups, their neighbours and their parents.
+const ENTRY_PAGES: u64 = 32 * COPIES;
 /// The leaves of an omap that are fetched together.
 const LEAVES_AHEAD: usize = 32;
 const RETRY_PERIOD: Duration = Duration::from_secs(10);

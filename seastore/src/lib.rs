@@ -14,10 +14,11 @@
 //!
 //! The modules form four layers, and none imports from a later one:
 //!
-//! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `device`.
+//! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `table_log`, `device`.
 //! 2. `core`, which holds one of each for a shard, with the space accounting and the fetching of pages.
 //! 3. The parts, each with state of its own and a step that takes the core: `mount`, `write_queue`, `reads`,
-//!    `checkpointer`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`, `discard` and `check`.
+//!    `checkpointer`, `page_sweep`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`,
+//!    `discard` and `check`.
 //! 4. `store`, which owns the core and the parts, and calls them in order.
 
 mod backoff;
@@ -48,6 +49,7 @@ mod miss;
 mod mount;
 mod onode_limits;
 mod page_chains;
+mod page_sweep;
 pub mod quarantine;
 mod reads;
 mod relocator;
@@ -59,6 +61,7 @@ pub mod sharing;
 mod slots;
 mod store;
 mod sweep;
+mod table_log;
 #[cfg(test)]
 mod testing;
 mod tree;

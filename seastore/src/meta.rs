@@ -127,6 +127,7 @@ impl Meta {
             PageKind::Onode => self.onodes,
             PageKind::Lba => self.lba,
             PageKind::Omap => self.omap,
+            PageKind::Log => Tree::empty(kind),
         }
     }
 

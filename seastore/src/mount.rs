@@ -10,6 +10,7 @@ mod chain;
 mod checkpoint;
 mod left_out;
 mod replay;
+mod tables;
 mod window;
 mod zoned;
 
@@ -135,9 +136,6 @@ impl Mount {
             (Io::Fetch { key }, _) => {
                 core.on_fetched(key, done.result).map_or(Ok(()), |page| self.on_page(page))
             }
-            (Io::Rebuild { lost, page }, _) => core
-                .on_rebuild_read(lost, page, done.result)
-                .map_or(Ok(()), |page| self.on_page(page)),
             (Io::Mount { index }, Stage::Anchors(reads)) => {
                 reads.on_read(index, done.result.ok());
                 self.use_anchors()
@@ -253,7 +251,6 @@ impl Mount {
         core.segments.claim(head.next, Use::Next);
         core.segments.claimed(core.journal.start);
         core.segments.changed();
-        core.checkpoint.is_requested |= !core.checkpoint.bad_copies.is_empty();
         self.stage = Stage::Flush;
         if core.config.salvage {
             core.set_ready();

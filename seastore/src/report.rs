@@ -137,7 +137,7 @@ pub(crate) fn space_line(core: &Core) -> String {
         core.data_blocks_max(),
         core.journal.blocks * BLOCK,
         core.journal_bytes_limit(),
-        core.meta.pager.dirty_bytes(),
+        core.dirty_bytes(),
         core.dirty_bytes_limit(),
         core.free_target(),
         core.checkpoint_segments(),

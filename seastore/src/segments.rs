@@ -8,7 +8,6 @@ mod setbacks;
 pub(crate) use setbacks::{Candidate, Obstacle};
 
 use crate::holes::Holes;
-use crate::root::SegmentState;
 use crate::tree::table::Place;
 use setbacks::{Setbacks, Standing};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -45,6 +44,14 @@ pub(crate) enum ZoneEvent {
     Ended { segment: u32, blocks: u32 },
 }
 
+/// What a checkpoint stores of a segment: its data. The live blocks of a metadata segment follow from the page table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct SegmentState {
+    pub cold: bool,
+    pub live: u32,
+    pub last_sequence: u64,
+}
+
 /// Only [`Segments`] changes a segment, so all rules for reusing a place are in this file.
 #[derive(Debug, Clone)]
 pub(crate) struct Segment {
@@ -70,6 +77,8 @@ pub(crate) struct Segment {
     returned_at: u64,
     /// Writes to its holes whose records are not confirmed. They may be in flight, and a mount would verify them.
     fills: u32,
+    /// It is among [`Segments::unlogged`].
+    is_unlogged: bool,
 }
 
 impl Segment {
@@ -91,10 +100,11 @@ impl Segment {
     pub fn pins(&self) -> u32 {
         self.readers
     }
-    /// What a root records of it.
     pub fn state(&self) -> SegmentState {
-        let meta = matches!(self.usage, Use::Meta | Use::MetaClosed);
-        SegmentState { meta, cold: self.cold, live: self.live, last_sequence: self.last_sequence }
+        if matches!(self.usage, Use::Meta | Use::MetaClosed) {
+            return SegmentState::default();
+        }
+        SegmentState { cold: self.cold, live: self.live, last_sequence: self.last_sequence }
     }
 
     /// It is full, and has no live block.
@@ -153,6 +163,8 @@ pub(crate) struct Segments {
     stale: VecDeque<u32>,
     /// Blocks that died since the last [`Segments::take_kills`]: (segment, blocks).
     kills: Vec<(u32, u32)>,
+    /// Those whose state or owner has changed since the table log had their last record.
+    unlogged: Vec<u32>,
     pub holes: Holes,
     setbacks: Setbacks,
     /// The sequence of the record and the segment of each write that [`Segment::fills`] counts.
@@ -189,6 +201,7 @@ impl Segments {
             owned: false,
             returned_at: 0,
             fills: 0,
+            is_unlogged: false,
         };
         Self {
             all: (0..count).map(|i| Segment { owned: i < own, ..blank }).collect(),
@@ -202,6 +215,7 @@ impl Segments {
             free: VecDeque::new(),
             stale: VecDeque::new(),
             kills: Vec::new(),
+            unlogged: Vec::new(),
             holes: Holes::default(),
             setbacks: Setbacks::default(),
             fills: VecDeque::new(),
@@ -249,6 +263,22 @@ impl Segments {
     fn get_mut(&mut self, segment: u32) -> &mut Segment {
         &mut self.all[segment as usize]
     }
+    /// The same, for a change of what a checkpoint stores.
+    #[inline]
+    fn change(&mut self, segment: u32) -> &mut Segment {
+        let s = &mut self.all[segment as usize];
+        if !std::mem::replace(&mut s.is_unlogged, true) {
+            self.unlogged.push(segment);
+        }
+        s
+    }
+    pub fn unlogged_count(&self) -> u64 {
+        self.unlogged.len() as u64
+    }
+    /// A segment that needs a record in the table log.
+    pub fn take_unlogged(&mut self) -> Option<u32> {
+        self.unlogged.pop().inspect(|segment| self.get_mut(*segment).is_unlogged = false)
+    }
 
     /// The free segments, in the order in which they are allocated.
     pub fn next_free(&self) -> impl Iterator<Item = u32> {
@@ -281,7 +311,7 @@ impl Segments {
     }
     /// Records that a record was written there, or data that was moved while `sequence` was the newest record.
     pub fn note_record(&mut self, segment: u32, sequence: u64) {
-        let s = self.get_mut(segment);
+        let s = self.change(segment);
         s.last_sequence = s.last_sequence.max(sequence);
     }
     /// Never to be written again.
@@ -296,7 +326,7 @@ impl Segments {
     }
     /// Sets the use of one particular segment. In a mount, none is allocated before [`Segments::claimed`].
     pub fn claim(&mut self, segment: u32, usage: Use) {
-        let s = self.get_mut(segment);
+        let s = self.change(segment);
         s.usage = usage;
         // A root may list it as cold from an earlier use, and a cold segment is freed without waiting for a checkpoint.
         s.cold &= usage != Use::Journal;
@@ -317,11 +347,10 @@ impl Segments {
         self.all.iter_mut().for_each(|s| s.owned = false);
         owned.into_iter().for_each(|segment| self.get_mut(segment).owned = true);
     }
-    /// In a mount, takes over the segments that a root lists.
+    /// In a mount, takes over the segments that a checkpoint lists.
     pub fn mount_root(&mut self, states: &[(u32, SegmentState)]) {
         self.mount_owned(states.iter().map(|(segment, _)| *segment));
-        // The live blocks of a metadata segment follow from the page table.
-        for (segment, state) in states.iter().filter(|(_, state)| !state.meta && state.live > 0) {
+        for (segment, state) in states.iter().filter(|(_, state)| state.live > 0) {
             let s = self.get_mut(*segment);
             s.usage = Use::Closed;
             (s.live, s.cold, s.last_sequence) = (state.live, state.cold, state.last_sequence);
@@ -358,6 +387,8 @@ impl Segments {
             }
         }
         (0..self.all.len() as u32).for_each(|segment| self.index(segment));
+        // The mount has changed many of them directly.
+        (0..self.usable.len()).for_each(|index| _ = self.change(self.usable[index]));
     }
 
     /// The segments that the shard may use, with their numbers.
@@ -370,7 +401,7 @@ impl Segments {
     }
     /// Applies a change of ownership to the segments that begin at `starts`.
     pub fn record_owned(&mut self, starts: &[u32], owned: bool) {
-        starts.iter().for_each(|start| self.get_mut(self.of(*start)).owned = owned);
+        starts.iter().for_each(|start| self.change(self.of(*start)).owned = owned);
     }
     /// Takes up to `count` free segments out of use, to be released. Discarded ones go first.
     pub fn withdraw(&mut self, count: u64) -> Vec<u32> {
@@ -394,12 +425,12 @@ impl Segments {
 
     /// A block of data is live there.
     pub fn birth(&mut self, place: u32) {
-        let s = &mut self.all[(place >> self.shift) as usize];
+        let s = self.change(self.of(place));
         assert!(s.standing == Standing::Sound, "a block enters {place}, in the segment {s:?}");
         s.live += 1;
     }
     fn lower_live(&mut self, segment: u32, blocks: u32) {
-        let s = &mut self.all[segment as usize];
+        let s = self.change(segment);
         assert!(s.live >= blocks, "segment {segment}: more blocks die than live");
         s.live -= blocks;
         if s.standing == Standing::WrittenOff {
@@ -688,9 +719,9 @@ impl Segments {
     pub fn sparse_meta_without(&self, left: impl Iterator<Item = Place>, blocks: u32) -> Vec<u32> {
         let mut live: BTreeMap<u32, u32> =
             self.used_meta().into_iter().map(|(live, i)| (i, live)).collect();
-        for place in left {
-            if let Some(live) = live.get_mut(&self.of(place.addr)) {
-                *live = live.saturating_sub(place.blocks as u32);
+        for (place, blocks) in left.flat_map(Place::extents) {
+            if let Some(live) = live.get_mut(&self.of(place)) {
+                *live = live.saturating_sub(blocks);
             }
         }
         let mut sparse: Vec<_> = live.into_iter().map(|(i, live)| (live, i)).collect();

@@ -23,6 +23,7 @@ use crate::format::BLOCK;
 use crate::injected_misses::InjectedMisses;
 use crate::miss::{Miss, MissKind};
 use crate::mount::Mount;
+use crate::page_sweep::PageSweep;
 use crate::reads::{Purpose, ReadRequest, Reads};
 use crate::relocator::Relocator;
 use crate::sharing::{Exchange, ToBroker, ToShard};
@@ -93,6 +94,7 @@ pub struct Store {
     edge_reads: EdgeReads,
     retries: Retries,
     relocator: Relocator,
+    page_sweep: PageSweep,
     checkpointer: Checkpointer,
     garbage_retry: garbage::RetryTimer,
     exchange: Exchange,
@@ -114,6 +116,7 @@ impl Store {
             edge_reads: EdgeReads::default(),
             retries: Retries::default(),
             relocator: Relocator::new(&config),
+            page_sweep: PageSweep::default(),
             checkpointer: Checkpointer::default(),
             garbage_retry: garbage::RetryTimer::default(),
             exchange: Exchange::new(&core),
@@ -442,6 +445,7 @@ impl Store {
         // Moves may have filled records too. Those count as in flight, so the open record waits for them.
         core.submit_records();
         self.relocator.step_after_commit(core, &self.reads);
+        self.page_sweep.step(core);
         if self.checkpointer.step(core) || core.checkpoint.shortage != shortage {
             return true;
         }
@@ -520,11 +524,6 @@ impl Store {
                     let arrival = self.phase.core_mut().on_fetched(key, result);
                     arrival.into_iter().for_each(|arrival| self.resume(arrival));
                 }
-            }
-            Io::Rebuild { lost, page } => {
-                core.on_rebuild_read(lost, page, done.result)
-                    .into_iter()
-                    .for_each(|arrival| self.resume(arrival));
             }
             Io::Injected { token } => self.injected_misses.on_read(core, token, done.result),
             Io::Relocation(io) => self.relocator.on_io(core, io, done),

@@ -12,8 +12,8 @@
 
 pub(crate) mod check;
 mod cursor;
+pub(crate) mod delta;
 mod generations;
-pub(crate) mod orphans;
 mod pack;
 pub(crate) mod page;
 pub(crate) mod pager;

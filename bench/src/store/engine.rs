@@ -210,9 +210,6 @@ impl Engine {
                 }
                 StoreEvent::BadCopy(bad) => News::Failed(bad.to_string()),
                 StoreEvent::PageUnreadable(error) => News::Failed(error.to_string()),
-                StoreEvent::PageRebuilt { page, device_offset } => {
-                    News::Failed(format!("page {page} at {device_offset:#x} could not be read"))
-                }
                 StoreEvent::Unreadable { object, device_offset, error } => {
                     News::Failed(format!("object {object}: read at {device_offset:#x}: {error}"))
                 }

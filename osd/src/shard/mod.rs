@@ -491,9 +491,6 @@ impl Shard {
                 "the segment at {device_offset:#x} cannot be cleaned, and its dead space counts as used"
             ))),
             StoreEvent::BadCopy(bad) => out.push(Out::Alarm(bad.to_string())),
-            StoreEvent::PageRebuilt { page, device_offset } => out.push(Out::Alarm(format!(
-                "metadata page {page} at {device_offset:#x} could not be read, and is rebuilt from the pages below it"
-            ))),
             StoreEvent::PageUnreadable(error) => {
                 self.shared.store.note_lost_page(&error, FailedRead::Other, out)
             }

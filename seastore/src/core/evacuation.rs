@@ -4,6 +4,7 @@ use super::fetch::Fetcher;
 use crate::segments::Segments;
 use crate::tree::pager::Pager;
 use crate::tree::pages::{PageId, Pages};
+use crate::tree::table::Place;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most reads in flight. A segment has up to 16,384 pages.
@@ -79,7 +80,8 @@ impl Evacuation {
         self.requested.retain(|id| !try_rewrite(pager, *id));
         let failed = self.requested.extract_if(.., |id| !fetcher.is_reading_page(*id));
         let places = failed.filter_map(|id| pager.place_of(id));
-        let failed: Vec<u32> = places.map(|place| segments.of(place.addr)).collect();
+        let failed: Vec<u32> =
+            places.flat_map(Place::copies).map(|addr| segments.of(addr)).collect();
         self.segments.retain(|segment| !failed.contains(segment));
         failed
     }
@@ -104,7 +106,7 @@ impl Evacuation {
 }
 
 fn blocks_of(pager: &Pager, id: PageId) -> u64 {
-    pager.place_of(id).map_or(0, |place| place.blocks.into())
+    pager.place_of(id).map_or(0, Place::total_blocks)
 }
 
 /// Returns false if the page has to be read first.
@@ -126,12 +128,12 @@ mod tests {
     #[test]
     fn the_pages_of_a_segment_are_read_a_few_at_a_time() {
         let mut rig = Rig::new();
-        let pairs = (0..150).map(|n| (vec![n].into(), vec![n; 3000].into())).collect();
+        let pairs = (0..100).map(|n| (vec![n].into(), vec![n; 3000].into())).collect();
         rig.commit(vec![TxnOp::OmapSet { o: name(1), pairs }]);
         rig.checkpoint();
         let mut rig = rig.remounted();
         let pages: Vec<_> = rig.core.meta.pager.places().collect();
-        rig.core.evacuate_meta_segments(&[rig.core.segments.of(pages[0].1.addr)]);
+        rig.core.evacuate_meta_segments(&[rig.core.segments.of(pages[0].1.addr[0])]);
         while rig.core.evacuation.has_pages() {
             assert!((1..=READS_MAX).contains(&rig.core.fetcher.in_flight()));
             for done in rig.run_device() {
@@ -140,6 +142,6 @@ mod tests {
                 rig.core.rewrite_fetched_pages();
             }
         }
-        assert!(pages.len() > 150 && pages.iter().all(|(id, _)| rig.core.meta.pager.is_dirty(*id)));
+        assert!(pages.len() > 100 && pages.iter().all(|(id, _)| rig.core.meta.pager.is_dirty(*id)));
     }
 }

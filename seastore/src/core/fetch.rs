@@ -4,7 +4,7 @@
 //! once, however many wait for it. When it has been verified and installed, or has turned out to be unreadable, the
 //! completion returns an [`Arrival`], and the store resumes the waiters.
 
-mod rebuild;
+mod pages;
 mod sets;
 mod staged;
 
@@ -12,18 +12,14 @@ pub(crate) use staged::{Staged, StoredBlock};
 
 use super::{Core, Status};
 use crate::backoff::Backoff;
-use crate::device::{FetchKey, Gather, Io};
-use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError, StoreEvent};
+use crate::device::{FetchKey, Io};
+use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError};
 use crate::meta::touch::Needs;
-use crate::meta::{is_group, is_onode};
-use crate::root::ChunkPlace;
 use crate::segments::Obstacle;
-use crate::tree::page::PageKind;
-use crate::tree::pager::PageError;
-use crate::tree::pages::{PageId, Pages};
+use crate::tree::pages::PageId;
 use crate::txn::ObjectName;
 use bytes::Bytes;
-use rebuild::PageRebuild;
+use pages::PageRead;
 use sets::SetFetches;
 use staged::StagedBlocks;
 use std::collections::{BTreeMap, BTreeSet};
@@ -121,10 +117,7 @@ pub(crate) struct Fetcher {
     failed: Option<(FetchKey, FetchError)>,
     /// The data blocks whose reads have failed, and are tried again.
     retries: BTreeMap<FetchKey, Retry>,
-    /// Unreadable pages that may be inner ones, and are being rebuilt from their children.
-    rebuilds: BTreeMap<PageId, PageRebuild>,
-    /// The device offsets of corrupt pages that could not be rebuilt. Each attempt reads a whole tree.
-    beyond_rebuild: BTreeSet<u64>,
+    pages: BTreeMap<PageId, PageRead>,
 }
 
 impl Fetcher {
@@ -159,10 +152,6 @@ impl Fetcher {
 
     pub fn end_arrival(&mut self) {
         self.failed = None;
-    }
-
-    pub fn is_rebuilding(&self) -> bool {
-        !self.rebuilds.is_empty()
     }
 
     pub fn in_flight(&self) -> usize {
@@ -209,16 +198,13 @@ impl Fetcher {
 impl Core {
     /// Reads a page or a block for `waiter`, unless that read is in flight already.
     pub fn fetch(&mut self, key: FetchKey, waiter: Waiter) {
-        let (place, blocks) = match key {
-            FetchKey::Page(id) => match self.meta.pager.place_of(id) {
-                Some(place) => (place.addr, place.blocks.into()),
-                // A page without a place is in memory, where the next access finds it.
-                None => return,
-            },
-            FetchKey::Block(place, _) => (place, 1),
-        };
-        if self.join_fetch(key, place, waiter) {
-            self.read_extent(Io::Fetch { key }, place, blocks);
+        match key {
+            FetchKey::Page(id) => self.fetch_page(id, waiter),
+            FetchKey::Block(place, _) => {
+                if self.join_fetch(key, place, waiter) {
+                    self.read_blocks(Io::Fetch { key }, place, 1);
+                }
+            }
         }
     }
 
@@ -248,62 +234,31 @@ impl Core {
         self.has_block(block) && !self.fetcher.staged.is_provisional(block)
     }
 
-    /// Reads blocks that may be a page in a chain of segments.
-    fn read_extent(&mut self, io: Io, place: u32, blocks: u32) {
-        let Some(starts) = self.checkpoint.chains.get(place) else {
-            return self.read_blocks(io, place, blocks);
-        };
-        let offsets = starts.iter().map(|start| self.device_offset(*start)).collect();
-        let part_bytes = self.segment_bytes() as usize;
-        self.device.read_parts(io, Gather::new(offsets, part_bytes, blocks as usize * BLOCK_SIZE));
-    }
-
     pub fn fetch_pages(&mut self, pages: impl IntoIterator<Item = PageId>, waiter: Waiter) {
         pages.into_iter().for_each(|id| self.fetch(FetchKey::Page(id), waiter));
     }
 
     /// Takes the result of an [`Io::Fetch`]. Returns `None` if the fetch goes on, or nobody waits any more.
     pub fn on_fetched(&mut self, key: FetchKey, result: Result<Bytes, IoError>) -> Option<Arrival> {
-        let place = match key {
-            FetchKey::Page(id) => self.meta.pager.place_of(id).map(|place| place.addr),
-            FetchKey::Block(place, _) => Some(place),
+        let (place, crc) = match key {
+            FetchKey::Page(id) => return self.on_page_read(id, result),
+            FetchKey::Block(place, crc) => (place, crc),
         };
-        if let (FetchKey::Block(..), Err(_), Status::Ready) = (key, &result, self.status)
-            && self.schedule_retry(key)
-        {
+        if result.is_err() && self.status == Status::Ready && self.schedule_retry(key) {
             return None;
         }
         self.fetcher.retries.remove(&key);
-        if let Some(place) = place {
-            self.segments.unpin(self.segments.of(place));
-        }
+        self.segments.unpin(self.segments.of(place));
         if self.has_failed() {
             return None;
         }
-        let Some(place) = place else {
-            self.fetcher.waiters.remove(&key);
-            return None;
-        };
-        let error = match key {
-            FetchKey::Page(id) => self.install_page(id, place, result).err(),
-            FetchKey::Block(_, crc) => {
-                let may_pass = result.is_err() && !self.fetcher.is_reading_for(key, Waiter::Queue);
-                self.stage_block(place, crc, result);
-                if may_pass {
-                    self.fetcher.staged.mark_provisional(StoredBlock { place, crc });
-                }
-                None
-            }
-        };
-        // The tools that salvage report a store as it is.
-        if let (FetchKey::Page(id), Some(error), false) = (key, error, self.config.salvage)
-            && !self.meta.pager.is_resident(id)
-            && !self.fetcher.beyond_rebuild.contains(&error.device_offset())
-            && let Some(rebuild) = PageRebuild::start(&self.meta, &mut self.segments, id, error)
-        {
-            return self.continue_rebuild(id, rebuild);
+
+        let may_pass = result.is_err() && !self.fetcher.is_reading_for(key, Waiter::Queue);
+        self.stage_block(place, crc, result);
+        if may_pass {
+            self.fetcher.staged.mark_provisional(StoredBlock { place, crc });
         }
-        self.fetcher.arrive(key, error)
+        self.fetcher.arrive(key, None)
     }
 
     /// Has a data block read again. Returns false if its error counts as lasting, or if no transaction waits for
@@ -341,34 +296,6 @@ impl Core {
         }
     }
 
-    /// Verifies a page and every value in it, and puts it into the cache.
-    fn install_page(
-        &mut self,
-        id: PageId,
-        place: u32,
-        result: Result<Bytes, IoError>,
-    ) -> Result<(), FetchError> {
-        let (key, device_offset) = (FetchKey::Page(id), self.device_offset(place));
-        let corrupt = |expected, found| FetchError::Corrupt { key, device_offset, expected, found };
-        let buf = result.map_err(|error| FetchError::Io { key, device_offset, error })?;
-        let crc = self.meta.pager.place_of(id).map_or(0, |place| place.crc);
-        self.meta.pager.install(id, &buf).map_err(|error| match error {
-            PageError::Checksum { expected, found, .. } => corrupt(expected, found),
-            PageError::Malformed { .. } => corrupt(crc, crc),
-        })?;
-        let page = self.meta.pager.get(id).map_err(|_| corrupt(crc, crc))?;
-        let is_valid = |i| match page.kind() {
-            PageKind::Onode => is_onode(page.value(i)),
-            PageKind::Lba => is_group(page.value(i)),
-            PageKind::Omap => true,
-        };
-        if page.level() > 0 || (0..page.len()).all(is_valid) {
-            return Ok(());
-        }
-        self.meta.pager.reject(id);
-        Err(corrupt(crc, crc))
-    }
-
     /// Stages a data block. A bad one is staged too, with its error, because the partial write to it must succeed.
     fn stage_block(&mut self, place: u32, expected: u32, result: Result<Bytes, IoError>) {
         let (key, device_offset) = (FetchKey::Block(place, expected), self.device_offset(place));
@@ -388,45 +315,6 @@ impl Core {
         self.fetcher.staged.insert(StoredBlock { place, crc: expected }, staged);
     }
 
-    /// Takes a page that was read for the rebuild of `lost`.
-    pub fn on_rebuild_read(
-        &mut self,
-        lost: PageId,
-        page: PageId,
-        result: Result<Bytes, IoError>,
-    ) -> Option<Arrival> {
-        let mut rebuild = self.fetcher.rebuilds.remove(&lost).filter(|_| !self.has_failed())?;
-        rebuild.on_read(page, result.as_deref().ok());
-        self.continue_rebuild(lost, rebuild)
-    }
-
-    fn continue_rebuild(&mut self, lost: PageId, mut rebuild: PageRebuild) -> Option<Arrival> {
-        while let Some((page, place)) = rebuild.next_read() {
-            self.counters.page_reads += 1;
-            self.read_extent(Io::Rebuild { lost, page }, place.addr, place.blocks.into());
-        }
-        if !rebuild.has_read_all() {
-            self.fetcher.rebuilds.insert(lost, rebuild);
-            return None;
-        }
-        let (key, error) = (FetchKey::Page(lost), rebuild.error);
-        let device_offset = error.device_offset();
-        let Some(rebuilt) = rebuild.finish(&mut self.segments, lost) else {
-            if matches!(error, FetchError::Corrupt { .. }) {
-                self.fetcher.beyond_rebuild.insert(device_offset);
-            }
-            return self.fetcher.arrive(key, Some(error));
-        };
-        // The journal holds no pages, so a replay after a crash rebuilds it again and comes to the same contents.
-        self.meta.pager.restore(lost, rebuilt.page);
-        for id in rebuilt.empty {
-            self.meta.pager.free_unread(id);
-        }
-        self.checkpoint.is_requested = true;
-        self.events.push(StoreEvent::PageRebuilt { page: lost.0, device_offset });
-        self.fetcher.arrive(key, None)
-    }
-
     /// The error that a caller gets for a failed fetch on behalf of `object`.
     pub fn read_error(&self, object: Option<ObjectName>, error: &FetchError) -> ReadError {
         let metadata = |page: PageId, device_offset, error| ReadError::Metadata {
@@ -437,7 +325,7 @@ impl Core {
         };
         match *error {
             FetchError::Misfit { page } => {
-                let place = self.meta.pager.place_of(page).map_or(0, |place| place.addr);
+                let place = self.meta.pager.place_of(page).map_or(0, |place| place.addr[0]);
                 metadata(page, self.device_offset(place), None)
             }
             FetchError::Io { key: FetchKey::Page(page), device_offset, error } => {
@@ -471,12 +359,6 @@ impl Core {
             return;
         }
         let (all, segments) = (&self.segments, BTreeSet::from_iter(segments));
-        let is_inside = |place: u32| segments.contains(&all.of(place));
-        for (index, chunk) in self.checkpoint.places.chunks.iter().enumerate() {
-            if *chunk != ChunkPlace::NONE && chunk.addr.into_iter().any(is_inside) {
-                self.meta.pager.table().make_dirty(index as u32);
-            }
-        }
         let pager = &mut self.meta.pager;
         let pages =
             segments.iter().flat_map(|segment| pager.pages_at(all.places(**segment))).collect();

@@ -9,7 +9,9 @@ use super::{COPIES_APART, Core};
 use crate::event::StoreEvent;
 use crate::format::BLOCK;
 use crate::root;
-use crate::tree::table::CHUNK_ENTRIES;
+use crate::table_log::CHUNK_BYTES;
+use crate::table_log::record::RECORD_BYTES;
+use crate::tree::table::{COPIES, Place};
 use types::bound::Bound;
 
 /// Free segments that only the cleaner and checkpoints may use, in addition to a checkpoint's own.
@@ -34,7 +36,7 @@ impl Core {
             || self.checkpoint.shortage.is_some()
             || self.journal.blocks * BLOCK >= self.journal_bytes_limit()
             || REPLAY_STEPS.is_reached_by(self.meta.replay_steps() as usize)
-            || self.meta.pager.dirty_bytes() >= self.dirty_bytes_limit()
+            || self.dirty_bytes() >= self.dirty_bytes_limit()
     }
 
     /// The length of the journal that starts a checkpoint. It is less in a shard that has given segments away.
@@ -78,38 +80,35 @@ impl Core {
     fn exceeds_percent_of_checkpoint(&self, percent: u64) -> bool {
         100 * self.journal.blocks * BLOCK > percent * self.journal_bytes_limit()
             || 100 * self.meta.replay_steps() > percent * REPLAY_STEPS.get() as u64
-            || 100 * self.meta.pager.dirty_bytes() as u64
-                > percent * self.dirty_bytes_limit() as u64
+            || 100 * self.dirty_bytes() as u64 > percent * self.dirty_bytes_limit() as u64
     }
 
     /// The most bytes of dirty pages that a checkpoint may find, once `more` bytes are dirty. Transactions can dirty
     /// the pages that exist, and add pages worth `growth` segments.
     fn dirty_bytes_max(&self, more: u64, growth: u64) -> u64 {
-        let dirty = self.meta.pager.dirty_bytes() as u64 + more;
+        let dirty = self.dirty_bytes() as u64 + more;
         let pages = self.meta.pager.placed_blocks() * BLOCK;
         let fresh = self.meta.pager.fresh_bytes() as u64;
         let growth = more + growth * self.segment_bytes();
         dirty.max((2 * self.dirty_bytes_limit() as u64).min(pages + fresh + growth))
     }
 
-    /// An upper bound on the blocks of a root whose page table has `chunks` chunks.
-    fn root_blocks(&self, chunks: usize) -> u32 {
+    /// An upper bound on the blocks of a root, once the log has `more` further pages.
+    fn root_blocks(&self, more: u64) -> u32 {
         let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
-        // At worst there is a gap before each segment that the shard owns.
-        let owned = self.segments.sound_count() + self.claims.handovers.arriving;
-        let entries = self.segments.count().min(2 * owned as usize);
-        root::blocks_of(chunks, entries, pgs, garbage, &self.checkpoint.chains)
+        let log_pages =
+            self.table_log.pages().len() + (self.table_log.pending_blocks() + more) as usize;
+        root::blocks_of(log_pages, pgs, garbage, &self.checkpoint.chains)
     }
 
     /// Whether a root would not fit in a segment because of its list of garbage, which has an entry for each run of a
     /// removed object. No checkpoint starts until enough has been collected.
     pub fn has_excess_garbage(&self) -> bool {
-        let chunks = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
-        // The margin is for the chains that the checkpoint adds.
-        !self.meta.garbage.is_empty() && self.root_blocks(chunks) > self.segments.blocks() / 16 * 15
+        // The margin is for the chains and the pages of the log that the checkpoint adds.
+        !self.meta.garbage.is_empty() && self.root_blocks(0) > self.segments.blocks() / 16 * 15
     }
 
-    /// The segments of all pages that are larger than a segment. Any small change rewrites such a page, so as many are
+    /// The segments of all copies of the pages that are larger than a segment. Any small change rewrites such a page, so as many are
     /// always kept free.
     fn chained_segments(&self) -> u64 {
         if self.checkpoint.chains.is_empty() {
@@ -119,10 +118,13 @@ impl Core {
         self.meta.pager.chained_blocks(blocks).map(|page| page.div_ceil(blocks)).sum()
     }
 
-    /// The most blocks of both copies of the page table and the root.
+    /// The most blocks of both copies of the root, and of the records that the next checkpoint adds to the pending ones.
     pub(super) fn table_blocks(&self) -> u64 {
-        let chunks = self.meta.pager.id_end() / CHUNK_ENTRIES + 2;
-        2 * (chunks as u64 + self.root_blocks(chunks) as u64) + COPIES_APART as u64
+        // Changed segments are restated too. A chunk is at least half full.
+        let records = 2 * self.segments.unlogged_count() + self.dirty_bytes() as u64 / BLOCK;
+        let bytes = records * RECORD_BYTES + self.table_log.debt(self.table_bytes());
+        let chunks = 2 * bytes / CHUNK_BYTES as u64 + 1;
+        COPIES * (chunks + u64::from(self.root_blocks(chunks))) + u64::from(COPIES_APART)
     }
 
     /// The free segments that are reserved for the next checkpoint. A running one has taken its own.
@@ -130,16 +132,17 @@ impl Core {
         self.checkpoint_segments_after(0)
     }
 
-    /// The same, once `more` bytes of pages are dirty. It includes one segment for the pages of a victim.
+    /// The same, once `more` bytes of pages are dirty. It includes the segments for the pages of a victim.
     fn checkpoint_segments_after(&self, more: u64) -> u64 {
         let blocks = self.segments.blocks() as u64;
-        let promised = self.promised_pages().saturating_sub(blocks);
+        let for_victim = if self.pages_of_moves(blocks) > blocks { COPIES } else { 1 };
+        let promised = self.promised_pages().saturating_sub(for_victim * blocks);
         let pages = self.dirty_blocks() + more / BLOCK + promised;
         let pages = pages.max(self.dirty_bytes_max(more, 0) / BLOCK);
         // A crash wastes the rest of a zone, and no checkpoint can fill that gap.
         let head = if self.device.is_zoned() { 0 } else { self.meta_head_blocks() };
         (pages + self.table_blocks()).saturating_sub(head).div_ceil(blocks)
-            + 1
+            + for_victim
             + self.chained_segments()
             + self.segments_for_gaps()
     }
@@ -153,7 +156,8 @@ impl Core {
         self.data_capacity(0).max(0) as u64
     }
 
-    /// The blocks of data that can be added once the metadata has grown by `more_meta` bytes. It is negative while
+    /// The blocks of data that can be added once each copy of the metadata has grown by `more_meta` bytes.
+    /// It is negative while
     /// transactions use the space beyond the limit.
     pub fn available_blocks(&self, more_meta: u64) -> i64 {
         self.data_capacity(more_meta) - self.meta.data_blocks as i64
@@ -205,10 +209,24 @@ impl Core {
         }
         // A chain needs the space of two more copies, for the running checkpoint and the next one.
         let tails = 2 * squares / blocks + 2 * chained * blocks;
+        // The table log grows to twice the size of the tables, whether the store is full by then or not.
+        let log_growth =
+            (2 * COPIES * self.table_bytes() / BLOCK).saturating_sub(pager.totals().log_blocks);
         // Overwrites and moves make groups grow, which must not take the available space of a full store.
-        let pages = pager.projected_blocks().max(self.meta.data_blocks / SCATTERED_BLOCKS_PER_LEAF);
+        let leaves = self.meta.data_blocks / SCATTERED_BLOCKS_PER_LEAF;
+        let scattered = COPIES * leaves - pager.totals().single_blocks.min(leaves);
+        let pages = pager.projected_blocks().max(scattered + pager.totals().log_blocks);
         // The cleaner leaves a segment of pages alone while three quarters of it are live.
-        (pages + more_bytes / BLOCK) * 4 / 3 + tails
+        (pages + log_growth + COPIES * more_bytes / BLOCK) * 4 / 3 + tails
+    }
+
+    /// Whether the pages that an earlier release has stored once may get their second copies: those then take at most half
+    /// of the available space. Giving one its copy does not change the answer.
+    pub fn has_space_for_copies(&self) -> bool {
+        let pager = &self.meta.pager;
+        let blocks = pager.totals().single_blocks * 4 / 3;
+        let promised = (pager.projected_blocks().saturating_sub(pager.placed_blocks())) * 4 / 3;
+        self.available_blocks(0) + promised as i64 >= 2 * blocks as i64
     }
 
     /// Whether `level` blocks may become available without another transaction: from the broker, or from garbage.
@@ -262,7 +280,7 @@ impl Core {
     /// next one. Segments are also taken and freed whole, which a cushion evens out in a shard that can spare it.
     pub fn cleaner_lead(&self) -> u64 {
         let cushion = (self.segments.sound_count() / SEGMENTS_PER_CUSHION).min(CUSHION_MAX);
-        self.meta.pager.dirty_bytes() as u64 / BLOCK + cushion * self.segments.blocks() as u64
+        self.dirty_bytes() as u64 / BLOCK + cushion * self.segments.blocks() as u64
     }
 
     /// The number of free segments that the cleaner maintains.
@@ -428,9 +446,9 @@ impl Core {
         }
     }
 
-    /// The most blocks of pages that moving this many data blocks makes dirty: a leaf for each.
+    /// The most blocks of pages that moving this many data blocks makes dirty: both copies of a leaf for each.
     pub fn pages_of_moves(&self, blocks: u64) -> u64 {
-        blocks.min(self.meta.pager.projected_blocks())
+        (COPIES * blocks).min(self.meta.pager.projected_blocks())
     }
 
     /// The blocks of pages that may still become dirty, if the next checkpoint is to leave `kept` segments free.
@@ -444,8 +462,8 @@ impl Core {
     /// The blocks that the dirty pages take, with those that long pages leave empty at the ends of segments.
     pub(super) fn dirty_blocks(&self) -> u64 {
         let (pager, segment) = (&self.meta.pager, u64::from(self.segments.blocks()));
-        let dirty = pager.dirty_bytes() as u64 / BLOCK;
-        match pager.longest_dirty_blocks().saturating_sub(1).min(segment / 2) {
+        let dirty = self.dirty_bytes() as u64 / BLOCK;
+        match (COPIES * pager.longest_dirty_blocks().saturating_sub(1)).min(segment / 2) {
             0 => dirty,
             tail => dirty + dirty * tail / (segment - tail),
         }
@@ -496,10 +514,15 @@ impl Core {
         let is_cleaning = self.claims.cleaner.is_cleaning();
         let mut space = self.page_space(self.cleaner_reserve() - u64::from(!is_cleaning));
         let fits = |segment: &&u32| {
-            // Its own gaps are of no use to its pages.
+            // Its own gaps are of no use to its pages, and their copies in other segments move too.
             let live = self.segments.get(**segment).live();
-            let cost = if self.device.is_zoned() { live } else { self.segments.blocks() };
-            space.checked_sub(cost.into()).map(|rest| space = rest).is_some()
+            let own = if self.device.is_zoned() { live } else { self.segments.blocks() };
+            let places = self.segments.places(**segment);
+            let extents = self.meta.pager.places_at(places.clone()).flat_map(Place::extents);
+            let others =
+                extents.filter(|(addr, _)| !places.contains(addr)).map(|(_, blocks)| blocks);
+            let cost = u64::from(own) + others.map(u64::from).sum::<u64>().min(live.into());
+            space.checked_sub(cost).map(|rest| space = rest).is_some()
         };
         &segments[..segments.iter().take_while(fits).count()]
     }
@@ -527,7 +550,7 @@ mod tests {
     fn the_reserve_covers_the_tails_of_long_pages() {
         let mut rig = Rig::new();
         let set = |n| TxnOp::OmapSetHeader { o: name(n), header: vec![1; 512 << 10].into() };
-        rig.commit((0..8).map(set).collect());
+        rig.commit((0..4).map(set).collect());
         assert!(rig.core.checkpoint_segments() > 8);
     }
 

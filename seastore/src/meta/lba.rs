@@ -224,7 +224,6 @@ impl Meta {
     ///
     /// It splits no page: a group that would outgrow the leaf stays as it is until it is written. The error names the
     /// leaf or a page above it, and nothing has changed then.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub fn convert_leaf(&mut self, id: PageId) -> Result<(), TreeError> {
         let leaf = self.pager.get(id)?;
         if !has_old_groups(leaf) {

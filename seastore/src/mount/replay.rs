@@ -149,6 +149,9 @@ impl Replay {
 
     fn evict(&mut self, core: &mut Core) {
         if std::mem::take(&mut self.is_eviction_due) {
+            if core.meta.pager.dirty_bytes() >= core.dirty_bytes_limit() {
+                core.fold_pages(usize::MAX);
+            }
             core.meta.pager.evict();
         }
     }

@@ -109,7 +109,8 @@ impl Store {
         {
             core.segments.meta_birth(core.segments.start(segment), blocks);
             core.segments.seal(segment, Use::Closed, blocks);
-            core.meta.data_blocks += core.segment_gain() as u64;
+            // The rest of the segment stands for its metadata.
+            core.meta.data_blocks += core.segment_gain() as u64 * 159 / 160;
         }
         core.checkpoint.is_requested = true;
     }

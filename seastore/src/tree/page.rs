@@ -32,6 +32,15 @@ pub(crate) enum PageKind {
     Onode = 1,
     Lba = 2,
     Omap = 3,
+    /// It is in no tree, but a part of the [table log](crate::table_log).
+    Log = 4,
+}
+
+impl PageKind {
+    /// The kind of the tree with this number.
+    pub fn of_tree(number: u8) -> Option<Self> {
+        [Self::Onode, Self::Lba, Self::Omap].into_iter().find(|kind| *kind as u8 == number)
+    }
 }
 
 impl PageKind {
@@ -377,6 +386,11 @@ impl Page {
         self.count += 1;
         put_item(&mut self.buf, i, self.heap as usize, key, value);
         self.grew(i, i == self.next as usize);
+    }
+
+    /// Forgets that the items came one after the other, which says nothing about those to come.
+    pub fn end_sequence(&mut self) {
+        self.run = 0;
     }
 
     fn grew(&mut self, i: usize, in_sequence: bool) {

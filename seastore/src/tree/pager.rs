@@ -1,15 +1,20 @@
 //! Pages in memory: within a budget, copied when a checkpoint holds them, found again by the table.
+//!
+//! A changed page is *dirty*. It becomes clean when it is *folded*, which adds its changes to its delta in the table, or
+//! when a checkpoint *rewrites* it. docs/design/0003-seastore.md#deltas
 
+use crate::checksum;
+use crate::tree::delta::Delta;
 use crate::tree::generations::Generations;
 use crate::tree::page::{BadPage, PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{MissingPage, PageId, Pages};
 use crate::tree::s3fifo::S3Fifo;
-use crate::tree::table::{PageTable, Place};
+use crate::tree::table::{COPIES, PageTable, Place, Totals};
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Range;
 use std::rc::Rc;
-use types::hash::crc32c;
 
 const BLOCK: u64 = PAGE_BYTES as u64;
 /// The most pages that one call evicts, so that a cache which is far too large shrinks over several turns.
@@ -22,6 +27,7 @@ const RECORDED_KEPT: usize = 1024;
 pub(crate) enum PageError {
     Checksum { page: PageId, kind: PageKind, expected: u32, found: u32 },
     Malformed { page: PageId, kind: PageKind, bad: BadPage },
+    Delta { page: PageId, kind: PageKind },
 }
 impl fmt::Display for PageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -32,10 +38,24 @@ impl fmt::Display for PageError {
                 page.0
             ),
             Self::Malformed { page, kind, bad } => write!(f, "page {} ({kind:?}): {bad}", page.0),
+            Self::Delta { page, kind } => {
+                write!(f, "page {} ({kind:?}) does not fit its delta", page.0)
+            }
         }
     }
 }
 impl std::error::Error for PageError {}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    /// The table leads to its contents, or the running checkpoint will make it do so.
+    #[default]
+    Clean,
+    /// It is dirty, and [`Pager::unfolded`] has its earlier contents.
+    Unfolded,
+    /// It is dirty, and the next checkpoint writes it whole.
+    Rewritten,
+}
 
 #[derive(Default)]
 struct Slot {
@@ -44,8 +64,9 @@ struct Slot {
     since: u64,
     /// The id names a page.
     allocated: bool,
-    /// Changed since the last freeze.
-    dirty: bool,
+    state: State,
+    /// The copies that it gets if it is rewritten. It is valid while the page is dirty or frozen.
+    copies: u8,
     /// Part of the checkpoint under way, which has not placed it yet.
     frozen: bool,
     /// It is in memory only because it is held, and the cache does not know it.
@@ -54,40 +75,52 @@ struct Slot {
     holds: u32,
     /// What the accounts hold for it.
     bytes: u32,
-    /// What it took before it became dirty; 0 if it is new.
+    /// Its weight before it became dirty; 0 if it is new.
     before: u32,
 }
 impl Slot {
+    fn is_dirty(&self) -> bool {
+        self.state != State::Clean
+    }
+
+    /// The bytes of all copies of a dirty page.
+    fn weight(&self) -> usize {
+        self.bytes as usize * usize::from(self.copies)
+    }
+
     /// How much more than before the page takes, which is dirty.
     fn fresh(&self) -> usize {
-        self.bytes.saturating_sub(self.before) as usize
+        self.weight().saturating_sub(self.before as usize)
     }
 }
 
-/// The dirty pages of one moment, for a checkpoint.
-pub(crate) struct Frozen {
-    pub pages: Vec<(PageId, Rc<Page>)>,
-    /// Places of pages freed since the last freeze; free once this checkpoint is durable.
-    pub freed_places: Vec<Place>,
+/// A page that a checkpoint writes.
+pub(crate) struct Rewrite {
+    pub id: PageId,
+    pub page: Rc<Page>,
+    pub copies: u8,
 }
 
-/// Invariants: the table holds the pages of the last freeze, but for those still to be placed; it
-/// changes through [`Pager::freeze`] and [`Pager::placed`] only. A dirty or frozen page is never
+/// Invariants: the table holds the pages of the last freeze, but for those still to be placed; their places
+/// change through [`Pager::freeze`] and [`Pager::placed`] only. A dirty or frozen page is never
 /// evicted. An id is not used again before a checkpoint without its page is durable.
 pub(crate) struct Pager {
     slots: Vec<Slot>,
     table: PageTable,
     cache: S3Fifo,
     budget: usize,
+    /// The sum of the dirty pages' weights.
     dirty_bytes: usize,
     /// No dirty page has more bytes.
     longest_dirty: u32,
     /// Of those: bytes that the pages of the last freeze did not have.
     fresh_bytes: usize,
-    /// Pages that became dirty since the last freeze; some may have been freed since.
-    dirty: Vec<PageId>,
+    /// The pages that are [`State::Unfolded`] with their earlier contents, the oldest first, and those that are
+    /// [`State::Rewritten`]. Some of either have another state by now.
+    unfolded: VecDeque<(PageId, Rc<Page>)>,
+    rewritten: Vec<PageId>,
     /// Pages that have a place and became dirty since the newest durable checkpoint: what a replay
-    /// would have to read. Some count twice if a freeze was between.
+    /// would have to read. Some count again after they have been clean.
     changed: u64,
     /// Of those: at the freeze of the checkpoint under way.
     changed_frozen: u64,
@@ -137,7 +170,8 @@ impl Pager {
             dirty_bytes: 0,
             longest_dirty: 0,
             fresh_bytes: 0,
-            dirty: Vec::new(),
+            unfolded: VecDeque::new(),
+            rewritten: Vec::new(),
             changed: 0,
             changed_frozen: 0,
             unsettled: None,
@@ -160,9 +194,16 @@ impl Pager {
         self.generations.invalidate_all();
         *self = Self { generations: self.generations, ..Self::with_table(self.budget, table) };
     }
-    /// Blocks of all pages that have a place.
+    /// Blocks of all copies of the pages that have a place.
     pub fn placed_blocks(&self) -> u64 {
-        self.table.blocks()
+        self.totals().blocks
+    }
+    pub fn totals(&self) -> &Totals {
+        self.table.totals()
+    }
+    /// The delta of a page that has a place.
+    pub fn delta(&self, id: PageId) -> &Delta {
+        self.table.delta(id)
     }
     /// All pages that have a place.
     pub fn places(&self) -> impl Iterator<Item = (PageId, Place)> + '_ {
@@ -181,14 +222,10 @@ impl Pager {
         self.settle();
         self.admit(id);
         let slot = &mut self.slots[id.0 as usize];
-        if !slot.dirty && !slot.frozen && slot.page.take().is_some() {
+        if !slot.is_dirty() && !slot.frozen && slot.page.take().is_some() {
             self.generations.invalidate_all();
             self.cache.remove(id);
         }
-    }
-    /// For the checkpoint to write: once all frozen pages are placed, the state at the freeze.
-    pub fn table(&mut self) -> &mut PageTable {
-        &mut self.table
     }
 
     /// How much more the page handed out last takes than the accounts say.
@@ -204,19 +241,21 @@ impl Pager {
         if let Some(id) = self.unsettled.take() {
             let slot = &mut self.slots[id.0 as usize];
             self.fresh_bytes -= slot.fresh();
+            self.dirty_bytes -= slot.weight();
             slot.bytes = (slot.bytes as isize + growth) as u32;
             self.longest_dirty = self.longest_dirty.max(slot.bytes);
             self.fresh_bytes += slot.fresh();
-            self.dirty_bytes = (self.dirty_bytes as isize + growth) as usize;
+            self.dirty_bytes += slot.weight();
             self.cache.set_weight(id, slot.bytes as usize);
         }
     }
-    /// Bytes of pages in memory, without those that only a [`Frozen`] still holds.
+    /// Bytes of pages in memory, without those that only a checkpoint or a fold still needs.
     pub fn bytes(&self) -> usize {
         ((self.cache.bytes() + self.aside_bytes) as isize + self.growth()) as usize
     }
+    /// The most that the dirty pages take on the device. They take as much memory, with their earlier contents.
     pub fn dirty_bytes(&self) -> usize {
-        (self.dirty_bytes as isize + self.growth()) as usize
+        self.dirty_bytes + COPIES as usize * self.growth().max(0) as usize
     }
     /// An upper bound on the blocks of one dirty page.
     pub fn longest_dirty_blocks(&self) -> u64 {
@@ -224,7 +263,7 @@ impl Pager {
     }
     /// Bytes by which dirty pages may take more than those that the table holds; not less than that.
     pub fn fresh_bytes(&self) -> usize {
-        self.fresh_bytes + self.growth().max(0) as usize
+        self.fresh_bytes + COPIES as usize * self.growth().max(0) as usize
     }
 
     /// Pages that a replay from the newest durable checkpoint on would read, about.
@@ -234,19 +273,19 @@ impl Pager {
 
     /// Blocks that all pages will occupy once checkpoints have caught up.
     pub fn projected_blocks(&self) -> u64 {
-        let placed = self.table.blocks();
+        let placed = self.placed_blocks();
         let frozen = if self.unplaced > 0 { placed.max(self.frozen_blocks) } else { placed };
         (frozen + self.fresh_bytes() as u64 / BLOCK).saturating_sub(self.freed_blocks)
     }
     /// The sum of the squares of the blocks of all pages that have a place and are in use.
     pub fn placed_blocks_squared(&self) -> u64 {
-        self.table.blocks_squared().saturating_sub(self.freed_blocks_squared)
+        self.totals().blocks_squared.saturating_sub(self.freed_blocks_squared)
     }
 
-    /// The blocks of each page that is in use and has a place of more than a segment.
+    /// The blocks of each copy of the pages that are in use and have a place of more than a segment.
     pub fn chained_blocks(&self, segment_blocks: u64) -> impl Iterator<Item = u64> {
-        let pages = self.table.chained(segment_blocks);
-        pages.filter(|(id, _)| !self.is_unused(*id)).map(|(_, blocks)| blocks)
+        let places = self.table.chained(segment_blocks).filter_map(|id| self.place_of(id));
+        places.flat_map(Place::extents).map(|(_, blocks)| blocks.into())
     }
 
     /// Where to read a page that is not in memory.
@@ -254,31 +293,20 @@ impl Pager {
         let slot = self.slots.get(id.0 as usize)?;
         if slot.allocated { self.table.get(id) } else { None }
     }
-    /// Takes a page that has been read. One that is here already or is gone is left alone.
+    /// Takes a page that has been read. One that is here already is only verified, and one that is gone is left alone.
     pub fn install(&mut self, id: PageId, bytes: &[u8]) -> Result<(), PageError> {
         self.settle();
         let Some(place) = self.place_of(id) else { return Ok(()) };
+        let page = place.verify(id, bytes)?;
         if self.is_resident(id) {
             return Ok(());
         }
-        let (kind, expected, found) = (place.kind, place.crc, crc32c(!0, bytes));
-        if expected != found {
-            return Err(PageError::Checksum { page: id, kind, expected, found });
-        }
-        let page = Page::decode(bytes, id, kind).map_err(|bad| PageError::Malformed {
-            page: id,
-            kind,
-            bad,
-        })?;
+        let page = match self.table.delta(id) {
+            delta if delta.is_empty() => page,
+            delta => delta.apply(&page).ok_or(PageError::Delta { page: id, kind: place.kind })?,
+        };
         self.put(id, page);
         Ok(())
-    }
-    /// Puts `page` in the place of one that cannot be read and stood for the same contents.
-    pub fn restore(&mut self, id: PageId, page: Page) {
-        self.settle();
-        self.generations.invalidate_all();
-        self.put(id, page);
-        self.make_dirty(id);
     }
     /// Frees a page, which need not be in memory.
     pub fn free_unread(&mut self, id: PageId) {
@@ -286,12 +314,6 @@ impl Pager {
             self.put(id, Page::new(place.kind, 0));
         }
         self.free(id);
-    }
-    /// The pages of one tree that are in memory. This does not count as a use of them.
-    pub fn resident(&self, kind: PageKind) -> impl Iterator<Item = (PageId, &Page)> {
-        let pages = (0..).map(PageId).zip(&self.slots);
-        let pages = pages.filter_map(|(id, slot)| Some((id, slot.page.as_deref()?)));
-        pages.filter(move |(_, page)| page.kind() == kind)
     }
     /// Whether a checkpoint is in progress.
     pub fn is_frozen(&self) -> bool {
@@ -366,21 +388,91 @@ impl Pager {
     pub fn lookups(&self) -> u64 {
         self.lookups.get()
     }
+    /// A page keeps the number of its copies, so that rewriting it takes no lasting space.
     fn make_dirty(&mut self, id: PageId) {
         self.admit(id);
         let slot = &mut self.slots[id.0 as usize];
-        if !std::mem::replace(&mut slot.dirty, true) {
-            let placed = self.table.get(id).map_or(0, |place| place.blocks as u32 * BLOCK as u32);
-            slot.before = if placed > 0 { placed + size_of::<Page>() as u32 } else { 0 };
-            self.changed += (placed > 0) as u64;
-            self.dirty_bytes += slot.bytes as usize;
-            self.longest_dirty = self.longest_dirty.max(slot.bytes);
-            self.fresh_bytes += slot.fresh();
-            self.dirty.push(id);
+        if slot.is_dirty() {
+            return;
+        }
+        let place = self.table.get(id);
+        if !slot.frozen {
+            slot.copies = place.map_or(COPIES as u8, Place::copy_count);
+        }
+        let weight_of = |blocks: u16| {
+            (usize::from(blocks) * PAGE_BYTES + size_of::<Page>()) * usize::from(slot.copies)
+        };
+        slot.before = place.map_or(0, |place| weight_of(place.blocks) as u32);
+        self.changed += u64::from(place.is_some());
+        self.dirty_bytes += slot.weight();
+        self.longest_dirty = self.longest_dirty.max(slot.bytes);
+        self.fresh_bytes += slot.fresh();
+
+        let page = slot.page.as_ref().expect("a dirty page is in memory");
+        if (place.is_some() || slot.frozen) && page.encoded_len() == PAGE_BYTES {
+            slot.state = State::Unfolded;
+            self.unfolded.push_back((id, page.clone()));
+        } else {
+            self.mark_rewritten(id);
+        }
+    }
+    /// The page stays in memory until it has its new place, so its delta is of no more use.
+    fn mark_rewritten(&mut self, id: PageId) {
+        let state = std::mem::replace(&mut self.slots[id.0 as usize].state, State::Rewritten);
+        if state != State::Rewritten {
+            self.rewritten.push(id);
+            self.table.set_delta(id, Delta::default());
+        }
+    }
+    fn make_clean(&mut self, id: PageId) {
+        let slot = &mut self.slots[id.0 as usize];
+        if std::mem::take(&mut slot.state) != State::Clean {
+            self.dirty_bytes -= slot.weight();
+            self.fresh_bytes -= slot.fresh();
         }
     }
     pub fn is_dirty(&self, id: PageId) -> bool {
-        self.slots.get(id.0 as usize).is_some_and(|slot| slot.dirty)
+        self.slots.get(id.0 as usize).is_some_and(Slot::is_dirty)
+    }
+    /// Whether the next checkpoint writes the page whole.
+    pub fn is_rewritten(&self, id: PageId) -> bool {
+        self.slots.get(id.0 as usize).is_some_and(|slot| slot.state == State::Rewritten)
+    }
+    /// Whether a checkpoint that writes the page twice is running, or is to come.
+    pub fn gets_two_copies(&self, id: PageId) -> bool {
+        let slot = &self.slots[id.0 as usize];
+        (slot.frozen || slot.state == State::Rewritten) && u64::from(slot.copies) == COPIES
+    }
+    /// An upper bound on the pages that are neither clean nor rewritten.
+    pub fn unfolded_count(&self) -> usize {
+        self.unfolded.len()
+    }
+    /// Folds the page that has been dirty for the longest time, and returns it with its changes. It is rewritten instead
+    /// if its delta would exceed `bytes_max`.
+    ///
+    /// # Panics
+    /// During a checkpoint.
+    pub fn fold_next(&mut self, bytes_max: usize) -> Option<(PageId, Delta)> {
+        assert!(!self.checkpointing, "the table changes only between checkpoints");
+        self.settle();
+        let (id, earlier) = self.unfolded.pop_front()?;
+        let slot = &self.slots[id.0 as usize];
+        let page = slot.page.as_deref().filter(|_| slot.state == State::Unfolded)?;
+
+        let changes = Some(page).filter(|page| page.encoded_len() == PAGE_BYTES);
+        let changes = changes.and_then(|page| Delta::between(&earlier, page, bytes_max));
+        let total = changes.as_ref().and_then(|changes| self.table.delta(id).then(changes));
+        let Some((changes, total)) = changes.zip(total.filter(|total| total.len() <= bytes_max))
+        else {
+            self.mark_rewritten(id);
+            return None;
+        };
+        debug_assert_eq!(changes.apply(&earlier).map(|p| p.encode(id)), Some(page.encode(id)));
+
+        self.table.set_delta(id, total);
+        self.make_clean(id);
+        self.cache.unpin(id);
+        (!changes.is_empty()).then_some((id, changes))
     }
     /// Returns the size of a page that is in memory. A leaf with a long value has many blocks.
     pub fn blocks_of(&self, id: PageId) -> u64 {
@@ -391,31 +483,41 @@ impl Pager {
         self.settle();
         assert!(self.is_resident(id), "page {} is not in memory", id.0);
         self.make_dirty(id);
+        self.mark_rewritten(id);
+    }
+    /// The same, and it gets a second copy if it has none.
+    pub fn rewrite_twice(&mut self, id: PageId) {
+        self.rewrite(id);
+        let slot = &mut self.slots[id.0 as usize];
+        self.dirty_bytes -= slot.weight();
+        self.fresh_bytes -= slot.fresh();
+        slot.copies = COPIES as u8;
+        self.dirty_bytes += slot.weight();
+        self.fresh_bytes += slot.fresh();
     }
 
-    /// Begins a checkpoint.
+    /// Begins a checkpoint, which writes the [`Pager::rewrites`]. Returns the places of the pages that have been freed
+    /// since the last one, which are free once it is durable.
     ///
     /// # Panics
-    /// If one is under way.
-    pub fn freeze(&mut self) -> Frozen {
+    /// If one is under way, or a page has not been folded.
+    pub fn freeze(&mut self) -> Vec<Place> {
         assert!(!self.checkpointing, "one checkpoint at a time");
         self.settle();
         self.checkpointing = true;
         self.frozen_blocks = self.projected_blocks();
         (self.freed_blocks, self.freed_blocks_squared) = (0, 0);
-        let mut pages = Vec::new();
-        for id in std::mem::take(&mut self.dirty) {
-            let slot = &mut self.slots[id.0 as usize];
-            if std::mem::take(&mut slot.dirty) {
-                slot.frozen = true;
-                pages.push((id, slot.page.clone().expect("a dirty page is in memory")));
+        for id in std::mem::take(&mut self.rewritten) {
+            if self.is_rewritten(id) {
+                self.make_clean(id);
+                self.slots[id.0 as usize].frozen = true;
+                self.unplaced += 1;
             }
         }
-        self.dirty_bytes = 0;
+        assert_eq!(self.dirty_bytes, 0, "a checkpoint begins when no page is left to fold");
+        self.unfolded.clear();
         self.longest_dirty = 0;
-        self.fresh_bytes = 0;
         self.changed_frozen = self.changed;
-        self.unplaced = pages.len();
         self.freed_frozen = std::mem::take(&mut self.freed);
         let mut freed_places = Vec::new();
         for id in &self.freed_frozen {
@@ -423,7 +525,7 @@ impl Pager {
                 freed_places.extend(self.table.set(*id, None));
             }
         }
-        Frozen { pages, freed_places }
+        freed_places
     }
     /// The checkpoint writes a frozen page here. Returns the place before, free once the checkpoint
     /// is durable.
@@ -433,11 +535,23 @@ impl Pager {
     pub fn placed(&mut self, id: PageId, place: Place) -> Option<Place> {
         let slot = &mut self.slots[id.0 as usize];
         assert!(std::mem::take(&mut slot.frozen), "page {} is not frozen", id.0);
-        if !slot.dirty {
+        if !slot.is_dirty() {
             self.cache.unpin(id);
         }
         self.unplaced -= 1;
         self.table.set(id, Some(place))
+    }
+    /// An ID for a page that the checkpoint under way makes, which never is in memory. [`Pager::adopt`] must follow.
+    pub fn take_id(&mut self) -> PageId {
+        self.reusable.pop().unwrap_or_else(|| {
+            self.slots.push(Slot::default());
+            PageId(self.slots.len() as u32 - 1)
+        })
+    }
+    /// Such a page has been written.
+    pub fn adopt(&mut self, id: PageId, place: Place) {
+        self.slots[id.0 as usize].allocated = true;
+        self.table.set(id, Some(place));
     }
     /// The checkpoint is durable.
     ///
@@ -454,8 +568,10 @@ impl Pager {
     pub fn set_budget(&mut self, budget: usize) {
         self.budget = budget;
     }
+    /// Deltas share the budget. They may exceed it after it has been lowered, so a quarter is kept for pages.
     pub fn is_over_budget(&self) -> bool {
-        self.cache.bytes() > self.budget.max(self.dirty_bytes)
+        let budget = self.budget.saturating_sub(self.totals().delta_bytes as usize);
+        self.cache.bytes() > budget.max(self.budget / 4).max(self.dirty_bytes)
     }
 
     /// Gives up clean pages until the rest is within the budget or there are no more, but at most [`EVICTIONS_MAX`].
@@ -469,7 +585,7 @@ impl Pager {
             let slots = &self.slots;
             let pinned = |id: PageId| {
                 let slot = &slots[id.0 as usize];
-                slot.dirty || slot.frozen
+                slot.is_dirty() || slot.frozen
             };
             let Some(id) = self.cache.evict_next(pinned) else { return false };
             let slot = &mut self.slots[id.0 as usize];
@@ -481,32 +597,34 @@ impl Pager {
         }
         true
     }
-    /// The pages that begin at these places. One may come twice.
+    /// The pages with a copy that begins at these places. One may come several times.
     pub fn pages_at(&self, places: Range<u32>) -> impl Iterator<Item = PageId> {
         self.table.pages_at(places).filter(|id| !self.is_unused(*id))
     }
 
-    /// The places in the table that begin at these, including those of pages that have been freed since the last freeze.
+    /// The places of those pages, and of such pages that have been freed since the last freeze.
     pub fn places_at(&self, places: Range<u32>) -> impl Iterator<Item = Place> {
         self.table.pages_at(places).filter_map(|id| self.table.get(id))
     }
 
-    /// The pages that [`Pager::freeze`] would return, in the same order.
-    pub fn dirty_pages(&self) -> impl Iterator<Item = (PageId, &Page)> {
-        let dirty = self.dirty.iter().filter(|id| self.is_dirty(**id));
-        dirty.filter_map(|id| Some((*id, self.slots[id.0 as usize].page.as_deref()?)))
+    /// The pages that a checkpoint which froze now would write.
+    pub fn rewrites(&self) -> impl Iterator<Item = Rewrite> {
+        self.rewritten.iter().filter(|id| self.is_rewritten(**id)).map(|id| {
+            let slot = &self.slots[id.0 as usize];
+            let page = slot.page.clone().expect("a dirty page is in memory");
+            Rewrite { id: *id, page, copies: slot.copies }
+        })
     }
 
-    /// The chunks of the page table that a checkpoint which froze now would write.
-    pub fn chunks_to_write(&self) -> Vec<u32> {
-        let freed = self.freed.iter().copied().filter(|id| self.table.get(*id).is_some());
-        self.table.dirty_with(self.dirty_pages().map(|(id, _)| id).chain(freed))
+    /// The pages that have been freed since the last freeze and have a place, with that.
+    pub fn freed(&self) -> impl Iterator<Item = (PageId, Place)> {
+        self.freed.iter().filter_map(|id| Some((*id, self.table.get(*id)?)))
     }
 
     /// Places that a checkpoint which froze now would give up.
     pub fn places_to_leave(&self) -> impl Iterator<Item = Place> + '_ {
-        let dirty = self.dirty.iter().filter(|id| self.slots[id.0 as usize].dirty);
-        dirty.chain(&self.freed).filter_map(|id| self.table.get(*id))
+        let rewritten = self.rewritten.iter().filter(|id| self.is_rewritten(**id));
+        rewritten.chain(&self.freed).filter_map(|id| self.table.get(*id))
     }
 
     /// Recounts the accounts; says what is wrong.
@@ -515,16 +633,18 @@ impl Pager {
         for (i, slot) in self.slots.iter().enumerate() {
             let size = slot.page.as_ref().map_or(0, |page| page.memory_bytes());
             bytes += size;
-            dirty += if slot.dirty { size } else { 0 };
+            dirty += if slot.is_dirty() { slot.weight() } else { 0 };
             frozen += slot.frozen as usize;
-            fresh += if slot.dirty { slot.fresh() } else { 0 };
+            fresh += if slot.is_dirty() { slot.fresh() } else { 0 };
             let lost = slot.allocated && slot.page.is_none();
-            if lost && (slot.dirty || slot.frozen || self.table.get(PageId(i as u32)).is_none()) {
+            if lost
+                && (slot.is_dirty() || slot.frozen || self.table.get(PageId(i as u32)).is_none())
+            {
                 return Err(format!("page {i} is neither in memory nor on the device"));
             }
         }
         let (found, accounts) =
-            ((bytes, dirty, frozen), (self.bytes(), self.dirty_bytes(), self.unplaced));
+            ((bytes, dirty, frozen), (self.bytes(), self.dirty_bytes, self.unplaced));
         if found != accounts {
             return Err(format!("bytes, dirty, frozen: {found:?}, accounts say {accounts:?}"));
         }
@@ -557,10 +677,7 @@ impl Pages for Pager {
     }
     fn allocate(&mut self, page: Page) -> PageId {
         self.settle();
-        let id = self.reusable.pop().unwrap_or_else(|| {
-            self.slots.push(Slot::default());
-            PageId(self.slots.len() as u32 - 1)
-        });
+        let id = self.take_id();
         self.slots[id.0 as usize].allocated = true;
         self.put(id, page);
         self.make_dirty(id);
@@ -575,14 +692,12 @@ impl Pages for Pager {
             self.generations.invalidate_paths(page.kind());
         }
         slot.allocated = false;
-        if std::mem::take(&mut slot.dirty) {
-            self.dirty_bytes -= slot.bytes as usize;
-            self.fresh_bytes -= slot.fresh();
-        }
+        self.make_clean(id);
         self.cache.remove(id);
-        let blocks = self.table.get(id).map_or(0, |place| place.blocks as u64);
-        self.freed_blocks += blocks;
-        self.freed_blocks_squared += blocks * blocks;
+        if let Some(place) = self.table.get(id) {
+            self.freed_blocks += place.total_blocks();
+            self.freed_blocks_squared += place.blocks_squared();
+        }
         self.freed.push(id);
     }
     fn is_resident(&self, id: PageId) -> bool {
@@ -603,227 +718,25 @@ impl Pages for Pager {
 
 impl Place {
     /// Of a page whose encoded bytes go to `addr`.
-    pub fn of(addr: u32, bytes: &[u8], kind: PageKind) -> Self {
+    pub fn of(addr: [u32; 2], bytes: &[u8], kind: PageKind) -> Self {
         let blocks = u16::try_from(bytes.len() / PAGE_BYTES).expect("a page of less than 256 MiB");
-        Self { addr, crc: crc32c(!0, bytes), blocks, kind }
+        Self { addr, checksum: checksum::of(bytes), blocks, kind }
+    }
+
+    /// The page `id` without its delta, if `bytes` are a copy of it.
+    pub fn verify(&self, id: PageId, bytes: &[u8]) -> Result<Page, PageError> {
+        let (kind, expected) = (self.kind, self.checksum);
+        if !checksum::matches(bytes, expected) {
+            return Err(PageError::Checksum {
+                page: id,
+                kind,
+                expected,
+                found: checksum::of(bytes),
+            });
+        }
+        Page::decode(bytes, id, kind).map_err(|bad| PageError::Malformed { page: id, kind, bad })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::disallowed_types)] // Macros of proptest use Arc.
-    use super::*;
-    use bytes::Bytes;
-    use proptest::prelude::*;
-    use std::collections::BTreeMap;
-
-    type Content = BTreeMap<PageId, Vec<u8>>;
-
-    #[derive(Default)]
-    struct Device {
-        blocks: BTreeMap<u32, Bytes>,
-        next: u32,
-    }
-    impl Device {
-        fn write(&mut self, id: PageId, page: &Page) -> Place {
-            let bytes = page.encode(id);
-            let place = Place::of(self.next, &bytes, page.kind());
-            self.blocks.insert(self.next, bytes);
-            self.next += place.blocks as u32;
-            place
-        }
-    }
-
-    fn write_value(page: &mut Page, value: &[u8]) {
-        page.remove(0..page.len());
-        page.insert(0, b"k", value);
-    }
-
-    /// What a mount of the table's chunks finds.
-    fn mounted(chunks: &[Bytes], device: &Device) -> Content {
-        let mut table = PageTable::default();
-        for (i, chunk) in chunks.iter().enumerate() {
-            table.decode_chunk(i as u32, chunk).unwrap();
-        }
-        let ids: Vec<_> = table.iter().collect();
-        let mut pager = Pager::with_table(1 << 30, table);
-        let mut content = Content::new();
-        for (id, place) in ids {
-            pager.install(id, &device.blocks[&place.addr]).unwrap();
-            content.insert(id, pager.get(id).unwrap().value(0).to_vec());
-        }
-        pager.check().unwrap();
-        content
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(200))]
-        #[test]
-        fn a_mount_finds_the_state_of_the_freeze(
-            ops in proptest::collection::vec((0..12u8, any::<u16>(), 1..6000usize), 1..150),
-        ) {
-            let (mut pager, mut device) = (Pager::new(40_000), Device::default());
-            let (mut now, mut at_freeze, mut durable) =
-                (Content::new(), Content::new(), Content::new());
-            let mut chunks: Vec<Bytes> = Vec::new();
-            let mut frozen: Option<Frozen> = None;
-            let mut gone: Vec<Place> = Vec::new();
-            let mut used_ids = std::collections::BTreeSet::new();
-            for (op, pick, len) in ops {
-                let value = vec![pick as u8; len];
-                let id = now.keys().nth(pick as usize % now.len().max(1)).copied();
-                if let Some(id) = id.filter(|id| !pager.is_resident(*id)) {
-                    let place = pager.place_of(id).unwrap();
-                    pager.install(id, &device.blocks[&place.addr]).unwrap();
-                }
-                match (op, id) {
-                    (0..=2, _) => {
-                        let mut page = Page::new(PageKind::Omap, 0);
-                        write_value(&mut page, &value);
-                        let id = pager.allocate(page);
-                        prop_assert!(used_ids.insert(id), "id is used too early");
-                        now.insert(id, value);
-                    }
-                    (3..=5, Some(id)) => {
-                        write_value(pager.get_mut(id), &value);
-                        now.insert(id, value);
-                    }
-                    (6, Some(id)) => {
-                        pager.free(id);
-                        now.remove(&id);
-                    }
-                    (7, Some(id)) => pager.rewrite(id),
-                    (8, _) if frozen.is_none() => {
-                        let f = pager.freeze();
-                        gone.extend(&f.freed_places);
-                        at_freeze = now.clone();
-                        frozen = Some(f);
-                    }
-                    (9, _) => if let Some(f) = &mut frozen
-                        && let Some((id, page)) = f.pages.pop() {
-                            gone.extend(pager.placed(id, device.write(id, &page)));
-                        },
-                    (10, _) => if let Some(f) = frozen.take() {
-                        for (id, page) in f.pages {
-                            gone.extend(pager.placed(id, device.write(id, &page)));
-                        }
-                        let table = pager.table();
-                        for i in table.take_dirty() {
-                            chunks.resize(chunks.len().max(i as usize + 1), Bytes::new());
-                            chunks[i as usize] = table.encode_chunk(i);
-                        }
-                        pager.thawed();
-                        for place in gone.drain(..) {
-                            prop_assert!(device.blocks.remove(&place.addr).is_some());
-                        }
-                        durable = at_freeze.clone();
-                        used_ids = now.keys().chain(durable.keys()).copied().collect();
-                    },
-                    _ => drop(pager.evict()),
-                }
-                pager.check().map_err(TestCaseError::fail)?;
-                for (id, value) in &now {
-                    if let Ok(page) = pager.get(*id) {
-                        prop_assert_eq!(page.value(0), &value[..]);
-                    }
-                }
-            }
-            prop_assert_eq!(mounted(&chunks, &device), durable);
-        }
-    }
-
-    #[test]
-    fn pages_to_read_again_are_counted() {
-        let (mut pager, mut device) = (Pager::new(0), Device::default());
-        let id = pager.allocate(Page::new(PageKind::Lba, 0));
-        assert_eq!(pager.changed(), 0, "a replay makes it anew");
-        let checkpoint = |pager: &mut Pager, device: &mut Device, between: &dyn Fn(&mut Pager)| {
-            let frozen = pager.freeze();
-            between(pager);
-            for (id, page) in frozen.pages {
-                pager.placed(id, device.write(id, &page));
-            }
-            pager.thawed();
-        };
-        checkpoint(&mut pager, &mut device, &|_| ());
-        write_value(pager.get_mut(id), b"a");
-        write_value(pager.get_mut(id), b"b");
-        assert_eq!(pager.changed(), 1);
-        checkpoint(&mut pager, &mut device, &|pager| {
-            write_value(pager.get_mut(id), b"c");
-            assert_eq!(pager.changed(), 2, "the checkpoint may never become durable");
-        });
-        assert_eq!(pager.changed(), 1);
-        checkpoint(&mut pager, &mut device, &|_| ());
-        assert_eq!(pager.changed(), 0);
-    }
-
-    #[test]
-    fn a_path_to_a_freed_leaf_does_not_hold_for_the_leaf_that_reuses_its_id() {
-        let mut pager = Pager::new(1 << 20);
-        let kind = PageKind::Lba;
-        let (freed, kept) =
-            (pager.allocate(Page::new(kind, 0)), pager.allocate(Page::new(kind, 0)));
-        let verified = pager.generation();
-        assert!(pager.has_path_of(kind, freed, verified));
-
-        // An ID is reused only after the next checkpoint.
-        pager.free(freed);
-        for (id, page) in pager.freeze().pages {
-            pager.placed(id, Device::default().write(id, &page));
-        }
-        pager.thawed();
-        assert_eq!(pager.allocate(Page::new(kind, 0)), freed);
-
-        assert!(!pager.has_path_of(kind, freed, verified), "the new leaf has other bounds");
-        assert!(pager.has_path_of(kind, kept, verified));
-    }
-
-    #[test]
-    fn a_held_page_stays_until_its_last_release() {
-        let (mut pager, mut device) = (Pager::new(0), Device::default());
-        let id = pager.allocate(Page::new(PageKind::Lba, 0));
-        let place = device.write(id, &pager.freeze().pages[0].1);
-        pager.placed(id, place);
-        pager.thawed();
-        // It is in the cache when it is first held, and arrives while it is held the second time.
-        for _ in 0..2 {
-            pager.hold(&[id, id]);
-            pager.install(id, &device.blocks[&place.addr]).unwrap();
-            for _ in 0..2 {
-                pager.evict();
-                assert!(pager.is_resident(id) && pager.check().is_ok());
-                pager.release(&[id]);
-            }
-            pager.evict();
-            assert!(!pager.is_resident(id) && pager.bytes() == 0);
-        }
-    }
-
-    #[test]
-    fn damage_is_named() {
-        let (mut pager, mut device) = (Pager::new(0), Device::default());
-        let mut page = Page::new(PageKind::Lba, 0);
-        write_value(&mut page, b"v");
-        let id = pager.allocate(page);
-        let frozen = pager.freeze();
-        pager.evict();
-        assert!(pager.is_resident(id), "frozen pages stay");
-        let place = device.write(id, &frozen.pages[0].1);
-        pager.placed(id, place);
-        pager.thawed();
-        pager.evict();
-        assert!(!pager.is_resident(id));
-        let good = device.blocks[&place.addr].clone();
-        for at in (0..good.len()).step_by(61) {
-            let mut bad = good.to_vec();
-            bad[at] ^= 4;
-            let error = pager.install(id, &bad).unwrap_err();
-            assert!(matches!(error, PageError::Checksum { kind: PageKind::Lba, .. }), "{error}");
-        }
-        pager.install(id, &good).unwrap();
-        pager.install(id, b"in memory already").unwrap();
-        pager.free(id);
-        pager.install(id, b"gone").unwrap();
-    }
-}
+mod tests;

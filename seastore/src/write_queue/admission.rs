@@ -10,6 +10,7 @@ use crate::event::SubmitError;
 use crate::format::{BLOCK, VALUE_BYTES_MAX};
 use crate::meta::touch::Takes;
 use crate::onode_limits::{ADDRESS_BYTES_MAX, LARGE_VALUES_MAX, ONODE_BYTES_MAX};
+use crate::tree::table::COPIES;
 use crate::txn::{Transaction, TxnOp};
 
 /// The segments beyond the available space that [`Class::Small`] may take. An OSD has to record its state also when
@@ -80,13 +81,12 @@ impl Admitted {
         }
         let mut data_blocks = data + large;
         let class = Class::of(txn, data_blocks, deltas);
-        // The deltas count twice, because what they describe also becomes pages that a checkpoint has to write.
-        // Removed keys do not.
-        let mut bytes = (data_blocks + edges) * BLOCK + 2 * deltas - removals + 2 * BLOCK;
+        // What the deltas describe also becomes pages that a checkpoint has to write. Removed keys do not.
+        let mut bytes = (data_blocks + edges + 2) * BLOCK + deltas + COPIES * (deltas - removals);
         if deltas > core.segment_bytes() {
             // The reserves do not cover so many deltas, which are in the journal and in pages at the same time. A page
             // of several blocks may also leave as many empty at the end of a segment.
-            let tails: u64 = txn.ops.iter().map(TxnOp::multi_block_value_bytes).sum();
+            let tails = COPIES * txn.ops.iter().map(TxnOp::multi_block_value_bytes).sum::<u64>();
             bytes += tails;
             data_blocks += (deltas + tails) / BLOCK;
         }
@@ -141,7 +141,7 @@ impl Admitted {
     pub fn check_exact(&self, core: &Core, mut takes: Takes) -> Result<(), SubmitError> {
         let class = if takes.copied > SMALL_BYTES_MAX { Class::Bulk } else { self.class };
         let this = Self { class, ..*self };
-        let dirtied = takes.dirtied(&core.meta) + takes.copied;
+        let dirtied = COPIES * (takes.dirtied(&core.meta) + takes.copied);
         let bytes = this.bytes + takes.copied;
         if takes.copied > 0 {
             this.check_available(core, takes.copied)?;
@@ -150,7 +150,7 @@ impl Admitted {
             return Ok(());
         }
         let beyond_reserve = dirtied.saturating_sub(core.dirty_bytes_limit() as u64);
-        this.check_available(core, takes.copied + beyond_reserve)?;
+        this.check_available(core, takes.copied + beyond_reserve / COPIES)?;
         if this.class == Class::Freeing {
             let is_long = this.delta_bytes > core.segment_bytes();
             this.check_writable(core, bytes + if is_long { dirtied } else { beyond_reserve })?;

@@ -354,10 +354,12 @@ fn with_unreadable_garbage() -> World {
             page.windows(VALUE_BYTES).any(|value| value == [200; VALUE_BYTES])
         };
         if let Some(request) = world.waiting.iter().find(reads_leaf) {
-            break offset_of(request);
+            break offset_of(request).unwrap();
         }
     };
-    world.fault = Some(Box::new(move |_, request| offset_of(request) == leaf));
+    let twins = crate::common::Twins::of(&world.disk);
+    world.fault =
+        Some(Box::new(move |_, request| offset_of(request).is_some_and(|at| twins.are(leaf, at))));
     assert!((0..200).any(|_| !whole_turn(&mut world)), "the leaf is read without end");
     world
 }

@@ -535,3 +535,36 @@ pub fn random_op(rng: &mut Rng, objects: u64, len_max: u64) -> TxnOp {
         _ => TxnOp::OmapSetHeader { o, header: rng.bytes(20) },
     }
 }
+
+/// The first blocks of the pages on a disk, for faults that hit both copies of one.
+pub struct Twins(BTreeMap<u64, Vec<u8>>);
+
+impl Twins {
+    pub fn of(disk: &Disk) -> Self {
+        let mut twins = Self(BTreeMap::new());
+        disk.blocks
+            .iter()
+            .chain(&disk.cached)
+            .for_each(|(block, bytes)| twins.note(block * BLOCK as u64, bytes));
+        twins
+    }
+
+    fn note(&mut self, offset: u64, block: &[u8]) {
+        self.0.remove(&offset);
+        self.0.extend(block.starts_with(b"KSpg").then(|| (offset, block.to_vec())));
+    }
+
+    pub fn on_request(&mut self, effect: &StoreEffect) {
+        if let StoreEffect::Write { offset, buf, .. } = effect {
+            (*offset..)
+                .step_by(BLOCK)
+                .zip(buf.chunks(BLOCK))
+                .for_each(|(at, block)| self.note(at, block));
+        }
+    }
+
+    /// Whether these are one place, or those of the copies of a page.
+    pub fn are(&self, one: u64, other: u64) -> bool {
+        one == other || self.0.get(&one).is_some_and(|page| self.0.get(&other) == Some(page))
+    }
+}

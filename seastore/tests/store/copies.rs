@@ -1,8 +1,9 @@
-//! Root and page table are on the device twice: either copy may rot.
+//! The root, the table log and all pages are on the device twice: either copy may rot.
 
 use crate::common::{BLOCK, Disk, Model, Rng, name};
 use crate::world::{World, apply_to_model, random_op};
 use seastore::*;
+use std::collections::{BTreeMap, BTreeSet};
 
 fn u32_at(b: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(b[at..at + 4].try_into().unwrap())
@@ -24,7 +25,7 @@ fn made(zoned: bool) -> (World, Model) {
     (world, model)
 }
 
-/// The newest checkpoint's root and chunks of the page table: both blocks of each.
+/// The newest checkpoint's root and pages of the table log: both blocks of each.
 fn twice(disk: &Disk, config: &StoreConfig) -> Vec<(CheckpointPart, [u64; 2])> {
     // Behind superblock and anchors.
     let first = config.superblock.zones.map_or(16, |zones| 4 * zones.bytes / BLOCK as u64);
@@ -34,12 +35,10 @@ fn twice(disk: &Disk, config: &StoreConfig) -> Vec<(CheckpointPart, [u64; 2])> {
     let root = [64, 76].map(|at| first + u32_at(anchor, at) as u64);
     let mut found = vec![(CheckpointPart::Root, root)];
     let bytes = &disk.blocks[&root[0]];
-    let chunks = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 4;
-    for i in 0..u32_at(bytes, chunks) as usize {
-        let places = [0, 4].map(|at| u32_at(bytes, chunks + 4 + 12 * i + at));
-        if places[0] != u32::MAX {
-            found.push((CheckpointPart::PageTable, places.map(|place| first + place as u64)));
-        }
+    let log = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 8;
+    for i in 0..u32_at(bytes, log) as usize {
+        let places = [4, 8].map(|at| u32_at(bytes, log + 4 + 26 * i + at));
+        found.push((CheckpointPart::PageTable, places.map(|place| first + place as u64)));
     }
     found
 }
@@ -116,7 +115,7 @@ fn check_each_copy(zoned: bool) {
     }
 }
 
-/// The same of a store with nothing behind its checkpoint, so that nothing else has a chunk written.
+/// The same of a store with nothing behind its checkpoint, so that nothing else has the log restated.
 fn check_again(disk: &Disk, config: &StoreConfig, model: &Model, what: &str) {
     for (part, [first, _]) in twice(disk, config) {
         let mut rotten = disk.clone();
@@ -172,7 +171,7 @@ fn a_copy_that_cannot_be_read_is_as_good_as_rotten() {
 /// Copies of a few checkpoints in a row, as a cleaner that moves pages about leaves them: nothing is
 /// counted twice or given up while it is named.
 #[test]
-fn chunks_and_roots_of_each_checkpoint_are_whole_twice() {
+fn logs_and_roots_of_each_checkpoint_are_whole_twice() {
     let (mut world, mut model) = made(false);
     let mut rng = Rng(62);
     let mut seen = world.store.counters().checkpoints;
@@ -195,4 +194,65 @@ fn chunks_and_roots_of_each_checkpoint_are_whole_twice() {
     }
     assert!(seen > 5, "{seen} checkpoints");
     assert_eq!(findings(&world.disk, world.config, &model), []);
+}
+
+/// Long keys that differ only at their end give the omap tree three levels.
+fn with_inner_pages(zoned: bool) -> (World, Model) {
+    let mut world = if zoned { World::zoned(0) } else { World::new(32 << 20, 0) };
+    let mut model = Model::new();
+    for n in 0..160 {
+        let pairs = (0..4).map(|key| (format!("{key:0>300}").into(), vec![n as u8; 400].into()));
+        let ops = vec![
+            TxnOp::Write { o: name(n), offset: 0, data: vec![n as u8; BLOCK].into() },
+            TxnOp::OmapSet { o: name(n), pairs: pairs.collect() },
+        ];
+        ops.iter().for_each(|op| apply_to_model(&mut model, op));
+        world.submit(ops, n).unwrap();
+        world.run();
+    }
+    (world, model)
+}
+
+#[test]
+fn either_copy_of_any_page_may_rot_and_a_read_has_it_repaired() {
+    for zoned in [false, true] {
+        let (world, model) = with_inner_pages(zoned);
+        let mut copies = BTreeMap::<&[u8], Vec<u64>>::new();
+        for (block, bytes) in &world.disk.blocks {
+            if bytes.starts_with(b"KSpg") && bytes[8] < 4 {
+                copies.entry(bytes).or_default().push(*block);
+            }
+        }
+
+        let mut repaired = BTreeSet::new();
+        for (bytes, blocks) in copies {
+            let kind_and_level = (bytes[8], bytes[9]);
+            let [first, second] = blocks[..] else { continue };
+            if repaired.contains(&kind_and_level) {
+                continue;
+            }
+            let rotten = [first, second].map(|block| {
+                let mut disk = world.disk.clone();
+                spoil(&mut disk, block, false);
+                disk
+            });
+            let found = rotten.each_ref().map(|disk| findings(disk, world.config, &model));
+            if found == [[], []] {
+                // An earlier state of the page.
+                continue;
+            }
+            let offsets = found.map(|found| Vec::from_iter(found.iter().map(|f| f.device_offset)));
+            assert_eq!(offsets, [first, second].map(|block| [Some(block * BLOCK as u64)]));
+
+            let [disk, _] = rotten;
+            let mut damaged =
+                World::opened(disk, StoreConfig { nonce: 95, ..world.config }).mounted();
+            assert!(damaged.contents() == model, "block {first}");
+            damaged.run();
+            assert_eq!(findings(&damaged.disk, world.config, &model), [], "block {first}");
+            repaired.insert(kind_and_level);
+        }
+        let all = [(1, 0), (1, 1), (2, 0), (2, 1), (3, 0), (3, 1), (3, 2)];
+        assert_eq!(repaired, all.into(), "zoned: {zoned}");
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! In the long run (`SEASTORE_SEEDS`) every one of them, else some.
 
-use crate::common::{Model, Rng, long_run, name, seeds};
+use crate::common::{Model, Rng, Twins, long_run, name, seeds};
 use crate::world::{LOST, World, aged, aged_ops, aged_zoned, apply_to_model, offset_of, random_op};
 use seastore::StoreConfig;
 use seastore::TxnOp;
@@ -218,7 +218,7 @@ fn a_read_that_fails_once_is_tried_again_and_nobody_notices() {
     }
 }
 
-/// A place that no read reaches from some request on: whatever needs it is refused as a whole and
+/// A place, or both copies of a page, that no read reaches from some request on: whatever needs it is refused as a whole and
 /// names it, everything else goes on.
 #[test]
 fn a_place_that_cannot_be_read_is_named_and_leaves_no_transaction_in_part() {
@@ -230,12 +230,14 @@ fn a_place_that_cannot_be_read_is_named_and_leaves_no_transaction_in_part() {
             let (mut world, model) = start(seed);
             let first = world.io_count;
             let place = std::rc::Rc::new(std::cell::Cell::new(None));
-            let bad = place.clone();
+            let (bad, mut twins) = (place.clone(), Twins::of(&world.disk));
             world.fault = Some(Box::new(move |io, effect| {
+                twins.on_request(effect);
                 if io == first + n {
                     bad.set(offset_of(effect));
                 }
-                matches!(effect, StoreEffect::Read { .. }) && bad.get() == offset_of(effect)
+                let is_bad = |at| bad.get().is_some_and(|bad| twins.are(bad, at));
+                matches!(effect, StoreEffect::Read { offset, .. } if is_bad(*offset))
             }));
             let out = workload(&mut world, model, seed);
             for (token, error) in &out.refused {
@@ -328,8 +330,8 @@ fn requests_of_a_mount_fail(mut world: World) {
     }
     let count = probe.io_count;
     assert!(count > if zoned { 6 } else { 8 }, "{count} requests");
-    let (mut named, mut unneeded) = (0, 0);
-    // The anchors, the root and all chunks, some of the rest.
+    let (mut named, mut unneeded, twins) = (0, 0, std::rc::Rc::new(Twins::of(&disk)));
+    // The anchors, the root and the table log, some of the rest.
     let some = |n: &u64| long_run() || *n < 20 || n.is_multiple_of(31) || n + 1 == count;
     for n in (0..count).filter(some) {
         for for_good in [false, true] {
@@ -337,7 +339,7 @@ fn requests_of_a_mount_fail(mut world: World) {
             let mut world = World::opened(disk.clone(), config);
             let mut place = None;
             let failed = std::rc::Rc::new(std::cell::Cell::new(None));
-            let bad = failed.clone();
+            let (bad, pages) = (failed.clone(), twins.clone());
             world.fault = Some(Box::new(move |io, effect| {
                 if io == n {
                     place = Some(offset_of(effect));
@@ -345,7 +347,7 @@ fn requests_of_a_mount_fail(mut world: World) {
                 }
                 let again = match (effect, place.flatten()) {
                     (StoreEffect::Read { offset, len, .. }, Some(bad)) => {
-                        (*offset..*offset + *len as u64).contains(&bad)
+                        (*offset..*offset + *len as u64).contains(&bad) || pages.are(bad, *offset)
                     }
                     _ => false,
                 };
@@ -356,7 +358,8 @@ fn requests_of_a_mount_fail(mut world: World) {
                 Err(StoreError::ReadFailed { device_offset, .. }) if for_good => {
                     // Of the journal what is needed is read again by itself, up to 1 MiB.
                     let bad = failed.get().expect("it was a read");
-                    assert!((bad.saturating_sub(1 << 20)..=bad).contains(&device_offset), "{what}");
+                    let is_near = (bad.saturating_sub(1 << 20)..=bad).contains(&device_offset);
+                    assert!(is_near || twins.are(bad, device_offset), "{what}");
                     named += 1;
                 }
                 Err(StoreError::FlushFailed { .. }) if !is_read => {}
@@ -364,7 +367,7 @@ fn requests_of_a_mount_fail(mut world: World) {
                 Err(StoreError::ReadFailed { .. }) if zoned && n == 0 => {}
                 Err(StoreError::WriteFailed { .. }) if zoned && !is_read => {}
                 Ok(_) if is_read && !for_good => {}
-                // One copy of an anchor, root or chunk, a page that was asked for ahead of need, data in the journal,
+                // One copy of an anchor or the root, a page that was asked for ahead of need, data in the journal,
                 // free space behind it.
                 Ok(_) if is_read => unneeded += 1,
                 other => panic!("{what}: {other:?}"),

@@ -99,7 +99,7 @@ fn omap_set(object: u64, keys: std::ops::Range<u64>, value: &Bytes) -> TxnOp {
 /// A store without any data is as full as one with them.
 #[test]
 fn omaps_alone_fill_a_store_and_it_says_so() {
-    let mut b = Bench::new(40 << 20, 8 << 20);
+    let mut b = Bench::new(64 << 20, 8 << 20);
     let value = b.rng.bytes(800);
     let mut sets = 0;
     while b.submit(omap_set(sets % 7, 100 * sets..100 * sets + 100, &value)).is_ok() {
@@ -107,7 +107,8 @@ fn omaps_alone_fill_a_store_and_it_says_so() {
         b.turn();
     }
     assert!(sets > 100, "{sets}");
-    assert_eq!(b.submit(omap_set(1, 0..2, &value)), Err(SubmitError::Full));
+    let mut small = (0..50).map(|n| b.submit(omap_set(9, 2 * n..2 * n + 2, &value)));
+    assert_eq!(small.find(Result::is_err), Some(Err(SubmitError::Full)));
     for object in 0..7 {
         b.submit(TxnOp::Remove { o: name(object) }).unwrap();
     }
@@ -123,7 +124,7 @@ fn omaps_alone_fill_a_store_and_it_says_so() {
 /// An omap that is copied goes through the journal: what that takes is no surprise.
 #[test]
 fn copies_of_an_omap_are_counted() {
-    let mut b = Bench::new(40 << 20, 8 << 20);
+    let mut b = Bench::new(64 << 20, 8 << 20);
     let value = b.rng.bytes(800);
     for set in 0..40 {
         b.submit(omap_set(0, 100 * set..100 * set + 100, &value)).unwrap();

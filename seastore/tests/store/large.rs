@@ -3,6 +3,7 @@
 //! read. All else is in a sparse file.
 
 mod full_device;
+mod osd_writes;
 
 use crate::common::{BLOCK, Rng, name, params};
 use bytes::{Bytes, BytesMut};
@@ -185,7 +186,10 @@ impl Large {
         (number..number + count).for_each(|n| fill(n, &mut data));
         let o = name(block / OBJECT_BLOCKS);
         let offset = block % OBJECT_BLOCKS * BLOCK as u64;
-        let mut txn = Transaction::from(vec![TxnOp::Write { o, offset, data: data.freeze() }]);
+        self.submit(vec![TxnOp::Write { o, offset, data: data.freeze() }]);
+    }
+    fn submit(&mut self, ops: Vec<TxnOp>) {
+        let mut txn = Transaction::from(ops);
         while let Err(e) = self.store.try_submit(&mut txn, 1) {
             assert_eq!(e, SubmitError::Busy, "{}", self.store.space_line());
             self.run();

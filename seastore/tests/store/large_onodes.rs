@@ -89,7 +89,6 @@ fn a_store_with_an_oversized_onode_in_its_journal_recovers() {
     assert!(world.store.failure().is_some());
     let world = world.remounted();
     assert_eq!((world.store.failure(), world.store.counters().checkpoints), (None, 1));
-    assert!(Superblock::decode(&world.disk.read(0, BLOCK)).unwrap().is_extended);
     let mut world = world.remounted();
     world.assert_consistent("recovered");
     assert!(world.contents() == model);

@@ -18,7 +18,6 @@ mod gather;
 mod group;
 mod grow;
 mod in_place;
-mod inner_pages;
 mod large;
 mod large_onodes;
 mod large_values;

@@ -83,7 +83,7 @@ fn large_aligned_data_are_not_copied() {
     world.submit(vec![op], 1).unwrap();
     world.turn();
     let writes = world.waiting.iter().filter_map(|e| match e {
-        StoreEffect::Write { buf, .. } => Some(buf),
+        StoreEffect::Write { buf, durable: true, .. } => Some(buf),
         _ => None,
     });
     let in_place = writes.clone().filter(|buf| data.as_ptr_range().contains(&buf.as_ptr()));

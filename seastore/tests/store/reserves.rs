@@ -48,7 +48,8 @@ fn fill_and_recover(write: impl Fn(u64, &Bytes) -> Vec<TxnOp>) {
             }
         };
         assert_eq!(refused, SubmitError::Full, "{}", b.store.space_line());
-        assert!(b.store.usage().available < 1 << 20, "{:?}", b.store.usage());
+        // The largest value has 512 KiB, and two copies that count at 4/3.
+        assert!(b.store.usage().available < 3 << 19, "{:?}", b.store.usage());
         b.run();
     }
     assert!(b.store.usage().used > empty.capacity / 4, "{:?}", b.store.usage());

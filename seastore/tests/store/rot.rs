@@ -39,7 +39,7 @@ enum Rot {
 }
 const ROTS: [Rot; 3] = [Rot::Bit, Rot::Zeros, Rot::Swapped];
 
-/// Returns the blocks that hold something else now.
+/// Returns the blocks that hold something else now. A page is spoilt in both copies; `copies` spoils one.
 fn spoil(disk: &mut Disk, block: u64, rot: Rot, rng: &mut Rng) -> Vec<u64> {
     let old = disk.blocks[&block].clone();
     let mut new = old.to_vec();
@@ -55,6 +55,12 @@ fn spoil(disk: &mut Disk, block: u64, rot: Rot, rng: &mut Rng) -> Vec<u64> {
             spoilt.push(other);
         }
     }
+    let is_copy = |(other, bytes): &(&u64, &std::rc::Rc<[u8]>)| {
+        old.starts_with(b"KSpg") && **bytes == old && !spoilt.contains(other)
+    };
+    let copies: Vec<u64> = disk.blocks.iter().filter(is_copy).map(|(other, _)| *other).collect();
+    disk.blocks.extend(copies.iter().map(|copy| (*copy, new.clone().into())));
+    spoilt.extend(copies);
     disk.blocks.insert(block, new.into());
     spoilt.retain(|b| *b != block || disk.blocks[b] != old);
     spoilt
@@ -467,14 +473,16 @@ fn a_check_names_what_is_rotten_and_goes_on() {
     let (disk, config) = (world.disk, world.config);
     let mut rng = Rng(51);
     let (mut named, mut objects, mut lost) = ([0; 4], [0; 4], 0);
-    let pages = disk.blocks.iter().filter(|(_, b)| b[..4] == *b"KSpg");
+    let pages = disk.blocks.iter().filter(|(_, b)| b[..4] == *b"KSpg" && b[8] < 4);
     let pages: Vec<(u64, u8)> = pages.map(|(block, b)| (*block, b[8])).collect();
     for (block, kind) in pages.into_iter().step_by(5) {
         let kind = kind as usize;
         if named[kind] == 3 {
             continue;
         }
-        let mut world = World::opened(rotten(&disk, block, &mut rng), config);
+        let mut rotten = disk.clone();
+        let spoilt = spoil(&mut rotten, block, Rot::Bit, &mut rng);
+        let mut world = World::opened(rotten, config);
         if world.mount().is_err() {
             // The replay needs it.
             continue;
@@ -485,8 +493,10 @@ fn a_check_names_what_is_rotten_and_goes_on() {
             continue;
         }
         let wanted = "does not match its checksum";
-        let of_page =
-            |f: &&Finding| f.device_offset == Some(block * BLOCK as u64) && f.what.contains(wanted);
+        let of_page = |f: &&Finding| {
+            f.device_offset.is_some_and(|at| spoilt.contains(&(at / BLOCK as u64)))
+                && f.what.contains(wanted)
+        };
         let found = findings.iter().find(of_page);
         let found = found.unwrap_or_else(|| panic!("{block}: {findings:#?}"));
         named[kind] += 1;
@@ -506,7 +516,7 @@ fn a_check_in_windows_within_the_budget() {
     let before = world.store.counters().page_reads;
     world.assert_consistent("in windows");
     let reads = world.store.counters().page_reads - before;
-    let pages = world.store.statfs().metadata / BLOCK as u64;
+    let pages = world.store.statfs().metadata / BLOCK as u64 / 2;
     // Onode pages more than once, and no page for each object that needs it.
     assert!(reads > pages && reads < 5 * pages, "{reads} reads of {pages} pages");
 }

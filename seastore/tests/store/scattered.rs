@@ -15,7 +15,7 @@ fn key(n: usize) -> Bytes {
 
 /// Returns a full store whose omap has the even keys, each with a value of this length.
 fn full(value_bytes: usize) -> World {
-    let mut world = World::new(128 << 20, 64 << 20);
+    let mut world = World::new(224 << 20, 64 << 20);
     let value = Bytes::from(vec![7; value_bytes]);
     for n in 0..OMAP_BYTES / value_bytes {
         let pairs = vec![(key(2 * n), value.clone())];

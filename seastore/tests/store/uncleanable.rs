@@ -106,8 +106,11 @@ fn a_lost_leaf_makes_the_store_full_and_leaves_space_for_removals() {
     let config = StoreConfig { salvage: true, ..world.config };
     let mut salvaged = world.reopened(world.disk.clone(), config).mounted();
     salvaged.read(&name(0), 0, 1).unwrap();
-    let [.., leaf, _data] = flaws(&mut salvaged).recent[..] else { panic!("nothing was read") };
-    flaws(&mut world).blocks.insert(leaf, Flaw::Unreadable { until: Instant::NEVER });
+    let [.., leaf, copy, _data] = flaws(&mut salvaged).recent[..] else {
+        panic!("nothing was read")
+    };
+    let unreadable = [leaf, copy].map(|block| (block, Flaw::Unreadable { until: Instant::NEVER }));
+    flaws(&mut world).blocks.extend(unreadable);
     let mut world = world.reopened(world.disk.clone(), world.config);
     world.store.set_rewrite_in_place(RewriteInPlace::Never);
     world.mount().unwrap();

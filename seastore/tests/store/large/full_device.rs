@@ -1,18 +1,20 @@
-//! One shard on a full device of 15 TB. Real objects take a part of it, and ballast takes the other segments. So the
-//! tables of segments have their real size, and the metadata that of the objects, of which the cache holds a twentieth.
+//! One shard of a full device of 15 TB, under an OSD's transactions. Real objects take a part of it, and ballast takes
+//! the other segments. So the segment table has its real size, and each object its real share of the default cache.
 
+use super::osd_writes::{OsdWrites, clone_of, head};
 use super::{Large, OBJECT_BLOCKS, fill, number_of, resident};
-use crate::common::{BLOCK, Rng, name};
+use crate::common::{BLOCK, Rng};
 use bytes::BytesMut;
 use seastore::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::{HObject, SnapId};
+use types::Instant;
 
 const DEVICE_BYTES: u64 = 15_000_000_000_000;
-const QUEUE_DEPTH: u64 = 64;
-/// The metadata of one object of 4 MiB.
-const OBJECT_METADATA_BYTES: u64 = 9400;
+const QUEUE_DEPTH: u64 = 32;
+/// The cache of an OSD with the default target of 16 GiB. docs/hardware.md#memory
+const DEVICE_CACHE_BYTES: u64 = 23 << 29;
+const OBJECT_BYTES: u64 = OBJECT_BLOCKS * BLOCK as u64;
 
 /// The time that `work` takes, without the time that this thread waits for a CPU.
 #[expect(clippy::disallowed_methods, reason = "it is only printed")]
@@ -26,162 +28,230 @@ fn cpu_time(work: impl FnOnce()) -> Duration {
     start.elapsed().saturating_sub(waited() - before)
 }
 
-/// What each operation of [`random_io`] does.
-enum Work<'a> {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Work {
     Read,
     Write,
-    /// A write that first clones its object, unless that is among these.
-    WriteAfterSnapshot(&'a mut BTreeSet<u64>),
-    /// The removal of the clone of one of these objects.
-    Trim(Vec<u64>),
+    /// The first write to an object after a snapshot.
+    CloneAndWrite,
+    /// The removal of such a clone.
+    Trim,
 }
 
-fn clone_of(object: u64) -> ObjectName {
-    HObject { snap: SnapId(1), ..HObject::clone(&name(object)) }.into()
+/// For each operation.
+struct Counts {
+    reads: f64,
+    written: f64,
 }
 
-/// Keeps [`QUEUE_DEPTH`] operations of 4 KiB in flight until `operations` have ended, and prints what they cost. Returns
-/// the segments that were cleaned. Every fourth object does not exist.
-fn random_io(large: &mut Large, what: &str, objects: u64, operations: u64, mut work: Work) -> u64 {
-    let writes = !matches!(work, Work::Read);
-    let (before, reads, lookups) =
-        (large.store.counters(), large.reads, large.store.page_lookups());
-    let mut rng = Rng(before.device_bytes + reads);
-    let (mut begun, mut ended, mut expected) = (0, 0, BTreeMap::new());
-    let (mut times, mut most_lookups) = (Vec::new(), 0);
-    while ended < operations {
-        let effects = std::mem::take(&mut large.fx);
-        let done: Vec<_> = effects.into_iter().map(|effect| large.complete(effect)).collect();
-        let (mut fx, turn_start) = (Vec::new(), large.store.page_lookups());
-        times.push(cpu_time(|| {
-            done.into_iter().for_each(|done| large.store.on_io(done, &mut large.events, &mut fx));
-            while begun < operations.min(ended + QUEUE_DEPTH)
-                && (!writes || large.store.accepting())
+struct Shard {
+    large: Large,
+    objects: u64,
+    osd: OsdWrites,
+    rng: Rng,
+    now: Instant,
+    cloned: BTreeSet<u64>,
+    /// The blocks that the reads in flight must return, by their tokens.
+    expected: BTreeMap<u64, u64>,
+}
+
+impl Shard {
+    /// Has up to `objects` real objects, and a sixteenth of their size free.
+    fn new(shards: u64, objects: u64) -> Self {
+        let device_bytes = (DEVICE_BYTES / shards) >> 20 << 20;
+        let objects = objects.min(device_bytes / OBJECT_BYTES * 85 / 100);
+        let cache_bytes = objects * (DEVICE_CACHE_BYTES / (DEVICE_BYTES / OBJECT_BYTES));
+        let (mut large, mut osd) =
+            (Large::new(device_bytes, cache_bytes as usize), OsdWrites::new());
+        for object in 0..objects {
+            let (o, mut data) = (head(object), BytesMut::with_capacity(OBJECT_BYTES as usize));
+            (0..OBJECT_BLOCKS).for_each(|block| fill(object * OBJECT_BLOCKS + block, &mut data));
+            let mut ops = vec![TxnOp::Write { o: o.clone(), offset: 0, data: data.freeze() }];
+            ops.extend(osd.upkeep(&o));
+            large.submit(ops);
+            large.run();
+        }
+
+        let (report, segment_bytes) =
+            (large.store.space_report(), large.config.superblock.segment_bytes);
+        let spare = objects * OBJECT_BYTES / 12 / u64::from(segment_bytes);
+        large.store.add_ballast(u64::from(report.segments_free_wanted) + spare);
+        large.run();
+        large.events.clear();
+        let space = large.store.statfs();
+        println!(
+            "{} segments, {:.1}% full; {objects} real objects, {} MiB of metadata in two copies, a cache of {} MiB",
+            report.segments,
+            100.0 * space.used as f64 / space.total as f64,
+            space.metadata >> 20,
+            cache_bytes >> 20,
+        );
+        let (cloned, expected) = Default::default();
+        Self { large, objects, osd, rng: Rng(3), now: Instant::default(), cloned, expected }
+    }
+
+    /// Returns false if the store is busy.
+    fn begin(&mut self, work: Work, token: u64, fx: &mut Vec<StoreEffect>) -> bool {
+        let (store, mut osd) = (&mut self.large.store, self.osd.clone());
+        let mut random = std::iter::repeat_with(|| self.rng.below(self.objects));
+        let object = match work {
+            Work::Read | Work::Write => random.next(),
+            Work::CloneAndWrite => random.find(|object| !self.cloned.contains(object)),
+            Work::Trim => random.find(|object| self.cloned.contains(object)),
+        };
+        let (object, index) = (object.unwrap(), self.rng.below(OBJECT_BLOCKS));
+        let (o, block, offset) =
+            (head(object), object * OBJECT_BLOCKS + index, index * BLOCK as u64);
+        if work == Work::Read {
+            self.expected.insert(token, self.large.newer.get(&block).copied().unwrap_or(block));
+            if let ReadStart::Ready(data) = store.read(&o, offset, BLOCK as u64, token, fx).unwrap()
             {
-                let object = rng.below(objects / 4) * 4 + 1 + rng.below(3);
-                let (o, index) = (name(object), rng.below(OBJECT_BLOCKS));
-                let (block, offset) = (object * OBJECT_BLOCKS + index, index * BLOCK as u64);
-                if let Work::Trim(objects) = &work {
-                    let txn = vec![TxnOp::Remove { o: clone_of(objects[begun as usize]) }].into();
-                    match large.store.submit(txn, begun) {
-                        Err(SubmitError::Busy) => break,
-                        result => result.unwrap(),
-                    }
-                } else if writes {
-                    let (number, mut data) = (rng.next() >> 1, BytesMut::new());
-                    fill(number, &mut data);
-                    let mut ops = Vec::new();
-                    if matches!(&work, Work::WriteAfterSnapshot(cloned) if !cloned.contains(&object)) {
-                        ops.push(TxnOp::Clone { o: o.clone(), to: clone_of(object) });
-                    }
-                    ops.push(TxnOp::Write { o, offset, data: data.freeze() });
-                    match large.store.submit(ops.into(), begun) {
-                        Err(SubmitError::Busy) => break,
-                        result => result.unwrap(),
-                    }
-                    if let Work::WriteAfterSnapshot(cloned) = &mut work {
-                        cloned.insert(object);
-                    }
-                    large.newer.insert(block, number);
-                } else {
-                    expected.insert(begun, large.newer.get(&block).copied().unwrap_or(block));
-                    let started = large.store.read(&o, offset, BLOCK as u64, begun, &mut fx);
-                    if let ReadStart::Ready(data) = started.unwrap() {
-                        large.events.push(StoreEvent::ReadDone { token: begun, result: Ok(data) });
-                    }
-                }
-                begun += 1;
+                self.large.events.push(StoreEvent::ReadDone { token, result: Ok(data) });
             }
-            large.store.end_of_turn(&mut fx);
-            large.store.take_events(&mut large.events);
-        }));
-        most_lookups = most_lookups.max(large.store.page_lookups() - turn_start);
-        let goes_on = !fx.is_empty() || !large.events.is_empty() || large.store.wants_turn();
-        assert!(goes_on, "{}", large.store.space_line());
-        large.fx.extend(fx);
-        for event in large.events.drain(..).filter(|event| *event != StoreEvent::Room) {
-            ended += 1;
-            match event {
-                StoreEvent::Durable { .. } => {}
-                StoreEvent::ReadDone { token, result } => {
-                    assert_eq!(number_of(&result.unwrap().into_bytes()), expected.remove(&token))
+            return true;
+        }
+
+        let (number, mut data) = (self.rng.next() >> 1, BytesMut::new());
+        fill(number, &mut data);
+        let write = TxnOp::Write { o: o.clone(), offset, data: data.freeze() };
+        let mut ops = match work {
+            Work::CloneAndWrite => vec![TxnOp::Clone { o: o.clone(), to: clone_of(object) }, write],
+            Work::Trim => vec![TxnOp::Remove { o: clone_of(object) }],
+            _ => vec![write],
+        };
+        if work != Work::Write {
+            ops.extend(osd.after_clone(&o));
+        }
+        ops.extend(osd.upkeep(&o));
+        match store.accepting().then(|| store.submit(ops.into(), token)) {
+            None | Some(Err(SubmitError::Busy)) => return false,
+            Some(result) => result.unwrap(),
+        }
+
+        self.osd = osd;
+        match work {
+            Work::Trim => _ = self.cloned.remove(&object),
+            _ => _ = self.large.newer.insert(block, number),
+        }
+        self.cloned.extend((work == Work::CloneAndWrite).then_some(object));
+        true
+    }
+
+    /// Keeps [`QUEUE_DEPTH`] operations in flight until `operations` have ended, and prints what they cost.
+    fn run(&mut self, what: &str, work: Work, operations: u64) -> Counts {
+        let store = &self.large.store;
+        let (before, reads, lookups) = (store.counters(), self.large.reads, store.page_lookups());
+        let (mut begun, mut ended, mut times, mut most_lookups) = (0, 0, Vec::new(), 0);
+        while ended < operations {
+            let effects = std::mem::take(&mut self.large.fx);
+            let done: Vec<_> =
+                effects.into_iter().map(|effect| self.large.complete(effect)).collect();
+            let (mut fx, turn_start) = (Vec::new(), self.large.store.page_lookups());
+            self.now = self.now + Duration::from_micros(100);
+            times.push(cpu_time(|| {
+                let Large { store, events, .. } = &mut self.large;
+                done.into_iter().for_each(|done| store.on_io(done, events, &mut fx));
+                while begun < operations.min(ended + QUEUE_DEPTH)
+                    && self.begin(work, begun, &mut fx)
+                {
+                    begun += 1;
                 }
-                other => panic!("{other:?}"),
+                self.large.store.on_time(self.now);
+                self.large.store.end_of_turn(&mut fx);
+            }));
+
+            let large = &mut self.large;
+            large.store.take_events(&mut large.events);
+            most_lookups = most_lookups.max(large.store.page_lookups() - turn_start);
+            let goes_on = !fx.is_empty() || !large.events.is_empty() || large.store.wants_turn();
+            assert!(goes_on, "{}", large.store.space_line());
+            large.fx.extend(fx);
+            for event in large.events.drain(..).filter(|event| *event != StoreEvent::Room) {
+                ended += 1;
+                match event {
+                    StoreEvent::Durable { .. } => {}
+                    StoreEvent::ReadDone { token, result } => {
+                        assert_eq!(
+                            number_of(&result.unwrap().into_bytes()),
+                            self.expected.remove(&token)
+                        )
+                    }
+                    other => panic!("{other:?}"),
+                }
             }
         }
+
+        let after = self.large.store.counters();
+        let each = |count: u64| count as f64 / operations as f64;
+        let blocks = |bytes: fn(&StoreCounters) -> u64| {
+            each((bytes(&after) - bytes(&before)) / BLOCK as u64)
+        };
+        let counts =
+            Counts { reads: each(self.large.reads - reads), written: blocks(|c| c.device_bytes) };
+        times.sort();
+        println!(
+            "{what}: {:.2} device reads, {:.2} blocks written ({:.2} by checkpoints, {:.2} home, {:.2} by the cleaner) and \
+             {:.0} page lookups each; {} checkpoints; {} turns with at most {most_lookups} lookups, median {:?}, \
+             longest {:?}, {} above 5 ms",
+            counts.reads,
+            counts.written,
+            blocks(|c| c.checkpoint_bytes),
+            blocks(|c| c.in_place_bytes),
+            blocks(|c| c.cleaner_bytes),
+            each(self.large.store.page_lookups() - lookups),
+            after.checkpoints - before.checkpoints,
+            times.len(),
+            times[times.len() / 2],
+            times[times.len() - 1],
+            times.iter().filter(|time| time.as_millis() >= 5).count(),
+        );
+        assert!(most_lookups < 25_000, "{what}: {most_lookups} lookups in one turn");
+        counts
     }
-    let (after, each) = (large.store.counters(), |count: u64| count as f64 / operations as f64);
-    let cleaned = after.segments_cleaned - before.segments_cleaned;
-    times.sort();
-    println!(
-        "{what}: {:.2} device reads, {:.2} blocks written ({:.2} by checkpoints) and {:.0} page lookups each; \
-         {} checkpoints, {cleaned} segments cleaned; {} turns with at most {most_lookups} lookups, \
-         median {:?}, longest {:?}, {} above 5 ms",
-        each(large.reads - reads),
-        each((after.device_bytes - before.device_bytes) / BLOCK as u64),
-        each((after.checkpoint_bytes - before.checkpoint_bytes) / BLOCK as u64),
-        each(large.store.page_lookups() - lookups),
-        after.checkpoints - before.checkpoints,
-        times.len(),
-        times[times.len() / 2],
-        times[times.len() - 1],
-        times.iter().filter(|time| time.as_millis() >= 5).count(),
-    );
-    assert!(most_lookups < 25_000, "{what}: {most_lookups} lookups in one turn");
-    cleaned
+
+    /// Mounts after a crash, and returns the bytes that this reads.
+    fn restart(&mut self) -> u64 {
+        let large = &mut self.large;
+        let (reads, read_bytes) = (large.reads, large.read_bytes);
+        large.fx.clear();
+        let time = cpu_time(|| large.mount(large.reads));
+        let (reads, bytes) = (large.reads - reads, large.read_bytes - read_bytes);
+        println!(
+            "start after a crash: {reads} reads, {} MiB, {time:?} with the model of the disk",
+            bytes >> 20
+        );
+        bytes
+    }
 }
 
-/// `SEASTORE_OBJECTS` objects (100,000) of 4 MiB are real.
+/// Returns the blocks that a random write costs once the sweep has settled.
+fn measure(shards: u64, objects: u64, rounds: u32) -> f64 {
+    let mut shard = Shard::new(shards, objects);
+    let objects = shard.objects;
+    // In each round, a sixteenth of the blocks is overwritten. That is about one cycle of the sweep.
+    let writes = (0..rounds).map(|_| shard.run("random writes", Work::Write, objects * 64).written);
+    let written = writes.last().unwrap();
+
+    let read = shard.run("random reads", Work::Read, objects * 4);
+    let clones = objects / 4;
+    let first = shard.run("first writes after a snapshot", Work::CloneAndWrite, clones);
+    let trim = shard.run("removal of the clones", Work::Trim, clones);
+    assert_eq!(shard.cloned.len(), 0);
+    assert!(read.reads <= 2.0 && first.written <= 6.0 && trim.written <= 6.0);
+
+    shard.run("random writes", Work::Write, objects);
+    shard.restart();
+    shard.run("random reads", Work::Read, objects);
+    println!("{} MiB of memory, with the model of the disk", resident() >> 20);
+    written
+}
+
+/// One of `SEASTORE_SHARDS` shards (8) has `SEASTORE_OBJECTS` real objects (50,000) of 4 MiB. 380,000 fill it.
 #[test]
 #[ignore = "prints the figures of docs/design/0003-seastore.md#a-full-device-of-15-tb; the step store-long runs it"]
 fn a_full_device_of_15_tb() {
-    let objects = std::env::var("SEASTORE_OBJECTS").map_or(100_000, |n| n.parse().unwrap());
-    let cache_bytes = (objects * OBJECT_METADATA_BYTES / 20).max(32 << 20) as usize;
-    let mut large = Large::new(DEVICE_BYTES, cache_bytes);
-    for block in (0..objects).map(|object| object * OBJECT_BLOCKS) {
-        large.put(block, block, OBJECT_BLOCKS);
-        large.run();
-    }
-    // This leaves space that only the cleaner can make use of.
-    for object in (0..objects).step_by(4) {
-        while large.store.submit(vec![TxnOp::Remove { o: name(object) }].into(), 0).is_err() {
-            large.run();
-        }
-    }
-    large.run();
-    large.store.add_ballast(u64::from(large.store.space_report().segments_free_wanted) + 1);
-    large.run();
-    large.events.clear();
-    let space = large.store.statfs();
-    println!(
-        "{} segments, {:.1}% full; {} real objects, {} MiB of metadata, a cache of {} MiB",
-        large.store.space_report().segments,
-        100.0 * space.used as f64 / space.total as f64,
-        space.objects,
-        space.metadata >> 20,
-        cache_bytes >> 20,
-    );
-    let operations = 2 * objects.max(25_000);
-    random_io(&mut large, "random writes", objects, operations, Work::Write);
-    let (reads, read_bytes) = (large.reads, large.read_bytes);
-    large.fx.clear();
-    let time = cpu_time(|| large.mount(2));
-    let (reads, mib) = (large.reads - reads, (large.read_bytes - read_bytes) >> 20);
-    println!("start after a crash: {reads} reads, {mib} MiB, {time:?} with the model of the disk");
-    large.store.set_rewrite_in_place(RewriteInPlace::Never);
-    // The cleaner starts only when the segments that checkpoints have emptied are used up.
-    let has_cleaned = (0..15).any(|_| {
-        random_io(&mut large, "random writes to a pure log", objects, operations, Work::Write) > 0
-    });
-    assert!(has_cleaned);
-    let (mut cloned, heads) = (BTreeSet::new(), large.store.statfs().objects);
-    let after_snapshot = Work::WriteAfterSnapshot(&mut cloned);
-    random_io(&mut large, "random writes after a snapshot", objects, objects / 10, after_snapshot);
-    let clones = cloned.len() as u64;
-    assert_eq!(large.store.statfs().objects, heads + clones);
-    let trim = Work::Trim(cloned.into_iter().collect());
-    random_io(&mut large, &format!("removal of its {clones} clones"), objects, clones, trim);
-    assert_eq!(large.store.statfs().objects, heads);
-    random_io(&mut large, "random reads", objects, operations, Work::Read);
-    println!("{} MiB of memory, with the model of the disk", resident() >> 20);
+    let setting = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
+    let (shards, objects) = (setting("SEASTORE_SHARDS", 8), setting("SEASTORE_OBJECTS", 50_000));
+    let written = measure(shards, objects, setting("SEASTORE_TIMES", 3) as u32);
+    assert!(written <= 2.7, "{written} blocks for each write");
 }
