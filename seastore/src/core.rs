@@ -22,7 +22,6 @@ use crate::device::{Completion, Device, Io};
 use crate::event::{IoCompletion, StoreError, StoreEvent};
 use crate::format::anchor::Anchor;
 use crate::format::layout::Layout;
-use crate::format::upgrade::{FormatUpgrade, SuperblockWrite};
 use crate::journal::Journal;
 use crate::meta::Meta;
 use crate::meta::change::{self, Change};
@@ -71,7 +70,6 @@ pub(crate) struct Core {
     pub now: Option<Instant>,
     is_turn_requested: bool,
     status: Status,
-    format_upgrade: FormatUpgrade,
 }
 
 impl Core {
@@ -106,7 +104,6 @@ impl Core {
             now: None,
             is_turn_requested: false,
             status: Status::Unmounted,
-            format_upgrade: FormatUpgrade::default(),
         }
     }
 
@@ -311,24 +308,5 @@ impl Core {
         self.write(Io::Checkpoint, offset, buf, true);
         // The previous zone of anchors may now be due for its reset.
         self.device.run_anchor_zones();
-    }
-
-    /// Begins to mark the store as one with large values, unless that is in progress. Not on a zoned device.
-    pub fn upgrade_format(&mut self) {
-        let write = self.format_upgrade.start(&self.config.superblock);
-        self.write_superblock(write);
-    }
-
-    pub fn on_superblock_written(&mut self, done: &Completion) {
-        if self.has_succeeded(done) {
-            let next = self.format_upgrade.on_written(&mut self.config.superblock);
-            self.write_superblock(next);
-        }
-    }
-
-    fn write_superblock(&mut self, write: Option<SuperblockWrite>) {
-        if let Some((offset, buf)) = write {
-            self.write(Io::Superblock, offset, buf, true);
-        }
     }
 }

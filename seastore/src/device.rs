@@ -43,7 +43,6 @@ pub(crate) enum Io {
     Record {
         sequence: u64,
     },
-    Superblock,
     Checkpoint,
     /// Request number `index` of the read with this ID.
     Read {

@@ -5,7 +5,6 @@ mod features;
 mod grow;
 pub(crate) mod layout;
 mod reshard;
-pub(crate) mod upgrade;
 
 pub use features::{
     FORMAT_VERSION, FORMAT_VERSION_RESHARDED, FORMAT_VERSION_SHARED, FORMAT_VERSION_ZONED,
@@ -95,7 +94,7 @@ pub struct Superblock {
     /// `None` while the store has the shards that `mkfs` made, one for each region.
     pub resharded: Option<Resharded>,
     /// The store may hold homes, and values that are stored as data blocks, which earlier formats lack.
-    /// [`Superblock::upgraded`] sets this. Without it a shard records no homes, and sets it for its first large value.
+    /// [`Superblock::upgraded`] sets this. Without it a shard records no homes.
     pub is_extended: bool,
     /// Logical addresses may have versions, which releases up to 0.4.0 lack. [`Superblock::upgraded`] sets this.
     pub has_versions: bool,

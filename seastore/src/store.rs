@@ -509,7 +509,6 @@ impl Store {
         let (core, request) = (self.phase.core_mut(), done.io);
         match request {
             Io::Record { sequence } => core.on_record_written(sequence, &done),
-            Io::Superblock => core.on_superblock_written(&done),
             Io::Checkpoint => self.checkpointer.on_io(core, &done),
             Io::Read { read, index, .. } => {
                 self.reads

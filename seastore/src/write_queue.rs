@@ -444,18 +444,7 @@ fn prepare(
     touched: &mut Touched,
 ) -> Result<(), SubmitError> {
     touched.takes.take().map_or(Ok(()), |takes| admitted.check_exact(core, takes))?;
-    admitted.check_onodes(ops, touched.onode_bytes, touched.large_values)?;
-    let superblock = &core.config.superblock;
-    if !admitted.has_large_values() || superblock.is_extended {
-        return Ok(());
-    }
-    if superblock.zones.is_some() {
-        let what = "a large value on a zoned device that has not been upgraded to format 12";
-        return Err(SubmitError::Invalid { op: 0, what });
-    }
-    core.upgrade_format();
-    core.claims.want_free_bytes(1);
-    Err(SubmitError::Busy)
+    admitted.check_onodes(ops, touched.onode_bytes, touched.large_values)
 }
 
 #[cfg(test)]

@@ -303,6 +303,7 @@ fn measure(args: &StoreArgs) -> anyhow::Result<Outcome> {
         args.shards(),
         superblock.shards
     );
+    let superblock = storetool::prepare_for_writing(&device, superblock)?;
     if args.power_loss_protected && !device.set_power_loss_protected() {
         runtime::reportln!("{}", storetool::PROTECTED_FILE);
     }

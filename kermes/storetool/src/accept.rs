@@ -38,6 +38,7 @@ pub fn command(args: &DeviceArgs, name: &str) -> Result<i32> {
     let (index, accepted) = (shard.index, writes.len());
     drop((shard, progress));
     if accepted > 0 {
+        let sb = crate::prepare_for_writing(&readers.device, sb)?;
         let mut writer = Writer::mount(&readers, sb, index)?;
         for write in writes {
             writer.commit(index, vec![write])?;

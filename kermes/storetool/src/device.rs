@@ -109,9 +109,6 @@ pub fn open_store(path: &Path, cluster: Option<Fsid>) -> anyhow::Result<(Device,
 /// The first copy counts while it is intact, so it is written last. A crash in between leaves the old state,
 /// and [`crate::upgrade_store`] makes the copies equal again before the store is next written.
 pub(super) fn write_superblock(device: &Device, sb: &Superblock) -> anyhow::Result<()> {
-    // A shard may have written its first large value since `sb` was read.
-    let is_extended = sb.is_extended || read_superblock(device)?.is_extended;
-    let sb = Superblock { is_extended, ..*sb };
     sb.offsets().into_iter().rev().try_for_each(|offset| {
         crate::shard::write(device, offset, &sb.encode(), true)
             .with_context(|| format!("cannot write the superblock at {offset}"))

@@ -54,6 +54,7 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
         begin.cluster,
         sb.cluster
     );
+    let sb = crate::prepare_for_writing(&device, sb)?;
     let readers = Readers::new(device);
     let mut import = match begin.pg {
         Some((pg, _)) if verified.chunks > 0 && verified.chunks == verified.objects => {

@@ -37,7 +37,7 @@ pub use label::Label;
 pub use mkfs::{Blank, MkfsArgs, check_unused, mkfs};
 pub use reshard::{Moved, move_misplaced, reshard};
 pub use scan::{device_of, disks_of, labelled_disks, must_not_be_read};
-pub use upgrade::upgrade_store;
+pub use upgrade::{prepare_for_writing, upgrade_store};
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};

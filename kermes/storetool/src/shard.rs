@@ -156,6 +156,10 @@ impl<'a> Shard<'a> {
         index: u16,
         mode: Mode,
     ) -> Result<Self> {
+        anyhow::ensure!(
+            mode == Mode::Look || superblock.has_hashes,
+            "the store is not upgraded, so it cannot be written"
+        );
         let nonce = match mode {
             Mode::Look => 0,
             Mode::Change | Mode::Share => {

@@ -1,17 +1,28 @@
-//! Migration of a store to the newest format, when its OSD starts.
+//! Migration of a store to the newest format, before any program writes to it.
 
-use crate::device::{read_block, write_copy};
+use crate::device::{read_block, repair_superblock, write_copy};
 use anyhow::Context;
 use runtime::device::Device;
 use seastore::Superblock;
 use types::node::{BLOCK_SIZE, LogLevel};
 use types::zone::ZoneState;
 
+/// Repairs and upgrades the superblocks for a command, and returns the one to mount the store with. A copy that cannot
+/// be read is replaced, because it might later admit an older release.
+pub fn prepare_for_writing(device: &Device, found: Superblock) -> anyhow::Result<Superblock> {
+    let mut log: runtime::LogSink = Box::new(|_, _, text| runtime::reportln!("kermes: {text}"));
+    repair_superblock(device, &found, false, &mut log)?;
+    upgrade_store(device, found, &mut log)
+}
+
 /// Returns the superblock to mount the store with. The superblock is all that changes.
 ///
 /// The last copy is written before the first, which is the one that counts while it is intact. After a
 /// crash in between the store therefore opens in the old format, with any release, and nothing has
 /// used the new one yet.
+///
+/// A zoned store may have to keep its superblocks. It is written in the newest format all the same, and the anchors of
+/// each shard keep older releases out.
 pub fn upgrade_store(
     device: &Device,
     found: Superblock,
@@ -19,18 +30,11 @@ pub fn upgrade_store(
 ) -> anyhow::Result<Superblock> {
     let new = found.upgraded();
     if new.zones.is_some() && new != found && !may_rewrite_zones(device, &found)? {
-        let refusal = if found.is_extended {
-            ""
-        } else {
-            ", and refuses xattrs and omap values above 512 KiB"
-        };
-        let text = format!(
-            "the zoned store keeps format {}{refusal}, because a superblock is damaged or the device has no active \
-             zone to spare",
-            found.version()
-        );
-        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
-        return Ok(found);
+        let text = "the superblocks of the zoned store are not upgraded, because one is damaged or the device has no \
+                    active zone to spare; the store gets the new format all the same, and older releases refuse it \
+                    for lack of an intact anchor";
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, text);
+        return Ok(new);
     }
     for offset in new.offsets().into_iter().rev() {
         let failed = || format!("cannot upgrade the superblock at {offset}");
@@ -45,10 +49,9 @@ pub fn upgrade_store(
     }
     erase_unfinished_growth(device, &new)?;
     if new != found {
-        let (from, to) = (found.version(), new.version());
         let text = format!(
-            "upgraded the store from format {from} to {to}; releases that know only format {from} \
-             refuse it from now on"
+            "upgraded the store from format {} to that of this release; older releases refuse it from now on",
+            found.version()
         );
         log(runtime::clock::Clock::new().now(), LogLevel::Info, &text);
     }
@@ -84,4 +87,30 @@ fn may_rewrite_zones(device: &Device, sb: &Superblock) -> anyhow::Result<bool> {
         |offset| read_block(device, offset).is_ok_and(|b| Superblock::decode(&b).is_ok());
     let has_spare_zone = zones.active_max == 0 || active < zones.active_max as usize;
     Ok(has_spare_zone && sb.offsets().into_iter().all(is_intact))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::device::tests::Scratch;
+    use crate::shard::Readers;
+    use crate::writer::Writer;
+
+    #[test]
+    fn a_store_is_written_only_after_both_superblocks_are_upgraded() {
+        let scratch = Scratch::new("upgrade");
+        scratch.store("disk", 7);
+        let (device, new) = crate::open_store(&scratch.0.path().join("disk"), None).unwrap();
+        let (old, [first, last]) = (Superblock { has_hashes: false, ..new }, new.offsets());
+        scratch.overwrite("disk", first, &old.encode());
+        scratch.overwrite("disk", last, &[0; BLOCK_SIZE]);
+        let readers = Readers::new(device);
+        assert!(Writer::mount_all(&readers, old).is_err());
+
+        assert_eq!(prepare_for_writing(&readers.device, old).unwrap(), new);
+        for offset in [first, last] {
+            assert_eq!(read_block(&readers.device, offset), Ok(new.encode()));
+        }
+        assert!(Writer::mount_all(&readers, new).is_ok());
+    }
 }

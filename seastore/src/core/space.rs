@@ -331,7 +331,6 @@ impl Core {
     pub fn accepts(&self, bytes: u64) -> bool {
         self.is_ready()
             && !self.is_overloaded()
-            && !self.format_upgrade.is_running()
             && !self.has_used_allowance()
             && !self.claims.is_sweep_behind
             && !self.is_ahead_of_checkpoint()

@@ -11,6 +11,8 @@ use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSa2");
+/// The value of byte 11, for which releases up to 0.5.0 take an anchor as damaged.
+const FENCE: u8 = 1;
 
 /// Where the journal goes on: the next record has `sequence`, follows a record whose header checksum
 /// is `previous`, and lies at `place` in `segment` or at the start of segment `next`.
@@ -50,7 +52,8 @@ pub(crate) struct Region {
 /// |      0 |    4 | magic "KSa2"                                            |
 /// |      4 |    4 | crc32c (seed !0) of bytes 8..4096                       |
 /// |      8 |    2 | shard                                                   |
-/// |     10 |    2 | number modulo 2                                         |
+/// |     10 |    1 | number modulo 2                                         |
+/// |     11 |    1 | 1; releases up to 0.5.0 write 0, and refuse any other   |
 /// |     12 |    4 | 1 if the first segments are listed, otherwise 0         |
 /// |     16 |   16 | store uuid                                              |
 /// |     32 |    8 | checkpoint number, 0 before the first                   |
@@ -129,7 +132,7 @@ impl Anchor {
         b.resize(BLOCK_SIZE, 0);
         b[0..4].copy_from_slice(&MAGIC.to_le_bytes());
         b[8..10].copy_from_slice(&shard.to_le_bytes());
-        b[10..12].copy_from_slice(&parity.to_le_bytes());
+        b[10..12].copy_from_slice(&[parity as u8, FENCE]);
         b[16..32].copy_from_slice(&store.0);
         b[32..40].copy_from_slice(&self.checkpoint.to_le_bytes());
         b[40..48].copy_from_slice(&self.journal.sequence.to_le_bytes());
@@ -164,7 +167,8 @@ impl Anchor {
         let whole = u32_at(0) == MAGIC
             && u32_at(4) == crc32c(!0, &block[8..])
             && block[8..10] == region.shard.to_le_bytes()
-            && block[10..12] == (parity as u16).to_le_bytes()
+            && usize::from(block[10]) == parity
+            && block[11] <= FENCE
             && block[16..32] == region.store.0
             && (checkpoint == 0 || checkpoint % 2 == parity as u64);
         if !whole {
@@ -195,6 +199,11 @@ impl Anchor {
         let root = (root.blocks > 0).then_some(root);
         sane.then_some(Self { checkpoint, journal, root, first_segments })
     }
+}
+
+/// Returns whether releases up to 0.5.0 refuse this intact anchor.
+pub(crate) fn is_fenced(block: &[u8]) -> bool {
+    block.get(11) == Some(&FENCE)
 }
 
 /// The newest anchor of four blocks: even, odd, even again, odd again.

@@ -8,6 +8,9 @@
 //! The store reuses every segment that the chosen checkpoint does not need, so no later mount may choose another one.
 //! After a crash between the two copies of an anchor, one bad block would change the choice in either direction. The
 //! mount therefore restores both copies before it ends ([`AnchorRepairs`]).
+//!
+//! The superblocks of a zoned store cannot always be upgraded. So there only copies that earlier releases refuse are
+//! counted. The mount appends two of those before it writes anything else, and those releases then find no anchor.
 
 use crate::core::Core;
 use crate::device::{Io, Zones};
@@ -114,21 +117,23 @@ impl AnchorReads {
         bad: &mut Vec<u64>,
     ) -> Result<(Anchor, AnchorRepairs), StoreError> {
         let mut newest: Option<(u32, Anchor)> = None;
-        let mut has_two_copies = false;
+        let mut copies = 0;
         let mut ends_well = [true; ANCHOR_ZONES as usize];
         for zone in 0..ANCHOR_ZONES as u32 {
             let (offset, blocks) = tail(zones, zone);
-            let decode = |i| Anchor::decode_any(self.bufs[tail_index(zone, i)].as_deref()?, region);
             let mut bad_at_end = 0;
             for i in 0..blocks {
-                let Some(anchor) = decode(i) else {
+                let block = self.bufs[tail_index(zone, i)].as_deref().unwrap_or_default();
+                let Some(anchor) = Anchor::decode_any(block, region) else {
                     bad_at_end += 1;
                     bad.push(offset + i as u64 * BLOCK);
                     continue;
                 };
                 bad_at_end = 0;
                 if newest.is_none_or(|(_, newest)| newest.checkpoint <= anchor.checkpoint) {
-                    has_two_copies = newest == Some((zone, anchor));
+                    let is_repeated = newest == Some((zone, anchor));
+                    copies = if is_repeated { copies } else { 0 };
+                    copies = if anchor::is_fenced(block) { copies + 1 } else { 0 };
                     newest = Some((zone, anchor));
                 }
             }
@@ -149,7 +154,7 @@ impl AnchorReads {
         // A last block that a crash has torn is no finding, and neither is anything in the other zone.
         let (start, last) = (zones.offset(zone), at as u64 * BLOCK - BLOCK);
         bad.retain(|offset| (start..start + last).contains(offset));
-        let append = (!goes_on || !has_two_copies).then_some(anchor);
+        let append = (!goes_on || copies < 2).then_some(anchor);
         Ok((anchor, AnchorRepairs { blocks: Vec::new(), append }))
     }
 }

@@ -16,12 +16,6 @@ fn omap(object: u64, key: &str, value: Bytes) -> TxnOp {
     TxnOp::OmapSet { o: name(object), pairs: vec![(key.to_owned().into(), value)] }
 }
 
-/// The format versions in both copies of the superblock.
-fn versions(world: &World) -> [u32; 2] {
-    let version = |offset| Superblock::decode(&world.disk.read(offset, BLOCK)).unwrap().version();
-    world.config.superblock.offsets().map(version)
-}
-
 /// Sets, replaces, removes and clones large values on three objects, mixed with all other operations.
 fn random_ops(rng: &mut Rng, source: &Bytes) -> Vec<TxnOp> {
     let op = |rng: &mut Rng| {
@@ -118,62 +112,6 @@ fn a_crash_keeps_a_large_value_whole_or_not_at_all() {
             }
         }
     }
-}
-
-#[test]
-fn the_format_changes_just_before_the_first_large_value() {
-    let mut world = World::of_older_format(32 << 20, 8 << 20);
-    let value = Rng(1).bytes(VALUE_BYTES_MAX + 1);
-    for _ in 0..2 {
-        let inline = value.slice(1..);
-        world.submit(vec![xattr(0, "x", inline.clone()), omap(0, "k", inline)], 0).unwrap();
-        world.run();
-    }
-    assert_eq!(versions(&world), [7, 7]);
-    for expected in [[7, 11], [11, 11]] {
-        let txn = vec![omap(0, "k", value.clone())].into();
-        assert_eq!(world.store.submit(txn, 0), Err(SubmitError::Busy));
-        assert!(!world.store.accepting());
-        world.turn();
-        assert!(matches!(world.waiting[..], [StoreEffect::Write { durable: true, .. }]));
-        world.perform(0);
-        assert_eq!(versions(&world), expected);
-    }
-    assert_eq!(world.events.last(), Some(&StoreEvent::Room));
-    world.store.submit(vec![omap(0, "k", value)].into(), 0).unwrap();
-}
-
-#[test]
-fn a_queued_transaction_waits_for_the_format_too() {
-    let mut world = World::of_older_format(32 << 20, 0);
-    world
-        .submit(vec![TxnOp::Write { o: name(0), offset: 0, data: vec![1; BLOCK].into() }], 0)
-        .unwrap();
-    world.run();
-    // The partial write needs the old block, so the transaction is queued.
-    let partial = TxnOp::Write { o: name(0), offset: 1, data: "x".into() };
-    world.store.submit(vec![partial, xattr(0, "x", Rng(1).bytes(MIB))].into(), 5).unwrap();
-    while versions(&world) != [11, 11] {
-        assert_eq!(world.store.counters().user_bytes, BLOCK as u64);
-        world.step_or_wait();
-    }
-    world.run();
-    assert!(world.events.contains(&StoreEvent::Durable { token: 5 }));
-}
-
-#[test]
-fn a_zoned_store_of_the_older_format_refuses_large_values() {
-    let new = World::zoned(1 << 20);
-    assert_eq!(versions(&new), [17, 17]);
-    let superblock = Superblock {
-        is_extended: false,
-        has_versions: false,
-        has_hashes: false,
-        ..new.config.superblock
-    };
-    let mut old = World::formatted(new.disk, StoreConfig { superblock, nonce: 9, ..new.config });
-    let refused = old.submit(vec![xattr(0, "x", Rng(1).bytes(MIB))], 0);
-    assert!(matches!(refused, Err(SubmitError::Invalid { .. })), "{refused:?}");
 }
 
 #[test]

@@ -397,3 +397,30 @@ fn a_mount_with_few_free_zones_empties_sparse_metadata_zones() {
     assert!(space.contains(" 4 free,") && space.contains(" 1 pages,"), "{space}");
     assert!(after.remounted().contents() == before);
 }
+
+/// Releases up to 0.5.0 refuse a zone of anchors whose last two blocks have anything but 0 in byte 11.
+#[test]
+fn a_mount_keeps_earlier_releases_out_before_it_writes_a_record() {
+    for fenced in 0..=2 {
+        let world = World::zoned(CACHE);
+        let mut disk = world.disk.clone();
+        for index in 0..2 - fenced {
+            let anchor = disk.blocks.get_mut(&(ANCHORS / BLOCK as u64 + index)).unwrap();
+            let mut old = anchor.to_vec();
+            old[11] = 0;
+            let crc = types::hash::crc32c(!0, &old[8..]);
+            old[4..8].copy_from_slice(&crc.to_le_bytes());
+            *anchor = old.into();
+        }
+        let mut after = World::opened(disk, StoreConfig { nonce: 2, ..world.config });
+        after.store.mount(&mut after.waiting);
+        let is_record = |effect: &StoreEffect| matches!(effect, StoreEffect::Write { offset, .. } if *offset >= SEGMENTS);
+        while !after.waiting.iter().any(is_record) {
+            after.perform(0);
+        }
+        let bytes = written(&after, ANCHORS);
+        assert_eq!(bytes, if fenced == 2 { 2 } else { 4 } * BLOCK as u64);
+        let last_two = after.disk.read(ANCHORS + bytes - 2 * BLOCK as u64, 2 * BLOCK);
+        assert_eq!([last_two[11], last_two[BLOCK + 11]], [1, 1]);
+    }
+}

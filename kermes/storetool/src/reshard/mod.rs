@@ -18,7 +18,7 @@ mod segments;
 use crate::device::write_superblock;
 use crate::shard::{Readers, write};
 use crate::writer::Writer;
-use crate::{DeviceArgs, check_not_reused, print_json, range_of, upgrade_store};
+use crate::{DeviceArgs, prepare_for_writing, print_json, range_of};
 use anyhow::{Context, Result};
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
@@ -58,10 +58,8 @@ impl std::fmt::Display for Moved {
 /// `kermes store reshard`.
 pub(crate) fn command(args: &DeviceArgs, shards: u16) -> Result<i32> {
     let (device, sb) = args.open()?;
-    check_not_reused(&device, &sb)?;
     sb.upgraded().check_shard_count(shards)?;
-    let mut log: runtime::LogSink = Box::new(|_, _, text| runtime::reportln!("kermes: {text}"));
-    let sb = upgrade_store(&device, sb, &mut log)?;
+    let sb = prepare_for_writing(&device, sb)?;
     let (mut progress, mut last) = (Progress::new("reshard"), Moved::default());
     reshard(&device, sb, shards, &mut |moved| {
         progress.show(&moved.to_string());

@@ -127,7 +127,7 @@ fn describe(shard: &mut Shard<'_>, o: &HObject, size: u64) -> String {
 fn reshard_file(path: &Path, shards: u16) -> Result<Superblock> {
     let (device, sb) = open_store(path, None)?;
     let mut log: runtime::LogSink = Box::new(|_, _, _| {});
-    let sb = upgrade_store(&device, sb, &mut log)?;
+    let sb = crate::upgrade_store(&device, sb, &mut log)?;
     reshard(&device, sb, shards, &mut |_| {})
 }
 

@@ -38,12 +38,6 @@ const STOP_WAIT: Duration = Duration::from_millis(700);
 const KEYS_INTERVAL: Duration = Duration::from_secs(5);
 const KEYS_RETRY: Duration = Duration::from_secs(2);
 
-/// A zoned store whose format could not be raised refuses large values, so its OSD must count as one of an earlier release.
-fn release_feature(superblock: &seastore::Superblock) -> u64 {
-    let is_old = superblock.zones.is_some() && !superblock.is_extended;
-    if is_old { 0 } else { RELEASE_0_3 | RELEASE_0_4 }
-}
-
 #[derive(Debug, Default)]
 pub struct Boot {
     started: bool,
@@ -262,7 +256,8 @@ impl Leader {
                 | features::SPLITS
                 | super::NEW_FEATURES & !core.withheld_features
                 | features::MERGES
-                | release_feature(&core.config.superblock),
+                | RELEASE_0_3
+                | RELEASE_0_4,
             store_shards: core.config.superblock.shards as u32,
             space,
             hostname: core.config.hostname.clone(),
