@@ -9,12 +9,26 @@ use types::hash::crc32c;
 
 /// Returns the checksum to store for `bytes`.
 pub fn of(bytes: &[u8]) -> u32 {
-    XxHash3_64::oneshot(bytes) as u32
+    of_hash(hash(bytes))
+}
+
+/// Returns the whole hash, of which a checksum is a part.
+pub(crate) fn hash(bytes: &[u8]) -> u64 {
+    XxHash3_64::oneshot(bytes)
+}
+
+pub(crate) fn of_hash(hash: u64) -> u32 {
+    hash as u32
 }
 
 /// Returns whether `expected` is the checksum of `bytes`, in this format or in an earlier one.
 pub fn matches(bytes: &[u8], expected: u32) -> bool {
     of(bytes) == expected || crc32c(!0, bytes) == expected
+}
+
+/// Returns `crc32c(!0, bytes)` if they match `expected`. A checksum of an earlier format then needs no second pass.
+pub(crate) fn verified_crc(bytes: &[u8], expected: u32) -> Option<u32> {
+    Some(crc32c(!0, bytes)).filter(|crc| *crc == expected || of(bytes) == expected)
 }
 
 #[cfg(test)]

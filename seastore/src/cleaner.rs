@@ -631,7 +631,6 @@ mod tests {
             // Two of the four blocks fit in the stream's present segment.
             let block = |laddr| crate::cold_stream::LiveBlock {
                 moved: Moved { laddr, from: 0 },
-                crc: 0,
                 data: vec![0; BLOCK as usize].into(),
             };
             let blocks: Vec<_> = (0..252).map(block).collect();
@@ -718,7 +717,7 @@ mod tests {
         rig.checkpoint();
         let (laddr, from) = rig.locate(1, 0);
         let data = vec![1; BLOCK as usize].into();
-        let block = crate::cold_stream::LiveBlock { moved: Moved { laddr, from }, crc: 0, data };
+        let block = crate::cold_stream::LiveBlock { moved: Moved { laddr, from }, data };
         let core = &mut rig.core;
         cleaner.first_stream().append(core, &[block], |_| Io::Zone, true);
         cleaner.cold.close(&mut core.segments);

@@ -6,7 +6,7 @@
 use crate::core::Core;
 use crate::device::Io;
 use crate::format::BLOCK;
-use crate::journal::digest::{self, NO_HASH};
+use crate::journal::digest::NO_HASH;
 use crate::journal::record::{COLD, FIRST, HEADER_BYTES, RecordHeader};
 use crate::journal::{front, gather};
 use crate::meta::change::{self, Moved};
@@ -20,7 +20,6 @@ pub(crate) const RECORD_BLOCKS: u32 = 256;
 /// A live block that has been read and is to be moved.
 pub(crate) struct LiveBlock {
     pub moved: Moved,
-    pub crc: u32,
     pub data: Bytes,
 }
 
@@ -107,7 +106,7 @@ impl ColdStream {
             delta_crc: crc32c(!0, &deltas),
             header_blocks,
             data_blocks: blocks.len() as u32,
-            data_crc: digest::data_crc_of(blocks.iter().map(|block| block.crc)),
+            data_crc: 0,
             // Nothing refers to this record before it is durable, so no mount has to judge it.
             hash: NO_HASH,
             next: 0,

@@ -129,7 +129,7 @@ pub struct Corrupt {
     pub object: ObjectName,
     /// Bytes from the start of the device, of the block.
     pub device_offset: u64,
-    /// crc32c (seed !0, not inverted) of the block when it was written, and of what was read.
+    /// The [checksum](crate::checksum) of the block when it was written, and of what was read.
     pub expected: u32,
     pub found: u32,
     /// Of a read only: the probable contents, if the block is [quarantined](crate::quarantine).
@@ -401,7 +401,7 @@ impl std::error::Error for StoreError {}
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadData {
     pub pieces: Vec<Piece>,
-    /// `crc32c(!0, ..)` of all pieces, where it follows from the stored checksums of whole blocks.
+    /// `crc32c(!0, ..)` of all pieces, if they are whole blocks from the device.
     pub crc: Option<u32>,
 }
 

@@ -1,7 +1,7 @@
-//! The checksum of consecutive blocks, computed from the checksums of the blocks.
+//! The CRC32C of consecutive blocks, computed from those of the blocks.
 //!
-//! A reply's frame needs the checksum of all its data. Deriving it saves a second pass over the
-//! data, and lets the client detect corruption in the OSD's memory after the blocks were verified.
+//! A reply's frame needs the CRC32C of all its data. A read computes each block's while it verifies that block, which is
+//! then in the processor's cache. That also lets the client detect later corruption in the OSD's memory.
 
 use types::node::BLOCK_SIZE;
 
@@ -29,13 +29,23 @@ const AFTER_BLOCK: [u32; 32] = {
     table
 };
 
-/// Returns `crc32c(!0, blocks)`, given `crc32c(!0, block)` of each block.
-pub(crate) fn joined_crc(block_crcs: &[u32]) -> u32 {
-    let after_block = |crc: u32| {
-        let set = |(bit, value): (usize, &u32)| value & 0u32.wrapping_sub(crc >> bit & 1);
-        AFTER_BLOCK.iter().enumerate().map(set).fold(0, |sum, value| sum ^ value)
-    };
-    block_crcs.iter().copied().reduce(|front, block| after_block(!front) ^ block).unwrap_or(!0)
+#[derive(Default)]
+pub(crate) struct JoinedCrc(Option<u32>);
+
+impl JoinedCrc {
+    /// Takes `crc32c(!0, block)` of the next block.
+    pub fn add_block(&mut self, crc: u32) {
+        let after_block = |front: u32| {
+            let set = |(bit, value): (usize, &u32)| value & 0u32.wrapping_sub(front >> bit & 1);
+            AFTER_BLOCK.iter().enumerate().map(set).fold(0, |sum, value| sum ^ value)
+        };
+        self.0 = Some(self.0.map_or(crc, |front| after_block(!front) ^ crc));
+    }
+
+    /// Returns `crc32c(!0, blocks)`, if there are any.
+    pub fn get(&self) -> Option<u32> {
+        self.0
+    }
 }
 
 #[cfg(test)]
@@ -46,9 +56,10 @@ mod tests {
     #[test]
     fn it_equals_the_checksum_of_the_bytes() {
         let bytes: Vec<u8> = (0..9 * BLOCK_SIZE as u32).map(|i| ((i * i) >> 7) as u8).collect();
-        let crcs: Vec<u32> = bytes.chunks(BLOCK_SIZE).map(|block| crc32c(!0, block)).collect();
-        for blocks in 0..=crcs.len() {
-            assert_eq!(joined_crc(&crcs[..blocks]), crc32c(!0, &bytes[..blocks * BLOCK_SIZE]));
+        let mut joined = JoinedCrc::default();
+        for (block, blocks) in bytes.chunks(BLOCK_SIZE).zip(1..) {
+            joined.add_block(crc32c(!0, block));
+            assert_eq!(joined.get(), Some(crc32c(!0, &bytes[..blocks * BLOCK_SIZE])));
         }
     }
 }

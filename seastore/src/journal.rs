@@ -13,7 +13,7 @@ use crate::format::layout::Layout;
 use crate::journal::digest::Digest;
 use crate::journal::label::Label;
 use crate::journal::record::{
-    FILLS, FIRST, HEADER_BYTES, Location, MORE, RAW, RESUMED, RecordHeader,
+    FILLS, FIRST, HASHED, HEADER_BYTES, Location, MORE, RAW, RESUMED, RecordHeader,
 };
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
@@ -396,7 +396,8 @@ impl Journal {
         self.check_record(&open, segments);
         let device_offset = self.device_offset(open.place);
         let used = ((HEADER_BYTES + self.deltas.len()) as u64).div_ceil(BLOCK) as u32;
-        let mut flags = if self.group_goes_on { 0 } else { FIRST };
+        let mut flags = HASHED;
+        flags |= if self.group_goes_on { 0 } else { FIRST };
         flags |= if more { MORE } else { 0 };
         flags |= if open.raw { RAW } else { 0 };
         flags |= if open.fills.is_empty() { 0 } else { FILLS };
@@ -412,7 +413,7 @@ impl Journal {
             delta_crc: crc32c(!0, &self.deltas),
             header_blocks: open.header_blocks,
             data_blocks: open.data_blocks,
-            data_crc: open.digest.data_crc(),
+            data_crc: 0,
             hash: open.digest.hash_with(&self.deltas),
             next: self.head.next,
         };

@@ -1,10 +1,12 @@
 //! Lost blocks that hold their probable contents, which no reader gets.
 //!
+//! Recovery makes them only where the checksum is the CRC32C of an earlier format, because an equal hash is a proof.
+//!
 //! Such a block is stored under its true checksum with its first byte inverted. So it is an ordinary bad block to the rest
 //! of the store, and to earlier releases.
 
+use crate::checksum;
 use bytes::Bytes;
-use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
 /// What is known of a single lost block.
@@ -21,7 +23,7 @@ impl LostBlock {
     pub(crate) fn stored_bytes(&self, len: usize) -> Bytes {
         let mut block = self.candidate.to_vec();
         block.resize(BLOCK_SIZE, 0);
-        if crc32c(!0, &block) == self.checksum {
+        if checksum::matches(&block, self.checksum) {
             // Zeros that only fill the block must not become its candidate.
             block[0] = if self.candidate.is_empty() { 1 } else { !block[0] };
         }
@@ -34,5 +36,5 @@ impl LostBlock {
 pub fn candidate(stored: &[u8], checksum: u32) -> Option<Bytes> {
     let mut block = stored.to_vec();
     *block.first_mut()? ^= !0;
-    (crc32c(!0, &block) == checksum).then(|| block.into())
+    checksum::matches(&block, checksum).then(|| block.into())
 }

@@ -150,10 +150,10 @@ enum StoreCommand {
     },
     /// Make an object's quarantined blocks readable
     ///
-    /// A quarantined block is from an older version of the object, and has the checksum of a block that
-    /// was lost. It is almost certainly right, unless the data contain their own CRC32C: then it may
-    /// lack later writes. `fsck --deep` lists such blocks. Accept them on one OSD only. Then
-    /// start it, and repair the PG.
+    /// A quarantined block is from an older version of the object, and has the CRC32C of a lost block
+    /// that release 0.5.0 or an earlier one wrote. It is almost certainly right, unless the data contain
+    /// their own CRC32C: then it may lack later writes. `fsck --deep` lists such blocks. Accept them on
+    /// one OSD only. Then start it, and repair the PG.
     ///
     /// Exit codes: 0 all data of the object are readable; 1 other bad blocks remain; 2 failed.
     AcceptBlocks {

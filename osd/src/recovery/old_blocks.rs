@@ -4,17 +4,17 @@
 //! the sender cannot read, it names the checksum, and an old block with that checksum is kept. A clone that was made
 //! meanwhile gets the block from the outdated head.
 //!
-//! All blocks that end in their own CRC32C have the same checksum, so the old block may have changed after all. It is
-//! therefore [quarantined](seastore::quarantine), unless the operator trusts checksums.
+//! An equal hash proves that the block has not changed. A block that release 0.5.0 or an earlier one wrote has a CRC32C,
+//! which is the same for all blocks that end in their own. An old block with an equal CRC32C is therefore
+//! [quarantined](seastore::quarantine), unless the operator trusts such checksums.
 
 use super::unreadable::{BLOCK, READS};
 use crate::context::{ChunkId, OldBlockRead, ReadResult};
 use bytes::Bytes;
 use messenger::messages::peer::{Beginning, Chunk};
 use seastore::quarantine::LostBlock;
-use seastore::{Corrupt, Miss, ObjectName, Piece, ReadData, ReadError, Store, TxnOp};
+use seastore::{Corrupt, Miss, ObjectName, Piece, ReadData, ReadError, Store, TxnOp, checksum};
 use std::collections::BTreeMap;
-use types::hash::crc32c;
 use types::{HObject, PgId, SnapId};
 
 /// The changes that begin to replace `object` by this first chunk, and leave its data.
@@ -75,7 +75,7 @@ impl OldBlocks {
         }
     }
 
-    /// Puts the old block into the chunk, if it was found and checksums are trusted. Otherwise returns what is known of
+    /// Puts the old block into the chunk, if it was found and counts as equal. Otherwise returns what is known of
     /// the chunk's lost block.
     pub fn rescue(
         &self,
@@ -84,7 +84,8 @@ impl OldBlocks {
         trusts_checksums: bool,
     ) -> Option<Box<LostBlock>> {
         let block = self.lost_block(id, chunk)?;
-        if block.candidate.is_empty() || !trusts_checksums {
+        let is_equal = |old| counts_as_equal(old, block.checksum, trusts_checksums);
+        if !matches!(self.get(id, chunk), Some(Search::Found(old)) if is_equal(old)) {
             return Some(block);
         }
 
@@ -123,16 +124,15 @@ impl OldBlocks {
             _ => 1,
         };
         let is_own = *snap == id.object.snap;
-        // A hole says nothing of a lost block, even if zeros have its checksum.
+        // A hole is no candidate for a lost block, even if zeros have its CRC32C.
         let is_stored =
             |data: &ReadData| data.pieces.iter().any(|piece| matches!(piece, Piece::Data(_)));
-        let search = match result
-            .map(|data| (trusts_checksums || is_stored(&data)).then(|| padded(data)))
-        {
-            Ok(Some(block)) if crc32c(!0, &block) == checksum => match is_own && trusts_checksums {
+        let search = match result.map(|data| (is_stored(&data), padded(data))) {
+            Ok((_, block)) if counts_as_equal(&block, checksum, trusts_checksums) => match is_own {
                 true => return true,
                 false => Search::Found(block),
             },
+            Ok((true, block)) if checksum::matches(&block, checksum) => Search::Found(block),
             Err(ReadError::Corrupt(Corrupt { expected, candidate: Some(block), .. }))
                 if expected == checksum =>
             {
@@ -151,6 +151,11 @@ impl OldBlocks {
     pub fn end_interval(&mut self, id: PgId) {
         self.0.retain(|(pg, ..), _| *pg != id);
     }
+}
+
+/// Returns whether `block` may be used in place of a lost one with the checksum `lost`.
+fn counts_as_equal(block: &[u8], lost: u32, trusts_checksums: bool) -> bool {
+    checksum::of(block) == lost || trusts_checksums && checksum::matches(block, lost)
 }
 
 /// A block as the store keeps it, with zeros after the end of its object.

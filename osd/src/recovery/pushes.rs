@@ -428,7 +428,7 @@ impl Pushes {
         // A client may have changed the size since the first chunk.
         let size = cx.store.stat(&key.2).ok().flatten().map_or(t.size, |stat| stat.size);
         let len = t.chunk_bytes.min(size.saturating_sub(t.offset));
-        // A push of changes alone sends only blocks that were written, so an equal checksum proves nothing.
+        // A push of changes alone sends only blocks that were written, so the receiver has no copy to look for.
         let lost_checksum = error.checksum().filter(|_| len > 0 && !t.keeps);
         let (offset, lost) = (t.offset, vec![(t.offset, len)]);
         let chunk = Chunk { offset, lost, lost_checksum, ..Chunk::default() };

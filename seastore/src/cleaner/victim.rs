@@ -5,6 +5,7 @@
 //! If a [search](super::search) has listed its blocks, only those are read. A visit ends at its first obstacle, because
 //! the segment would stay in use whatever else is moved.
 
+use crate::checksum;
 use crate::cold_stream::{LiveBlock, RECORD_BLOCKS};
 use crate::core::{Core, no_object};
 use crate::device::{Io, RelocationIo};
@@ -343,8 +344,8 @@ impl Victim {
         for (Candidate { laddr, place }, crc) in live {
             let from = (place - start) as usize * BLOCK_SIZE;
             let data = buf.slice(from..from + BLOCK_SIZE);
-            let found = crc32c(!0, &data);
-            if found != crc {
+            if !checksum::matches(&data, crc) {
+                let found = checksum::of(&data);
                 let (object, device_offset) = (no_object(), core.device_offset(place));
                 let corrupt =
                     Corrupt { object, device_offset, expected: crc, found, candidate: None };
@@ -356,7 +357,7 @@ impl Victim {
                     return Vec::new();
                 }
             }
-            blocks.push(LiveBlock { moved: Moved { laddr, from: place }, crc: found, data });
+            blocks.push(LiveBlock { moved: Moved { laddr, from: place }, data });
         }
         blocks
     }

@@ -12,6 +12,7 @@ pub(crate) use staged::{Staged, StoredBlock};
 
 use super::{Core, Status};
 use crate::backoff::Backoff;
+use crate::checksum;
 use crate::device::{FetchKey, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError};
 use crate::meta::touch::Needs;
@@ -23,7 +24,6 @@ use pages::PageRead;
 use sets::SetFetches;
 use staged::StagedBlocks;
 use std::collections::{BTreeMap, BTreeSet};
-use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, IoError};
 use types::{HObject, Instant, PoolId};
 
@@ -303,9 +303,13 @@ impl Core {
             Ok(block) => {
                 // A copy, because the block may stay for long and the read's buffer is scarce.
                 let block = Bytes::copy_from_slice(&block);
-                let found = crc32c(!0, &block);
-                let corrupt = FetchError::Corrupt { key, device_offset, expected, found };
-                Staged { block, error: (found != expected).then_some(corrupt) }
+                let error = (!checksum::matches(&block, expected)).then(|| FetchError::Corrupt {
+                    key,
+                    device_offset,
+                    expected,
+                    found: checksum::of(&block),
+                });
+                Staged { block, error }
             }
             Err(error) => {
                 let error = Some(FetchError::Io { key, device_offset, error });

@@ -6,7 +6,6 @@ use crate::meta::change::{Change, Moved};
 use crate::segments::Use;
 use crate::testing::{Rig, name, write};
 use crate::txn::TxnOp;
-use types::hash::crc32c;
 
 fn vacate(holes: &mut Holes, places: Range<u32>, sequence: u64) {
     places.rev().for_each(|place| holes.vacate(place));
@@ -62,7 +61,7 @@ fn with_hole() -> (Rig, u32) {
     rig.commit(vec![write(1, 0, 100, 1), write(2, 0, 1, 1)]);
     let live = |(laddr, from)| {
         let data = bytes::Bytes::from(vec![1; 4096]);
-        LiveBlock { moved: Moved { laddr, from }, crc: crc32c(!0, &data), data }
+        LiveBlock { moved: Moved { laddr, from }, data }
     };
     let blocks = (0..100).map(|block| rig.locate(1, block)).chain([rig.locate(2, 0)]);
     let (blocks, mut stream): (Vec<_>, _) = (blocks.map(live).collect(), ColdStream::default());

@@ -20,6 +20,8 @@ pub(crate) const COLD: u16 = 8;
 pub(crate) const RESUMED: u16 = 16;
 /// Some of its writes went to holes. Its checksums of data cover those too, with their labels.
 pub(crate) const FILLS: u16 = 32;
+/// Its hash covers the hashes of its blocks, and it has no `data_crc`. Releases up to 0.5.0 lack this.
+pub(crate) const HASHED: u16 = 64;
 
 /// Header of a record. The deltas follow it, then from block `header_blocks` on the data.
 ///
@@ -34,14 +36,14 @@ pub(crate) const FILLS: u16 = 32;
 /// |     42 |    2 | flags: 1 first of a group, 2 more of the group follow,   |
 /// |        |      | 4 a part of one change, 8 written by the cleaner,        |
 /// |        |      | 16 in place of what a crash left in the zone before,     |
-/// |        |      | 32 some of its data is in holes                          |
+/// |        |      | 32 some of its data is in holes, 64 hashes of blocks     |
 /// |     44 |    4 | field 4 of the previous record                           |
 /// |     48 |    8 | records up to this sequence were durable when written    |
 /// |     56 |    8 | nonce of the run that wrote it                           |
 /// |     64 |    4 | bytes of deltas                                          |
 /// |     68 |    4 | crc32c of the deltas                                     |
 /// |     72 |    4 | blocks of data                                           |
-/// |     76 |    4 | crc32c of the crc32cs of the blocks                      |
+/// |     76 |    4 | 0; up to 0.5.0, crc32c of the crc32cs of the blocks      |
 /// |     80 |    4 | segment in which the journal goes on after this one      |
 /// |     84 |    4 | blocks of header and deltas                              |
 /// |     88 |    8 | hash of data and deltas, or 0                            |

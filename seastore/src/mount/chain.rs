@@ -12,11 +12,12 @@
 //! records), and the records that are not confirmed yet, which are about as many as a run has in flight.
 
 use super::window::{AHEAD_MAX, AHEAD_MIN, JournalReader, PART_BLOCKS};
+use crate::checksum;
 use crate::core::{Core, StoredBlock, no_object};
 use crate::event::{MountReport, StoreError, StoreEvent};
 use crate::format::BLOCK;
 use crate::journal::Head;
-use crate::journal::digest::Digest;
+use crate::journal::digest::Verifier;
 use crate::journal::record::{COLD, FILLS, FIRST, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader};
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
@@ -137,7 +138,7 @@ enum Step {
     Verify {
         why: Break,
         done: u32,
-        digest: Digest,
+        digest: Verifier,
     },
     /// In a salvaging mount, verifies the data of that record block by block, because some of it is unreadable.
     VerifyReadable {
@@ -161,7 +162,7 @@ enum Step {
 
 impl Step {
     fn verify(why: Break) -> Self {
-        Self::Verify { why, done: 0, digest: Digest::EMPTY }
+        Self::Verify { why, done: 0, digest: Verifier::EMPTY }
     }
 }
 
@@ -465,7 +466,7 @@ impl Chain {
         core: &mut Core,
         why: Break,
         done: u32,
-        mut digest: Digest,
+        mut digest: Verifier,
     ) -> Result<Next, StoreError> {
         let Some(record) = self.unconfirmed.front() else {
             if core.device.is_zoned() {
@@ -499,7 +500,7 @@ impl Chain {
                 Err(error) => return Err(error),
             };
             for block in data.chunks_exact(BLOCK_SIZE) {
-                digest.add_block(block);
+                digest.add_block(&header, block);
             }
             return Ok(Next::Now(Step::Verify { why, done: done + blocks, digest }));
         }
@@ -529,7 +530,7 @@ impl Chain {
             let block = place - core.segments.start(segment);
             match self.read(core, (segment, block), 1) {
                 Ok(None) => return Next::AfterRead(Step::VerifyReadable { why, blocks }),
-                Ok(Some(data)) if crc32c(!0, &data) != crc => return self.reject_first(),
+                Ok(Some(data)) if !checksum::matches(&data, crc) => return self.reject_first(),
                 Ok(Some(_)) | Err(_) => blocks.pop(),
             };
         }

@@ -4,17 +4,17 @@
 //! have ended, the plan verifies every block against its checksum and assembles the result.
 
 use super::{Purpose, ReadRequest};
+use crate::checksum;
 use crate::core::Core;
 use crate::event::{Corrupt, Piece, ReadData, ReadError};
 use crate::format::BLOCK;
-use crate::joined_crc::joined_crc;
+use crate::joined_crc::JoinedCrc;
 use crate::quarantine;
 use crate::segments::Segments;
 use crate::tree::TreeError;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::ops::Range;
-use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
 /// The most blocks of one request.
@@ -220,6 +220,7 @@ impl Plan {
         };
         let mut out =
             Trimmed { skip: read.offset % BLOCK, left: self.end - read.offset, pieces: vec![] };
+        let mut joined = JoinedCrc::default();
         for span in &self.spans {
             match *span {
                 // A large value has no holes, so its blocks were lost with a page of the LBA tree.
@@ -240,15 +241,15 @@ impl Plan {
                         (request.place + at, &self.crcs[crcs..crcs + blocks as usize]);
                     let block = |index: usize| &data[index * BLOCK_SIZE..][..BLOCK_SIZE];
                     for (index, &expected) in crcs.iter().enumerate() {
-                        let found = crc32c(!0, block(index));
-                        if found != expected {
+                        let Some(crc) = checksum::verified_crc(block(index), expected) else {
                             return Err(corrupt(
                                 core.device_offset(place + index as u32),
                                 expected,
-                                found,
+                                checksum::of(block(index)),
                                 block(index),
                             ));
-                        }
+                        };
+                        joined.add_block(crc);
                     }
                     if read.purpose == Purpose::Keep {
                         for (index, &crc) in crcs.iter().enumerate() {
@@ -266,7 +267,7 @@ impl Plan {
         }
         let is_whole_blocks = read.offset.is_multiple_of(BLOCK) && self.end.is_multiple_of(BLOCK);
         let is_all_from_device = self.crcs.len() as u64 * BLOCK == self.end - read.offset;
-        let crc = (is_whole_blocks && is_all_from_device).then(|| joined_crc(&self.crcs));
+        let crc = joined.get().filter(|_| is_whole_blocks && is_all_from_device);
         Ok(ReadData { pieces: out.pieces, crc })
     }
 

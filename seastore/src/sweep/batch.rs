@@ -4,6 +4,7 @@
 
 use super::pacer::{Pacer, Request};
 use super::walk::{Block, Position};
+use crate::checksum;
 use crate::cold_stream::{ColdStream, LiveBlock};
 use crate::core::{Core, StoredBlock};
 use crate::device::{Io, RelocationIo};
@@ -13,7 +14,6 @@ use crate::meta::change::{Change, Moved};
 use crate::meta::group::homes::Places;
 use crate::tree::{PACKED_LEAVES_MAX, TreeError};
 use bytes::Bytes;
-use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
 /// The most blocks of one request.
@@ -160,14 +160,13 @@ impl Batch {
         let Some(buf) = buf else { return };
         for (index, at) in self.by_source[first..].iter().zip((0..buf.len()).step_by(BLOCK_SIZE)) {
             let (block, data) = (&mut self.moves[*index], buf.slice(at..at + BLOCK_SIZE));
-            block.data = (crc32c(!0, &data) == block.crc).then_some(data);
+            block.data = checksum::matches(&data, block.crc).then_some(data);
         }
     }
 
     /// Appends the blocks without homes to `stream`, as far as there are segments to spare.
     fn append(&mut self, core: &mut Core, stream: &mut ColdStream) {
-        let live =
-            |m: &mut Move| Some(LiveBlock { moved: m.moved(), crc: m.crc, data: m.data.take()? });
+        let live = |m: &mut Move| Some(LiveBlock { moved: m.moved(), data: m.data.take()? });
         let blocks: Vec<LiveBlock> =
             self.moves.iter_mut().filter(|m| !m.is_to_home).filter_map(live).collect();
         let (mut rest, mut moves) = (&blocks[..], self.moves.iter_mut().filter(|m| !m.is_to_home));
@@ -320,7 +319,7 @@ mod tests {
         let mut rig = Rig::new();
         rig.commit(vec![write(1, 0, 64, 1)]);
         let (laddr, home) = rig.locate(1, 2);
-        let crc = crc32c(!0, &[1; BLOCK_SIZE]);
+        let crc = checksum::of(&[1; BLOCK_SIZE]);
         let key = FetchKey::Block(home, crc);
         rig.core.fetch(key, Waiter::Nobody);
         let late = rig.run_device().remove(0);

@@ -568,3 +568,26 @@ impl Twins {
         one == other || self.0.get(&one).is_some_and(|page| self.0.get(&other) == Some(page))
     }
 }
+
+/// Returns one of 2^32 blocks that have the checksum 0, and differ in the other half of their hash. They stand for blocks of
+/// earlier formats that end in their own CRC32C.
+///
+/// A word that has one half in common with XXH3's secret is only added to an accumulator. Two such words make a factor of the
+/// final product 1, and two set the other factor to what the inverse of the last mixing steps asks for.
+pub fn colliding_block(stamp: u32) -> [u8; BLOCK] {
+    let unmixed = (u64::from(stamp) * 0x1_0000_0001).wrapping_mul(0x08da_8ee4_1d6d_f849);
+    let factor = (unmixed ^ unmixed >> 37).wrapping_sub(0xd806_7231_cd8e_ac2f);
+    let sum = (factor ^ 0xa440_72db_9790_83e9).wrapping_sub(0xab00_acb4_a7c3_3ee5);
+    let words = [
+        (3072, sum >> 32 << 32 | 0x396c_feb8),
+        (3080, 0xf0ec_98d1_2c81_017c),
+        (3136, sum << 32 >> 32 | 0x1cad_21f7 << 32),
+        (3144, 0xdb97_9083_a4b5_364a),
+    ];
+    let mut block = [0; BLOCK];
+    for (at, word) in words {
+        block[at..at + 8].copy_from_slice(&u64::to_le_bytes(word));
+    }
+    assert_eq!(checksum::of(&block), 0);
+    block
+}

@@ -5,10 +5,10 @@
 
 use crate::common::{BLOCK, Disk, Rng};
 use bytes::Bytes;
+use seastore::checksum;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::Instant;
-use types::hash::crc32c;
 use types::node::aligned_buf;
 
 #[derive(Clone)]
@@ -39,7 +39,7 @@ pub struct Flaws {
     /// The device offsets of the reads that have met a flaw.
     pub bad_reads: BTreeSet<u64>,
     /// The checksums of all wrong contents.
-    pub wrong_crcs: BTreeSet<u32>,
+    pub wrong_checksums: BTreeSet<u32>,
     /// Since when the reads of a block have failed.
     pub failing_since: BTreeMap<u64, Instant>,
     /// The blocks that were read last, which the store is likely to need again.
@@ -57,11 +57,10 @@ pub fn contents(disk: &Disk, block: u64) -> Bytes {
 }
 
 impl Flaws {
-    /// Makes a block read as `wrong`, unless its checksum cannot tell that from `right`: see tests/exclusions.md.
+    /// Makes a block read as `wrong`, unless that is `right`.
     pub fn spoil(&mut self, block: u64, right: &[u8], wrong: Bytes) {
-        let crc = crc32c(!0, &wrong);
-        if crc != crc32c(!0, right) {
-            self.wrong_crcs.insert(crc);
+        if wrong != right {
+            self.wrong_checksums.insert(checksum::of(&wrong));
             self.blocks.insert(block, Flaw::Holds(wrong));
         }
     }

@@ -3,7 +3,6 @@
 use crate::common::{Rng, name};
 use crate::world::World;
 use seastore::{StoreEffect, TxnOp};
-use types::hash::crc32c;
 
 const BLOCKS: u64 = 512;
 const BYTES: u64 = BLOCKS * 4096;
@@ -60,30 +59,6 @@ fn the_second_large_read_gathers_and_clones_stay_shared() {
         assert!(world.read(&name(2), 0, BYTES).unwrap() == model);
         world.assert_consistent("gathered");
     }
-}
-
-/// No mount verifies these records, so nothing else would notice a wrong value in the stored format.
-#[test]
-fn a_record_of_the_cleaner_has_the_checksum_of_its_blocks() {
-    let mut world = World::of_older_format(64 << 20, 8 << 20);
-    let model = scattered(&mut world, &mut Rng(5));
-    gather(&mut world, &model);
-    gather(&mut world, &model);
-    world.run();
-    let device = world.disk.read(0, 64 << 20);
-    let blocks: Vec<&[u8]> = device.chunks(4096).collect();
-    let mut records = 0;
-    for (at, header) in blocks.iter().enumerate() {
-        let field = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().unwrap());
-        let is_of_cleaner = field(32) == at as u32 * 4096 && header[42] & 8 != 0;
-        if header.starts_with(b"KSr2") && is_of_cleaner {
-            let data = &blocks[at + field(84) as usize..][..field(72) as usize];
-            let crcs = data.iter().flat_map(|block| crc32c(!0, block).to_le_bytes());
-            assert_eq!(field(76), crc32c(!0, &crcs.collect::<Vec<u8>>()), "block {at}");
-            records += 1;
-        }
-    }
-    assert!(records > 0);
 }
 
 #[test]

@@ -11,7 +11,6 @@ use seastore::*;
 use std::collections::BTreeMap;
 
 use types::Instant;
-use types::hash::crc32c;
 
 const BLOCKS: u64 = 256;
 const BYTES: u64 = BLOCKS * BLOCK as u64;
@@ -60,8 +59,8 @@ impl Rig {
     fn data(&mut self, blocks: u64) -> Bytes {
         let mut data = self.rng.bytes(blocks as usize * BLOCK).to_vec();
         for block in data.chunks_mut(BLOCK).filter(|_| self.has_equal_checksums) {
-            let (body, end) = block.split_at_mut(BLOCK - 4);
-            end.copy_from_slice(&crc32c(!0, body).to_le_bytes());
+            let stamp = u32::from_le_bytes(block[..4].try_into().unwrap());
+            block.copy_from_slice(&crate::common::colliding_block(stamp));
         }
         data.into()
     }

@@ -86,7 +86,7 @@ fn marker(token: u64) -> PgId {
     PgId { pool: PoolId(9), seed: token as u32 }
 }
 
-/// Random blocks. In a third of the draws each sector ends in its own checksum, so that all have the same one.
+/// Random blocks. In a third of the draws each sector ends in its own CRC32C, so that all have the same one.
 fn draw_blocks(rng: &mut Rng, blocks: u64) -> Bytes {
     let mut data = rng.bytes(blocks as usize * BLOCK).to_vec();
     if rng.chance(3) {

@@ -9,7 +9,6 @@ use crate::world::{World, apply_to_model};
 use bytes::Bytes;
 use seastore::*;
 use std::collections::{BTreeMap, VecDeque};
-use types::hash::crc32c;
 use types::{HObject, PoolId, SnapId};
 
 const SECTOR: u64 = 512;
@@ -218,13 +217,15 @@ impl Run {
         self.drain_to(DEPTH);
     }
 
-    /// All sectors have the same checksum, so that no checksum can reject a stale copy of a block.
+    /// All whole blocks have the same checksum, so that no checksum can reject a stale copy of a block.
     fn write(&mut self, object: u64, offset: u64, len: u64) -> TxnOp {
         let mut data = vec![0; len.min(OBJECT_BYTES - offset) as usize];
         for sector in data.chunks_mut(SECTOR as usize) {
-            let (body, end) = sector.split_at_mut(SECTOR as usize - 4);
-            body[..8].copy_from_slice(&self.rng.next().to_le_bytes());
-            end.copy_from_slice(&crc32c(!0, body).to_le_bytes());
+            sector[..8].copy_from_slice(&self.rng.next().to_le_bytes());
+        }
+        let edge = data.len().min((offset.next_multiple_of(BLOCK as u64) - offset) as usize);
+        for block in data[edge..].chunks_exact_mut(BLOCK) {
+            block.copy_from_slice(&crate::common::colliding_block(self.rng.next() as u32));
         }
         let World { store, waiting, .. } = &mut self.world;
         if let Some(miss) = store.prefetch_edges(&head(object), offset..offset + data.len() as u64)

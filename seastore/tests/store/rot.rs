@@ -715,5 +715,5 @@ fn a_read_that_the_device_refuses_reports_the_checksum_of_its_block() {
     world.fault = Some(Box::new(|_, _| true));
     assert_eq!(world.read(&o, 0, u64::MAX).unwrap_err().checksum(), None);
     let error = world.read(&o, BLOCK as u64, u64::MAX).unwrap_err();
-    assert_eq!(error.checksum(), Some(types::hash::crc32c(!0, &data[BLOCK..])));
+    assert_eq!(error.checksum(), Some(seastore::checksum::of(&data[BLOCK..])));
 }

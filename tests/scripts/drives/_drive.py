@@ -5,6 +5,7 @@
   unreadable=[OFFSET]   these blocks give EIO until they are written
   reads_fail=True       every read gives EIO
   flush_takes=SECONDS   flushes are answered that much later
+  forget=[OFFSET]       the next write to each of these blocks is acknowledged, and the block keeps its contents
   cut_after=[OFFSET]    the power fails just after a write to one of these blocks
   power=False           the power fails now, and returns with `power=True`
 
@@ -68,11 +69,12 @@ class Server:
         # The earlier contents of each block that is not durable.
         self.versions = {}
         self.written = set()
-        self.counts = {"failed_reads": 0, "cuts": 0}
+        self.counts = {"failed_reads": 0, "forgotten": 0, "cuts": 0}
 
         self.unreadable = []
         self.reads_fail = False
         self.flush_takes = 0
+        self.forget = []
         self.cut_after = []
         self.power = True
 
@@ -98,6 +100,12 @@ class Server:
                 self.versions.pop(block, None)
             else:
                 self.versions.setdefault(block, []).append(os.pread(self.file, BLOCK, block))
+
+        data = bytearray(data)
+        for block in [block for block in self.forget if block in blocks]:
+            data[block - at : block - at + BLOCK] = os.pread(self.file, BLOCK, block)
+            self.forget.remove(block)
+            self.counts["forgotten"] += 1
 
         os.pwrite(self.file, data, at)
         self.written.update(blocks)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""An OSD is away, a block rots on another, and the first returns with its good copy. With osd_recovery_trust_checksums that copy
+"""An OSD is away, a block rots on another, and the first returns with its good copy. That copy
 is used, in a 2+1 pool as in a pool of two replicas."""
 
 import os
@@ -25,7 +25,6 @@ def check_block_survives(pool):
 
 
 with Rig(osds=3, size="400MiB") as rig:
-    rig.configure("osd_recovery_trust_checksums", "true")
     replicas = rig.pool("replicas", size=2)
     rig.set_pool("replicas", "min_size", 1)
     check_block_survives(replicas)

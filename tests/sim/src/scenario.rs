@@ -195,9 +195,6 @@ pub(crate) fn heal(
         let is_damaged = plan.habits.read_errors && report.borrow().whole;
         let waits =
             (plan.habits.full || is_damaged) && cluster.world.now() > healed + HEAL_PATIENCE / 3;
-        if waits && is_damaged && !clean(report) {
-            failures.extend(accept_quarantined_blocks(cluster, report).err());
-        }
         if (clean(report) || waits) && history.borrow().last_look == LastLook::NotYet {
             history.borrow_mut().last_look = LastLook::Wanted;
         }
@@ -252,23 +249,6 @@ fn repair_all(cluster: &mut Cluster, report: &SharedReport) {
         |osd: &Osd| serde_json::json!({ "prefix": "osd repair", "who": osd.id.to_string() });
     report.borrow_mut().orders.extend(cluster.osds.iter().map(repair));
     cluster.world.run_for(QUIET);
-}
-
-/// Follows docs/troubleshooting.md#reads-fail-with-eio for each OSD that has logged a quarantined block.
-fn accept_quarantined_blocks(cluster: &mut Cluster, report: &SharedReport) -> Result<(), String> {
-    for host in Vec::from_iter(cluster.osds.iter().map(|osd| osd.host)) {
-        if !std::mem::take(&mut cluster.world.host(host).has_quarantine) {
-            continue;
-        }
-
-        cluster.crash(host);
-        let disk = &mut cluster.world.host(host).disk;
-        *disk = stores::quarantine::accept_blocks(disk.clone())?;
-        cluster.restart_some(1);
-        cluster.world.run_for(QUIET);
-        repair_all(cluster, report);
-    }
-    Ok(())
 }
 
 pub(crate) fn check(history: &SharedHistory, failures: &mut Vec<String>) {

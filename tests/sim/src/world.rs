@@ -89,8 +89,6 @@ pub struct Host {
     pub written_bytes: u64,
     /// Its process has logged an error since it started.
     pub has_logged_error: bool,
-    /// It has logged a quarantined block, and the operator has not acted yet.
-    pub has_quarantine: bool,
 }
 
 enum Happening {
@@ -322,7 +320,6 @@ impl World {
             sent_bytes: 0,
             written_bytes: 0,
             has_logged_error: false,
-            has_quarantine: false,
         });
         id
     }
@@ -803,7 +800,6 @@ impl World {
         self.has_spoiled_block |= message.starts_with("object ") && message.contains(": read at ");
         self.has_spoiled_block |= message.ends_with(" cannot read it");
         self.host(id).has_logged_error |= level == LogLevel::Error;
-        self.host(id).has_quarantine |= text.contains("is quarantined here");
         if level == LogLevel::Error && self.alarms.len() < TAIL_LINES {
             self.alarms.push(line.clone());
         }

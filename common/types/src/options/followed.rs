@@ -302,7 +302,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
     option("osd_pool_default_pg_num", Kind::Uint, "", "32", MON, AnyTime, "pg_num of new pools (PGs)"),
     option("osd_pool_default_size", Kind::Uint, "0..10", "3", MON, AnyTime, "size of new pools (replicas)"),
     option("osd_recovery_trust_checksums", Kind::Bool, "", "false", OSD, AnyTime,
-        "an older block with the checksum of a lost one is used, not quarantined; unsafe for data that contain their own CRC32C"),
+        "an older block with the CRC32C of a lost one that 0.5.0 or earlier wrote is used, not quarantined; unsafe for data that contain their own CRC32C"),
     option("osd_scrub_auto_repair", Kind::Bool, "", "false", OSD, AnyTime,
         "deep scrubs repair the errors that they find"),
     option("osd_scrub_auto_repair_num_errors", Kind::Uint, "", "5", OSD, AnyTime,

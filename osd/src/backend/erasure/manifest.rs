@@ -1,8 +1,8 @@
 //! The *manifest* of a chunk: an xattr with its length and a sum of each block. docs/formats.md#chunks
 //!
-//! The store reads a block that is missing from its block map as zeros, and its CRC32C cannot tell apart two blocks that
-//! each end in their own CRC32C. So every read of a chunk goes through a [`Check`]. A sum covers the block's contents, its
-//! stripe, its position and its index, so a block from anywhere else does not pass.
+//! The store reads a block that is missing from its block map as zeros, and the CRC32C of its earlier formats cannot tell
+//! apart two blocks that each end in their own. So every read of a chunk goes through a [`Check`]. A sum covers the block's
+//! contents, its stripe, its position and its index, so a block from anywhere else does not pass.
 //!
 //! Chunks that releases up to 0.5.0 have stored have no manifest. Their holes are reported as doubtful, and `blocks.rs` checks
 //! them against the other chunks.

@@ -4,7 +4,7 @@ use super::*;
 use super::{PG, PRIMARY, World};
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Chunk};
 use types::SnapContext;
 
 const KIB: u64 = 1 << 10;
@@ -77,13 +77,20 @@ impl World {
 
 /// Sends `object` from one to the other. `knows`: the member knows of beginnings. Returns bytes of data that were sent.
 pub(super) fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -> u64 {
+    send_edited(source, member, object, |chunk| drop(chunk.beginning.take_if(|_| !knows)))
+}
+
+fn send_edited(
+    source: &mut World,
+    member: &mut World,
+    object: &HObject,
+    edit: impl Fn(&mut Chunk),
+) -> u64 {
     let mut sent = 0;
     let mut said = source.told(Body::Pull { object: object.clone(), base: None });
     while let Some((_, Body::Push { object, seq, mut chunk })) = said.pop() {
         sent += chunk.data.len() as u64;
-        if !knows {
-            chunk.beginning = None;
-        }
+        edit(&mut chunk);
         let [(PRIMARY, ack)] = &member.told(Body::Push { object, seq, chunk })[..] else {
             panic!("a chunk is not acknowledged");
         };
@@ -194,6 +201,16 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
             send(source, member, &object, true);
         }
     };
+    // What release 0.5.0 names in place of the hashes of those blocks.
+    let crc_of = |hash: u32| {
+        let blocks = [(101, 4096), (102, 4096), (103, 100)];
+        let mut blocks =
+            blocks.map(|(byte, len)| [vec![byte; len], vec![0; 4096 - len]].concat()).into_iter();
+        types::hash::crc32c(
+            !0,
+            &blocks.find(|block| seastore::checksum::of(block) == hash).unwrap(),
+        )
+    };
     for (is_second_hand, quarantines) in [(false, 0), (true, 0), (false, 2), (true, 2)] {
         let mut source = World::new();
         write(&mut source, 0, "a", 0, vec![1; 40_000]);
@@ -216,20 +233,25 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
             source = second;
         }
         // Quarantined blocks outlast further pushes.
-        for trusts_checksums in [false, false, true].into_iter().skip(2 - quarantines) {
-            outdated.shard.shared.settings.trusts_checksums = trusts_checksums;
+        for push in 0..=quarantines {
+            let (is_last, names_crcs) = (push == quarantines, quarantines > 0);
+            outdated.shard.shared.settings.trusts_checksums = is_last && names_crcs;
             outdated.shard.parts.receiver.end_interval(PG);
             outdated.told(Body::Prepare { wipe: false, objects: objects.clone(), keep: false });
             for object in &objects {
                 for _ in 0..crate::recovery::unreadable::TRANSFERS {
-                    send(&mut source, &mut outdated, object, true);
+                    send_edited(&mut source, &mut outdated, object, |chunk| {
+                        chunk.lost_checksum = chunk
+                            .lost_checksum
+                            .map(|hash| if names_crcs { crc_of(hash) } else { hash });
+                    });
                 }
             }
             let is_whole = objects
                 .iter()
                 .zip(&expected)
                 .all(|(object, expected)| outdated.content(object) == *expected);
-            assert_eq!(is_whole, trusts_checksums, "{is_second_hand}, {quarantines}");
+            assert_eq!(is_whole, is_last, "{is_second_hand}, {quarantines}");
         }
     }
 }

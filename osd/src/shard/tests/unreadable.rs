@@ -179,7 +179,6 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
     sender.shard.submit_raw(vec![hole].into());
     sender.settle();
     let mut receiver = World::with_acting(&[1, 0]).with_rot_at(&[]);
-    receiver.shard.shared.settings.trusts_checksums = true;
     let older = [
         TxnOp::Write { o: object().into(), offset: ROTTEN_TOO, data: Bytes::from_static(b"old") },
         TxnOp::Write { o: object().into(), offset: 20 * BLOCK, data: Bytes::from_static(b"old") },
@@ -220,7 +219,6 @@ fn a_repair_keeps_a_block_that_its_source_has_lost() {
         w.with_rot_at(&[rotten])
     };
     let (mut sender, mut receiver) = (replica(ROTTEN), replica(9 * BLOCK));
-    receiver.shard.shared.settings.trusts_checksums = true;
 
     let mut next = receiver.told(Body::Repair { object: object(), number: 1 }).pop();
     while let Some((_, push)) = next.and_then(|(_, body)| sender.told(body).pop()) {
@@ -254,32 +252,44 @@ fn self_checksummed(byte: u8, seed: u32) -> Bytes {
     [&body[..], &types::hash::crc32c(seed, &body).to_le_bytes()].concat().into()
 }
 
-#[test]
-fn an_equal_checksum_does_not_make_a_lost_block_readable() {
-    for (seed, has_old_version) in [(!0, true), (0, true), (0, false)] {
-        let with_block = |byte: Option<u8>| {
-            let mut w = World::with_acting(&[1, 0]);
-            if let Some(data) = byte.map(|byte| self_checksummed(byte, seed)) {
-                w.shard
-                    .submit_raw(vec![TxnOp::Write { o: object().into(), offset: 0, data }].into());
+/// Pushes an object whose only block, `newest`, the sender has lost. With `names_crc` the sender has it from release 0.5.0.
+/// Returns the chunk that the receiver sends on.
+fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chunk {
+    let mut sender = with_block(Some(newest.clone()));
+    sender.disk.chunks_exact_mut(4096).find(|block| **block == **newest).unwrap()[9] = 8;
+    receiver.shard.parts.receiver.end_interval(PG);
+    receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
+    for _ in 0..TRANSFERS {
+        let mut next = Some(Body::Pull { object: object(), base: None });
+        while let Some((_, mut push)) = next.and_then(|body| sender.told(body).pop()) {
+            if let Body::Push { chunk: Chunk { lost_checksum: Some(checksum), .. }, .. } = &mut push
+                && names_crc
+            {
+                *checksum = types::hash::crc32c(!0, newest);
             }
-            w.settle();
-            w
-        };
-        let (mut sender, mut receiver) =
-            (with_block(Some(2)), with_block(has_old_version.then_some(1)));
-        let newest = self_checksummed(2, seed);
-        sender.disk.chunks_exact_mut(4096).find(|block| **block == *newest).unwrap()[9] = 8;
-        receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
-        for _ in 0..TRANSFERS {
-            let mut next = Some(Body::Pull { object: object(), base: None });
-            while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
-                next = receiver.told(push).pop().map(|(_, ack)| ack);
-            }
+            next = receiver.told(push).pop().map(|(_, ack)| ack);
         }
-        receiver.told(activate(&[]));
+    }
+    receiver.told(activate(&[]));
+    let Some(Body::Push { chunk, .. }) = receiver.pull().pop() else { panic!() };
+    chunk
+}
 
-        let Some(Body::Push { chunk, .. }) = receiver.pull().pop() else { panic!() };
+fn with_block(data: Option<Bytes>) -> World {
+    let mut w = World::with_acting(&[1, 0]);
+    if let Some(data) = data {
+        w.shard.submit_raw(vec![TxnOp::Write { o: object().into(), offset: 0, data }].into());
+    }
+    w.settle();
+    w
+}
+
+#[test]
+fn an_equal_crc_does_not_make_a_lost_block_readable() {
+    for (seed, has_old_version) in [(!0, true), (0, true), (0, false)] {
+        let old = has_old_version.then(|| self_checksummed(1, seed));
+        let mut receiver = with_block(old.clone());
+        let chunk = push_lost_block(&mut receiver, &self_checksummed(2, seed), true);
         assert_eq!(
             (chunk.data.len(), chunk.lost),
             (0, vec![(0, BLOCK)]),
@@ -290,6 +300,24 @@ fn an_equal_checksum_does_not_make_a_lost_block_readable() {
             .disk
             .chunks_exact(4096)
             .filter_map(|block| seastore::quarantine::candidate(block, checksum));
-        assert!(kept.eq(has_old_version.then(|| self_checksummed(1, seed))));
+        assert!(kept.eq(old));
+    }
+}
+
+#[test]
+fn an_old_block_replaces_a_lost_one_by_its_hash_or_by_a_trusted_crc() {
+    let old = self_checksummed(1, !0);
+    for (byte, names_crc, trusts_checksums, is_used) in [
+        (1, false, false, true),
+        (2, false, false, false),
+        (2, false, true, false),
+        (1, true, false, false),
+        (2, true, true, true),
+    ] {
+        let mut receiver = with_block(Some(old.clone()));
+        receiver.shard.shared.settings.trusts_checksums = trusts_checksums;
+        let chunk = push_lost_block(&mut receiver, &self_checksummed(byte, !0), names_crc);
+        let case = format!("{byte}, {names_crc}, {trusts_checksums}");
+        assert_eq!((chunk.data == old, chunk.lost.is_empty()), (is_used, is_used), "{case}");
     }
 }

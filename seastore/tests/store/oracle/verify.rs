@@ -72,7 +72,7 @@ impl Run {
             }
             _ if is_lost(error) => self.has_lost_blocks,
             // The cleaner may have moved the block as it is.
-            ReadError::Corrupt(corrupt) => flaws.wrong_crcs.contains(&corrupt.found),
+            ReadError::Corrupt(corrupt) => flaws.wrong_checksums.contains(&corrupt.found),
             _ => false,
         };
         assert!(is_due, "no flaw explains: {error}");

@@ -5,7 +5,6 @@
 
 #[cfg(test)]
 pub(crate) mod damage;
-pub(crate) mod quarantine;
 
 use super::chunks::{self, Chunks};
 use crate::disk::Disk;

@@ -2,7 +2,7 @@
 
 mod leases;
 mod moves;
-mod quarantine;
+mod outdated_block;
 mod reads;
 mod restores;
 mod rules;

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 use types::Instant;
-use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
@@ -201,7 +200,7 @@ impl Disk {
         let is_detectable = |(offset, wrong): &(u64, Bytes)| {
             self.may_fail(*offset)
                 && !journal_end.iter().any(|record| record.contains(offset))
-                && crc32c(!0, wrong) != crc32c(!0, &self.stable_block(*offset))
+                && *wrong != self.stable_block(*offset)
         };
         if !changes.iter().all(is_detectable) {
             return false;

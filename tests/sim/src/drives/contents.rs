@@ -56,7 +56,7 @@ pub fn stamp_of(block: &[u8]) -> u64 {
     u64::from_le_bytes(block[8..16].try_into().expect("these are eight bytes"))
 }
 
-/// Makes each whole block end in its own CRC32C, so that all have the same checksum.
+/// Makes each whole block end in its own CRC32C, so that all have the same CRC32C.
 pub fn seal(data: &mut [u8], offset: usize) {
     let first = (offset.next_multiple_of(BLOCK_SIZE) - offset).min(data.len());
     for block in data[first..].chunks_exact_mut(BLOCK_SIZE) {

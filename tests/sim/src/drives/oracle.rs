@@ -48,8 +48,7 @@ impl Oracle {
             tolerance: plan.size - 1,
             is_coded: plan.erasure.is_some(),
             // With more parity, a stripe is encoded again while an OSD is away.
-            uses_outdated_copies: drives.trusts_checksums
-                && plan.erasure.is_none_or(|coding| coding.m == 1),
+            uses_outdated_copies: plan.erasure.is_none_or(|coding| coding.m == 1),
         };
         let model = Client::start(cluster, drives);
         let ledger = Ledger::new(redundancy, model.borrow().objects.len());

@@ -50,8 +50,6 @@ pub struct Drives {
     pub write_percent: u64,
     /// Blocks end in their own CRC32C.
     pub seals_blocks: bool,
-    /// `osd_recovery_trust_checksums` is on.
-    pub trusts_checksums: bool,
     /// The operator marks OSDs out and in during the faults.
     pub moves_pgs: bool,
     /// A drive that has failed takes this many times as long for each request.
@@ -124,9 +122,6 @@ impl Plan {
         self.scrubs = false;
 
         let drives = Drives::draw(&self, chance);
-        if drives.trusts_checksums {
-            self.options.push(("osd_recovery_trust_checksums", "true"));
-        }
         Self { drives: Some(drives), ..self }
     }
 }
@@ -159,8 +154,6 @@ impl Drives {
             data_bytes: bytes_per_osd * plan.erasure.map_or(1, |coding| u64::from(coding.k)),
             write_percent: *chance.pick(&[0, 5, 30, 60]),
             seals_blocks,
-            // The manual warns against the option for such blocks.
-            trusts_checksums: !chance.once_in(4) && !seals_blocks,
             moves_pgs: chance.once_in(3),
             slowness: *chance.pick(&[1, 10, 30]),
         }
