@@ -276,6 +276,13 @@ impl Tree {
             return false;
         };
         let (id, item) = (found.id, found.item);
+        if item == Err(found.leaf.len())
+            && let Some(successor) = found.leaf.successor(key, value)
+        {
+            let path = missed(self.path(pages, key));
+            self.split(pages, &path, Some(successor));
+            return false;
+        }
         let leaf = pages.get_mut(id);
         let before = leaf.used_bytes();
         match item {
@@ -284,7 +291,7 @@ impl Tree {
         }
         if leaf.is_overfull() {
             let path = missed(self.path(pages, key));
-            self.split(pages, &path);
+            self.split(pages, &path, None);
         } else if leaf.used_bytes() < before.min(PAGE_BYTES / 2) {
             let path = missed(self.path(pages, key));
             self.shrink(pages, path);
@@ -306,13 +313,20 @@ impl Tree {
     }
 
     /// Splits the overfull leaf at the end of the path, and every page above that thus gets overfull.
-    fn split(&mut self, pages: &mut impl Pages, path: &Path) {
+    /// With a `successor` the leaf stays as it is, and that page follows it.
+    fn split(
+        &mut self,
+        pages: &mut impl Pages,
+        path: &Path,
+        mut successor: Option<(Vec<u8>, Page)>,
+    ) {
         for depth in (0..path.len).rev() {
             let id = path.steps[depth].0;
-            let page = pages.get_mut(id);
-            let level = page.level();
-            let mut parts = Vec::new();
-            split_whole(page, &mut parts);
+            let mut parts = Vec::from_iter(successor.take());
+            if parts.is_empty() {
+                split_whole(pages.get_mut(id), &mut parts);
+            }
+            let level = parts[0].1.level();
             pages.narrow(id);
             let (parent, at) = if depth > 0 {
                 let (parent, at) = path.steps[depth - 1];
@@ -335,7 +349,7 @@ impl Tree {
             if depth == 0 {
                 let mut top = Path { steps: path.steps, len: 1 };
                 top.steps[0] = (parent, 0);
-                return self.split(pages, &top);
+                return self.split(pages, &top, None);
             }
         }
     }

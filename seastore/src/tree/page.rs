@@ -195,6 +195,12 @@ fn item_bytes(key_len: usize, value_len: usize) -> usize {
     key_len + value_len + if value_len >= LONG as usize { 4 } else { 0 }
 }
 
+/// The shortest key after `last` that does not follow `first`, which follows `last`.
+fn separator(last: &[u8], first: &[u8]) -> Vec<u8> {
+    let common = last.iter().zip(first).take_while(|(a, b)| a == b).count();
+    first[..common + 1].to_vec()
+}
+
 fn whole_blocks(bytes: usize) -> usize {
     bytes.max(1).next_multiple_of(PAGE_BYTES)
 }
@@ -653,12 +659,25 @@ impl Page {
         let separator = if self.level > 0 {
             self.key(cut).to_vec()
         } else {
-            let (last, first) = (self.key(cut - 1), self.key(cut));
-            let common = last.iter().zip(first).take_while(|(a, b)| a == b).count();
-            first[..common + 1].to_vec()
+            separator(self.key(cut - 1), self.key(cut))
         };
         *self = self.part(0, cut);
         (separator, right)
+    }
+
+    /// A separator and a new leaf for an item after the last, if that continues a sequence in an
+    /// omap and does not fit. [`Page::split`] has the same result, but copies every item twice.
+    #[inline]
+    pub fn successor(&self, key: &[u8], value: &[u8]) -> Option<(Vec<u8>, Page)> {
+        let fits = self.used_bytes() + SLOT + item_bytes(key.len(), value.len()) <= PAGE_BYTES;
+        let is_sequence = self.next == self.count && self.run >= SEQUENCE;
+        if fits || !is_sequence || self.kind != PageKind::Omap {
+            return None;
+        }
+        let last = self.key(self.len().checked_sub(1)?);
+        let mut page = Self::new(self.kind, 0);
+        page.insert(0, key, value);
+        Some((separator(last, key), page))
     }
 
     /// The first item that goes to the right, given where a sequence goes on.

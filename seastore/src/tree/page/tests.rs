@@ -302,3 +302,21 @@ fn a_child_holds_the_keys_from_its_separator_on() {
         [1, 1, 2, 2, 3, 3]
     );
 }
+
+#[test]
+fn a_successor_is_what_a_split_would_give_to_a_sequence() {
+    let (mut page, value) = (Page::new(PageKind::Omap, 0), [1; 158]);
+    for key in (0u64..).map(u64::to_be_bytes) {
+        let (before, successor) = (items(&page), page.successor(&key, &value));
+        page.insert(page.len(), &key, &value);
+        assert_eq!(successor.is_some(), page.is_overfull());
+        if let Some((separator, next)) = successor {
+            let (expected, right) = page.split();
+            assert_eq!((separator, items(&next), before), (expected, items(&right), items(&page)));
+            break;
+        }
+    }
+    // Keys that come in no order would leave a page for each.
+    let large = leaf(&[(b"b", &[1; 2000]), (b"a", &[1; 2000])]);
+    assert!(large.successor(b"c", &value).is_none());
+}
