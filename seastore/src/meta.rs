@@ -8,6 +8,7 @@ mod allocator;
 pub(crate) mod block_map;
 pub(crate) mod change;
 pub(crate) mod group;
+mod handle;
 pub(crate) mod key;
 pub(crate) mod large;
 mod lba;
@@ -15,6 +16,7 @@ pub(crate) mod onode;
 pub(crate) mod touch;
 mod xattrs;
 
+pub(crate) use handle::number_of;
 pub(crate) use lba::{group_of, is_group};
 
 use crate::format::BLOCK;
@@ -29,13 +31,14 @@ use crate::segments::Segments;
 use crate::tree::page::PageKind;
 use crate::tree::pager::Pager;
 use crate::tree::pages::PageId;
-use crate::tree::spot::Spots;
+use crate::tree::spot::{Handle, Item, Spots};
 use crate::tree::{Tree, TreeError};
 use crate::txn::ObjectName;
+use bytes::Bytes;
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
+use types::PgId;
 use types::bound::Bound;
-use types::{HObject, PgId};
 
 /// Blocks of a group.
 pub(crate) const GROUP: u64 = 64;
@@ -51,10 +54,9 @@ pub(crate) const REMOVE_KEYS_MAX: Bound =
 /// The object that changes are being applied to, decoded.
 struct Current {
     name: ObjectName,
-    key: Vec<u8>,
     onode: Onode,
-    /// Whether the tree holds it.
-    stored: bool,
+    /// Where the tree holds it. No onode moves while there is a current object.
+    stored: Option<Handle>,
     dirty: bool,
 }
 
@@ -80,7 +82,7 @@ pub(crate) struct Meta {
     pub has_versions: bool,
     current: Option<Current>,
     /// Memory of the object that was current last.
-    spare: (Vec<u8>, Onode),
+    spare: Onode,
     scratch: Vec<u8>,
     /// Where keys are put together.
     key: Cell<Vec<u8>>,
@@ -143,40 +145,6 @@ impl Meta {
         self.steps + PAGE_STEPS * self.pager.changed()
     }
 
-    /// The object as the trees hold it, also where pages on the way to it are damaged.
-    pub fn onode_ref(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, TreeError> {
-        debug_assert!(self.current.is_none());
-        let spot = self.onode_spots.of(number_of(o));
-        // Who looks at an object often changes it next, and finds it there at once.
-        let found = self.with_key(o, |key| match self.onodes.touch(&self.pager, spot, key) {
-            Err(TreeError::Corrupt { .. }) => self.onodes.get(&self.pager, spot, key),
-            found => Ok(found?.and_then(|(_, value)| value)),
-        })?;
-        Ok(found.map(OnodeRef::stored))
-    }
-
-    /// The same, before it is changed.
-    pub fn touch_onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, TreeError> {
-        debug_assert!(self.current.is_none());
-        let spot = self.onode_spots.of(number_of(o));
-        let found = self.with_key(o, |key| self.onodes.touch(&self.pager, spot, key))?;
-        Ok(found.and_then(|(_, value)| value).map(OnodeRef::stored))
-    }
-    /// The same, before it is removed.
-    pub fn touch_onode_remove(&self, o: &HObject) -> Result<(), TreeError> {
-        let spot = self.onode_spots.of(number_of(o));
-        self.with_key(o, |key| self.onodes.touch_remove(&self.pager, spot, key).map(drop))
-    }
-
-    fn with_key<T>(&self, o: &HObject, look: impl FnOnce(&[u8]) -> T) -> T {
-        let mut key = self.key.take();
-        key.clear();
-        key::encode_name_into(o, &mut key);
-        let found = look(&key);
-        self.key.set(key);
-        found
-    }
-
     /// The leaf that holds a key of an omap or will.
     pub fn touch_omap(&self, id: u64, key: &[u8]) -> Result<Option<PageId>, TreeError> {
         let mut whole = self.key.take();
@@ -206,18 +174,14 @@ impl Meta {
         }
         self.close();
         self.steps += 1;
-        let (mut key, mut onode) = std::mem::take(&mut self.spare);
-        key.clear();
-        key::encode_name_into(o, &mut key);
-        let spot = self.onode_spots.of(number_of(o));
-        match self.onodes.get(&self.pager, spot, &key).expect(RESIDENT) {
-            Some(value) => onode.load(OnodeRef::stored(value)),
-            None => {
-                self.spare = (key, onode);
-                return false;
-            }
-        }
-        self.current = Some(Current { name: o.clone(), key, onode, stored: true, dirty: false });
+        let mut onode = std::mem::take(&mut self.spare);
+        let Some(stored) = self.touched_onode(o) else {
+            self.spare = onode;
+            return false;
+        };
+        onode.load(OnodeRef::stored(stored.value));
+        let stored = Some(stored.handle);
+        self.current = Some(Current { name: o.clone(), onode, stored, dirty: false });
         true
     }
 
@@ -226,10 +190,8 @@ impl Meta {
         if self.open(o) {
             return;
         }
-        let mut key = Vec::with_capacity(128);
-        key::encode_name_into(o, &mut key);
         let onode = Onode::default();
-        self.current = Some(Current { name: o.clone(), key, onode, stored: false, dirty: true });
+        self.current = Some(Current { name: o.clone(), onode, stored: None, dirty: true });
         self.objects += 1;
     }
 
@@ -240,11 +202,10 @@ impl Meta {
             let mut value = std::mem::take(&mut self.scratch);
             value.clear();
             current.onode.encode_into(&mut value);
-            let spot = self.onode_spots.of(number_of(&current.name));
-            self.onodes.insert(&mut self.pager, spot, &current.key, &value);
+            self.put_onode(&current.name, current.stored, &value);
             self.scratch = value;
         }
-        self.spare = (current.key, current.onode);
+        self.spare = current.onode;
     }
 
     fn now(&mut self) -> &mut Current {
@@ -346,9 +307,8 @@ impl Meta {
             self.drop_blocks(&runs, false, segments);
         }
         self.objects -= 1;
-        if current.stored {
-            let spot = self.onode_spots.of(number_of(o));
-            self.onodes.remove(&mut self.pager, spot, &current.key);
+        if current.stored.is_some() {
+            self.remove_onode(o);
         }
     }
 
@@ -424,16 +384,42 @@ impl Meta {
         }
         self.now().onode.omap_id
     }
-    pub fn omap_set(&mut self, key: &[u8], value: &[u8]) {
-        self.steps += 1;
-        let id = self.omap_id();
-        let mut whole = self.key.take();
-        whole.clear();
-        key::omap_key_into(id, key, &mut whole);
-        if !self.omap.insert(&mut self.pager, self.omap_spots.of(id), &whole, value) {
-            self.changing().omap_count += 1;
+
+    /// Sets pairs in the omap of `o`, which is created if it is missing.
+    ///
+    /// A PG's log grows by this with every write. So an object that has an omap does not become
+    /// the current one: only its count of keys changes, where it is stored.
+    pub fn omap_set(&mut self, o: &ObjectName, pairs: &[(Bytes, Bytes)]) {
+        // One object has several names, but one hash.
+        let may_be_current = self.current.as_ref().is_some_and(|c| c.name.hash == o.hash);
+        if !may_be_current
+            && let Some(Item { handle, value }) = self.touched_onode(o)
+            && let id @ 1.. = OnodeRef::stored(value).omap_id()
+        {
+            self.steps += 1;
+            if let added @ 1.. = self.insert_pairs(id, pairs) {
+                onode::add_omap_keys(handle.value_mut(&mut self.pager), added);
+            }
+            return;
         }
-        self.key.set(whole);
+        self.ensure(o);
+        if !pairs.is_empty() {
+            let id = self.omap_id();
+            if let added @ 1.. = self.insert_pairs(id, pairs) {
+                self.changing().omap_count += added;
+            }
+        }
+    }
+    /// Returns how many of the keys are new. Only the tree of omaps changes.
+    fn insert_pairs(&mut self, id: u64, pairs: &[(Bytes, Bytes)]) -> u64 {
+        let (spot, whole, mut added) = (self.omap_spots.of(id), self.key.get_mut(), 0);
+        for (key, value) in pairs {
+            whole.clear();
+            key::omap_key_into(id, key, whole);
+            added += u64::from(!self.omap.insert(&mut self.pager, spot, whole, value));
+        }
+        self.steps += pairs.len() as u64;
+        added
     }
     pub fn omap_remove(&mut self, key: &[u8]) {
         self.steps += 1;
@@ -564,10 +550,7 @@ impl Meta {
                     self.remove_xattr(name);
                 }
             }
-            Change::OmapSet { o, pairs } => {
-                self.ensure(o);
-                pairs.iter().for_each(|(key, value)| self.omap_set(key, value));
-            }
+            Change::OmapSet { o, pairs } => self.omap_set(o, pairs),
             Change::OmapRemove { o, keys } => {
                 if self.open(o) {
                     keys.iter().for_each(|key| self.omap_remove(key));
@@ -620,13 +603,6 @@ impl Meta {
     }
 }
 
-/// What an object is found by, together with others.
-pub(crate) fn number_of(o: &HObject) -> u64 {
-    let other = (o.pool.0 as u64) << 32 ^ o.snap.0.rotate_right(16);
-    // The chunks of an erasure-coded object share its hash, and differ at the ends of their names.
-    let name_end = o.name.as_bytes().last_chunk().map_or(0, |end| u64::from_le_bytes(*end));
-    o.hash as u64 ^ other ^ name_end.rotate_left(32)
-}
 /// Whether a value of the onode tree is one.
 pub(crate) fn is_onode(value: &[u8]) -> bool {
     OnodeRef::new(value).is_ok()

@@ -75,6 +75,31 @@ pub(crate) fn encode_name_into(o: &HObject, out: &mut Vec<u8>) {
     out.extend_from_slice(&o.snap.0.to_be_bytes());
 }
 
+/// Whether `stored` is the key of `o`, and needs no escapes and no locator key. That is so for
+/// nearly all objects, and takes less time to find out than [`encode_name_into`] does.
+#[inline]
+pub(crate) fn is_plain_key_of(o: &HObject, stored: &[u8]) -> bool {
+    let matches = || {
+        let (pool, rest) = stored.split_first_chunk()?;
+        let (hash, rest) = rest.split_first_chunk()?;
+        let (rest, snap) = rest.split_last_chunk()?;
+        let (nspace, rest) = rest.split_at_checked(o.nspace.len())?;
+        let [END, name @ .., END, NAME_EQUAL] = rest else { return None };
+        let is_text = |stored: &[u8], text: &str| {
+            stored.len() == text.len()
+                && (text.is_empty() || stored == text.as_bytes() && is_plain(text))
+        };
+        Some(
+            u64::from_be_bytes(*pool) == o.pool.0 as u64 ^ SIGN
+                && u32::from_be_bytes(*hash) == o.hash_reversed()
+                && u64::from_be_bytes(*snap) == o.snap.0
+                && is_text(nspace, &o.nspace)
+                && is_text(name, &o.name),
+        )
+    };
+    !o.max && o.key.is_empty() && matches() == Some(true)
+}
+
 /// The object that a key of the onode tree names; without a key of its own if that is its name.
 /// Bytes that [`encode_name`] does not make are refused.
 pub(crate) fn decode_name(bytes: &[u8]) -> Result<HObject> {
@@ -272,6 +297,23 @@ mod tests {
         #[test]
         fn keys_order_as_names((a, b) in pair()) {
             prop_assert_eq!(encode_name(&a).cmp(&encode_name(&b)), a.cmp(&b));
+        }
+
+        #[test]
+        fn a_plain_key_is_recognised_and_no_other_is_taken_for_it((a, b) in pair()) {
+            let key = encode_name(&a);
+            let is_usual = !b.max && b.key.is_empty() && is_plain(&b.nspace) && is_plain(&b.name);
+            prop_assert_eq!(is_plain_key_of(&b, &key), is_usual && key == encode_name(&b));
+            let plain = HObject::head(a.pool, "space", "", "name");
+            prop_assert!(is_plain_key_of(&plain, &encode_name(&plain)));
+            let (pool, snap) = (b.pool, b.snap);
+            for other in [
+                HObject { pool, ..plain.clone() },
+                HObject { snap, ..plain.clone() },
+                HObject { hash: b.hash, ..plain.clone() },
+            ] {
+                prop_assert_eq!(is_plain_key_of(&plain, &encode_name(&other)), other == plain);
+            }
         }
 
         #[test]

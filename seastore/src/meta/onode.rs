@@ -194,6 +194,14 @@ impl<'a> OnodeRef<'a> {
     }
 }
 
+/// Raises the count of keys in the stored bytes of an onode that has an omap.
+pub(super) fn add_omap_keys(stored: &mut [u8], added: u64) {
+    assert!(stored[1] & OMAP != 0, "keys of an omap without id");
+    let at = HEAD_BYTES + 8;
+    let count = u64_at(stored, at).saturating_add(added);
+    stored[at..at + 8].copy_from_slice(&count.to_le_bytes());
+}
+
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("4 bytes"))
 }

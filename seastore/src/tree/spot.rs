@@ -101,9 +101,42 @@ pub(super) struct Found<'a> {
     pub item: Result<usize, usize>,
 }
 
+/// An item that has just been found.
+pub(crate) struct Item<'a> {
+    pub value: &'a [u8],
+    pub handle: Handle,
+}
+
+/// Where an item lies until its tree changes or a page is evicted. It serves for one change within
+/// the transaction that has found the item. Later ones use [`Tree::recall`].
+pub(crate) struct Handle {
+    leaf: PageId,
+    index: usize,
+    value_len: usize,
+}
+
+impl Handle {
+    pub fn value_len(&self) -> usize {
+        self.value_len
+    }
+
+    /// Makes the leaf dirty.
+    pub fn value_mut(self, pages: &mut impl Pages) -> &mut [u8] {
+        pages.get_mut(self.leaf).value_mut(self.index)
+    }
+}
+
+impl<'a> Item<'a> {
+    #[inline]
+    fn new(id: PageId, leaf: &'a Page, index: usize) -> Self {
+        let value = leaf.value(index);
+        Self { value, handle: Handle { leaf: id, index, value_len: value.len() } }
+    }
+}
+
 /// What the pages from the root to a leaf have to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(crate) enum Way {
     /// Pages that lead there; they need not be in memory if the leaf holds the key.
     Any,
     /// In memory, and pages that hold what their parents say.
@@ -111,6 +144,41 @@ pub(super) enum Way {
 }
 
 impl Tree {
+    /// The item at a spot, if `is_sought` accepts its key. That needs no key and no search.
+    #[inline]
+    pub fn recall<'a>(
+        &self,
+        pages: &'a impl Pages,
+        near: &Cell<Spot>,
+        way: Way,
+        is_sought: impl FnOnce(&[u8]) -> bool,
+    ) -> Option<Item<'a>> {
+        let Spot { leaf: id, item, sound_in, .. } = near.get();
+        if id == PageId::NONE || way == Way::Sound && !pages.has_path_of(self.kind, id, sound_in) {
+            return None;
+        }
+        let (leaf, index) = (self.leaf(pages, id)?, item as usize);
+        (index < leaf.len() && is_sought(leaf.key(index))).then(|| Item::new(id, leaf, index))
+    }
+
+    /// The item with this key. The spot becomes its place.
+    pub fn find<'a>(
+        &self,
+        pages: &'a impl Pages,
+        near: &Cell<Spot>,
+        key: &[u8],
+        way: Way,
+    ) -> Result<Option<Item<'a>>, TreeError> {
+        let found = self.seek(pages, near, key, way)?;
+        Ok(found.and_then(|Found { id, leaf, item }| Some(Item::new(id, leaf, item.ok()?))))
+    }
+
+    /// The page of a spot, unless it has left the memory or is no longer a leaf of this tree.
+    #[inline]
+    fn leaf<'a>(&self, pages: &'a impl Pages, id: PageId) -> Option<&'a Page> {
+        pages.get(id).ok().filter(|leaf| leaf.kind() == self.kind && leaf.level() == 0)
+    }
+
     /// Where `key` belongs, beginning at a spot, which becomes this place. `None`: the tree is empty.
     pub(super) fn seek<'a>(
         &self,
@@ -143,21 +211,19 @@ impl Tree {
             return None;
         }
         let (id, item) = (spot.leaf, spot.item as usize);
-        let leaf = pages.get(id).ok()?;
-        if leaf.kind() != self.kind || leaf.level() != 0 {
-            return None;
-        }
+        let leaf = self.leaf(pages, id)?;
         // A key stands in one leaf only, so this is it, whatever has become of the tree.
         if item < leaf.len() && leaf.key(item) == key {
             return Some(Found { id, leaf, item: Ok(item) });
         }
-        if !sound || leaf.is_empty() || key < leaf.key(0) {
+        if !sound || leaf.is_empty() {
             return None;
         }
-        // The lower bound is at or before the first key.
         let item = match leaf.key(leaf.len() - 1) < key {
             true if spot.high.is_after(key) => Err(leaf.len()),
             true => return None,
+            // The lower bound is at or before the first key.
+            false if key < leaf.key(0) => return None,
             false => leaf.search(key),
         };
         near.set(Spot { item: item.unwrap_or_else(|i| i) as u32, ..spot });

@@ -465,10 +465,7 @@ impl Applier<'_> {
     }
 
     pub fn omap_set(&mut self, o: &ObjectName, pairs: Vec<(Bytes, Bytes)>) {
-        self.core.meta.ensured(o);
-        for (key, value) in &pairs {
-            self.core.meta.omap_set(key, value);
-        }
+        self.core.meta.omap_set(o, &pairs);
         let mut rest = &pairs[..];
         loop {
             let mut bytes = 0;
