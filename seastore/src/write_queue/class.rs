@@ -70,6 +70,6 @@ fn on_client_objects(txn: &Transaction) -> impl Iterator<Item = &TxnOp> {
 }
 
 /// A PG's meta object, which has no name, or the object in which the OSD keeps its map.
-fn is_bookkeeping(o: &ObjectName) -> bool {
+pub(super) fn is_bookkeeping(o: &ObjectName) -> bool {
     o.name.is_empty() || o.pool == PoolId(-1) && o.name == "osd"
 }

@@ -4,6 +4,7 @@
 //! follows in later turns. All parts are in the transaction's group of records, so a mount finds all of them or none.
 
 use super::apply::Applier;
+use super::class::is_bookkeeping;
 use crate::meta::change::Change;
 use crate::meta::key;
 use crate::tree::range::RangeSize;
@@ -17,6 +18,8 @@ pub(super) const TURN_STEPS: Bound =
 /// Copying a pair takes one step, and one more for this many bytes.
 const STEP_BYTES: u64 = 512;
 const LEAF_REMOVAL_STEPS: u64 = 16;
+/// The leaves of a PG's log that are kept in the cache. An image's entries take about 50.
+const LOG_LEAVES_MAX: usize = 128;
 
 /// Whether removing or copying these ranges may take more than one turn.
 pub(super) fn is_long(ranges: RangeSize) -> bool {
@@ -47,12 +50,29 @@ impl Applier<'_> {
                 let cut = self.cut(&o, &first, &last);
                 let end = cut.clone().unwrap_or_else(|| last.clone());
                 self.core.change(Change::OmapRemoveRange { o: o.clone(), first, last: end });
+                if cut.is_none() && is_bookkeeping(&o) {
+                    self.keep_log_cached(&o, &last);
+                }
                 cut.map(|first| OmapWork::RemoveRange { o, first, last })
             }
             OmapWork::Copy { source, next, to } => {
                 self.copy(source, &next, &to).map(|next| OmapWork::Copy { source, next, to })
             }
         }
+    }
+
+    /// Counts the trim of a PG's log as a use of the rest: the keys from `first` on that begin
+    /// with the same byte. Nothing else uses a full leaf before its own trim, which would have to
+    /// read it while all later transactions wait.
+    fn keep_log_cached(&mut self, o: &ObjectName, first: &[u8]) {
+        let meta = &mut self.core.meta;
+        let Some(id) = meta.opened(o).map(|onode| onode.omap_id) else { return };
+        let Some(next) = first.first().and_then(|byte| byte.checked_add(1)) else { return };
+        let (first, last, mut leaves) = (key::omap_key(id, first), key::omap_key(id, &[next]), 0);
+        meta.omap.range_pages(&meta.pager, &first, &last, &mut |_, _| {
+            leaves += 1;
+            leaves < LOG_LEAVES_MAX
+        });
     }
 
     /// Takes the steps for removing a range. If they do not suffice, returns the key before which it has to stop.

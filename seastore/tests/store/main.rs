@@ -26,6 +26,7 @@ mod memory;
 mod model;
 mod mount;
 mod oracle;
+mod pg_log;
 mod pressure;
 mod reserves;
 mod restarts;

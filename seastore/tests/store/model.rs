@@ -5,6 +5,7 @@
 use crate::common::{
     BLOCK, Model, Rng, collections_object, difference, format, format_zoned, name, seed_range,
 };
+use crate::pg_log::Log;
 use crate::world::{World, apply_to_model, large_write, random_op, random_txn};
 use bytes::Bytes;
 use seastore::{ObjectName, ReadData, ReadError, ReadStart, Store, StoreConfig, StoreEvent, TxnOp};
@@ -14,6 +15,7 @@ struct Run {
     rng: Rng,
     world: World,
     model: Model,
+    log: Log,
     objects: u64,
     len_max: u64,
     /// What reads under way are to answer, by token.
@@ -38,6 +40,7 @@ impl Run {
         Self {
             world,
             model: Model::new(),
+            log: Log::new(0, 40),
             objects: [8, 40][rng.below(2) as usize],
             len_max: [2_000, 9_000, 60_000][rng.below(3) as usize],
             reads: BTreeMap::new(),
@@ -56,6 +59,7 @@ impl Run {
         if self.rng.chance(40) {
             ops.push(large_write(&mut self.rng));
         }
+        self.log.append(&mut ops);
         self.world.submit(ops.clone(), 0).unwrap_or_else(|e| panic!("{what}: {e}"));
         ops.iter().for_each(|op| apply_to_model(&mut self.model, op));
         self.operations += ops.len() as u64;
