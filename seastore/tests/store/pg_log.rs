@@ -89,10 +89,11 @@ fn a_write_searches_only_where_its_log_begins_or_ends_a_leaf() {
     assert!(usual <= 10 && all <= 11_531, "{usual}, {all}");
 }
 
-/// A leaf of the log is filled, and then not used until its trim.
+/// A leaf of the log is filled, and then not used until its trim. The cache lasts from one trim to
+/// the next, but not for all entries that are kept.
 #[test]
 fn a_log_stays_in_a_cache_through_which_other_pages_pass_faster() {
-    let (mut world, mut rng) = (with_objects(60_000, 2 << 20).remounted(), Rng(1));
+    let (mut world, mut rng) = (with_objects(60_000, 3 << 20).remounted(), Rng(1));
     let mut logs = [0, 1].map(|pg| Log::new(pg, ENTRIES_KEPT));
     let (mut waits, reads) = (0, world.store.counters().page_reads);
     for n in 0..8 * ENTRIES_KEPT {
@@ -112,6 +113,27 @@ fn a_log_stays_in_a_cache_through_which_other_pages_pass_faster() {
     let reads = world.store.counters().page_reads - reads;
     assert!(reads > 6 * ENTRIES_KEPT, "only {reads} pages have passed");
     assert_eq!(waits, 0);
+}
+
+/// Every entry lives through a checkpoint. Its leaf has 22, and is written twice.
+#[test]
+fn checkpoints_write_less_than_a_tenth_of_a_block_for_an_entry() {
+    let mut world = World::new(256 << 20, 16 << 20);
+    let mut logs = [0, 1, 2, 3].map(|pg| Log::new(pg, ENTRIES_KEPT));
+    let mut round = || {
+        let before = world.store.counters().checkpoint_bytes;
+        for log in &mut logs {
+            let mut ops = Vec::new();
+            (0..750).for_each(|_| log.append(&mut ops));
+            world.submit(ops, 0).unwrap();
+        }
+        world.store.request_checkpoint();
+        world.run();
+        (world.store.counters().checkpoint_bytes - before) as f64 / (4 * 750 * BLOCK) as f64
+    };
+    let blocks = [(); 6].map(|()| round());
+    println!("{blocks:.3?} blocks for an entry");
+    assert!(blocks.iter().sum::<f64>() / 6.0 < 0.1, "{blocks:?}");
 }
 
 #[test]
