@@ -11,7 +11,7 @@ mod output;
 mod placement;
 mod preparation;
 
-use crate::core::{Core, Shortage, Unwritten};
+use crate::core::{Core, Progress, Shortage};
 use crate::device::{Completion, Io};
 use crate::format::BLOCK;
 use crate::format::anchor::{Anchor, JournalPosition};
@@ -49,7 +49,7 @@ impl Checkpointer {
             return false;
         }
         if self.running.is_none()
-            && core.is_checkpoint_due()
+            && (core.is_checkpoint_due() || self.preparation.has_begun())
             && self.preparation.step(core)
             && !core.has_excess_garbage()
         {
@@ -152,8 +152,11 @@ impl Checkpoint {
         freed_records(&core.meta.pager).for_each(|record| core.table_log.append(record));
         let mut superseded: Vec<_> = core.checkpoint.extents().collect();
         superseded.extend(core.meta.pager.freeze().into_iter().flat_map(Place::extents));
-        let blocks = extents.iter().map(|extent| u64::from(extent.blocks)).sum();
-        core.checkpoint.unwritten = Some(Unwritten { blocks, total_blocks: blocks });
+        core.checkpoint.progress = Progress::Writing {
+            submitted_blocks: 0,
+            total_blocks: extents.iter().map(|extent| u64::from(extent.blocks)).sum(),
+            start_percent: core.checkpoint_percent(),
+        };
         Some(Self {
             stage: Stage::Output,
             output: Output::new(core, root, pages, &items, &extents),
@@ -181,7 +184,7 @@ impl Checkpoint {
             match self.stage {
                 Stage::Output if self.extents.is_empty() => {
                     self.stage = Stage::Flush;
-                    core.checkpoint.unwritten = None;
+                    core.checkpoint.progress = Progress::None;
                 }
                 Stage::Output => self.write_next(core),
                 Stage::Flush if self.in_flight > 0 => return,
@@ -231,8 +234,8 @@ impl Checkpoint {
         let parts: Vec<&[u8]> = parts.iter().map(AsRef::as_ref).collect();
         let (buf, offset) = (core.journal.memory.join(&parts), core.device_offset(start));
         core.counters.checkpoint_bytes += buf.len() as u64;
-        if let Some(left) = &mut core.checkpoint.unwritten {
-            left.blocks -= u64::from(end - first.place);
+        if let Progress::Writing { submitted_blocks, .. } = &mut core.checkpoint.progress {
+            *submitted_blocks += u64::from(end - first.place);
         }
         self.items_in_flight.insert(offset, items);
         // The flush before the anchor makes all of these writes durable at once.

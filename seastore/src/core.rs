@@ -11,7 +11,7 @@ mod evacuation;
 mod fetch;
 mod space;
 
-pub(crate) use checkpoint::{COPIES_APART, CheckpointState, Shortage, Unwritten};
+pub(crate) use checkpoint::{COPIES_APART, CheckpointState, Progress, Shortage};
 pub(crate) use claims::Claims;
 pub(crate) use fetch::{Arrival, FetchError, Staged, StoredBlock, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};

@@ -2,7 +2,7 @@
 //!
 //! When it is done, the size of all that the checkpoint writes is known.
 
-use crate::core::Core;
+use crate::core::{Core, Progress};
 use crate::table_log::segment_record;
 use types::bound::Bound;
 
@@ -20,6 +20,10 @@ pub(super) struct Preparation {
 }
 
 impl Preparation {
+    pub fn has_begun(&self) -> bool {
+        self.left.is_some()
+    }
+
     /// Does a turn's work for a checkpoint that is due. Returns whether it can start.
     pub fn step(&mut self, core: &mut Core) -> bool {
         let unfolded = core.meta.pager.unfolded_count();
@@ -29,7 +33,8 @@ impl Preparation {
             true => [FOLDS_MAX.get() + FOLDS_PER_CHANGE * changed, RECORDS_MAX.get()],
             false => [usize::MAX; 2],
         };
-        let was_overdue = core.is_checkpoint_overdue();
+        let was_overdue = core.is_checkpoint_overdue() || core.is_ahead_of_checkpoint();
+        core.checkpoint.progress = Progress::None;
         core.fold_pages(folds);
         if !core.is_checkpoint_due() {
             // No completion will tell those who have waited for fewer dirty pages.
@@ -49,6 +54,7 @@ impl Preparation {
             RECORDS_MAX.note_reached();
         }
         self.left = Some(left);
+        core.checkpoint.progress = Progress::Preparing;
         core.request_turn();
         false
     }

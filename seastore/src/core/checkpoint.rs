@@ -18,11 +18,19 @@ pub(crate) struct Shortage {
     pub stalled_at: Option<u64>,
 }
 
-/// The blocks that a running checkpoint has yet to submit.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Unwritten {
-    pub blocks: u64,
-    pub total_blocks: u64,
+/// How far the next checkpoint has come, which limits how far transactions may get ahead of it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Progress {
+    /// None is due, or all its output has been submitted.
+    #[default]
+    None,
+    Preparing,
+    Writing {
+        submitted_blocks: u64,
+        total_blocks: u64,
+        /// The [`Core::checkpoint_percent`](super::Core::checkpoint_percent) after its freeze.
+        start_percent: u64,
+    },
 }
 
 #[derive(Default)]
@@ -42,8 +50,7 @@ pub(crate) struct CheckpointState {
     pub gap_blocks: u64,
     /// `Some` while a checkpoint that is due waits for space.
     pub shortage: Option<Shortage>,
-    /// `Some` from the start of a checkpoint until its output has been submitted.
-    pub unwritten: Option<Unwritten>,
+    pub progress: Progress,
     /// The device offsets of the anchor copies that the mount found damaged.
     pub bad_anchors: Vec<u64>,
     /// The copies of the root and the page table that the mount could not use, until a checkpoint has replaced them.

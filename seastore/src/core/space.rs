@@ -5,13 +5,14 @@
 //! in segments that are free now, less the reserves of checkpoints and the cleaner. A transaction needs both: without
 //! the first it is refused, and without the second it waits. docs/design/0003-seastore.md#space
 
-use super::{COPIES_APART, Core};
+use super::{COPIES_APART, Core, Progress};
 use crate::event::StoreEvent;
 use crate::format::BLOCK;
 use crate::root;
 use crate::table_log::CHUNK_BYTES;
 use crate::table_log::record::RECORD_BYTES;
 use crate::tree::table::{COPIES, Place};
+use std::ops::Range;
 use types::bound::Bound;
 
 /// Free segments that only the cleaner and checkpoints may use, in addition to a checkpoint's own.
@@ -21,6 +22,10 @@ pub(crate) const RESERVE_FREEING: u64 = 1;
 /// A checkpoint starts at this many [`crate::meta::Meta::replay_steps`], which take about a third of a second. Small
 /// changes of metadata reach that long before the journal is full, and so do random writes to a large LBA tree.
 const REPLAY_STEPS: Bound = Bound { name: "seastore.replay_steps", value: 250_000, least: 2_000 };
+/// How far transactions may exceed the limits that start a checkpoint: while it is prepared, and from its first write to
+/// its last. At 200% they stop.
+const PREPARING_PERCENT: u64 = 150;
+const WRITING_PERCENT: Range<u64> = 125..187;
 /// The cleaner keeps one more segment free for every this many that the shard has, up to [`CUSHION_MAX`].
 const SEGMENTS_PER_CUSHION: u64 = 128;
 const CUSHION_MAX: u64 = 3;
@@ -68,12 +73,22 @@ impl Core {
     /// Whether clients and the cleaner have got ahead of the running checkpoint. Their limit rises with its progress,
     /// so that they wait for single writes of it, and not for all that is left at [`Core::is_overloaded`].
     pub fn is_ahead_of_checkpoint(&self) -> bool {
-        self.checkpoint.unwritten.is_some_and(|left| {
-            left.blocks > 0 && {
-                let percent_written = 100 - 100 * left.blocks / left.total_blocks;
-                self.exceeds_percent_of_checkpoint(125 + percent_written * 5 / 8)
+        let percent = match self.checkpoint.progress {
+            Progress::None => return false,
+            Progress::Preparing => PREPARING_PERCENT,
+            Progress::Writing { submitted_blocks, total_blocks, start_percent } => {
+                let start = start_percent.clamp(WRITING_PERCENT.start, WRITING_PERCENT.end);
+                start + (WRITING_PERCENT.end - start) * submitted_blocks / total_blocks
             }
-        })
+        };
+        self.exceeds_percent_of_checkpoint(percent)
+    }
+
+    /// The largest share that the journal, its replay steps or the dirty pages have of what starts a checkpoint.
+    pub fn checkpoint_percent(&self) -> u64 {
+        let journal = 100 * self.journal.blocks * BLOCK / self.journal_bytes_limit();
+        let steps = 100 * self.meta.replay_steps() / REPLAY_STEPS.get() as u64;
+        journal.max(steps).max((100 * self.dirty_bytes() / self.dirty_bytes_limit()) as u64)
     }
 
     /// Whether the journal, its replay steps or the dirty pages exceed this share of what starts a checkpoint.

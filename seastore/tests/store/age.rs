@@ -30,7 +30,7 @@ pub struct Bench {
     objects: u64,
     /// The length of an xattr that every write sets, if it is not 0.
     xattr_bytes: usize,
-    /// Turns that one operation waited to begin, at most.
+    /// Turns that one operation waited to begin, at most, without those that wait for no device.
     longest_wait: u32,
     /// Transactions that turned out to have no room.
     pub refused: u32,
@@ -160,7 +160,7 @@ impl Bench {
     }
     /// With `begins` it first waits until the store accepts new operations, as a client's write does.
     pub fn submit_all(&mut self, ops: Vec<TxnOp>, begins: bool) -> Result<(), SubmitError> {
-        let mut tries = 0;
+        let (mut tries, mut waits) = (0, 0);
         loop {
             if !begins || self.store.accepting() {
                 let answer = self.store.submit(ops.clone().into(), 0);
@@ -168,9 +168,10 @@ impl Bench {
                     return answer;
                 }
             }
+            waits += u32::from(!self.store.wants_turn());
             self.turn();
             tries += 1;
-            self.longest_wait = self.longest_wait.max(tries);
+            self.longest_wait = self.longest_wait.max(waits);
             assert!(tries < 100_000, "busy for ever: {}", self.store.space_line());
         }
     }

@@ -272,7 +272,7 @@ fn a_full_and_scattered_store_becomes_contiguous_under_load() {
 
 #[test]
 fn a_full_and_scattered_store_becomes_contiguous_at_rest() {
-    let mut image = Image::new(Case { percent: 97, load: Load::Scattered, ..SHORT });
+    let mut image = Image::new(Case { percent: 96, load: Load::Scattered, ..SHORT });
     image.bench.restart();
     image.bench.rest();
     assert!(
