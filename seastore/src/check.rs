@@ -16,7 +16,7 @@ use crate::event::ReadError;
 use crate::format::BLOCK;
 use crate::meta::address::{base_of, version_of};
 use crate::meta::group::homes::Places;
-use crate::meta::group::{BlockRef, Group};
+use crate::meta::group::{BlockRef, GroupRef};
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
 use crate::meta::{GROUP, group_of};
@@ -333,7 +333,7 @@ impl Check {
     }
 
     fn check_group(&mut self, core: &Core, group: u64, value: &[u8]) {
-        let stored = match Group::new(value) {
+        let stored = match GroupRef::new(value) {
             Ok(stored) => stored,
             Err(e) => {
                 let what = format!("the group of the blocks from {:#x} on: {e}", group * GROUP);

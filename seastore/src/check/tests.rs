@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::meta::address::Slot;
+use crate::meta::group::GroupMut;
 use crate::testing::{Rig, name, write};
 use crate::txn::TxnOp;
 use bytes::Bytes;
@@ -27,15 +28,15 @@ fn findings(core: &Core) -> Vec<String> {
     check.take_findings().iter().map(Finding::to_string).collect()
 }
 
-fn with_group(core: &mut Core, laddr: u64, change: impl FnOnce(&mut Group<'_>)) {
+fn with_group(core: &mut Core, laddr: u64, change: impl FnOnce(&mut GroupMut)) {
     core.meta.change_group(laddr / GROUP, change);
 }
 
-fn set(group: &mut Group<'_>, index: u8, place: u32) {
+fn set(group: &mut GroupMut, index: u8, place: u32) {
     group.put(Slot::plain(index), BlockRef { place, crc: 1, refs: 1 });
 }
 
-fn set_refs(group: &mut Group<'_>, slot: Slot, refs: u16) {
+fn set_refs(group: &mut GroupMut, slot: Slot, refs: u16) {
     group.put(slot, BlockRef { refs, ..group.get(slot).unwrap() });
 }
 

@@ -3,7 +3,7 @@
 use super::address::{self, Slot, Span, base_of};
 use super::block_map::Run;
 use super::change::Moved;
-use super::group::{BlockRef, Group, Step, is_old};
+use super::group::{BlockRef, GroupMut, GroupRef, Step, is_old};
 use super::{GROUP, Meta, RESIDENT, key};
 use crate::segments::Segments;
 use crate::tree::TreeError;
@@ -32,7 +32,7 @@ impl Meta {
     /// The version of the address `base` that is at `place`.
     pub fn block_at(&self, base: u64, place: u32) -> Result<Option<BlockRef>, TreeError> {
         let Some(group) = self.group_ref(base / GROUP)? else { return Ok(None) };
-        Ok(group.at(Slot::of(base).index, place).next().map(|(_, block)| block))
+        Ok(group.at(Slot::of(base).index, place).map(|(_, block)| block))
     }
 
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
@@ -84,7 +84,7 @@ impl Meta {
         let keeps_homes = self.keeps_homes && !is_whole;
         let mut born = crcs.len() as u64;
         self.change_group(span.group, |group| {
-            let (homes, mut left) = (*group.homes(), Vec::new());
+            let (homes, mut left) = (group.homes(), Vec::new());
             for slot in span.slots() {
                 let Some(old) = group.get(slot) else { continue };
                 if keeps_homes {
@@ -98,7 +98,7 @@ impl Meta {
             (place..).take(crcs.len()).for_each(|place| segments.birth(place));
             let is_plain = |(slot, block): (Slot, BlockRef)| slot.version == 0 && block.refs == 1;
             if span.version == 0 && (group.is_empty() || is_whole && group.iter().all(is_plain)) {
-                *group = Group::in_line(span, place, crcs);
+                group.replace_all(span, place, crcs);
             } else {
                 for ((slot, place), &crc) in span.slots().zip(place..).zip(crcs) {
                     let refs = group.get(slot).map_or(1, |old| old.refs);
@@ -115,25 +115,23 @@ impl Meta {
     }
 
     #[inline]
-    pub fn group_ref(&self, number: u64) -> Result<Option<Group<'_>>, TreeError> {
+    pub fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
         let spot = self.lba_spots.of(number);
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
     }
 
     /// Lets `change` alter a group, which may be empty before or afterwards. No page becomes dirty if it stays the same.
-    pub fn change_group(&mut self, number: u64, change: impl FnOnce(&mut Group<'_>)) {
+    pub fn change_group(&mut self, number: u64, change: impl FnOnce(&mut GroupMut)) {
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         let stored = self.lba.get(&self.pager, spot, &key).expect(RESIDENT);
-        let mut group = stored.map_or_else(Group::default, group_of);
-        group.convert();
+        let scratch = std::mem::take(&mut self.scratch);
+        let mut group = stored.map_or_else(GroupRef::empty, group_of).edit(scratch);
         change(&mut group);
-        if group.is_empty() {
+        let is_empty = group.is_empty();
+        self.scratch = group.finish();
+        if is_empty {
             self.lba.remove(&mut self.pager, spot, &key);
-            return;
-        }
-        self.scratch.clear();
-        group.encode_into(&mut self.scratch);
-        if stored != Some(&self.scratch) {
+        } else if stored != Some(&self.scratch) {
             self.lba.insert(&mut self.pager, spot, &key, &self.scratch);
         }
     }
@@ -142,7 +140,7 @@ impl Meta {
     pub(super) fn drop_blocks(&mut self, runs: &[Run], keeps_homes: bool, segments: &mut Segments) {
         let mut freed = 0;
         self.change_groups(runs, |group, spans| {
-            let (homes, mut left) = (*group.homes(), Vec::new());
+            let (homes, mut left) = (group.homes(), Vec::new());
             for slot in spans.iter().filter(|_| keeps_homes).flat_map(Span::slots) {
                 if let Some(block) = group.get(slot) {
                     group.leave(slot.index, block.place, |place| segments.of(place));
@@ -162,7 +160,7 @@ impl Meta {
     }
 
     /// Changes each group that has blocks of `runs` once.
-    fn change_groups(&mut self, runs: &[Run], mut change: impl FnMut(&mut Group<'_>, &[Span])) {
+    fn change_groups(&mut self, runs: &[Run], mut change: impl FnMut(&mut GroupMut, &[Span])) {
         let spans = runs.iter().flat_map(|run| address::spans(run.laddr, run.blocks.into()));
         let mut spans: Vec<Span> = spans.collect();
         spans.sort_unstable_by_key(|span| span.group);
@@ -235,9 +233,7 @@ impl Meta {
             if self.touch_group(number)? != Some(id) {
                 continue;
             }
-            let (mut group, mut value) = (group_of(leaf.value(item)), Vec::new());
-            group.convert();
-            group.encode_into(&mut value);
+            let value = group_of(leaf.value(item)).edit(Vec::new()).finish();
             let bytes = leaf_bytes - leaf.value(item).len() + value.len();
             if bytes <= PAGE_BYTES {
                 leaf_bytes = bytes;
@@ -254,7 +250,7 @@ impl Meta {
 
 /// Moves the version of the block `index` that is at `from`. Returns whether there is one.
 fn move_block(
-    group: &mut Group<'_>,
+    group: &mut GroupMut,
     index: u8,
     from: u32,
     to: u32,
@@ -262,8 +258,9 @@ fn move_block(
 ) -> bool {
     let mut has_moved = false;
     // Only a salvaging mount, which leaves changes out, can have several versions at one place.
-    let find = |group: &Group<'_>| group.at(index, from).next().filter(|_| from != to);
-    while let Some((slot, block)) = find(group) {
+    while from != to
+        && let Some((slot, block)) = group.at(index, from)
+    {
         group.put(slot, BlockRef { place: to, ..block });
         segments.kill(from);
         segments.birth(to);
@@ -288,11 +285,11 @@ pub(crate) fn has_old_groups(page: &Page) -> bool {
 
 /// Whether a value of the LBA tree is one.
 pub(crate) fn is_group(value: &[u8]) -> bool {
-    Group::new(value).is_ok()
+    GroupRef::new(value).is_ok()
 }
 #[inline]
-pub(crate) fn group_of(value: &[u8]) -> Group<'_> {
-    Group::parse(value).expect("a page's values are checked when it is read")
+pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
+    GroupRef::parse(value).expect("a page's values are checked when it is read")
 }
 
 #[cfg(test)]
@@ -356,6 +353,20 @@ mod tests {
         let stored = |n| meta.lba.get(&meta.pager, &Default::default(), &key::lba_key(n)).unwrap();
         assert_eq!([0, 1, 2].map(|n| is_old(stored(n).unwrap())), [true, false, true]);
         assert_eq!(group_of(stored(1).unwrap()).homes().home(6), Some(home));
+    }
+
+    #[test]
+    fn packing_leaves_old_groups_where_they_are() {
+        let (mut rig, _) = old_rig();
+        let meta = &mut rig.core.meta;
+        for number in (0..60).filter(|number| number % 7 > 3) {
+            meta.lba.remove(&mut meta.pager, &Default::default(), &key::lba_key(number));
+        }
+        let before = leaves(meta, 60);
+        (0..60).for_each(|number| meta.pack_leaves(number));
+        assert_eq!(leaves(meta, 60), before);
+        (0..60).for_each(|n| meta.lba.pack(&mut meta.pager, &key::lba_key(n), |_| true));
+        assert!(leaves(meta, 60).len() < before.len());
     }
 
     #[test]

@@ -263,7 +263,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
     let group = core.meta.group_ref(moves[0].laddr / GROUP).ok().flatten();
     moves.retain(|m| {
         let index = (m.laddr % GROUP) as u8;
-        let Some(group) = group.as_ref().filter(|group| group.has_block(index)) else {
+        let Some(group) = group.filter(|group| group.has_block(index)) else {
             return false;
         };
         let is_unchanged = group.is_at(index, m.from);
@@ -278,7 +278,6 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
         // The place that was appended for a block becomes its home even if the move does not apply.
         applies || !m.is_to_home
     });
-    drop(group);
     let segments = &core.segments;
     let follows = |a: &Move, b: &Move| {
         a.is_to_home == b.is_to_home

@@ -385,6 +385,23 @@ fn leaves_whose_items_have_shrunk_are_packed() {
 }
 
 #[test]
+fn a_key_finds_its_leaf_after_packing_has_lowered_the_bound_of_the_last_one() {
+    let (mut store, mut tree) = filled(PageKind::Lba, (0..60).map(|n| 2 * n), &[1; 277]);
+    // Leaves of 11, 13, 13, 7 and 4 items become four of 12, so the third loses its last key.
+    for key in [25u64, 49] {
+        insert(&mut tree, &mut store, &key.to_be_bytes(), &[1; 277]);
+    }
+    for n in (5..6).chain(40..45).chain(52..60) {
+        remove(&mut tree, &mut store, &u64::to_be_bytes(2 * n));
+    }
+    let (spot, key) = (Cell::default(), 70u64.to_be_bytes());
+    let before = tree.touch(&store, &spot, &key).unwrap().unwrap().0;
+    tree.pack(&mut store, &0u64.to_be_bytes(), |_| true);
+    let (after, value) = tree.touch(&store, &spot, &key).unwrap().unwrap();
+    assert!(after != before && value.is_some());
+}
+
+#[test]
 fn values_that_grow_in_sequence_fill_their_pages() {
     // As groups do while an object is written: 8 bytes more with each block.
     let (mut store, mut tree) = (Store::default(), Tree::empty(PageKind::Lba));

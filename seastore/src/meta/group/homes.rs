@@ -45,22 +45,22 @@ pub(crate) struct Homes {
 
 impl Homes {
     /// Takes the whole extents at the front of `bytes`.
+    #[inline]
     pub fn decode(bytes: &[u8]) -> Self {
         let mut homes = Self::default();
-        for (extent, bytes) in homes.extents.iter_mut().zip(bytes.chunks_exact(EXTENT_BYTES)) {
-            extent.base = u32::from_le_bytes(bytes[..4].try_into().expect("4 bytes"));
-            extent.members = u64::from_le_bytes(bytes[4..].try_into().expect("8 bytes"));
+        for (extent, bytes) in homes.extents.iter_mut().zip(bytes.as_chunks::<EXTENT_BYTES>().0) {
+            let [b0, b1, b2, b3, members @ ..] = *bytes;
+            extent.base = u32::from_le_bytes([b0, b1, b2, b3]);
+            extent.members = u64::from_le_bytes(members);
         }
         homes
     }
 
-    /// Returns the number of extents.
-    pub fn encode_into(&self, out: &mut Vec<u8>) -> u8 {
-        self.used().fold(0, |count, extent| {
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
+        for extent in self.used() {
             out.extend_from_slice(&extent.base.to_le_bytes());
             out.extend_from_slice(&extent.members.to_le_bytes());
-            count + 1
-        })
+        }
     }
 
     fn used(&self) -> impl Iterator<Item = &Extent> {
@@ -112,13 +112,15 @@ impl Homes {
         }
     }
 
-    /// Drops the extents that have no occupant.
-    pub fn prune(&mut self, places: &impl Places) {
+    /// Drops the extents that have no occupant. Returns whether there were any.
+    pub fn prune(&mut self, places: &impl Places) -> bool {
+        let mut has_dropped = false;
         for extent in &mut self.extents {
             if extent.members != 0 && !extent.has_occupant(places) {
-                *extent = Extent::default();
+                (*extent, has_dropped) = (Extent::default(), true);
             }
         }
+        has_dropped
     }
 
     /// Whether every extent has an occupant and lies in one segment, and no block has two homes.

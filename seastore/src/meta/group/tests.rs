@@ -7,22 +7,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 type Model = BTreeMap<Slot, BlockRef>;
 
-fn encode(mut group: Group<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    group.encode_into(&mut out);
-    out
-}
-
 /// The encoding after a change. No bytes stand for an empty group.
-fn changed(bytes: &[u8], change: impl FnOnce(&mut Group<'_>)) -> Vec<u8> {
-    let mut group = if bytes.is_empty() { Group::default() } else { Group::new(bytes).unwrap() };
-    group.convert();
+fn changed(bytes: &[u8], change: impl FnOnce(&mut GroupMut)) -> Vec<u8> {
+    let stored = if bytes.is_empty() { GroupRef::empty() } else { GroupRef::new(bytes).unwrap() };
+    let mut group = stored.edit(Vec::new());
     change(&mut group);
-    encode(group)
+    group.finish()
 }
 
 fn contents(bytes: &[u8]) -> Model {
-    Group::new(bytes).unwrap().iter().collect()
+    GroupRef::new(bytes).unwrap().iter().collect()
 }
 
 fn span(indexes: Range<u8>, version: u8) -> Span {
@@ -36,7 +30,7 @@ fn block(place: u32, refs: u16) -> BlockRef {
 /// 64 blocks from place 1000 on.
 fn at_home() -> Vec<u8> {
     let crcs: Vec<u32> = (1000..1064).map(|place| block(place, 1).crc).collect();
-    encode(Group::in_line(&span(0..64, 0), 1000, &crcs))
+    changed(&[], |group| group.replace_all(&span(0..64, 0), 1000, &crcs))
 }
 
 fn hex(text: &str) -> Vec<u8> {
@@ -73,7 +67,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn apply(group: &mut Group<'_>, model: &mut Model, op: Op) {
+fn apply(group: &mut GroupMut, model: &mut Model, op: Op) {
     match op {
         Op::Put { span, base, refs } => span.slots().for_each(|slot| {
             let block = block(base.wrapping_add(slot.index.into()), refs);
@@ -106,7 +100,7 @@ proptest! {
             bytes = changed(&bytes, |group| apply(group, &mut model, op));
             prop_assert!(!is_old(&bytes));
             prop_assert_eq!(&contents(&bytes), &model);
-            let group = Group::new(&bytes).unwrap();
+            let group = GroupRef::new(&bytes).unwrap();
             for slot in [0, 1, 127].into_iter().flat_map(|version| span(0..64, version).slots()) {
                 prop_assert_eq!(group.get(slot), model.get(&slot).copied());
             }
@@ -114,7 +108,7 @@ proptest! {
                 (block.place == 100 + u32::from(slot.index) && group.is_first(*slot)).then_some(1 << slot.index)
             };
             let in_line: u64 = model.iter().filter_map(is_in_line).sum();
-            prop_assert_eq!(group.lines.in_line(100, group.crcs.bits()), in_line);
+            prop_assert_eq!(group.stored.in_line(100), in_line);
             prop_assert_eq!(group.version_count(), model.keys().filter(|s| s.version > 0).count());
             prop_assert_eq!(group.is_empty(), model.is_empty());
         }
@@ -128,7 +122,7 @@ proptest! {
         flips in prop::collection::vec((any::<usize>(), 0..8u8), 1..3),
         last in op(),
     ) {
-        let build = |group: &mut Group<'_>| ops.into_iter().for_each(|op| match op {
+        let build = |group: &mut GroupMut| ops.into_iter().for_each(|op| match op {
             Op::Put { .. } => apply(group, &mut Model::new(), op),
             Op::Step(spans, step) => group.step_refs(&spans, step, |_, _| {}),
         });
@@ -137,7 +131,7 @@ proptest! {
             let at = at % bytes.len();
             bytes[at] ^= 1 << bit;
         }
-        if Group::new(&bytes).is_ok() {
+        if GroupRef::new(&bytes).is_ok() {
             prop_assert_eq!(contents(&changed(&bytes, |_| {})), contents(&bytes));
             contents(&changed(&bytes, |group| match last {
                 Op::Put { .. } => apply(group, &mut Model::new(), last),
@@ -177,7 +171,7 @@ fn both_encodings_are_read_as_they_are_described() {
         entry(9, 5, 0x801, 0xc9, 1),
     ]);
     for bytes in [OLD_VERSIONS, NEW_VERSIONS].map(hex) {
-        let group = Group::new(&bytes).unwrap();
+        let group = GroupRef::new(&bytes).unwrap();
         assert_eq!(contents(&bytes), model);
         assert!(model.iter().all(|(slot, block)| group.get(*slot) == Some(*block)));
         assert!(model.iter().all(|(slot, block)| group.is_at(slot.index, block.place)));
@@ -185,7 +179,7 @@ fn both_encodings_are_read_as_they_are_described() {
         assert_eq!((group.version_count(), group.versions_of(4..10) >> 1), (3, 0b10010));
         assert!(group.has_block(9) && !group.has_block(8));
         assert_eq!(contents(&changed(&bytes, |_| {})), model);
-        assert_eq!(Group::new(&changed(&bytes, |_| {})).unwrap().homes(), group.homes());
+        assert_eq!(GroupRef::new(&changed(&bytes, |_| {})).unwrap().homes(), group.homes());
     }
     assert_eq!(changed(&hex(NEW_VERSIONS), |_| {}), hex(NEW_VERSIONS));
 }
@@ -195,7 +189,7 @@ fn impossible_groups_are_refused() {
     let refused = |good: &str, at: usize, byte: u8| {
         let mut bad = hex(good);
         bad[at] = byte;
-        assert!(Group::new(&bad).is_err(), "{byte} at {at}");
+        assert!(GroupRef::new(&bad).is_err(), "{byte} at {at}");
     };
     // Shared but absent, and shared by one.
     [(8, 1), (40, 1)].into_iter().for_each(|(at, byte)| refused(OLD_PLAIN, at, byte));
@@ -212,14 +206,14 @@ fn impossible_groups_are_refused() {
     // Of further versions: one without a first, the same as the first, and four extents.
     [(84, 0xc4), (97, 2), (108, 0x9d)].into_iter().for_each(|(at, b)| refused(NEW_VERSIONS, at, b));
     let one = "0100 0000  0100000000000000 a0000000";
-    assert!(Group::new(&hex(&format!("{one} 0100000000000000 05000000 03"))).is_ok());
+    assert!(GroupRef::new(&hex(&format!("{one} 0100000000000000 05000000 03"))).is_ok());
     // No line at index 0, three places for one block, and a count of no references.
     for rest in [
         "0200000000000000 05000000 03",
         "0700000000000000 05000000 06000000 07000000 03",
         "05000000 0100000000000000 000000 00 11",
     ] {
-        assert!(Group::new(&hex(&format!("{one} {rest}"))).is_err(), "{rest}");
+        assert!(GroupRef::new(&hex(&format!("{one} {rest}"))).is_err(), "{rest}");
     }
 }
 
@@ -237,6 +231,26 @@ fn a_block_takes_a_place_only_while_it_is_out_of_line() {
     // They are gathered elsewhere, and in no order.
     let gathered = (0..64).map(|i| i * 27 % 64).fold(scattered, |b, i| put(&b, i as u8, 500 + i));
     assert_eq!(gathered.len(), 265);
+}
+
+#[test]
+fn an_extent_ends_with_its_last_occupant_and_its_places_are_vacated_then() {
+    let keep = |group: &mut GroupMut| group.leave(0, 1000, |_| 0);
+    let one_left = changed(&changed(&at_home(), keep), |group| {
+        let homes = group.homes();
+        (1..64).for_each(|i| group.put(Slot::plain(i), block(5000 + 9 * u32::from(i), 1)));
+        group.vacate(&homes, &[(1, 1001), (2, 1002)], |place| panic!("{place} is a home"));
+    });
+    for refs in [0, 1] {
+        let mut vacated = Vec::new();
+        let after = changed(&one_left, |group| {
+            let homes = group.homes();
+            group.put(Slot::plain(0), block(77, refs));
+            group.vacate(&homes, &[(0, 1000)], |place| vacated.push(place));
+        });
+        assert_eq!(GroupRef::new(&after).unwrap().homes(), Homes::default());
+        assert!(vacated.into_iter().eq(1000..1064));
+    }
 }
 
 #[test]
@@ -288,7 +302,8 @@ impl Family {
         let spans: Vec<Span> = spans.collect();
         let after = changed(&self.bytes, |group| group.step_refs(&spans, step, |_, _| {}));
         let before = std::mem::replace(&mut self.bytes, after);
-        let (before, after) = (Group::new(&before).unwrap(), Group::new(&self.bytes).unwrap());
+        let (before, after) =
+            (GroupRef::new(&before).unwrap(), GroupRef::new(&self.bytes).unwrap());
         let has_changed = |now: &Entry| before.entry(now.slot).unwrap().count != now.count;
         (after.entries().filter(has_changed).count(), spans.len())
     }
@@ -315,7 +330,7 @@ fn among_versions_of_many_ages_a_clone_or_trim_changes_few_counts() {
                 if period == 200 { (0, 0, 0) } else { (clones, trims, others) };
             let (changes, included) = family.step(family.head, Step::Add);
             clones += changes;
-            others += Group::new(&family.bytes).unwrap().iter().count() - included;
+            others += GroupRef::new(&family.bytes).unwrap().iter().count() - included;
             family.clones.push_back(family.head);
             if family.clones.len() > kept {
                 let oldest = family.clones.pop_front().unwrap();
