@@ -46,7 +46,7 @@ impl PageKind {
 impl PageKind {
     /// The bytes up to which leaves are filled where there is a choice.
     ///
-    /// A group grows while blocks are away from their homes. So twelve share a leaf, which has room for six such blocks
+    /// A group grows while blocks are away from their homes. So twelve share a leaf, which has room for nine such blocks
     /// in each.
     pub fn leaf_fill_bytes(self) -> usize {
         if self == Self::Lba { PAGE_BYTES - 480 } else { PAGE_BYTES }
