@@ -1,9 +1,10 @@
 //! Group: places, checksums, reference counts and homes of 64 blocks and their versions, the value of the LBA tree.
 //! docs/formats.md#group
 //!
-//! One version of each block, its *first*, is stored in columns, which leave out what is usual: a place that is in
-//! line, version 0, and as many references as the other blocks have. Such a block takes only its checksum. Version 0 is
-//! always the first. Otherwise a version stays the first for as long as it exists.
+//! One version of each block, its *first*, is stored in columns, which leave out what is usual: a
+//! place that is in line, version 0, and as many references as the other blocks have. Such a block
+//! takes only its checksum. Version 0 is always the first. Otherwise a version stays the first for
+//! as long as it exists.
 
 mod counts;
 mod further;
@@ -305,8 +306,8 @@ impl GroupMut {
         self.stored.set(COUNTS, index, None);
     }
 
-    /// Adds a reference to each existing block of `spans` or removes one, as often as they name it. Shows `on_freed` the
-    /// blocks that have none left, which are removed.
+    /// Adds a reference to each existing block of `spans` or removes one, as often as they name it.
+    /// Shows `on_freed` the blocks that have none left, which are removed.
     pub fn step_refs(&mut self, spans: &[Span], step: Step, mut on_freed: impl FnMut(Slot, u32)) {
         let slots = spans.iter().flat_map(Span::slots);
         if 2 * spans.iter().map(|span| span.indexes.len()).sum::<usize>() > self.stored.len(CRCS) {
@@ -322,7 +323,8 @@ impl GroupMut {
         }
     }
 
-    /// The same for most of the group: the blocks of `slots` follow the counter of `step`, and no others do.
+    /// The same for most of the group: the blocks of `slots` follow the counter of `step`, and no
+    /// others do.
     fn step_counter(
         &mut self,
         slots: impl Iterator<Item = Slot>,
@@ -387,8 +389,9 @@ impl GroupMut {
 
 /// Homes.
 impl GroupMut {
-    /// Lets a block that is about to leave `place` keep it as its home, if it is in line with a neighbour there. A
-    /// search for other occupants would be too slow for every write to scattered data.
+    /// Lets a block that is about to leave `place` keep it as its home, if it is in line with a
+    /// neighbour there. A search for other occupants would be too slow for every write to scattered
+    /// data.
     pub fn leave(&mut self, index: u8, place: u32, segment_of: impl Fn(u32) -> u32) {
         let is_in_line = || {
             index > 0 && self.is_at(index - 1, place.wrapping_sub(1))
@@ -429,8 +432,9 @@ impl GroupMut {
         }
     }
 
-    /// Calls `vacate` with each place that is no longer that of a block, nor a home. The candidates are the places
-    /// that blocks have `left`, with their indexes, and the homes that there were `before`.
+    /// Calls `vacate` with each place that is no longer that of a block, nor a home. The candidates
+    /// are the places that blocks have `left`, with their indexes, and the homes that there were
+    /// `before`.
     pub fn vacate(&mut self, before: &Homes, left: &[(u8, u32)], mut vacate: impl FnMut(u32)) {
         self.prune_homes();
         let homes = self.homes();

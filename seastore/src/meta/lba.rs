@@ -120,7 +120,8 @@ impl Meta {
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
     }
 
-    /// Lets `change` alter a group, which may be empty before or afterwards. No page becomes dirty if it stays the same.
+    /// Lets `change` alter a group, which may be empty before or afterwards. No page becomes dirty
+    /// if it stays the same.
     pub fn change_group(&mut self, number: u64, change: impl FnOnce(&mut GroupMut)) {
         let (spot, key) = (self.lba_spots.of(number), key::lba_key(number));
         let stored = self.lba.get(&self.pager, spot, &key).expect(RESIDENT);
@@ -210,18 +211,20 @@ impl Meta {
         });
     }
 
-    /// Frees a page if the leaf of this group and some of its neighbours in memory fit in fewer. Up to
-    /// [`crate::tree::PACKED_LEAVES_MAX`] leaves and their parent become dirty then.
+    /// Frees a page if the leaf of this group and some of its neighbours in memory fit in fewer. Up
+    /// to [`crate::tree::PACKED_LEAVES_MAX`] leaves and their parent become dirty then.
     ///
-    /// Old groups stay in their leaves, so that a conversion which visits each page once meets them all.
+    /// Old groups stay in their leaves, so that a conversion which visits each page once meets them
+    /// all.
     pub fn pack_leaves(&mut self, group: u64) {
         self.lba.pack(&mut self.pager, &key::lba_key(group), |leaf| !has_old_groups(leaf));
     }
 
-    /// Gives the old groups of a leaf the new encoding, and then [packs](Self::pack_leaves) it, which may free it.
+    /// Gives the old groups of a leaf the new encoding, and then [packs](Self::pack_leaves) it,
+    /// which may free it.
     ///
-    /// It splits no page: a group that would outgrow the leaf stays as it is until it is written. The error names the
-    /// leaf or a page above it, and nothing has changed then.
+    /// It splits no page: a group that would outgrow the leaf stays as it is until it is written.
+    /// The error names the leaf or a page above it, and nothing has changed then.
     pub fn convert_leaf(&mut self, id: PageId) -> Result<(), TreeError> {
         let leaf = self.pager.get(id)?;
         if !has_old_groups(leaf) {
@@ -276,7 +279,8 @@ fn move_block(
     has_moved
 }
 
-/// Whether a page is a leaf of the LBA tree that has groups of the old encoding. It looks only at their lengths.
+/// Whether a page is a leaf of the LBA tree that has groups of the old encoding. It looks only at
+/// their lengths.
 pub(crate) fn has_old_groups(page: &Page) -> bool {
     page.kind() == PageKind::Lba
         && page.level() == 0
@@ -297,7 +301,8 @@ mod tests {
     use super::*;
     use crate::testing::{Rig, write};
 
-    /// Gives all groups, which have only plain blocks, the old encoding in full leaves. Returns those leaves.
+    /// Gives all groups, which have only plain blocks, the old encoding in full leaves. Returns
+    /// those leaves.
     fn make_old(meta: &mut Meta, groups: u64) -> Vec<PageId> {
         let old = |number| {
             let blocks: Vec<_> = meta.group_ref(number).unwrap().unwrap().iter().collect();

@@ -1,14 +1,16 @@
 //! Packs neighbouring leaves into fewer pages.
 //!
-//! Joining pairs keeps leaves only half full once their items have shrunk. Packing costs several pages for each that it
-//! frees, so no change does it by itself: the caller chooses a time when the items will keep their sizes.
+//! Joining pairs keeps leaves only half full once their items have shrunk. Packing costs several
+//! pages for each that it frees, so no change does it by itself: the caller chooses a time when the
+//! items will keep their sizes.
 
 use super::page::{HEADER, PAGE_BYTES, Page};
 use super::pages::{PageId, Pages};
 use super::{Bounds, Path, Tree};
 use std::ops::Range;
 
-/// The most leaves that are packed at once. Packed leaves are therefore at least seven eighths as full as intended.
+/// The most leaves that are packed at once. Packed leaves are therefore at least seven eighths as
+/// full as intended.
 pub(crate) const PACKED_LEAVES_MAX: usize = 8;
 
 /// The new contents of some children of one page.
@@ -19,8 +21,9 @@ struct Packing {
 }
 
 impl Tree {
-    /// Packs the leaf of `key` and the fewest neighbours with which that frees a page. It takes only leaves that are in
-    /// memory and that `may_pack` accepts, and does nothing if a page on the way is missing.
+    /// Packs the leaf of `key` and the fewest neighbours with which that frees a page. It takes
+    /// only leaves that are in memory and that `may_pack` accepts, and does nothing if a page on
+    /// the way is missing.
     pub fn pack(&mut self, pages: &mut impl Pages, key: &[u8], may_pack: impl Fn(&Page) -> bool) {
         if self.root == PageId::NONE || !pages.is_resident(self.root) {
             return;

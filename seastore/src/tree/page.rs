@@ -46,8 +46,8 @@ impl PageKind {
 impl PageKind {
     /// The bytes up to which leaves are filled where there is a choice.
     ///
-    /// A group grows while blocks are away from their homes. So twelve share a leaf, which has room for nine such blocks
-    /// in each.
+    /// A group grows while blocks are away from their homes. So twelve share a leaf, which has room
+    /// for nine such blocks in each.
     pub fn leaf_fill_bytes(self) -> usize {
         if self == Self::Lba { PAGE_BYTES - 480 } else { PAGE_BYTES }
     }
@@ -419,7 +419,8 @@ impl Page {
         let used = self.used_bytes() - before + after;
         let shorter = self.buf.len() > PAGE_BYTES && self.buf.len() >= 2 * whole_blocks(used);
         let free = self.heap as usize - HEADER - SLOT * self.len();
-        // Groups change their lengths by a few bytes with most writes, and a copy would soon fill the page.
+        // Groups change their lengths by a few bytes with most writes, and a copy would soon fill
+        // the page.
         let is_group =
             self.kind == PageKind::Lba && old.key_len > 0 && before.max(after) <= PAGE_BYTES;
         if !shorter && is_group && after <= before + free {
@@ -448,8 +449,8 @@ impl Page {
         }
     }
 
-    /// Gives item `i` a value of another length by shifting the heap before it. Its key is not empty, and neither
-    /// value is [`LONG`].
+    /// Gives item `i` a value of another length by shifting the heap before it. Its key is not
+    /// empty, and neither value is [`LONG`].
     fn resize_in_place(&mut self, i: usize, value: &[u8]) {
         let (old, heap) = (self.slot(i), self.heap as usize);
         let growth = (value.len() as u32).wrapping_sub(old.value_len as u32);

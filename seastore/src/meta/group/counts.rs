@@ -1,15 +1,19 @@
-//! Reference counts, stored relative to two counters of the group. docs/design/0003-seastore.md#references
+//! Reference counts, stored relative to two counters of the group.
+//! docs/design/0003-seastore.md#references
 //!
-//! A clone adds a reference to nearly the same blocks as the clone before it, and a trim removes one from nearly the
-//! same blocks as the trim before it. So those blocks *follow* a counter, and the change is made there.
+//! A clone adds a reference to nearly the same blocks as the clone before it, and a trim removes
+//! one from nearly the same blocks as the trim before it. So those blocks *follow* a counter, and
+//! the change is made there.
 //!
-//! Which counters a block follows, and their values, affect only the size of a group and of its changes.
-//! [`Counters::count`] finds a representation of any number of references for any choice.
+//! Which counters a block follows, and their values, affect only the size of a group and of its
+//! changes. [`Counters::count`] finds a representation of any number of references for any choice.
 
-/// The highest number of references. A block that has reached it is never given up: its number is not known.
+/// The highest number of references. A block that has reached it is never given up: its number is
+/// not known.
 pub(super) const REFS_STUCK: u16 = u16::MAX;
 
-/// Whether blocks gain a reference or lose one. Its value is the bit of its counter in [`Count::follows`].
+/// Whether blocks gain a reference or lose one. Its value is the bit of its counter in
+/// [`Count::follows`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     Add = 1,
@@ -27,7 +31,8 @@ impl Step {
         }
     }
 
-    /// The counters that a block follows after a step of its group, which has or has not included it.
+    /// The counters that a block follows after a step of its group, which has or has not included
+    /// it.
     pub(super) fn follows(self, before: u8, is_included: bool) -> u8 {
         if is_included { before | self as u8 } else { before & !(self as u8) }
     }
@@ -90,7 +95,8 @@ impl Counters {
         Count { follows, offset: refs.wrapping_sub(self.refs(Count { follows, offset: 0 })) }
     }
 
-    /// The count of a block that is written, or whose references change while most others keep theirs.
+    /// The count of a block that is written, or whose references change while most others keep
+    /// theirs.
     #[inline]
     pub fn recount(self, had: Option<Count>, refs: u16) -> Count {
         match had {
@@ -103,7 +109,8 @@ impl Counters {
         }
     }
 
-    /// Moves the counter of `step`: by one, or so that [`Count::USUAL`] stands for `usual` references.
+    /// Moves the counter of `step`: by one, or so that [`Count::USUAL`] stands for `usual`
+    /// references.
     pub fn advance(&mut self, step: Step, usual: Option<u16>) {
         let Self { added, removed } = *self;
         match step {

@@ -77,8 +77,8 @@ impl Homes {
         self.used().find(|extent| extent.members >> index & 1 == 1).map(|extent| extent.home(index))
     }
 
-    /// Makes `place` the home of a block that has none, if an occupant can be found for it. `in_line`
-    /// has a bit for each block of which some version is in line with `place`.
+    /// Makes `place` the home of a block that has none, if an occupant can be found for it.
+    /// `in_line` has a bit for each block of which some version is in line with `place`.
     ///
     /// `place` must have been written for this block, and its segment must not have been freed since.
     pub fn keep(&mut self, index: u8, place: u32, in_line: u64, segment_of: impl Fn(u32) -> u32) {

@@ -1,7 +1,9 @@
-//! The places of a group's first versions: a few *lines* of consecutive places, and the *strays* that are out of line.
+//! The places of a group's first versions: a few *lines* of consecutive places, and the *strays*
+//! that are out of line.
 //!
-//! A line is stored as its *base*, the place that block 0 would have in it, which may wrap around. Lines only save
-//! memory. Unlike a [home](super::homes), a line promises nothing about a place that no block has.
+//! A line is stored as its *base*, the place that block 0 would have in it, which may wrap around.
+//! Lines only save memory. Unlike a [home](super::homes), a line promises nothing about a place
+//! that no block has.
 
 use super::stored::{BASES, CRCS, STRAYS, Stored};
 use super::{has, ones};
@@ -42,7 +44,8 @@ impl<B: AsRef<[u8]>> Stored<B> {
         bits
     }
 
-    /// Whether lines and strays are more than one for each block and one besides, which a group has no room for.
+    /// Whether lines and strays are more than one for each block and one besides, which a group has
+    /// no room for.
     #[inline]
     pub fn has_excess_lines(&self) -> bool {
         self.bits(BASES) != 1 && self.len(BASES) + self.len(STRAYS) > self.len(CRCS) + 1

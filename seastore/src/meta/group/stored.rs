@@ -1,5 +1,5 @@
-//! The bytes of a group, and where its parts are. Parts are read and changed in place, because most changes concern one
-//! block. docs/formats.md#group
+//! The bytes of a group, and where its parts are. Parts are read and changed in place, because most
+//! changes concern one block. docs/formats.md#group
 
 use super::counts::Counters;
 use super::further::{ENTRY_BYTES, Further};
@@ -49,8 +49,8 @@ struct Part {
 
 /// Every part lies within the bytes.
 ///
-/// In the old encoding [`CRCS`] and [`COUNTS`] stand for the blocks and the reference counts, whose values only
-/// [`Stored::old_block`] can read, and the other columns are empty.
+/// In the old encoding [`CRCS`] and [`COUNTS`] stand for the blocks and the reference counts, whose
+/// values only [`Stored::old_block`] can read, and the other columns are empty.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stored<B> {
     bytes: B,
@@ -61,7 +61,8 @@ pub(super) struct Stored<B> {
 }
 
 impl<const N: usize> Column<N> {
-    /// Finds the column that begins at `*at`, and advances that to its end, which may be beyond the bytes.
+    /// Finds the column that begins at `*at`, and advances that to its end, which may be beyond the
+    /// bytes.
     #[inline(always)]
     fn find(self, bytes: &[u8], flags: u8, at: &mut usize) -> Part {
         let (mut bits, mut values) = (self.usual, self.usual.count_ones());

@@ -197,8 +197,8 @@ fn impossible_groups_are_refused() {
     for (at, byte) in [(79, 0), (80, 0), (102, 64 + 9), (103, 2), (103, 128)] {
         refused(OLD_VERSIONS, at, byte);
     }
-    // No usual references; a place, a version and a count of an absent block; the versions 0 and 128; a third
-    // counter; padding.
+    // No usual references; a place, a version and a count of an absent block; the versions 0 and
+    // 128; a third counter; padding.
     let columns = [(0, 0), (44, 1), (61, 4), (69, 1), (68, 0), (68, 128), (77, 4), (83, 1)];
     for (at, byte) in columns {
         refused(NEW_VERSIONS, at, byte);
@@ -295,7 +295,8 @@ struct Family {
 }
 
 impl Family {
-    /// Returns the number of blocks that remain and whose stored counts have changed, and of those that were included.
+    /// Returns the number of blocks that remain and whose stored counts have changed, and of those
+    /// that were included.
     fn step(&mut self, map: [u8; 64], step: Step) -> (usize, usize) {
         let spans =
             (0..64).zip(map).flat_map(|(base, version)| spans(with_version(base, version), 1));
