@@ -53,7 +53,11 @@ impl Image {
     fn assert_small_at_rest(&mut self, when: &str) {
         self.0.rest();
         self.0.assert_consistent();
-        let pages = self.0.store.usage().used / 4096 - OBJECTS * BLOCKS;
+        // All pages are in memory, and a check visits each once.
+        let mut check = Check::new(&self.0.store);
+        while matches!(self.0.store.check_step(&mut check), CheckStep::Again) {}
+        let (objects, pages) = check.progress();
+        assert_eq!(objects, OBJECTS);
         let bytes = pages as f64 * (4096.0 + PAGE_OVERHEAD);
         let gib_per_tib = 1024.0 * bytes / (OBJECTS * BLOCKS * 4096) as f64;
         println!("{when}: {pages} pages, {gib_per_tib:.2} GiB per TiB");
