@@ -122,6 +122,11 @@ fn nothing_waits_for_a_discard() {
         }
     }
     let objects = model.len() as u64;
+    // An overwrite needs available space, of which the leaves that overwrites split take 0.25%.
+    let op = TxnOp::Zero { o: name(objects - 1), offset: 0, len: MIB / 4 };
+    world.submit(vec![op.clone()], token).unwrap();
+    apply_to_model(&mut model, &op);
+    token += 1;
     for _ in 0..600 {
         let (o, offset) = (name(rng.below(objects - 1)), rng.below(64) * (MIB / 64));
         let op = TxnOp::Write { o, offset, data: rng.bytes(MIB as usize / 64) };
