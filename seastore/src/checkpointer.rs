@@ -308,7 +308,7 @@ fn shortage_of(core: &Core) -> Shortage {
     Shortage {
         free: core.segments.free_count(),
         reserve: core.cleaner_reserve(),
-        stalled_at: core.claims.cleaner.is_stalled.then(|| core.journal.newest()),
+        stalled_at: core.claims.cleaner().is_stalled.then(|| core.journal.newest()),
     }
 }
 

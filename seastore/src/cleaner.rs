@@ -102,9 +102,9 @@ impl Cleaner {
     /// Does all that can be done without waiting. Call it only between transactions.
     pub fn step(&mut self, core: &mut Core) {
         core.rewrite_fetched_pages();
-        core.claims.cleaner.is_stalled = false;
+        core.claims.set_cleaner_stalled(false);
         if self.victims.is_empty() || !core.is_below_free_target() {
-            core.claims.cleaner.allowance = core.journal.appended + core.segments.blocks() as u64;
+            core.claims.set_allowance(core.journal.appended + core.segments.blocks() as u64);
         }
         loop {
             if std::mem::take(&mut self.pages.is_eviction_due) {
@@ -227,8 +227,8 @@ impl Cleaner {
     }
 
     fn update_claim(&self, core: &mut Core) {
-        core.claims.cleaner.victims = self.victims.len() as u64;
-        core.claims.cleaner.pages = core.pages_of_moves(self.live_blocks(core));
+        let pages = core.pages_of_moves(self.live_blocks(core));
+        core.claims.set_victims(self.victims.len() as u64, pages);
     }
 
     /// `victim` is not in `self.victims` meanwhile.
@@ -276,7 +276,7 @@ impl Cleaner {
                     || has_pinned
                     || !core.journal.is_idle()
                     || core.segments.has_failing();
-                core.claims.cleaner.is_stalled = !is_waiting && !core.segments.has_appends();
+                core.claims.set_cleaner_stalled(!is_waiting && !core.segments.has_appends());
             }
             return false;
         };
@@ -446,12 +446,12 @@ fn earn(core: &mut Core, gain: u32) {
     let segment = core.segments.blocks() as u64;
     let writable = core.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING) / BLOCK;
     // Operations must leave free segments for the broker, or it would never get any.
-    let for_broker = if core.claims.handovers.is_owing { 2 * segment } else { 0 };
+    let for_broker = if core.claims.handovers().is_owing { 2 * segment } else { 0 };
     let spare = writable.saturating_sub(core.cleaner_lead() + for_broker);
     // From a quarter of the gain to four times as much.
     let quarters = (spare * 8 / segment).clamp(1, 16);
-    let allowance = &mut core.claims.cleaner.allowance;
-    *allowance = (core.journal.appended + segment).min(*allowance + gain as u64 * quarters / 4);
+    let allowance = core.claims.cleaner().allowance + gain as u64 * quarters / 4;
+    core.claims.set_allowance(allowance.min(core.journal.appended + segment));
 }
 
 /// The pages that these moves change and that are not in memory.
@@ -509,7 +509,7 @@ mod tests {
         rig.commit(vec![]);
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(0).usage(), Use::Free);
-        assert!(!rig.core.claims.cleaner.is_cleaning());
+        assert!(!rig.core.claims.cleaner().is_cleaning());
     }
 
     #[test]
@@ -597,7 +597,7 @@ mod tests {
         let (mut rig, mut cleaner) = (sparse_shard(), Cleaner::default());
         let taken = rig.leave_free(0);
         step(&mut cleaner, &mut rig);
-        assert!(cleaner.victims.is_empty() && rig.core.claims.cleaner.is_stalled);
+        assert!(cleaner.victims.is_empty() && rig.core.claims.cleaner().is_stalled);
         rig.core.segments.deposit(&taken[..1]);
         rig.core.journal.head.block = 254;
         assert!(!cleaner.has_output_for(&rig.core, 0), "its moves need a segment too");
@@ -721,7 +721,7 @@ mod tests {
         let core = &mut rig.core;
         cleaner.first_stream().append(core, &[block], |_| Io::Zone, true);
         cleaner.cold.close(&mut core.segments);
-        assert!(!cleaner.choose_victim(core) && !core.claims.cleaner.is_stalled);
+        assert!(!cleaner.choose_victim(core) && !core.claims.cleaner().is_stalled);
         core.segments.end_append(core.segments.of(from));
         assert!(cleaner.choose_victim(core));
     }

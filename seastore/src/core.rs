@@ -157,7 +157,7 @@ impl Core {
 
     /// Whether every submitted transaction is durable.
     pub fn is_idle(&self) -> bool {
-        self.claims.queue.len == 0 && self.journal.is_idle()
+        self.claims.queue().len == 0 && self.journal.is_idle()
     }
 
     pub fn segment_bytes(&self) -> u64 {

@@ -11,7 +11,7 @@ use crate::event::StoreEvent;
 
 /// Discards the next segment, if that is allowed now.
 pub(crate) fn step(core: &mut Core) {
-    let (claim, segment_bytes) = (&core.claims.discard, core.segment_bytes());
+    let (claim, segment_bytes) = (core.claims.discard(), core.segment_bytes());
     let is_allowed = claim.is_enabled
         && !claim.is_in_flight
         && core.segments.free_count() >= core.free_target()
@@ -20,19 +20,19 @@ pub(crate) fn step(core: &mut Core) {
         return;
     }
     let Some(segment) = core.segments.take_stale() else { return };
-    core.claims.discard.is_in_flight = true;
+    core.claims.begin_discard();
     let offset = core.device_offset(core.segments.start(segment));
     core.device.discard(Io::Discard { segment }, offset, segment_bytes);
 }
 
 pub(crate) fn on_done(core: &mut Core, segment: u32, done: &Completion) {
-    core.claims.discard.is_in_flight = false;
+    core.claims.end_discard();
     core.segments.discarded(segment);
     match done.result {
         Ok(_) => core.counters.discarded_bytes += core.segment_bytes(),
         // Nothing is lost, and a device that refuses one discard refuses them all.
         Err(error) => {
-            core.claims.discard.is_enabled = false;
+            core.claims.disable_discard();
             if core.is_ready() {
                 core.events.push(StoreEvent::DiscardRefused { device_offset: done.offset, error });
             }

@@ -40,12 +40,12 @@ impl RetryTimer {
 
 /// No fetch for [`Waiter::Garbage`] may be in flight.
 fn retry_skipped(core: &mut Core) {
-    core.claims.skipped_garbage = 0;
+    core.claims.retry_garbage();
 }
 
 /// Skips the current entry, and reports the page that it needs.
 pub(crate) fn skip(core: &mut Core, error: &FetchError) {
-    core.claims.skipped_garbage += 1;
+    core.claims.skip_garbage();
     core.events.push(StoreEvent::PageUnreadable(core.read_error(None, error)));
     core.wake_space_waiter();
 }
@@ -53,7 +53,7 @@ pub(crate) fn skip(core: &mut Core, error: &FetchError) {
 /// Takes one step, or fetches the pages for it.
 pub(crate) fn step(core: &mut Core) {
     // Queued transactions go first, unless they wait for the space that this frees.
-    let queue = &core.claims.queue;
+    let queue = core.claims.queue();
     if queue.len > 0 && !queue.is_held {
         return;
     }
@@ -77,7 +77,7 @@ fn may_collect(core: &Core) -> bool {
         && core.page_space(RESERVE_CLEANER) >= pages
         && core.checkpoint.shortage.is_none()
         && !core.is_checkpoint_overdue();
-    let is_last_resort = core.claims.cleaner.is_stalled
+    let is_last_resort = core.claims.cleaner().is_stalled
         && core.journal.is_idle()
         && core.checkpoint.shortage.is_none_or(|shortage| shortage.stalled_at.is_some());
     (has_space || is_last_resort || core.has_excess_garbage()) && core.can_journal_beside_cleaner(1)
@@ -132,7 +132,7 @@ mod tests {
         rig.leave_free(RESERVE_CLEANER);
         step(&mut rig.core);
         assert_eq!(rig.core.meta.data_blocks, 8);
-        rig.core.claims.cleaner.is_stalled = true;
+        rig.core.claims.set_cleaner_stalled(true);
         step(&mut rig.core);
         assert_eq!(rig.core.meta.data_blocks, 7);
     }
@@ -141,7 +141,7 @@ mod tests {
     fn only_the_newest_format_passes_a_skipped_entry() {
         let mut rig = Rig::new();
         rig.core.meta.garbage.extend([1, 2].map(|id| Garbage::Omap { id }));
-        rig.core.claims.skipped_garbage = 1;
+        rig.core.claims.skip_garbage();
         assert_eq!(rig.core.next_garbage(), Some(1));
         rig.core.meta.has_versions = false;
         assert!(!rig.core.may_reach(i64::MAX));

@@ -87,11 +87,11 @@ impl Usage {
     /// The usage of the segments that a shard owns, or is handing over.
     pub(crate) fn of_owned_segments(core: &Core) -> Self {
         let capacity =
-            capacity_of(core, core.segments.sound_count() + core.claims.handovers.in_transit());
+            capacity_of(core, core.segments.sound_count() + core.claims.handovers().in_transit());
         let mut available = (core.headroom() - unreported_blocks(core)).max(0) as u64 * BLOCK;
         if core.config.superblock.shares_segments() {
             // The space for queued transactions is not given to other shards.
-            available = available.saturating_sub(core.claims.queue.bytes);
+            available = available.saturating_sub(core.claims.queue().bytes);
         }
         let used = (core.meta.data_blocks + core.meta.pager.projected_blocks()) * BLOCK;
         Self { capacity, used: used.min(capacity.saturating_sub(available)), available }
@@ -141,11 +141,11 @@ pub(crate) fn space_line(core: &Core) -> String {
         core.dirty_bytes_limit(),
         core.free_target(),
         core.checkpoint_segments(),
-        core.claims.queue.len,
+        core.claims.queue().len,
         core.journal.in_flight.len(),
-        core.claims.free_bytes_wanted.get(),
+        core.claims.free_bytes_wanted(),
         core.meta.pager.is_frozen(),
-        core.claims.cleaner.is_cleaning(),
+        core.claims.cleaner().is_cleaning(),
         core.checkpoint.gap_blocks,
         core.checkpoint.shortage.is_some(),
     )

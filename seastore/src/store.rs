@@ -421,7 +421,7 @@ impl Store {
     #[inline]
     pub fn needs_step(&self) -> bool {
         let core = self.core();
-        core.has_changed || core.is_turn_requested() || core.claims.free_bytes_wanted.get() > 0
+        core.has_changed || core.is_turn_requested() || core.claims.free_bytes_wanted() > 0
     }
 
     /// Returns whether the parts need another step, because what they wait for has changed. There may be no request in
@@ -458,7 +458,7 @@ impl Store {
         debug_assert!(core.journal.writes.is_empty(), "a closed record was not submitted");
         let may_get_space =
             || core.expects_turn() || core.waits_for_space() || core.segments.has_failing();
-        if core.claims.queue.is_held && !may_get_space() {
+        if core.claims.queue().is_held && !may_get_space() {
             if core.segments.free_count() == free {
                 self.queue.refuse_held(core, &mut self.reads, &mut self.relocator);
             }

@@ -164,8 +164,9 @@ impl Sweeper {
         for block in overwritten {
             self.policy.skew.on_overwrite(number_of(object), block, core.meta.data_blocks);
         }
-        core.claims.is_sweep_behind =
-            self.backlog_limit.is_some_and(|limit| self.agenda.blocks() >= limit);
+        core.claims.set_sweep_behind(
+            self.backlog_limit.is_some_and(|limit| self.agenda.blocks() >= limit),
+        );
     }
 
     /// Records that a removal has freed blocks. Those of a clone may have been at the homes of its head's blocks.
@@ -251,13 +252,14 @@ impl Sweeper {
             return;
         }
         self.batch.take().expect("it was there").finish(core);
-        (self.pages.fetches, self.backlog_limit, core.claims.is_sweep_behind) = (0, None, false);
+        (self.pages.fetches, self.backlog_limit) = (0, None);
+        core.claims.set_sweep_behind(false);
     }
 
     /// Returns why a batch may start now, its size, and the backlog that is tolerated under load.
     fn reason(&mut self, core: &Core) -> Option<(Reason, usize, u64)> {
         if !self.agenda.requested.is_empty()
-            && !core.claims.cleaner.is_cleaning()
+            && !core.claims.cleaner().is_cleaning()
             && !core.needs_cleaning()
         {
             return Some((Reason::Reads, LOAD_BATCH, 0));

@@ -149,18 +149,18 @@ impl WriteQueue {
 
     fn push(&mut self, core: &mut Core, entry: Entry) {
         self.entries.push_back(entry);
-        core.claims.queue.len = self.entries.len();
+        core.claims.set_queue_len(self.entries.len());
     }
 
     fn enqueue(&mut self, core: &mut Core, queued: Queued) {
-        core.claims.queue.bytes += queued.admitted.bytes();
+        core.claims.add_queued(queued.admitted.bytes());
         queued.objects.iter().for_each(|o| *self.objects.entry(o.clone()).or_default() += 1);
         self.push(core, Entry::Transaction(queued));
     }
 
     /// Forgets a transaction that has left the queue.
     fn end(&mut self, core: &mut Core, queued: Queued) {
-        core.claims.queue.bytes -= queued.admitted.bytes();
+        core.claims.remove_queued(queued.admitted.bytes());
         for o in &queued.objects {
             match self.objects.get_mut(o) {
                 Some(count) if *count > 1 => *count -= 1,
@@ -214,7 +214,7 @@ impl WriteQueue {
 
     /// Tries again if the first transaction waits for free space.
     pub fn step(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
-        if std::mem::take(&mut core.claims.queue.is_held) {
+        if core.claims.release_queue() {
             self.drain(core, reads, relocator);
         }
         if self.entries.is_empty() {
@@ -247,8 +247,8 @@ impl WriteQueue {
 
     /// Refuses the first transaction, which waits for free space that nothing will bring.
     pub fn refuse_held(&mut self, core: &mut Core, reads: &mut Reads, relocator: &mut Relocator) {
-        core.claims.queue.is_held = false;
-        core.claims.free_bytes_wanted.set(0);
+        core.claims.release_queue();
+        core.claims.forget_free_bytes_wanted();
         if let Some(Entry::Transaction(queued)) = self.entries.pop_front() {
             self.refuse(core, &queued, None);
             self.end(core, queued);
@@ -274,7 +274,7 @@ impl WriteQueue {
                 }
             }
         }
-        core.claims.queue.len = self.entries.len();
+        core.claims.set_queue_len(self.entries.len());
     }
 
     /// Applies or refuses the first transaction. Returns false if it has to wait instead.
@@ -316,7 +316,7 @@ impl WriteQueue {
                 rest.map(|ops| queued.ops = ops).is_none()
             }
             Err(SubmitError::Busy) => {
-                core.claims.queue.is_held = true;
+                core.claims.hold_queue();
                 false
             }
             Err(_) => {
@@ -478,12 +478,12 @@ mod tests {
         submit(&mut queue, &mut rig, write(2, 0, 1, 2), 2).unwrap();
         queue.push_caller(&mut rig.core, 3);
         assert_eq!([1, 2, 3].map(|n| queue.has_changes_to(&name(n))), [true, true, false]);
-        assert!(rig.core.claims.queue.bytes > 2 * 4096 && rig.core.meta.objects == 1);
+        assert!(rig.core.claims.queue().bytes > 2 * 4096 && rig.core.meta.objects == 1);
         let done = rig.run_device().remove(0);
         let Io::Fetch { key } = done.io else { panic!("not a fetch") };
         assert_eq!(rig.core.on_fetched(key, done.result).unwrap().waiters, [Waiter::Queue]);
         queue.drain(&mut rig.core, &mut Reads::default(), &mut rig.relocator);
-        assert_eq!((rig.core.claims.queue.len, rig.core.claims.queue.bytes), (0, 0));
+        assert_eq!((rig.core.claims.queue().len, rig.core.claims.queue().bytes), (0, 0));
         rig.core.commit();
         rig.run_device();
         let [first, second] = [1, 2].map(|token| StoreEvent::Durable { token });
@@ -497,10 +497,10 @@ mod tests {
     fn a_write_is_refused_without_available_space_and_waits_without_free_segments() {
         let (mut rig, mut queue) = (Rig::new(), WriteQueue::default());
         assert_eq!(submit(&mut queue, &mut rig, write(1, 0, 7000, 1), 1), Err(SubmitError::Full));
-        assert_eq!(rig.core.claims.free_bytes_wanted.get(), 0);
-        rig.core.claims.queue.bytes = rig.core.writable_bytes(0);
+        assert_eq!(rig.core.claims.free_bytes_wanted(), 0);
+        rig.core.claims.add_queued(rig.core.writable_bytes(0));
         assert_eq!(submit(&mut queue, &mut rig, write(1, 0, 1, 1), 1), Err(SubmitError::Busy));
-        rig.core.claims.queue.bytes = 0;
+        rig.core.claims.remove_queued(rig.core.claims.queue().bytes);
         rig.core.wake_space_waiter();
         assert_eq!(rig.core.events, [StoreEvent::Room]);
     }

@@ -73,7 +73,7 @@ impl Placement {
     /// Returns `None` if the items do not fit. No checkpoint may be running.
     pub fn find(core: &Core, items: &[Item]) -> Option<Self> {
         let attempt = |gaps, kept| Self::attempt(core, items, gaps, kept);
-        let (reserve, cleaner) = (core.cleaner_reserve(), &core.claims.cleaner);
+        let (reserve, cleaner) = (core.cleaner_reserve(), core.claims.cleaner());
         // An idle cleaner lends as many segments as the checkpoint is going to free.
         let lent = if cleaner.is_cleaning() { 0 } else { core.freed_by_checkpoint() };
         let appended = if core.is_short() { None } else { attempt(GapUse::None, reserve) };
@@ -346,6 +346,10 @@ mod tests {
         rig
     }
 
+    fn is_compacting(core: &Core) -> bool {
+        core.segments.usable().any(|(segment, _)| core.evacuation.contains(segment))
+    }
+
     /// The places and the checksums of all copies of the newest checkpoint's pages and root.
     fn blocks_of(core: &Core) -> Vec<(u32, u32)> {
         let pages = core.meta.pager.places().map(|(_, page)| (page.addr, page.checksum));
@@ -365,9 +369,9 @@ mod tests {
             rig.commit(vec![set_pages((round..600).step_by(5), round as u8), removal]);
             let (previous, taken) = (blocks_of(&rig.core), rig.leave_free(0));
             // Without a compaction the gaps stay.
-            rig.core.claims.cleaner.pages = 1 << 20;
+            rig.core.claims.set_victims(0, 1 << 20);
             rig.checkpoint();
-            rig.core.claims.cleaner.pages = 0;
+            rig.core.claims.set_victims(0, 0);
             for (place, crc) in previous.into_iter().chain(blocks_of(&rig.core)) {
                 assert_eq!(
                     crate::checksum::of(rig.disk.block_mut(rig.core.device_offset(place))),
@@ -395,7 +399,7 @@ mod tests {
         let core = &Rig::new().core;
         let item = |n: u32| Item {
             blocks: [1, 1, 3, 1, 16, 17, 1][n as usize % 7],
-            copies: 1 + u8::from(n % 5 > 0),
+            copies: 1 + u8::from(!n.is_multiple_of(5)),
         };
         for count in [1, 2, 9, 150] {
             let items: Vec<Item> = (0..count).map(item).collect();
@@ -431,7 +435,7 @@ mod tests {
         rig.core.checkpoint.is_requested = true;
         assert!(!checkpointer.step(&mut rig.core) && rig.run_device().is_empty());
         assert!(rig.core.is_ready() && rig.core.segments.free_count() == 1);
-        rig.core.claims.cleaner.is_stalled = true;
+        rig.core.claims.set_cleaner_stalled(true);
         rig.checkpoint();
     }
 
@@ -440,19 +444,19 @@ mod tests {
         let core = &mut with_gaps().core;
         core.claims.want_free_bytes(32 << 20);
         crate::cleaner::Cleaner::default().step(core);
-        assert!(core.evacuation.emptied() > 0);
+        assert!(is_compacting(core));
     }
 
     #[test]
     fn a_compaction_needs_space_and_is_repeated_only_after_a_gain() {
         let core = &mut with_gaps().core;
-        core.claims.cleaner.pages = 1 << 20;
+        core.claims.set_victims(0, 1 << 20);
         core.compact_metadata();
-        assert_eq!(core.evacuation.emptied(), 0);
-        core.claims.cleaner.pages = 0;
+        assert!(!is_compacting(core));
+        core.claims.set_victims(0, 0);
         for is_first in [true, false] {
             core.compact_metadata();
-            assert_eq!(core.evacuation.emptied() > 0, is_first);
+            assert_eq!(is_compacting(core), is_first);
             core.evacuation.retain(|_| false);
         }
     }

@@ -63,7 +63,7 @@ impl Core {
 
     /// Whether transactions must wait because checkpoints or the write queue have fallen far behind.
     pub fn is_overloaded(&self) -> bool {
-        self.is_checkpoint_overdue() || QUEUE_LEN_MAX.is_exceeded_by(self.claims.queue.len)
+        self.is_checkpoint_overdue() || QUEUE_LEN_MAX.is_exceeded_by(self.claims.queue().len)
     }
 
     pub fn is_checkpoint_overdue(&self) -> bool {
@@ -180,7 +180,7 @@ impl Core {
 
     /// The available blocks, with the segments in transit counted as the shard's own.
     pub fn headroom(&self) -> i64 {
-        self.available_blocks(0) + self.claims.handovers.in_transit() as i64 * self.segment_gain()
+        self.available_blocks(0) + self.claims.handovers().in_transit() as i64 * self.segment_gain()
     }
 
     /// The blocks of data that one more segment lets the shard store.
@@ -246,7 +246,7 @@ impl Core {
 
     /// Whether `level` blocks may become available without another transaction: from the broker, or from garbage.
     pub fn may_reach(&self, level: i64) -> bool {
-        let handovers = &self.claims.handovers;
+        let handovers = self.claims.handovers();
         let suffices =
             |segments: u32| level <= self.headroom() + segments as i64 * self.segment_gain();
         handovers.has_broker && handovers.obtainable.is_none_or(suffices)
@@ -255,7 +255,7 @@ impl Core {
 
     /// The index of the entry of garbage that is removed next. An older format can journal only that of the first.
     pub fn next_garbage(&self) -> Option<usize> {
-        let index = self.claims.skipped_garbage;
+        let index = self.claims.skipped_garbage();
         let can_journal = index == 0 || self.meta.has_versions;
         (index < self.meta.garbage.len() && can_journal).then_some(index)
     }
@@ -263,7 +263,7 @@ impl Core {
     /// Whether a caller waits for available space that may still come.
     pub fn waits_for_space(&self) -> bool {
         let waits = |level| self.available_blocks(0) < level && self.may_reach(level);
-        self.claims.available_wanted.get().is_some_and(waits)
+        self.claims.available_wanted().is_some_and(waits)
     }
 }
 
@@ -302,12 +302,15 @@ impl Core {
     pub fn free_target(&self) -> u64 {
         let least = self.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING + 2;
         let lead = self.cleaner_lead() / self.segments.blocks() as u64;
-        least + lead + self.claims.discard.is_enabled as u64 + self.claims.handovers.is_owing as u64
+        least
+            + lead
+            + self.claims.discard().is_enabled as u64
+            + self.claims.handovers().is_owing as u64
     }
 
     /// The free segments, including one that is being discarded.
     pub fn free_or_discarding(&self) -> u64 {
-        self.segments.free_count() + self.claims.discard.is_in_flight as u64
+        self.segments.free_count() + self.claims.discard().is_in_flight as u64
     }
 
     pub fn is_below_free_target(&self) -> bool {
@@ -331,7 +334,7 @@ impl Core {
 
     /// Whether the cleaner has to free segments, for its target or for a waiting caller.
     pub fn needs_cleaning(&self) -> bool {
-        let wanted = self.claims.free_bytes_wanted.get();
+        let wanted = self.claims.free_bytes_wanted();
         self.is_below_free_target()
             || self.checkpoint.shortage.is_some()
             || (wanted > 0 && self.is_short())
@@ -339,7 +342,7 @@ impl Core {
 
     /// Whether transactions have to wait for free segments.
     pub fn is_short(&self) -> bool {
-        !self.has_segments_for(self.claims.free_bytes_wanted.get().max(1))
+        !self.has_segments_for(self.claims.free_bytes_wanted().max(1))
     }
 
     /// Whether a new operation of `bytes` bytes may start now.
@@ -347,21 +350,21 @@ impl Core {
         self.is_ready()
             && !self.is_overloaded()
             && !self.has_used_allowance()
-            && !self.claims.is_sweep_behind
+            && !self.claims.is_sweep_behind()
             && !self.is_ahead_of_checkpoint()
             && self.has_segments_for(bytes)
     }
 
     /// Whether operations have written all that the cleaner's progress allows.
     fn has_used_allowance(&self) -> bool {
-        let cleaner = &self.claims.cleaner;
+        let cleaner = self.claims.cleaner();
         cleaner.is_cleaning()
             && self.is_below_free_target()
             && self.journal.appended >= cleaner.allowance
     }
 
     fn has_segments_for(&self, bytes: u64) -> bool {
-        self.claims.queue.bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
+        self.claims.queue().bytes + bytes <= self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING)
     }
 
     /// Whether the journal and the next checkpoint can take the sweep's moves within one group. They free space, so
@@ -369,40 +372,37 @@ impl Core {
     pub fn has_segments_for_moves(&self) -> bool {
         // The group's leaf may split, and the record may need another block for its header.
         !self.is_overloaded()
-            && self.claims.queue.bytes + 2 * BLOCK
+            && self.claims.queue().bytes + 2 * BLOCK
                 <= self.writable_bytes_after(2 * BLOCK, RESERVE_CLEANER)
     }
 
     /// The free segments that optional work may take, because no reserve and no caller needs them.
     pub fn spare_segments(&self) -> u64 {
-        let needed = self.claims.queue.bytes + self.claims.free_bytes_wanted.get();
+        let needed = self.claims.queue().bytes + self.claims.free_bytes_wanted();
         self.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING).saturating_sub(needed)
             / self.segment_bytes()
     }
 
     /// Whether optional work may take `bytes` bytes, because no caller needs them.
     pub fn can_spare(&self, bytes: u64) -> bool {
-        self.accepts(self.claims.free_bytes_wanted.get().max(bytes))
+        self.accepts(self.claims.free_bytes_wanted().max(bytes))
     }
 
     /// Reports [`StoreEvent::Room`] if a caller waits and another try will get a different answer.
     pub fn wake_space_waiter(&mut self) {
-        let (free_bytes, available) =
-            (&self.claims.free_bytes_wanted, &self.claims.available_wanted);
+        let available = self.claims.available_wanted();
         let waits_for_space = self.waits_for_space();
         let is_gone = |level| self.available_blocks(0) < level;
-        let is_due = match free_bytes.get() {
-            0 => available.get().is_some() && !waits_for_space,
-            wanted => {
-                self.accepts(wanted) || !waits_for_space && available.get().is_some_and(is_gone)
-            }
+        let is_due = match self.claims.free_bytes_wanted() {
+            0 => available.is_some() && !waits_for_space,
+            wanted => self.accepts(wanted) || !waits_for_space && available.is_some_and(is_gone),
         };
         if !is_due {
             return;
         }
-        free_bytes.set(0);
+        self.claims.forget_free_bytes_wanted();
         if !waits_for_space {
-            available.set(None);
+            self.claims.want_available(None);
         }
         self.events.push(StoreEvent::Room);
     }
@@ -417,7 +417,7 @@ impl Core {
     /// journal that may soon need it. A running store on zones also leaves the one that a mount takes after a torn write.
     pub fn cleaner_reserve(&self) -> u64 {
         let is_journal_short = !self.journal.has_space(self.segments.blocks() / 2, &self.segments);
-        self.claims.cleaner.victims.clamp(1, RESERVE_CLEANER)
+        self.claims.cleaner().victims.clamp(1, RESERVE_CLEANER)
             + u64::from(is_journal_short)
             + u64::from(self.device.is_zoned() && self.is_ready())
     }
@@ -450,7 +450,7 @@ impl Core {
 
     /// The same for a change that is not the cleaner's, and so must leave the output of its victims.
     pub fn can_journal_beside_cleaner(&self, blocks: u32) -> bool {
-        self.can_journal(blocks, self.claims.cleaner.victims)
+        self.can_journal(blocks, self.claims.cleaner().victims)
     }
 
     /// Has the journal's records confirmed by an empty one, if there is space for that.
@@ -485,7 +485,7 @@ impl Core {
 
     /// The blocks of pages that the victims and the evacuation may yet make dirty.
     pub(super) fn promised_pages(&self) -> u64 {
-        self.claims.cleaner.pages + self.evacuation.blocks()
+        self.claims.cleaner().pages + self.evacuation.blocks()
     }
 
     /// The blocks that are left in the segment to which checkpoints append.
@@ -525,7 +525,7 @@ impl Core {
 
     /// The first of these metadata segments, as far as the next checkpoint has space for their pages.
     pub(super) fn affordable<'a>(&self, segments: &'a [u32]) -> &'a [u32] {
-        let is_cleaning = self.claims.cleaner.is_cleaning();
+        let is_cleaning = self.claims.cleaner().is_cleaning();
         let mut space = self.page_space(self.cleaner_reserve() - u64::from(!is_cleaning));
         let fits = |segment: &&u32| {
             // Its own gaps are of no use to its pages, and their copies in other segments move too.
@@ -556,7 +556,7 @@ mod tests {
         assert!(rig.core.writable_bytes(0) < empty - 100 * BLOCK);
         rig.leave_free(rig.core.checkpoint_segments() + RESERVE_CLEANER);
         assert!(rig.core.writable_bytes(RESERVE_CLEANER) > 0);
-        rig.core.claims.cleaner.pages = 512;
+        rig.core.claims.set_victims(0, 512);
         assert_eq!(rig.core.writable_bytes(RESERVE_CLEANER), 0);
     }
 

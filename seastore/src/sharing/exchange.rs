@@ -54,7 +54,7 @@ pub(crate) struct Exchange {
 impl Exchange {
     pub fn new(core: &Core) -> Self {
         Self {
-            stage: if core.claims.handovers.has_broker { Stage::Mounted } else { Stage::Alone },
+            stage: if core.claims.handovers().has_broker { Stage::Mounted } else { Stage::Alone },
             arriving: VecDeque::new(),
             received: 0,
             reported: Balance::default(),
@@ -75,14 +75,13 @@ impl Exchange {
 
     /// Enters a stage, and records what it means for the shard's space.
     fn set_stage(&mut self, core: &mut Core, stage: Stage) {
-        let handovers = &mut core.claims.handovers;
-        handovers.is_owing = matches!(stage, Stage::Asked { .. });
-        handovers.leaving = match &stage {
+        let leaving = match &stage {
             Stage::Releasing { segments, .. } | Stage::Confirming { segments, .. } => {
                 segments.len() as u64
             }
             _ => 0,
         };
+        core.claims.set_outgoing(matches!(stage, Stage::Asked { .. }), leaving);
         self.stage = stage;
     }
 
@@ -99,12 +98,12 @@ impl Exchange {
             ToShard::Grant { mut segments } => {
                 segments.iter_mut().for_each(|s| *s = core.journal.layout.local_segment(*s));
                 self.received += segments.len() as u64;
-                core.claims.handovers.arriving += segments.len() as u64;
+                core.claims.add_arriving(segments.len() as u64);
                 self.arriving.push_back((segments, None));
             }
             ToShard::Others { usage, obtainable } => {
                 self.others = Some(usage);
-                core.claims.handovers.obtainable = Some(obtainable);
+                core.claims.set_obtainable(obtainable);
             }
         }
     }
@@ -135,7 +134,7 @@ impl Exchange {
         let durable = core.journal.durable;
         let is_durable = |(_, at): &mut (_, Option<u64>)| at.is_some_and(|at| at <= durable);
         while let Some((segments, _)) = self.arriving.pop_front_if(is_durable) {
-            core.claims.handovers.arriving -= segments.len() as u64;
+            core.claims.remove_arriving(segments.len() as u64);
             core.segments.deposit(&segments);
         }
         if let Stage::Releasing { segments, sequence } = &mut self.stage
@@ -177,14 +176,14 @@ impl Exchange {
 
     /// Releases up to `count` segments, or leaves the request open while the cleaner frees some.
     fn release(&mut self, core: &mut Core, count: u32) {
-        if core.claims.handovers.arriving > 0 {
+        if core.claims.handovers().arriving > 0 {
             return;
         }
         let count = count.min(BATCH_MAX).min(self.spare_segments(core)) as u64;
         // Nothing in flight means that the cleaner has found nothing to do.
         let is_last_resort = !core.expects_turn();
         let reserves = core.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING;
-        let queued = core.claims.queue.bytes.div_ceil(core.segment_bytes());
+        let queued = core.claims.queue().bytes.div_ceil(core.segment_bytes());
         let kept = reserves + queued + if is_last_resort { 0 } else { 1 };
         let free = core.segments.free_count().saturating_sub(kept);
         if count > 0 && free == 0 {
@@ -208,11 +207,12 @@ impl Exchange {
         let is_unchanged = |(checkpoint, headroom)| {
             checkpoint == core.checkpoint.number && core.headroom() <= headroom
         };
-        if self.stuck_at.is_some_and(is_unchanged) || core.claims.queue.is_held {
+        if self.stuck_at.is_some_and(is_unchanged) || core.claims.queue().is_held {
             return 0;
         }
-        let arriving = core.claims.handovers.arriving as i64 * core.segment_gain();
-        let unused = core.available_blocks(0) + arriving - (core.claims.queue.bytes / BLOCK) as i64;
+        let arriving = core.claims.handovers().arriving as i64 * core.segment_gain();
+        let unused =
+            core.available_blocks(0) + arriving - (core.claims.queue().bytes / BLOCK) as i64;
         (unused.max(0) / core.segment_gain()) as u32
     }
 
@@ -220,8 +220,8 @@ impl Exchange {
         Balance {
             usage: Usage::of_region(core),
             headroom: core.headroom(),
-            spare: self.spare_segments(core) + core.claims.handovers.leaving as u32,
-            wanted: core.claims.available_wanted.get(),
+            spare: self.spare_segments(core) + core.claims.handovers().leaving as u32,
+            wanted: core.claims.available_wanted(),
             received: self.received,
         }
     }
@@ -232,9 +232,9 @@ impl Exchange {
     }
 
     fn is_report_due(&mut self, core: &Core) -> bool {
-        let (sequence, wanted) = (core.journal.head.sequence, core.claims.available_wanted.get());
+        let (sequence, wanted) = (core.journal.head.sequence, core.claims.available_wanted());
         let inputs =
-            (sequence, core.checkpoint.number, core.claims.queue.bytes, self.received, wanted);
+            (sequence, core.checkpoint.number, core.claims.queue().bytes, self.received, wanted);
         if std::mem::replace(&mut self.computed_at, inputs) == inputs {
             return false;
         }

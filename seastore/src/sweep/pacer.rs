@@ -88,7 +88,7 @@ mod tests {
         assert_eq!([submitted(&mut rig.core), submitted(&mut rig.core)], [8, 8]);
         rig.core.count_operation(10);
         assert_eq!(submitted(&mut rig.core), 38);
-        rig.core.claims.is_sweep_behind = true;
+        rig.core.claims.set_sweep_behind(true);
         assert_eq!(submitted(&mut rig.core), 100);
     }
 

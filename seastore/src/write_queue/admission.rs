@@ -47,7 +47,8 @@ impl Admitted {
         if this.class == Class::Freeing && this.bytes > core.writable_bytes(this.reserve()) {
             this.check_writable(core, this.bytes)?;
         }
-        if core.claims.queue.bytes + this.bytes > core.writable_bytes(this.reserve()) || is_blocked
+        if core.claims.queue().bytes + this.bytes > core.writable_bytes(this.reserve())
+            || is_blocked
         {
             return Err(this.wait_until_free(core, this.bytes));
         }
@@ -188,8 +189,8 @@ impl Admitted {
             return Err(SubmitError::Full);
         }
         // The free segments that an earlier try waited for may never come now.
-        core.claims.free_bytes_wanted.set(0);
-        core.claims.available_wanted.set(Some(level));
+        core.claims.forget_free_bytes_wanted();
+        core.claims.want_available(Some(level));
         Err(SubmitError::Busy)
     }
 
@@ -208,7 +209,7 @@ impl Admitted {
         core.claims.want_free_bytes(bytes);
         // The broker must not take that space away, and the caller has to be woken if something else does.
         let level = core.available_blocks(0).min((self.bytes / BLOCK) as i64);
-        core.claims.available_wanted.set(Some(level).filter(|level| *level > 0));
+        core.claims.want_available(Some(level).filter(|level| *level > 0));
         SubmitError::Busy
     }
 }
