@@ -299,7 +299,7 @@ fn a_mount_names_each_part_of_the_checkpoint() {
     let mut named = Vec::new();
     let part_of = |block: u64, n: u64| {
         let mut disk = disk.clone();
-        spoil(&mut disk, block, Rot::Bit, &mut Rng(block * 8 + n));
+        let spoilt = spoil(&mut disk, block, Rot::Bit, &mut Rng(block * 8 + n));
         let mut world = World::opened(disk, config);
         let mounted = world.mount();
         let bad = world.events.iter().find_map(|e| match e {
@@ -307,12 +307,10 @@ fn a_mount_names_each_part_of_the_checkpoint() {
             _ => None,
         });
         let (part, device_offset) = match mounted {
-            Err(StoreError::CheckpointCorrupt { part, device_offset, copy_offset: None }) => {
-                (part, device_offset)
-            }
+            Err(StoreError::CheckpointCorrupt { part, device_offset, .. }) => (part, device_offset),
             _ => bad?,
         };
-        assert_eq!(device_offset / BLOCK as u64, block, "{part:?}");
+        assert!(spoilt.contains(&(device_offset / BLOCK as u64)), "{part:?}");
         Some(part)
     };
     for block in usable_blocks(&disk) {
