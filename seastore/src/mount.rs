@@ -8,6 +8,7 @@ mod anchors;
 mod behind;
 mod chain;
 mod checkpoint;
+mod folds;
 mod left_out;
 mod replay;
 mod tables;
@@ -240,6 +241,7 @@ impl Mount {
     /// Sets up the journal and the free segments, now that all records have been applied.
     fn end_replay(&mut self) -> Result<(), StoreError> {
         let (core, head) = (&mut self.core, self.chain.head());
+        std::mem::take(&mut self.replay.folds).finish(core);
         self.report = MountReport { objects: core.meta.objects, ..self.chain.report() };
         core.segments.replaying = false;
         core.segments.reclassify_reused();

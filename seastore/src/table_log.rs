@@ -7,6 +7,7 @@
 pub(crate) mod record;
 
 use crate::segments::Segments;
+use crate::tree::delta::Delta;
 use crate::tree::page::{Page, PageKind};
 use crate::tree::pager::Pager;
 use crate::tree::pages::PageId;
@@ -100,6 +101,11 @@ impl TableLog {
     /// Appends the record of a change.
     pub fn append(&mut self, record: Record<'_>) {
         self.debt = self.debt.saturating_add(self.put(record));
+    }
+
+    /// Appends the record of a page that has been folded.
+    pub fn append_change(&mut self, id: PageId, delta: &Delta) {
+        self.append(Record::Changed { id, delta: delta.as_bytes() });
     }
 
     /// Returns the record's size.
@@ -204,3 +210,6 @@ fn entry_of(pager: &Pager, id: PageId) -> Option<Record<'_>> {
         delta: pager.delta(id).as_bytes(),
     })
 }
+
+#[cfg(test)]
+mod tests;

@@ -35,6 +35,14 @@ pub fn set_pages(keys: impl Iterator<Item = u16>, byte: u8) -> TxnOp {
     TxnOp::OmapSet { o: name(9), pairs: keys.map(pair).collect() }
 }
 
+/// The same with values that begin with `len` times this byte, and go on with zeros.
+pub fn change_pages(keys: impl Iterator<Item = u16>, len: usize, byte: u8) -> TxnOp {
+    let mut value = vec![byte; len];
+    value.resize(3000, 0);
+    let pair = |key: u16| (key.to_be_bytes().to_vec().into(), value.clone().into());
+    TxnOp::OmapSet { o: name(9), pairs: keys.map(pair).collect() }
+}
+
 /// The blocks that have been written, by their device offsets.
 #[derive(Clone)]
 pub struct Disk(BTreeMap<u64, Bytes>);
@@ -96,8 +104,22 @@ impl Rig {
 
     /// What a mount would find after a crash at this moment.
     pub fn remounted(&self) -> Self {
-        let config = StoreConfig { nonce: self.core.config.nonce + 1, ..self.core.config };
-        Self::mount(self.disk.clone(), config)
+        self.remounted_with_cache(self.core.config.cache_bytes)
+    }
+
+    pub fn remounted_with_cache(&self, cache_bytes: usize) -> Self {
+        let nonce = self.core.config.nonce + 1;
+        Self::mount(self.disk.clone(), StoreConfig { nonce, cache_bytes, ..self.core.config })
+    }
+
+    /// A shard whose checkpoint has this many pages of [`set_pages`], with values of zeros.
+    pub fn with_pages(count: u16) -> Self {
+        let mut rig = Self::new();
+        for first in (0..count).step_by(200) {
+            rig.commit(vec![set_pages(first..count.min(first + 200), 0)]);
+            rig.checkpoint();
+        }
+        rig
     }
 
     fn mount(mut disk: Disk, config: StoreConfig) -> Self {

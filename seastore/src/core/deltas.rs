@@ -2,7 +2,9 @@
 
 use super::Core;
 use crate::format::BLOCK;
-use crate::table_log::{self, record::Record};
+use crate::table_log::{self, TableLog};
+use crate::tree::delta::Delta;
+use crate::tree::pages::PageId;
 use crate::tree::table::COPIES;
 use types::bound::Bound;
 
@@ -27,6 +29,15 @@ impl Core {
     /// No delta grows in a full store, or once the sweep is a quarter of the budget behind. A mount ignores both, because
     /// the reserves do not cover rewriting all pages whose deltas the last run had kept.
     pub fn fold_pages(&mut self, count: usize) {
+        self.fold_pages_into(count, |log, id, delta| log.append_change(id, &delta));
+    }
+
+    /// The same, and `record` has to get the changes of each page into the log before the next checkpoint.
+    pub fn fold_pages_into(
+        &mut self,
+        count: usize,
+        mut record: impl FnMut(&mut TableLog, PageId, Delta),
+    ) {
         let limit = match self.is_ready() {
             true if self.available_blocks(0) < 0 => 0,
             true => self.delta_budget() / 4 * 5,
@@ -40,9 +51,7 @@ impl Core {
             let bytes_max =
                 if pager.totals().delta_bytes < limit { DELTA_BYTES_MAX.get() } else { 0 };
             match pager.fold_next(bytes_max) {
-                Some((id, delta)) => {
-                    self.table_log.append(Record::Changed { id, delta: delta.as_bytes() })
-                }
+                Some((id, delta)) => record(&mut self.table_log, id, delta),
                 None if bytes_max > 0 => DELTA_BYTES_MAX.note_reached(),
                 None => {}
             }

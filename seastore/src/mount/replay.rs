@@ -8,6 +8,7 @@
 //! Prefetched pages take a part of the cache.
 
 use super::chain::Chain;
+use super::folds::Folds;
 use super::left_out::LeftOutWrites;
 use crate::core::{Core, FetchError, Waiter};
 use crate::event::{StoreError, StoreEvent};
@@ -86,6 +87,7 @@ pub(super) struct Replay {
     left_out: LeftOutWrites,
     /// The pages that a salvaging mount has failed to read, and does not ask for again.
     lost: BTreeMap<PageId, FetchError>,
+    pub folds: Folds,
 }
 
 impl Replay {
@@ -150,7 +152,7 @@ impl Replay {
     fn evict(&mut self, core: &mut Core) {
         if std::mem::take(&mut self.is_eviction_due) {
             if core.meta.pager.dirty_bytes() >= core.dirty_bytes_limit() {
-                core.fold_pages(usize::MAX);
+                self.folds.fold(core);
             }
             core.meta.pager.evict();
         }
