@@ -130,10 +130,40 @@ impl Core {
         }
 
         self.events.push(StoreEvent::BadCopy(bad));
-        let has_space = self.writable_bytes_after(place.total_blocks() * BLOCK, 0) > 0;
-        if !self.is_ready() || has_space && !self.is_checkpoint_overdue() {
+        let has_space = if self.is_ready() {
+            self.writable_bytes_after(place.total_blocks() * BLOCK, 0) > 0
+                && !self.is_checkpoint_overdue()
+        } else {
+            // A mount does not know its free segments yet, but the last run has reserved this much.
+            self.dirty_bytes() < self.dirty_bytes_limit()
+        };
+        if has_space {
             self.meta.pager.rewrite(id);
             self.checkpoint.is_requested = true;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{Rig, change_pages};
+    use crate::tree::page::PageKind;
+
+    /// First copies are neighbours, so one defect may hit hundreds.
+    #[test]
+    fn a_mount_repairs_no_more_pages_than_the_reserves_cover() {
+        let mut rig = Rig::with_pages(400);
+        for first in (0..400).step_by(50) {
+            rig.commit(vec![change_pages(first..first + 50, 8, 1)]);
+            rig.core.fold_pages(usize::MAX);
+        }
+        let places = rig.core.meta.pager.places().map(|(_, place)| place);
+        for place in places.filter(|place| place.kind == PageKind::Omap) {
+            *rig.disk.block_mut(rig.core.device_offset(place.addr[0])) = vec![0; 4096].into();
+        }
+
+        let core = rig.remounted().core;
+        assert!(core.meta.pager.rewrites().count() > 20 && core.checkpoint.is_requested);
+        assert!(!core.is_checkpoint_overdue(), "{} dirty bytes", core.dirty_bytes());
     }
 }
