@@ -79,6 +79,26 @@ enum Conversion {
     Done,
 }
 
+/// The visits since a delta has changed or a checkpoint has ended. Merging pauses after a whole round of those, because
+/// the pages that it chooses cannot be read.
+#[derive(Default)]
+struct Fruitless {
+    visits: usize,
+    delta_bytes: u64,
+    checkpoint: u64,
+}
+
+impl Fruitless {
+    fn has_gone_round(&mut self, core: &Core) -> bool {
+        let pager = &core.meta.pager;
+        let (delta_bytes, checkpoint) = (pager.totals().delta_bytes, core.checkpoint.number);
+        if (delta_bytes, checkpoint) != (self.delta_bytes, self.checkpoint) {
+            *self = Self { visits: 0, delta_bytes, checkpoint };
+        }
+        self.visits >= pager.id_end()
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct PageSweep {
     next: u32,
@@ -86,6 +106,7 @@ pub(crate) struct PageSweep {
     conversion: Option<Conversion>,
     /// The pages that are being read.
     chosen: Vec<Chosen>,
+    fruitless: Fruitless,
 }
 
 impl PageSweep {
@@ -119,7 +140,8 @@ impl PageSweep {
         let mut visits = 0..VISITS_MAX.get();
         for _ in 0..PAGES_MAX {
             let converts = self.converts(core);
-            let merges = self.lasting_delta_bytes(core) > core.delta_budget();
+            let merges = self.lasting_delta_bytes(core) > core.delta_budget()
+                && !self.fruitless.has_gone_round(core);
             if !converts && !merges || self.chosen.len() >= PAGES_MAX || !self.has_space(core, 1) {
                 return;
             }
@@ -142,6 +164,7 @@ impl PageSweep {
     fn visit_next(&mut self, core: &Core, converts: bool, merges: bool) -> Option<Chosen> {
         let (pager, id) = (&core.meta.pager, PageId(self.next));
         self.next = (self.next + 1) % pager.id_end() as u32;
+        self.fruitless.visits += usize::from(merges);
         if let (true, Some(Conversion::Visiting(left))) = (converts, self.conversion) {
             self.conversion =
                 Some(if left > 1 { Conversion::Visiting(left - 1) } else { Conversion::Ending });
@@ -173,3 +196,6 @@ impl PageSweep {
             && core.writable_bytes_after(bytes, RESERVE_CLEANER + RESERVE_FREEING) > 0
     }
 }
+
+#[cfg(test)]
+mod tests;
