@@ -239,8 +239,8 @@ impl Core {
     /// of the available space. Giving one its copy does not change the answer.
     pub fn has_space_for_copies(&self) -> bool {
         let pager = &self.meta.pager;
-        let blocks = pager.totals().single_blocks * 4 / 3;
-        let promised = (pager.projected_blocks().saturating_sub(pager.placed_blocks())) * 4 / 3;
+        let [blocks, promised] =
+            [pager.single_blocks(), pager.promised_blocks()].map(|b| b * 4 / 3);
         self.available_blocks(0) + promised as i64 >= 2 * blocks as i64
     }
 

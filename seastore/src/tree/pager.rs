@@ -132,6 +132,7 @@ pub(crate) struct Pager {
     /// Blocks of the places of those.
     freed_blocks: u64,
     freed_blocks_squared: u64,
+    freed_single_blocks: u64,
     /// Blocks of all pages once the frozen ones are placed, estimated at the freeze.
     frozen_blocks: u64,
     /// Freed before the freeze of the checkpoint under way.
@@ -179,6 +180,7 @@ impl Pager {
             freed: Vec::new(),
             freed_blocks: 0,
             freed_blocks_squared: 0,
+            freed_single_blocks: 0,
             frozen_blocks: 0,
             freed_frozen: Vec::new(),
             checkpointing: false,
@@ -276,6 +278,14 @@ impl Pager {
         let placed = self.placed_blocks();
         let frozen = if self.unplaced > 0 { placed.max(self.frozen_blocks) } else { placed };
         (frozen + self.fresh_bytes() as u64 / BLOCK).saturating_sub(self.freed_blocks)
+    }
+    /// The part of [`Pager::projected_blocks`] that has no place yet.
+    pub fn promised_blocks(&self) -> u64 {
+        (self.projected_blocks() + self.freed_blocks).saturating_sub(self.placed_blocks())
+    }
+    /// The blocks of the pages that are in use and stored once.
+    pub fn single_blocks(&self) -> u64 {
+        self.totals().single_blocks.saturating_sub(self.freed_single_blocks)
     }
     /// The sum of the squares of the blocks of all pages that have a place and are in use.
     pub fn placed_blocks_squared(&self) -> u64 {
@@ -506,7 +516,7 @@ impl Pager {
         self.settle();
         self.checkpointing = true;
         self.frozen_blocks = self.projected_blocks();
-        (self.freed_blocks, self.freed_blocks_squared) = (0, 0);
+        (self.freed_blocks, self.freed_blocks_squared, self.freed_single_blocks) = (0, 0, 0);
         for id in std::mem::take(&mut self.rewritten) {
             if self.is_rewritten(id) {
                 self.make_clean(id);
@@ -697,6 +707,7 @@ impl Pages for Pager {
         if let Some(place) = self.table.get(id) {
             self.freed_blocks += place.total_blocks();
             self.freed_blocks_squared += place.blocks_squared();
+            self.freed_single_blocks += place.single_blocks();
         }
         self.freed.push(id);
     }

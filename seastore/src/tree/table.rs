@@ -43,6 +43,11 @@ impl Place {
         u64::from(self.blocks) * u64::from(self.copy_count())
     }
 
+    /// The blocks that have no second copy.
+    pub fn single_blocks(self) -> u64 {
+        if self.copy_count() == 1 { self.blocks.into() } else { 0 }
+    }
+
     /// The sum of the squares of each copy's blocks.
     pub fn blocks_squared(self) -> u64 {
         self.total_blocks() * u64::from(self.blocks)
@@ -79,12 +84,12 @@ impl Totals {
     }
 
     fn count(&mut self, place: Place, change: fn(u64, u64) -> u64) {
-        let blocks_if = |counts: bool| if counts { place.total_blocks() } else { 0 };
+        let log_blocks = if place.kind == PageKind::Log { place.total_blocks() } else { 0 };
         self.pages = change(self.pages, 1);
         self.blocks = change(self.blocks, place.total_blocks());
         self.blocks_squared = change(self.blocks_squared, place.blocks_squared());
-        self.single_blocks = change(self.single_blocks, blocks_if(place.copy_count() == 1));
-        self.log_blocks = change(self.log_blocks, blocks_if(place.kind == PageKind::Log));
+        self.single_blocks = change(self.single_blocks, place.single_blocks());
+        self.log_blocks = change(self.log_blocks, log_blocks);
     }
 }
 
