@@ -89,8 +89,8 @@ pub enum StoreEvent {
     /// One of the two copies of a page, or of another part of the checkpoint, is of no use. The store goes on with the
     /// other one, and has both rewritten.
     BadCopy(BadCopy),
-    /// The removal of garbage or the cleaner cannot read a page, which no object may lead to any more. What depends on
-    /// the page is skipped until a later read succeeds.
+    /// The removal of garbage, the cleaner or the page sweep cannot read a page, which no object may lead to any more.
+    /// What depends on the page is skipped until a later read succeeds.
     PageUnreadable(ReadError),
     /// A mount that salvages: changes of the journal to this object need metadata that are damaged
     /// or cannot be read, or lie in or behind the record of [`StoreEvent::JournalDamaged`]; whose

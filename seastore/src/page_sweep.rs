@@ -16,6 +16,8 @@ use types::bound::Bound;
 const PAGES_MAX: usize = 16;
 /// The most reads for one page. A tiny cache may not hold a leaf and the pages above it; its groups then stay as they are.
 const READS_MAX: u8 = 16;
+/// The first rest of a conversion. It is longer than the running checkpoint and the one that the round requests.
+const REST_CHECKPOINTS: u64 = 4;
 /// The most IDs that one turn looks at.
 const VISITS_MAX: Bound = Bound { name: "seastore.swept_pages", value: 4096, least: 2 };
 
@@ -54,7 +56,7 @@ impl Chosen {
         };
         if let Some(missing) = missing.filter(|id| *id != self.awaited && self.reads < READS_MAX) {
             (self.awaited, self.reads) = (missing, self.reads + 1);
-            core.fetch(FetchKey::Page(missing), Waiter::Nobody);
+            core.fetch(FetchKey::Page(missing), Waiter::PageSweep);
             return true;
         }
 
@@ -69,14 +71,22 @@ impl Chosen {
     }
 }
 
-/// A mount converts in one round. A page that cannot be read then waits for the next mount.
+/// A round converts all pages that it can read, and for which segments are free at their turn. If it leaves some,
+/// another follows, after twice as many checkpoints each time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Conversion {
+    /// No round begins before the checkpoint of this number has ended.
+    Resting { until: u64 },
     /// So many IDs have yet to be visited.
     Visiting(usize),
     /// The last pages are in flight. A checkpoint follows.
     Ending,
-    Done,
+}
+
+impl Default for Conversion {
+    fn default() -> Self {
+        Self::Resting { until: 0 }
+    }
 }
 
 /// The visits since a delta has changed or a checkpoint has ended. Merging pauses after a whole round of those, because
@@ -102,8 +112,9 @@ impl Fruitless {
 #[derive(Default)]
 pub(crate) struct PageSweep {
     next: u32,
-    /// `None` before the first step.
-    conversion: Option<Conversion>,
+    conversion: Conversion,
+    /// The rounds of the conversion that have ended.
+    rounds: u32,
     /// The pages that are being read.
     chosen: Vec<Chosen>,
     fruitless: Fruitless,
@@ -114,26 +125,25 @@ impl PageSweep {
     #[inline]
     pub fn step(&mut self, core: &mut Core) {
         let pager = &core.meta.pager;
-        let conversion =
-            *self.conversion.get_or_insert_with(|| match pager.totals().single_blocks {
-                0 => Conversion::Done,
-                _ => Conversion::Visiting(pager.id_end()),
-            });
-        let is_within_budget = pager.totals().delta_bytes <= core.delta_budget();
-        if conversion == Conversion::Done && self.chosen.is_empty() && is_within_budget {
-            return;
+        if let Conversion::Resting { until } = self.conversion {
+            if pager.totals().single_blocks > 0 && core.checkpoint.number >= until {
+                self.conversion = Conversion::Visiting(pager.id_end());
+            } else if self.chosen.is_empty() && pager.totals().delta_bytes <= core.delta_budget() {
+                return;
+            }
         }
 
         self.chosen.retain_mut(|chosen| chosen.advance(core));
         self.choose(core);
-        if self.conversion == Some(Conversion::Ending) && self.chosen.is_empty() {
-            self.conversion = Some(Conversion::Done);
+        if self.conversion == Conversion::Ending && self.chosen.is_empty() {
+            let until = core.checkpoint.number + (REST_CHECKPOINTS << self.rounds.min(32));
+            (self.conversion, self.rounds) = (Conversion::Resting { until }, self.rounds + 1);
             core.checkpoint.is_requested = true;
         }
     }
 
     fn converts(&self, core: &Core) -> bool {
-        matches!(self.conversion, Some(Conversion::Visiting(_))) && core.has_space_for_copies()
+        matches!(self.conversion, Conversion::Visiting(_)) && core.has_space_for_copies()
     }
 
     fn choose(&mut self, core: &mut Core) {
@@ -165,9 +175,9 @@ impl PageSweep {
         let (pager, id) = (&core.meta.pager, PageId(self.next));
         self.next = (self.next + 1) % pager.id_end() as u32;
         self.fruitless.visits += usize::from(merges);
-        if let (true, Some(Conversion::Visiting(left))) = (converts, self.conversion) {
+        if let (true, Conversion::Visiting(left)) = (converts, self.conversion) {
             self.conversion =
-                Some(if left > 1 { Conversion::Visiting(left - 1) } else { Conversion::Ending });
+                if left > 1 { Conversion::Visiting(left - 1) } else { Conversion::Ending };
         }
 
         let place =

@@ -556,6 +556,10 @@ impl Store {
                 Waiter::Cleaner => self.relocator.on_fetched(core),
                 Waiter::Sweep => self.relocator.on_sweep_page(arrival.key, arrival.error.is_none()),
                 Waiter::Garbage => error.iter().for_each(|error| garbage::skip(core, error)),
+                Waiter::PageSweep => {
+                    let error = error.map(|error| core.read_error(None, &error));
+                    core.events.extend(error.map(StoreEvent::PageUnreadable));
+                }
                 Waiter::Set(_) | Waiter::Mount | Waiter::Nobody => {}
             }
         }

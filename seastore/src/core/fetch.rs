@@ -45,6 +45,7 @@ pub(crate) enum Waiter {
     Cleaner,
     Garbage,
     Sweep,
+    PageSweep,
     Mount,
     /// Nothing waits for a prefetch.
     Nobody,
