@@ -82,7 +82,7 @@ pub use format::{
 pub use lost_page::{HashPosition, LostPage};
 pub use miss::Miss;
 pub use onode_limits::{ATTRIBUTE_COST_MAX, attribute_cost};
-pub use report::{SpaceReport, UTILISATION_STEPS, Usage};
+pub use report::{SingleCopies, SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
 pub use store::{Apart, LargeValue, OmapPart, Store};
 pub use sweep::RewriteInPlace;

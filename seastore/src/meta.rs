@@ -17,7 +17,7 @@ pub(crate) mod touch;
 mod xattrs;
 
 pub(crate) use handle::number_of;
-pub(crate) use lba::{group_of, is_group};
+pub(crate) use lba::{group_of, has_old_groups, is_group};
 
 use crate::format::BLOCK;
 use crate::meta::address::{base_of, version_of};

@@ -52,6 +52,21 @@ impl SpaceReport {
     }
 }
 
+/// The metadata that an earlier release has stored once, and that has no second copy yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SingleCopies {
+    pub bytes: u64,
+    /// It gets none until more space is available.
+    pub is_held: bool,
+}
+
+impl SingleCopies {
+    pub(crate) fn of(core: &Core) -> Self {
+        let bytes = core.meta.pager.totals().single_blocks * BLOCK;
+        Self { bytes, is_held: bytes > 0 && !core.has_space_for_copies() }
+    }
+}
+
 /// Size, used and available space as an operator sees them, in bytes. What is neither used nor available is the
 /// reserves of checkpoints and the cleaner, which grow with the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -4,11 +4,13 @@ use super::Store;
 use crate::check::{Check, CheckStep, Finding};
 use crate::event::{ReadError, StatFs};
 use crate::lost_page::LostPage;
+use crate::meta::has_old_groups;
 use crate::miss::Miss;
-use crate::report::{self, SpaceReport, Usage};
+use crate::report::{self, SingleCopies, SpaceReport, Usage};
 use crate::scan::{ObjectScan, Scanned};
 use crate::segments::Use;
 use crate::sharing;
+use crate::tree::pages::Pages;
 use types::HObject;
 
 impl Check {
@@ -44,6 +46,10 @@ impl Store {
     /// The dead bytes of this shard that count as used, because their segments cannot be emptied.
     pub fn written_off_bytes(&self) -> u64 {
         self.core().segments.written_off_blocks() * types::node::BLOCK_SIZE as u64
+    }
+
+    pub fn single_copies(&self) -> SingleCopies {
+        SingleCopies::of(self.core())
     }
 
     pub fn statfs(&self) -> StatFs {
@@ -124,6 +130,13 @@ impl Store {
     /// Whether the page is still where it could not be read, and has not been read since.
     pub fn is_still_lost(&self, lost: &LostPage) -> bool {
         lost.is_still_lost(&self.core().meta)
+    }
+
+    /// For tests: the leaves in memory that have groups in the encoding of releases up to 0.5.0.
+    #[doc(hidden)]
+    pub fn cached_leaves_with_old_groups(&self) -> usize {
+        let pager = &self.core().meta.pager;
+        pager.places().filter(|(id, _)| pager.get(*id).is_ok_and(has_old_groups)).count()
     }
 
     /// For tests: has the next turn begin a checkpoint.

@@ -6,6 +6,7 @@ mod behind;
 mod bulk;
 mod cold;
 mod common;
+mod conversion;
 mod copies;
 mod crash;
 mod device;
