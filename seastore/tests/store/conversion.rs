@@ -84,6 +84,12 @@ fn a_full_store_goes_on_with_one_copy_and_converts_once_there_is_space() {
             let (mut world, mut model) = (old.open(cache_bytes).mounted(), old.model.clone());
             assert_eq!(single_bytes(&world) > 0, world.store.single_copies().is_held, "{what}");
             assert!(single_bytes(&world) > 0 || old.name.ends_with("data"), "{what}");
+            // The first checkpoint must have all entries of the old page table, although few pages move.
+            if world.store.counters().checkpoints == 0 {
+                world.store.request_checkpoint();
+                world.run();
+            }
+            world = world.remounted();
             world.assert_consistent(&what);
 
             let mut rng = Rng(index as u64);
@@ -270,6 +276,7 @@ fn transactions_go_on_during_a_conversion() {
                 run.next().into_iter().for_each(|index| run.world.perform(index));
             }
             commits += usize::from(single_bytes(&run.world) > 0);
+            assert!(commits < 300, "seed {seed}: the conversion does not end");
         }
         assert!(commits > 0, "seed {seed}: transactions wait for the end");
         run.world.run();
@@ -305,8 +312,13 @@ fn meet_bad_block(old: &OldStore, seed: u64, point: usize, block: u64, is_rotten
         run.world.perform(index);
     }
 
-    let is_named =
-        |world: &World, offset| world.flaws.as_ref().unwrap().bad_reads.contains(&offset);
+    // A page in a chain is read in parts, and named by its first one.
+    let is_named = |world: &World, offset: u64| {
+        let first = contents(&old.disk, offset / BLOCK as u64);
+        let is_chain = old.name.ends_with("chain") && first.starts_with(b"KSpg");
+        let bad_reads = &world.flaws.as_ref().unwrap().bad_reads;
+        bad_reads.contains(&offset) || is_chain && bad_reads.contains(&(offset + (1 << 20)))
+    };
     match run.world.store.failure() {
         Some(
             StoreError::ReadFailed { device_offset, .. }
