@@ -10,8 +10,6 @@ use types::{HObject, PoolId, SnapId};
 /// The blocks of an object of an image.
 const BLOCKS: u64 = 1024;
 const DISCARD_BLOCKS: u64 = 256;
-/// With a smaller cache a checkpoint follows every few writes, and its root, page table and anchors outweigh its pages.
-const CACHE_BYTES_MIN: usize = 1 << 20;
 
 #[derive(Debug, Clone, Copy)]
 struct Case {
@@ -22,7 +20,7 @@ struct Case {
     is_skewed: bool,
     /// Discards keep a fifth of the image empty.
     is_thin: bool,
-    /// Otherwise the cache holds a twentieth of the metadata, or [`CACHE_BYTES_MIN`].
+    /// Otherwise the cache holds a twentieth of one copy of the metadata.
     is_cached: bool,
 }
 
@@ -157,7 +155,7 @@ impl Image {
         }
         if !self.case.is_cached {
             let metadata = self.bench.store.statfs().metadata;
-            self.bench.store.set_cache_bytes((metadata as usize / 20).max(CACHE_BYTES_MIN));
+            self.bench.store.set_cache_bytes(metadata as usize / 2 / 20);
         }
         for _ in 0..self.blocks * 3 / 100 / DEPTH {
             for _ in 0..DEPTH {
@@ -258,12 +256,7 @@ fn long_snapshots() {
             let worst = (0..rounds).map(|_| image.measure(5).written).fold(0.0, f64::max);
             println!("{} pages for each object", image.pages_of_an_object());
             image.bench.assert_consistent();
-            let bound = match is_uncached {
-                false => 4.0,
-                // These miss the target of 7, because the cleaner runs and dirties more pages. The bound is just above their cost.
-                true if keeps_many || is_thin && !is_skewed => 13.0,
-                true => 7.0,
-            };
+            let bound = if is_uncached { 4.5 } else { 4.0 };
             misses.extend((worst > bound).then_some(case));
         }
     }
