@@ -82,7 +82,7 @@ impl Core {
         let mut segments = Segments::new(own, count, segment_bytes, sb.segment_stride());
         segments.zoned = sb.zones.is_some();
         let mut meta = Meta::new(Pager::new(config.cache_budget()));
-        meta.keeps_homes = sb.is_extended && sb.zones.is_none();
+        meta.keeps_homes = sb.keeps_homes();
         meta.has_versions = sb.has_versions;
         Self {
             config,

@@ -341,6 +341,11 @@ impl Superblock {
         }
     }
 
+    /// Whether overwritten blocks may return to their places.
+    pub(crate) fn keeps_homes(&self) -> bool {
+        self.is_extended && self.zones.is_none()
+    }
+
     /// Returns the number of regions.
     pub fn regions(&self) -> u16 {
         self.resharded.map_or(self.shards, |resharded| resharded.regions)

@@ -201,6 +201,8 @@ impl Mount {
     fn start_replay(&mut self) -> Result<(), StoreError> {
         self.stage = Stage::Journal;
         self.core.segments.replaying = true;
+        // Earlier releases derived homes by other rules, and may have filled as a hole what would be a home now.
+        self.core.meta.keeps_homes &= self.core.checkpoint.chunks.is_empty();
         self.advance()
     }
 
@@ -244,6 +246,7 @@ impl Mount {
         std::mem::take(&mut self.replay.folds).finish(core);
         self.report = MountReport { objects: core.meta.objects, ..self.chain.report() };
         core.segments.replaying = false;
+        core.meta.keeps_homes = core.config.superblock.keeps_homes();
         core.segments.reclassify_reused();
         core.journal.head = head;
         core.journal.durable = head.sequence - 1;

@@ -393,3 +393,43 @@ fn pages_that_a_conversion_cannot_read_are_named_and_converted_later() {
     }
     assert_converted(&world, &model, old.name);
 }
+
+#[test]
+fn a_replay_behind_an_old_checkpoint_derives_no_homes() {
+    let old = OldStore::load("0.5.0-mixed");
+    for is_converted in [false, true] {
+        let mut world = old.open(4 << 20);
+        if is_converted {
+            world.mount().unwrap();
+        } else {
+            world.store.mount(&mut world.waiting);
+            while !world.events.iter().any(|event| matches!(event, StoreEvent::Mounted(_))) {
+                world.perform(0);
+            }
+        }
+
+        for (offset, blocks) in [(0, 32), (5 * BLOCK as u64, 1)] {
+            let write =
+                TxnOp::Write { o: name(7777), offset, data: vec![7; blocks * BLOCK].into() };
+            world.store.submit(vec![write].into(), 1).unwrap();
+        }
+        world.turn();
+        // Only the journal reaches the device.
+        let is_record =
+            |effect: &StoreEffect| matches!(effect, StoreEffect::Write { durable: true, .. });
+        while let Some(index) = world.waiting.iter().position(is_record) {
+            world.perform(index);
+        }
+
+        let mut after =
+            World::formatted(world.disk.clone(), StoreConfig { nonce: 5, ..world.config });
+        after.sweeps = true;
+        (0..20).for_each(|_| after.run());
+        let reads = [(); 2].map(|()| {
+            let before = after.read_ios.len();
+            assert_eq!(after.read(&name(7777), 0, 1 << 20).unwrap(), vec![7; 32 * BLOCK]);
+            after.read_ios.len() - before
+        });
+        assert_eq!(reads[1] == 1, is_converted, "only a block with a home is back in line");
+    }
+}
