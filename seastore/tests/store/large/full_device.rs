@@ -181,6 +181,12 @@ impl Shard {
             }
         }
 
+        if matches!(work, Work::CloneAndWrite | Work::Trim) {
+            // These are few, so their last checkpoint counts too.
+            self.large.store.request_checkpoint();
+            self.large.run();
+            self.large.events.clear();
+        }
         let after = self.large.store.counters();
         let each = |count: u64| count as f64 / operations as f64;
         let blocks = |bytes: fn(&StoreCounters) -> u64| {
