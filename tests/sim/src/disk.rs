@@ -6,7 +6,7 @@ mod zones;
 use crate::chance::Chance;
 use bytes::Bytes;
 use defects::Defects;
-pub use defects::{DATA_MAGIC, Defect, Harm, Kind, Trap};
+pub use defects::{Copies, DATA_MAGIC, Defect, Harm, Kind, Trap};
 use seastore::{ProbeError, Superblock};
 use std::collections::BTreeMap;
 use types::node::{BLOCK_SIZE, aligned_buf};

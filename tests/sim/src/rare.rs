@@ -31,11 +31,12 @@ pub enum Rare {
 const PG_STATES: [&str; 7] =
     ["down", "peered", "recovering", "backfilling", "remapped", "inconsistent", "toofull"];
 
-const LOGGED: [&str; 13] = [
+const LOGGED: [&str; 14] = [
     " is stuck: ",
     " is set aside",
     "because PGs need it",
     "reloads its PGs",
+    "the other one is intact",
     "loses its disk",
     "loses its store",
     "PGs are sealed",

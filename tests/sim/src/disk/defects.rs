@@ -3,7 +3,7 @@
 use super::Disk;
 use crate::chance::Chance;
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 use types::Instant;
@@ -11,6 +11,7 @@ use types::node::BLOCK_SIZE;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
 const PAGE_MAGIC: &[u8] = b"KSpg";
+const ROOT_MAGIC: &[u8] = b"KSrl";
 /// The bytes by which a client marks its data.
 pub const DATA_MAGIC: &[u8] = b"\xd1\x5c\x0b\x1e";
 
@@ -28,13 +29,20 @@ pub enum Defect {
     MisdirectedWrite,
 }
 
+/// The copies of a page or a root that a defect hits. It hits any other block once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Copies {
+    One,
+    Both,
+}
+
 /// What a block holds, by its magic number in docs/formats.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     OnodePage,
     AddressPage,
     OmapPage,
-    /// An anchor, a root, or a chunk of the page table.
+    /// An anchor, a root, or a page of the table log.
     Checkpoint,
     RecordHeader,
     /// The block behind a header, if the record's changes continue there.
@@ -50,8 +58,8 @@ impl Kind {
         match (&block[..4], block[8]) {
             (PAGE_MAGIC, 1) => Self::OnodePage,
             (PAGE_MAGIC, 2) => Self::AddressPage,
-            (PAGE_MAGIC, _) => Self::OmapPage,
-            (b"KSa2" | b"KSro" | b"KSrc" | b"KSpt", _) => Self::Checkpoint,
+            (PAGE_MAGIC, 3) => Self::OmapPage,
+            (PAGE_MAGIC | ROOT_MAGIC | b"KSa2", _) => Self::Checkpoint,
             (b"KSr2", _) => Self::RecordHeader,
             (DATA_MAGIC, _) => Self::Data,
             _ => Self::Other,
@@ -65,6 +73,7 @@ impl Kind {
 pub struct Trap {
     pub kind: Kind,
     pub defect: Defect,
+    pub copies: Copies,
     /// The number of reads with such a block that succeed first.
     pub spared_reads: u32,
 }
@@ -88,7 +97,11 @@ pub struct Defects {
     traps: Vec<Trap>,
     /// Where each page was last written, by its ID.
     pages: BTreeMap<[u8; 4], u64>,
+    /// The first blocks of the pages and roots of which a defect has hit a copy.
+    hit_copies: BTreeSet<Bytes>,
     harms: Vec<Harm>,
+    /// Describes the defects that have hit one copy and left the other, so that they must do no harm.
+    harmless: Vec<String>,
     /// The contents of each block before its last write. They are kept only for a drive that may fail.
     pub(super) overwritten: Option<BTreeMap<u64, Bytes>>,
 }
@@ -124,6 +137,11 @@ impl Disk {
         std::mem::take(&mut self.defects.harms)
     }
 
+    /// Describes the defects since the last call that must do no harm.
+    pub fn take_harmless(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.defects.harmless)
+    }
+
     pub fn fail_all_reads(&mut self, now: Instant, duration: Duration) {
         let until = self.defects.all_unreadable_until.max(now + duration);
         self.defects.all_unreadable_until = until;
@@ -131,15 +149,14 @@ impl Disk {
         self.defects.harms.push(Harm { block: None, until, description });
     }
 
-    /// The blocks of this kind, without outdated copies of pages.
+    /// The blocks of this kind, without the earlier states of pages.
     pub fn blocks_of(&self, kind: Kind) -> impl Iterator<Item = (u64, &Bytes)> {
-        let is_current = move |offset: &u64, block: &Bytes| {
-            !block.starts_with(PAGE_MAGIC) || self.defects.pages.get(&block[4..8]) == Some(offset)
+        let is_current = move |block: &Bytes| {
+            let newest = self.defects.pages.get(&block[4..8]).and_then(|at| self.stable.get(at));
+            !block.starts_with(PAGE_MAGIC) || newest == Some(block)
         };
         let blocks = self.stable.iter().map(|(offset, block)| (*offset, block));
-        blocks.filter(move |(offset, block)| {
-            self.kind_at(*offset) == kind && is_current(offset, block)
-        })
+        blocks.filter(move |(offset, block)| self.kind_at(*offset) == kind && is_current(block))
     }
 
     /// Springs the traps that a read meets, and returns whether it fails.
@@ -168,7 +185,30 @@ impl Disk {
             trap.spared_reads -= 1;
             return false;
         }
-        self.damage(now, *chance.pick(&offsets), trap.defect, chance)
+        self.damage_copies(now, *chance.pick(&offsets), trap.defect, trap.copies, chance)
+    }
+
+    /// Gives a block a defect, and perhaps its other copy the same. Returns whether it has hit any.
+    pub fn damage_copies(
+        &mut self,
+        now: Instant,
+        offset: u64,
+        defect: Defect,
+        copies: Copies,
+        chance: &mut Chance,
+    ) -> bool {
+        let block = self.stable_block(offset);
+        if copies == Copies::One || !is_stored_twice(&block) {
+            return self.damage(now, offset, defect, chance);
+        }
+
+        // A page that has been moved without a change has dead copies too.
+        let equal = self.stable.iter().filter(|(_, other)| **other == block);
+        let mut has_hit = false;
+        for offset in Vec::from_iter(equal.map(|(offset, _)| *offset)) {
+            has_hit |= self.damage(now, offset, defect, chance);
+        }
+        has_hit
     }
 
     /// Gives a block a defect. Returns false, and changes nothing, in the cases that tests/exclusions.md lists.
@@ -233,7 +273,11 @@ impl Disk {
         let block = self.stable_block(offset);
         let description =
             format!("its block at {offset:#x} ({:?}): {defect:?}", self.kind_at(offset));
-        self.defects.harms.push(Harm { block: Some(block), until, description });
+        if is_stored_twice(&block) && self.defects.hit_copies.insert(block.clone()) {
+            self.defects.harmless.push(description + ", in one copy");
+        } else {
+            self.defects.harms.push(Harm { block: Some(block), until, description });
+        }
     }
 
     fn kind_at(&self, offset: u64) -> Kind {
@@ -304,6 +348,11 @@ impl Record {
     }
 }
 
+/// Whether this is the first block of a page or a root.
+fn is_stored_twice(block: &[u8]) -> bool {
+    block.starts_with(PAGE_MAGIC) || block.starts_with(ROOT_MAGIC)
+}
+
 fn zeros() -> Bytes {
     Bytes::from_static(&[0; BLOCK_SIZE])
 }
@@ -313,4 +362,32 @@ pub(super) fn flip_bit(block: &[u8], bit: u64) -> Bytes {
     let mut flipped = block.to_vec();
     flipped[bit / 8] ^= 1 << (bit % 8);
     flipped.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COPIES: [u64; 2] = [32 * BLOCK, 64 * BLOCK];
+
+    fn with_page() -> Disk {
+        let mut page = vec![1; BLOCK_SIZE];
+        page[..4].copy_from_slice(PAGE_MAGIC);
+        let mut disk = Disk::new(1 << 20);
+        COPIES.into_iter().for_each(|offset| disk.write_now(offset, &page));
+        disk
+    }
+
+    /// Returns the number of harms.
+    fn hit(disk: &mut Disk, offset: u64, copies: Copies) -> usize {
+        disk.damage_copies(Instant::ZERO, offset, Defect::FlippedBit, copies, &mut Chance::new(1));
+        disk.take_harms().len()
+    }
+
+    #[test]
+    fn a_page_is_harmed_only_once_both_copies_are_hit() {
+        let mut disk = with_page();
+        assert_eq!(COPIES.map(|offset| hit(&mut disk, offset, Copies::One)), [0, 1]);
+        assert_eq!(hit(&mut with_page(), COPIES[1], Copies::Both), 1);
+    }
 }

@@ -172,14 +172,15 @@ impl Trial<'_> {
         }
         for _ in 0..chance.within(1..self.drives.blocks_max + 1) {
             let kind = *chance.pick(self.drives.aim);
+            let copies = *chance.pick(self.drives.copies);
             if chance.once_in(2) {
                 let offsets = Vec::from_iter(disk.blocks_of(kind).map(|(offset, _)| offset));
                 if !offsets.is_empty() {
-                    disk.damage(now, *chance.pick(&offsets), defect, chance);
+                    disk.damage_copies(now, *chance.pick(&offsets), defect, copies, chance);
                 }
             } else {
                 let spared_reads = *chance.pick(&[0, 0, 1, 3, 10, 40]);
-                disk.set_trap(Trap { kind, defect, spared_reads });
+                disk.set_trap(Trap { kind, defect, copies, spared_reads });
             }
         }
     }

@@ -71,6 +71,9 @@ impl Oracle {
     pub fn observe(&mut self, cluster: &mut Cluster, report: &SharedReport) {
         let now = cluster.world.now();
         for osd in &cluster.osds {
+            for description in cluster.world.host(osd.host).disk.take_harmless() {
+                cluster.world.note(osd.host, LogLevel::Info, &description);
+            }
             for harm in cluster.world.host(osd.host).disk.take_harms() {
                 cluster.world.note(osd.host, LogLevel::Info, &harm.description);
                 self.ledger.on_harm(osd.id, &harm);

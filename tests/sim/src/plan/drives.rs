@@ -2,7 +2,7 @@
 
 use super::{Coding, Fault, Plan};
 use crate::chance::Chance;
-use crate::disk::Kind;
+use crate::disk::{Copies, Kind};
 use osd::backend::erasure::Tuning;
 use std::time::Duration;
 
@@ -35,6 +35,10 @@ const AIMS: [&[Kind]; 8] = {
     ]
 };
 
+/// The copies of a page that the defects of one world hit. A defect of one copy excuses nothing.
+const COPIES: [&[Copies]; 4] =
+    [&[Copies::One], &[Copies::One, Copies::Both], &[Copies::Both], &[Copies::Both]];
+
 #[derive(Debug, Clone)]
 pub struct Drives {
     /// The number of OSDs whose drives fail.
@@ -42,6 +46,7 @@ pub struct Drives {
     /// One that is listed twice is twice as frequent.
     pub faults: Vec<DriveFault>,
     pub aim: &'static [Kind],
+    pub copies: &'static [Copies],
     /// The most blocks that one fault hits.
     pub blocks_max: u64,
     /// The bytes of all objects.
@@ -156,6 +161,7 @@ impl Drives {
             seals_blocks,
             moves_pgs: chance.once_in(3),
             slowness: *chance.pick(&[1, 10, 30]),
+            copies: chance.pick::<&[Copies]>(&COPIES),
         }
     }
 }

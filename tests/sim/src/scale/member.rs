@@ -260,6 +260,7 @@ impl Member {
             slow: Default::default(),
             fallbacks: Default::default(),
             lost_metadata: 0,
+            uncopied_bytes: 0,
             done: Default::default(),
         };
         self.send(now, stats, fx);
