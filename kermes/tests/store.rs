@@ -167,19 +167,30 @@ fn made(dir: &Dir, name: &str) -> PathBuf {
     path
 }
 
-/// Flips a bit, runs fsck, and flips it back.
-fn fsck_with_rot(path: &Path, offset: u64, more: &[&str]) -> (i32, String) {
+/// Flips a bit in each of these blocks. A second call undoes that.
+fn flip(path: &Path, blocks: &[u64]) {
     let file = std::fs::File::options().read(true).write(true).open(path).unwrap();
-    let flip = || {
+    for offset in blocks.iter().map(|block| block + 40) {
         let mut byte = [0];
         file.read_exact_at(&mut byte, offset).unwrap();
         file.write_all_at(&[byte[0] ^ 4], offset).unwrap();
-    };
-    flip();
+    }
+}
+
+/// The offsets of all blocks that equal the one at `offset`.
+fn copies_of(image: &[u8], offset: u64) -> Vec<u64> {
+    let block = &image[offset as usize..][..BLOCK_SIZE];
+    let blocks = (0..).step_by(BLOCK_SIZE).zip(image.chunks(BLOCK_SIZE));
+    blocks.filter(|(_, other)| *other == block).map(|(offset, _)| offset).collect()
+}
+
+/// Runs fsck while these blocks are damaged.
+fn fsck_with_rot(path: &Path, blocks: &[u64], more: &[&str]) -> (i32, String) {
+    flip(path, blocks);
     let mut args = vec!["fsck", "--device", text(path)];
     args.extend(more);
     let answer = said(&args);
-    flip();
+    flip(path, blocks);
     answer
 }
 
@@ -197,9 +208,8 @@ fn fsck_names_damage_of_each_kind() {
     for i in 0..image.len() / BLOCK_SIZE {
         let b = block(i);
         let kind = match &b[..4] {
-            b"KSpg" => ["", "onode page", "LBA page", "omap page"][b[8] as usize],
-            b"KSpt" => "page-table chunk",
-            b"KSro" => "root",
+            b"KSpg" => ["", "onode page", "LBA page", "omap page", "table log"][b[8] as usize],
+            b"KSrl" => "root",
             b"KSa2" => "anchor",
             b"KSr2" if b[42] & 8 == 0 => "record header",
             b"kerm" => "superblock",
@@ -216,36 +226,40 @@ fn fsck_names_damage_of_each_kind() {
     // Data of objects: the large one's second part, which is of one byte value only.
     let data = (0..image.len() / BLOCK_SIZE).find(|i| block(*i).iter().all(|b| *b == 0xe4));
     let data = (data.unwrap() * BLOCK_SIZE) as u64;
-    let (code, answer) = fsck_with_rot(&path, data + 77, &["--deep"]);
+    let (code, answer) = fsck_with_rot(&path, &[data], &["--deep"]);
     let large = names().nth(300).unwrap();
     assert_eq!(code, 1, "{answer}");
     assert!(answer.contains(&format!("object {large}: its 4096 bytes")), "{answer}");
     assert!(answer.contains(&format!("at {data:#x}")), "{answer}");
     // Without --deep no data are read.
-    assert_eq!(fsck_with_rot(&path, data + 77, &[]).0, 0);
+    assert_eq!(fsck_with_rot(&path, &[data], &[]).0, 0);
 
     // Of metadata there are older forms that are not read: from the newest back, one of each kind
     // has to be found, and what is found has to be named.
-    for (kind, what) in [
-        ("onode page", "of the onode tree does not match its checksum; the objects"),
-        ("LBA page", "of the LBA tree does not match its checksum"),
-        ("omap page", "of the omap tree does not match its checksum"),
-        ("page-table chunk", "a copy of the checkpoint's page table is damaged"),
-        ("root", "a copy of the checkpoint's root is damaged"),
-        ("anchor", "a copy of a checkpoint anchor is damaged"),
-        ("superblock", "a copy of the superblock is damaged"),
-        ("record header", "others may be too"),
+    let one: fn(&[u8], u64) -> Vec<u64> = |_, offset| vec![offset];
+    let both: fn(&[u8], u64) -> Vec<u64> = copies_of;
+    for (kind, copies, what) in [
+        ("onode page", both, "of the onode tree does not match its checksum; the objects"),
+        ("LBA page", both, "of the LBA tree does not match its checksum"),
+        ("omap page", both, "of the omap tree does not match its checksum"),
+        ("onode page", one, "a copy of the checkpoint's metadata page is damaged"),
+        ("table log", one, "a copy of the checkpoint's page table is damaged"),
+        ("root", one, "a copy of the checkpoint's root is damaged"),
+        ("anchor", one, "a copy of a checkpoint anchor is damaged"),
+        ("superblock", one, "a copy of the superblock is damaged"),
+        ("record header", one, "others may be too"),
     ] {
         let places = &kinds[kind];
         let mut found = false;
         for offset in places.iter().rev().take(60) {
-            let (code, answer) = fsck_with_rot(&path, offset + 40, &[]);
+            let blocks = copies(&image, *offset);
+            let (code, answer) = fsck_with_rot(&path, &blocks, &[]);
             assert!(code == 0 || code == 1, "{kind} at {offset:#x}: {code}, {answer}");
-            let named = answer.contains(what) && answer.contains(&format!("{offset:#x}"));
-            if named {
+            let is_named = |offset: &u64| answer.contains(&format!("{offset:#x}"));
+            if answer.contains(what) && blocks.iter().any(is_named) {
                 assert_eq!(code, 1, "{answer}");
                 let shown = answer.contains("outdated") || answer.ends_with(": 1 fault\n");
-                assert!(shown || kind.ends_with("page"), "{answer}");
+                assert!(shown || blocks.len() > 1, "{answer}");
                 found = true;
                 break;
             }
@@ -408,8 +422,8 @@ fn an_object_moves_and_what_is_damaged_is_left_out() {
     assert!(std::fs::read(&file).unwrap() == first);
 }
 
-/// A page rots that the journal changes: no OSD can use the store, but whatever else is there can be
-/// looked at and exported.
+/// Both copies rot of a page that the journal changes: no OSD can use the store, but whatever else
+/// is there can be looked at and exported.
 #[test]
 fn what_is_left_of_a_damaged_store_can_be_moved() {
     let dir = Dir::new("left");
@@ -424,26 +438,22 @@ fn what_is_left_of_a_damaged_store_can_be_moved() {
     let (_, whole) = said(&["list", "--device", text(&path)]);
 
     let image = std::fs::read(&path).unwrap();
-    let device = std::fs::File::options().write(true).open(&path).unwrap();
     let says = format!("object {hurt}: what the journal changes in it needs metadata");
-    // Onode pages; the one that holds the object's is found by trying.
-    let pages =
-        image.chunks(BLOCK_SIZE).enumerate().filter(|(_, b)| b[..4] == *b"KSpg" && b[8] == 1);
-    let found = pages.map(|(i, b)| ((i * BLOCK_SIZE) as u64 + 40, b[40])).find(|(at, byte)| {
-        device.write_all_at(&[byte ^ 4], *at).unwrap();
-        let (code, answer) = said(&["fsck", "--device", text(&path)]);
-        if code == 1 && answer.contains(&says) {
-            return true;
-        }
-        device.write_all_at(&[*byte], *at).unwrap();
-        false
+    // Onode leaves; the one that holds the object's is found by trying.
+    let blocks = (0..).step_by(BLOCK_SIZE).zip(image.chunks(BLOCK_SIZE));
+    let pages = blocks.filter(|(_, b)| b[..4] == *b"KSpg" && b[8..10] == [1, 0]);
+    let found = pages.map(|(offset, _)| copies_of(&image, offset)).find(|copies| {
+        let (code, answer) = fsck_with_rot(&path, copies, &[]);
+        code == 1 && answer.contains(&says)
     });
-    let place = format!("at {:#x}", found.expect("a page is needed").0 - 40);
+    let copies = found.expect("a page is needed");
+    flip(&path, &copies);
+    let names_page = |text: &str| copies.iter().any(|at| text.contains(&format!("at {at:#x}")));
 
     let (code, list) = said(&["list", "--device", text(&path)]);
     assert_eq!(code, 1, "{list}");
     let listed = |text: &str| text.lines().filter(|l| l.contains("object.")).count();
-    assert!(list.contains(&says) && list.contains(&place), "{list}");
+    assert!(list.contains(&says) && names_page(&list), "{list}");
     assert!(listed(&whole) > listed(&list) && listed(&list) > 100, "{}", listed(&list));
 
     let file = dir.path("left.export");
@@ -464,10 +474,8 @@ fn what_is_left_of_a_damaged_store_can_be_moved() {
     let last = names().nth(300).unwrap().to_string();
     assert!(list.contains(&last), "{list}");
     // Nothing was written to the damaged one.
-    let mut after = std::fs::read(&path).unwrap();
-    let at = found.unwrap().0 as usize;
-    after[at] ^= 4;
-    assert!(after == image, "the damaged store has changed");
+    flip(&path, &copies);
+    assert!(std::fs::read(&path).unwrap() == image, "the damaged store has changed");
 }
 
 #[test]

@@ -306,7 +306,7 @@ def fill_coded_pool(rig, size_of=lambda _: MIB):
 
 
 def lose_leaf(rig, osd=0):
-    """Stops an OSD, and flips one bit in a leaf that maps the blocks of objects."""
+    """Stops an OSD, and flips one bit in both copies of a leaf that maps the blocks of objects."""
     rig.stop_osd(osd)
     leaves = _store.address_leaves(rig.device(osd))
     _store.damage_leaf(rig.device(osd), leaves[len(leaves) // 3])

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Two drives of a 2+1 pool each cannot read one metadata page for a while, during a deep scrub. Afterwards all objects are there."""
+"""Two drives of a 2+1 pool each cannot read either copy of one metadata page for a while, during a deep scrub. Afterwards all
+objects are there."""
 
 import time
 
@@ -16,12 +17,12 @@ with Rig(osds=3) as rig:
     for osd in (0, 1):
         rig.stop_osd(osd)
         leaves = address_leaves(rig.device(osd))
-        bad[rig.drive(osd)] = leaves[len(leaves) // 3].offset
+        bad[rig.drive(osd)] = leaves[len(leaves) // 3].offsets
         rig.start_osd(osd)
         rig.await_clean()
 
-    for drive, offset in bad.items():
-        drive.tell(unreadable=[offset])
+    for drive, offsets in bad.items():
+        drive.tell(unreadable=offsets)
     rig.order("deep-scrub", pool)
     until("a read has failed", lambda: any(drive.tell()["failed_reads"] for drive in bad))
     time.sleep(15)

@@ -6,11 +6,14 @@ import itertools
 from _rig import MIB, Rig, fill_coded_pool, verify
 from _store import address_leaves, damage_leaf
 
+# The groups of addresses that an object gets at a time.
+WINDOW = 16
+
 with Rig(osds=3, has_spare=True) as rig:
-    pool, _, objects = fill_coded_pool(rig, lambda n: MIB if n % 3 else 400 << 10)
+    pool, _, objects = fill_coded_pool(rig, lambda n: 5 * MIB // 2 if n % 3 else 400 << 10)
     rig.stop_osd()
     pairs = itertools.pairwise(address_leaves(rig.device())[2:])
-    for leaf in next((one, other) for one, other in pairs if one.places[-1] + 1 == other.places[0]):
+    for leaf in next((one, other) for one, other in pairs if one.groups[-1] // WINDOW == other.groups[0] // WINDOW):
         damage_leaf(rig.device(), leaf)
     rig.start_osd()
     rig.await_active()

@@ -1,4 +1,5 @@
-"""One bit flips in an omap page of the primary: clients get their data, health reports it, and all is back when the bit is."""
+"""One bit flips in both copies of an omap page of the primary: clients get their data, health reports it, and all is back
+when the bits are."""
 
 import os
 import subprocess
@@ -11,7 +12,8 @@ OBJECTS = 60
 
 
 def value(n):
-    return b"<value %03d>" % n * 120
+    """It is too long for a delta, so it is stored in its page."""
+    return b"<value %03d>" % n * 150
 
 
 def read(io, n):
@@ -53,7 +55,7 @@ with cluster("p:3:1") as c:
     until("the OSD is down", lambda: not c.is_up(primary))
     device = f"{c.directory}/osd.{primary}/block"
     places = places_of(device, b"<value 030>")
-    assert places
+    assert len(places) >= 2
     flip(device, places)
     c.start(f"osd.{primary}", command)
     until("the OSD is up", lambda: c.is_up(primary))
