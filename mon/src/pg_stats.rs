@@ -49,6 +49,8 @@ pub struct OsdStat {
     pub fallbacks: types::node::Fallbacks,
     /// The pages of metadata and the logs of PGs that cannot be read.
     pub lost_metadata: u32,
+    /// The bytes of metadata that get no second copy, because the store lacks the space.
+    pub uncopied_bytes: u64,
     /// What it has answered since it started.
     pub done: OpsDone,
 }

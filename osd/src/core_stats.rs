@@ -24,6 +24,8 @@ pub struct CoreStats {
     pub fallbacks: Fallbacks,
     /// The pages of metadata and the logs of PGs that cannot be read.
     pub lost_metadata: u32,
+    /// The bytes of metadata that get no second copy, because the store lacks the space.
+    pub uncopied_bytes: u64,
     /// Writes that became durable since the core's last report, and for how long the device had them.
     pub commits: Average,
     /// Since the core's start.
@@ -39,6 +41,7 @@ impl CoreStats {
         self.slow.merge(other.slow);
         self.fallbacks = self.fallbacks.with(other.fallbacks);
         self.lost_metadata += other.lost_metadata;
+        self.uncopied_bytes += other.uncopied_bytes;
         self.commits.merge(&other.commits);
         self.done = self.done.plus(other.done);
     }
@@ -84,6 +87,7 @@ mod tests {
             slow: SlowOps { count: 2, oldest: Duration::from_secs(31) },
             fallbacks: Fallbacks::PEERS,
             lost_metadata: 1,
+            uncopied_bytes: 1 << 32,
             commits: Average { count: 3, sum_ns: 300_000 },
             done: OpsDone::default(),
         };
@@ -95,6 +99,7 @@ mod tests {
             slow: other,
             fallbacks: Fallbacks::NONE,
             lost_metadata: 2,
+            uncopied_bytes: 2 << 32,
             commits: Average { count: 1, sum_ns: 500_000 },
             ..one
         });
@@ -103,6 +108,7 @@ mod tests {
         assert_eq!(sum.commit_latency_us(), 200);
         assert_eq!(sum.fallbacks, Fallbacks::PEERS);
         assert_eq!(sum.lost_metadata, 3);
+        assert_eq!(sum.uncopied_bytes, 3 << 32);
     }
 
     #[test]

@@ -62,6 +62,11 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
             human_bytes(report.journal_bytes),
             if report.tail_cut { ", the last one cut short" } else { "" }
         ));
+        let single = one.store.single_copies();
+        if single.bytes > 0 {
+            let why = if single.is_held { ", and there is no space for another" } else { "" };
+            lines.push(format!("  {} of metadata have one copy{why}", human_bytes(single.bytes)));
+        }
         if let Some(finding) = one.damaged_journal() {
             lines.push(format!("  {finding}"));
         }
@@ -82,6 +87,7 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
             "metadata_bytes": space.metadata, "total_bytes": space.total,
             "available_bytes": space.available, "records_replayed": report.records,
             "journal_bytes": report.journal_bytes, "tail_cut": report.tail_cut,
+            "single_copy_bytes": single.bytes, "second_copies_held": single.is_held,
             "outdated_objects": one.outdated.len(),
             "journal_damaged_at": one.damaged_journal().and_then(|f| f.device_offset),
             "segments": room.segments, "segments_free": room.segments_free,

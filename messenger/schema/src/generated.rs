@@ -2316,6 +2316,8 @@ mod root {
             pub rdma_fallbacks: u8,
             /// The field `lost_metadata` in the table `OsdStats`
             pub lost_metadata: u32,
+            /// The field `uncopied_bytes` in the table `OsdStats`
+            pub uncopied_bytes: u64,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -2340,6 +2342,7 @@ mod root {
                     images: ::core::default::Default::default(),
                     rdma_fallbacks: 0,
                     lost_metadata: 0,
+                    uncopied_bytes: 0,
                 }
             }
         }
@@ -2374,6 +2377,7 @@ mod root {
                 field_images: impl ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
                 field_rdma_fallbacks: impl ::planus::WriteAsDefault<u8, u8>,
                 field_lost_metadata: impl ::planus::WriteAsDefault<u32, u32>,
+                field_uncopied_bytes: impl ::planus::WriteAsDefault<u64, u64>,
             ) -> ::planus::Offset<Self> {
                 let prepared_osd = field_osd.prepare(builder, &0);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -2393,8 +2397,9 @@ mod root {
                 let prepared_images = field_images.prepare(builder);
                 let prepared_rdma_fallbacks = field_rdma_fallbacks.prepare(builder, &0);
                 let prepared_lost_metadata = field_lost_metadata.prepare(builder, &0);
+                let prepared_uncopied_bytes = field_uncopied_bytes.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<40> =
+                let mut table_writer: ::planus::table_writer::TableWriter<42> =
                     ::core::default::Default::default();
                 if prepared_sequence.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -2410,6 +2415,9 @@ mod root {
                 }
                 if prepared_slow_op_oldest_ms.is_some() {
                     table_writer.write_entry::<u64>(11);
+                }
+                if prepared_uncopied_bytes.is_some() {
+                    table_writer.write_entry::<u64>(18);
                 }
                 if prepared_osd.is_some() {
                     table_writer.write_entry::<u32>(0);
@@ -2476,6 +2484,11 @@ mod root {
                             prepared_slow_op_oldest_ms
                         {
                             object_writer.write::<_, _, 8>(&prepared_slow_op_oldest_ms);
+                        }
+                        if let ::core::option::Option::Some(prepared_uncopied_bytes) =
+                            prepared_uncopied_bytes
+                        {
+                            object_writer.write::<_, _, 8>(&prepared_uncopied_bytes);
                         }
                         if let ::core::option::Option::Some(prepared_osd) = prepared_osd {
                             object_writer.write::<_, _, 4>(&prepared_osd);
@@ -2576,6 +2589,7 @@ mod root {
                     &self.images,
                     self.rdma_fallbacks,
                     self.lost_metadata,
+                    self.uncopied_bytes,
                 )
             }
         }
@@ -3200,6 +3214,115 @@ mod root {
                 T17,
             )>
         {
+            /// Setter for the [`uncopied_bytes` field](OsdStats#structfield.uncopied_bytes).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn uncopied_bytes<T18>(
+                self,
+                value: T18,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+            )>
+            where
+                T18: ::planus::WriteAsDefault<u64, u64>,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                ) = self.0;
+                OsdStatsBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    value,
+                ))
+            }
+
+            /// Sets the [`uncopied_bytes` field](OsdStats#structfield.uncopied_bytes) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn uncopied_bytes_as_default(
+                self,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                ::planus::DefaultValue,
+            )> {
+                self.uncopied_bytes(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8, T9, T10, T11, T12, T13, T14, T15, T16, T17, T18>
+            OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdStats].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats>
@@ -3229,6 +3352,7 @@ mod root {
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAs<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3249,6 +3373,7 @@ mod root {
                 T15,
                 T16,
                 T17,
+                T18,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3278,6 +3403,7 @@ mod root {
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3298,6 +3424,7 @@ mod root {
                 T15,
                 T16,
                 T17,
+                T18,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3330,6 +3457,7 @@ mod root {
             T15: ::planus::WriteAsOptional<::planus::Offset<self::ImageStats>>,
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
+            T18: ::planus::WriteAsDefault<u64, u64>,
         > ::planus::WriteAsOffset<OsdStats>
             for OsdStatsBuilder<(
                 T0,
@@ -3350,6 +3478,7 @@ mod root {
                 T15,
                 T16,
                 T17,
+                T18,
             )>
         {
             #[inline]
@@ -3373,10 +3502,11 @@ mod root {
                     v15,
                     v16,
                     v17,
+                    v18,
                 ) = &self.0;
                 OsdStats::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
-                    v16, v17,
+                    v16, v17, v18,
                 )
             }
         }
@@ -3517,6 +3647,14 @@ mod root {
                     self.0.access(17, "OsdStats", "lost_metadata")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`uncopied_bytes` field](OsdStats#structfield.uncopied_bytes).
+            #[inline]
+            pub fn uncopied_bytes(&self) -> ::planus::Result<u64> {
+                ::core::result::Result::Ok(
+                    self.0.access(18, "OsdStats", "uncopied_bytes")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdStatsRef<'a> {
@@ -3552,6 +3690,7 @@ mod root {
                 }
                 f.field("rdma_fallbacks", &self.rdma_fallbacks());
                 f.field("lost_metadata", &self.lost_metadata());
+                f.field("uncopied_bytes", &self.uncopied_bytes());
                 f.finish()
             }
         }
@@ -3616,6 +3755,7 @@ mod root {
                     },
                     rdma_fallbacks: ::core::convert::TryInto::try_into(value.rdma_fallbacks()?)?,
                     lost_metadata: ::core::convert::TryInto::try_into(value.lost_metadata()?)?,
+                    uncopied_bytes: ::core::convert::TryInto::try_into(value.uncopied_bytes()?)?,
                 })
             }
         }
@@ -3689,7 +3829,7 @@ mod root {
         /// The table `ImageStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:80`
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:82`
         #[derive(
             Clone,
             Debug,
@@ -4121,7 +4261,7 @@ mod root {
         /// The table `ImageUse` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:87`
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:89`
         #[derive(
             Clone,
             Debug,
@@ -4583,7 +4723,7 @@ mod root {
         /// The table `ImageDirectory` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:95`
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:97`
         #[derive(
             Clone,
             Debug,
@@ -5005,7 +5145,7 @@ mod root {
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:102`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:104`
         #[derive(
             Clone,
             Debug,
@@ -5440,7 +5580,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:110`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:112`
         #[derive(
             Clone,
             Debug,
@@ -12918,7 +13058,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:167`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:169`
         #[derive(
             Clone,
             Debug,
@@ -13300,7 +13440,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:174`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -13598,7 +13738,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:175`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:177`
         #[derive(
             Clone,
             Debug,
@@ -13947,7 +14087,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:177`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:179`
         #[derive(
             Clone,
             Debug,
@@ -14304,7 +14444,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:178`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:180`
         #[derive(
             Clone,
             Debug,
@@ -14657,7 +14797,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:181`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Clone,
             Debug,
@@ -15019,7 +15159,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:182`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:184`
         #[derive(
             Clone,
             Debug,
@@ -15312,7 +15452,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:185`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:187`
         #[derive(
             Clone,
             Debug,
@@ -15676,7 +15816,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:187`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:189`
         #[derive(
             Clone,
             Debug,
@@ -15958,7 +16098,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:188`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:190`
         #[derive(
             Clone,
             Debug,
@@ -16297,7 +16437,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:189`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:191`
         #[derive(
             Clone,
             Debug,
@@ -16756,7 +16896,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:202`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:204`
         #[derive(
             Clone,
             Debug,
@@ -17465,7 +17605,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:221`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:223`
         #[derive(
             Clone,
             Debug,
@@ -17735,7 +17875,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:222`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:224`
         #[derive(
             Clone,
             Debug,
@@ -18173,7 +18313,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:232`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:234`
         #[derive(
             Clone,
             Debug,
@@ -18489,7 +18629,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:239`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:241`
         #[derive(
             Copy,
             Clone,
@@ -18712,7 +18852,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:245`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:247`
         #[derive(
             Copy,
             Clone,
@@ -18917,7 +19057,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:248`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:250`
         #[derive(
             Copy,
             Clone,
@@ -19090,7 +19230,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:250`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:252`
         #[derive(
             Clone,
             Debug,
@@ -19631,7 +19771,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:262`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:264`
         #[derive(
             Clone,
             Debug,
@@ -20092,7 +20232,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:265`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:267`
         #[derive(
             Clone,
             Debug,
@@ -20347,7 +20487,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:266`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:268`
         #[derive(
             Clone,
             Debug,
@@ -20653,7 +20793,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:269`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:271`
         #[derive(
             Clone,
             Debug,
@@ -20901,7 +21041,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:271`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:273`
         #[derive(
             Clone,
             Debug,
@@ -21183,7 +21323,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:273`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:275`
         #[derive(
             Clone,
             Debug,
@@ -21612,7 +21752,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:284`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -21911,7 +22051,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:288`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:290`
         #[derive(
             Clone,
             Debug,
@@ -22301,7 +22441,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:295`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:297`
         #[derive(
             Clone,
             Debug,
@@ -22693,7 +22833,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:297`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:299`
         #[derive(
             Clone,
             Debug,
@@ -24047,7 +24187,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:328`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:330`
         #[derive(
             Clone,
             Debug,
@@ -24406,7 +24546,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:329`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:331`
         #[derive(
             Clone,
             Debug,
@@ -24796,7 +24936,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:332`
         #[derive(
             Clone,
             Debug,
@@ -25179,7 +25319,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:334`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:336`
         #[derive(
             Clone,
             Debug,
@@ -25746,7 +25886,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:346`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:348`
         #[derive(
             Clone,
             Debug,
@@ -26188,7 +26328,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:347`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:349`
         #[derive(
             Clone,
             Debug,
@@ -26734,7 +26874,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:359`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:361`
         #[derive(
             Clone,
             Debug,
@@ -27031,7 +27171,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:368`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:370`
         #[derive(
             Clone,
             Debug,
@@ -27376,7 +27516,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:371`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:373`
         #[derive(
             Clone,
             Debug,
@@ -28490,7 +28630,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:394`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:396`
         #[derive(
             Clone,
             Debug,
@@ -29253,7 +29393,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:396`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:398`
         #[derive(
             Clone,
             Debug,
@@ -29530,7 +29670,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:398`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:400`
         #[derive(
             Clone,
             Debug,
@@ -29969,7 +30109,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:400`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:402`
         #[derive(
             Clone,
             Debug,
@@ -30368,7 +30508,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:403`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:405`
         #[derive(
             Clone,
             Debug,
@@ -31316,7 +31456,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:420`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:422`
         #[derive(
             Clone,
             Debug,
@@ -31994,7 +32134,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:435`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:437`
         #[derive(
             Clone,
             Debug,

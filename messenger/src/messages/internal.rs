@@ -474,6 +474,8 @@ pub struct OsdStats {
     pub fallbacks: types::node::Fallbacks,
     /// The pages of metadata and the logs of PGs that cannot be read.
     pub lost_metadata: u32,
+    /// The bytes of metadata that get no second copy, because the store lacks the space.
+    pub uncopied_bytes: u64,
     pub done: OpsDone,
     pub images: Option<ImageStats>,
 }
@@ -652,6 +654,7 @@ impl TypedMessage for OsdStats {
             pgs: Some(self.pgs.iter().map(pg_stat_to_table).collect()),
             rdma_fallbacks: self.fallbacks.0,
             lost_metadata: self.lost_metadata,
+            uncopied_bytes: self.uncopied_bytes,
             slow_ops: self.slow.count,
             slow_op_oldest_ms: self.slow.oldest.as_millis() as u64,
             reads: self.done.reads.to_table(),
@@ -674,6 +677,7 @@ impl TypedMessage for OsdStats {
             pgs: t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table).collect(),
             fallbacks: types::node::Fallbacks(t.rdma_fallbacks),
             lost_metadata: t.lost_metadata,
+            uncopied_bytes: t.uncopied_bytes,
             slow: SlowOps { count: t.slow_ops, oldest: Duration::from_millis(t.slow_op_oldest_ms) },
             images: t.images.map(|images| ImageStats::of_table(*images)),
             done: OpsDone {

@@ -424,6 +424,7 @@ fn our_own_messages_round_trip() {
         slow: internal::SlowOps { count: 3, oldest: std::time::Duration::from_millis(31_500) },
         fallbacks: types::node::Fallbacks::PEERS,
         lost_metadata: 3,
+        uncopied_bytes: 3 << 32,
         done: OpsDone {
             writes: OpTotals { count: 5, in_bytes: 4, out_bytes: 3, timed: 2, latency_ns: 1 },
             ..OpsDone::default()

@@ -119,6 +119,8 @@ pub const KNOWN: &[Known] = &[
         "Two OSDs cannot reach each other, and one of them is set aside. Check the network between their hosts. Ceph has no such check."),
     known("OSD_METADATA_DAMAGED", Warn,
         "An OSD cannot read some of its store's metadata, and leaves the PGs that need them to other replicas. The warning ends if the reads succeed again. Otherwise mark the OSD out, and replace its disk. Ceph has no such check."),
+    known("OSD_METADATA_ONE_COPY", Warn,
+        "An OSD whose store an earlier release has written lacks the space for a second copy of its metadata, so one bad sector can still cost it PGs. Delete data or add OSDs, and it makes the copies by itself. Ceph has no such check."),
     known("OSD_NEARFULL", Warn,
         "An OSD is above the nearfull ratio. Add OSDs or delete data before writes stop."),
     known("OSD_NOWHERE", Warn,

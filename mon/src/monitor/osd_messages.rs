@@ -278,6 +278,7 @@ fn on_stats(cx: &mut Context, publisher: &Publisher, conn: ConnId, stats: intern
         slow: stats.slow,
         fallbacks: stats.fallbacks,
         lost_metadata: stats.lost_metadata,
+        uncopied_bytes: stats.uncopied_bytes,
         done: stats.done,
     };
     if let Some(images) = stats.images {

@@ -127,6 +127,7 @@ mod tests {
             slow: Default::default(),
             fallbacks: Default::default(),
             lost_metadata: 0,
+            uncopied_bytes: 0,
             done: Default::default(),
             images: None,
         }

@@ -139,6 +139,7 @@ impl Kept {
                 slow: Default::default(),
                 fallbacks: Default::default(),
                 lost_metadata: 0,
+                uncopied_bytes: 0,
                 done: Default::default(),
             };
             out.push(kv::put(SECTION, &osd.to_string(), stats.into_message(0).front.to_vec()));

@@ -73,6 +73,7 @@ pub fn world() -> World {
             slow: SlowOps { count: 3, oldest: Duration::from_secs(31) },
             fallbacks: Default::default(),
             lost_metadata: 0,
+            uncopied_bytes: 0,
             done: OpsDone {
                 reads: totals(sequence),
                 writes: totals(100 * sequence),

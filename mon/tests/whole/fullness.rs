@@ -16,6 +16,7 @@ struct Cluster {
     admin: usize,
     osd: usize,
     sequence: u64,
+    uncopied_bytes: u64,
 }
 
 impl Cluster {
@@ -24,7 +25,7 @@ impl Cluster {
         let mut w = World::new(1);
         let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
         crate::snaps::boot(&mut w, osd, types::features::SNAPSHOTS);
-        let mut cluster = Self { w, admin, osd, sequence: 0 };
+        let mut cluster = Self { w, admin, osd, sequence: 0, uncopied_bytes: 0 };
         for command in [
             r#"{"prefix":"osd crush create-or-move","id":0,"weight":1,"args":["root=default","host=h"]}"#,
             r#"{"prefix":"osd in","ids":["0"]}"#,
@@ -84,6 +85,7 @@ impl Cluster {
             slow: Default::default(),
             fallbacks: Default::default(),
             lost_metadata: 0,
+            uncopied_bytes: self.uncopied_bytes,
             done: Default::default(),
         };
         self.w.send(self.osd, stats.into_message(0));
@@ -125,6 +127,23 @@ fn an_osd_flags_only_its_own_pools_and_only_while_it_is_up() {
     assert_ne!(c.w.monitor().services().osd.map().state[0] & osd_state::FULL, 0);
     assert_eq!(c.flags(), [0, 0]);
     assert!(!c.health().contains("OSD_FULL"));
+}
+
+#[test]
+fn health_names_an_osd_while_it_is_up_and_lacks_the_space_to_copy_its_metadata() {
+    const CHECK: &str = "[WRN] OSD_METADATA_ONE_COPY";
+    let mut c = Cluster::new();
+    for bytes in [0, 6 * GIB, 0, 6 * GIB] {
+        c.uncopied_bytes = bytes;
+        c.report(80, pg_state::ACTIVE, Default::default());
+        let health = c.health();
+        assert_eq!(health.contains(CHECK), bytes > 0, "{health}");
+        assert_eq!(health.contains("osd.0 has one copy of 6 GiB"), bytes > 0, "{health}");
+    }
+
+    c.run(r#"{"prefix":"osd down","ids":["0"]}"#);
+    c.w.after(Duration::from_secs(2));
+    assert!(!c.health().contains(CHECK));
 }
 
 #[test]

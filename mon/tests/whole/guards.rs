@@ -102,6 +102,7 @@ pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) 
         slow: Default::default(),
         fallbacks: Default::default(),
         lost_metadata: 0,
+        uncopied_bytes: 0,
         done: Default::default(),
         images: None,
     };

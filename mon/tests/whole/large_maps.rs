@@ -82,6 +82,7 @@ impl Cluster {
             slow: Default::default(),
             fallbacks: Default::default(),
             lost_metadata: 0,
+            uncopied_bytes: 0,
             done: Default::default(),
             images,
         };

@@ -60,6 +60,7 @@ fn cluster() -> (World, usize) {
         slow: Default::default(),
         fallbacks: Default::default(),
         lost_metadata: 0,
+        uncopied_bytes: 0,
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

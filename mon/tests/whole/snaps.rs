@@ -96,6 +96,7 @@ pub fn report_state(
         slow: Default::default(),
         fallbacks: Default::default(),
         lost_metadata: 0,
+        uncopied_bytes: 0,
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

@@ -95,7 +95,9 @@ impl Reporter {
         }
         let before = std::mem::replace(&mut self.commits_before, commits);
         let commits = core_stats::since(commits, before);
-        let usages = shards.iter().filter(|s| s.is_mounted()).map(|s| s.store().device_usage());
+        let stores = || shards.iter().filter(|s| s.is_mounted()).map(Shard::store);
+        let held = stores().map(|store| store.single_copies()).filter(|single| single.is_held);
+        let usages = stores().map(|store| store.device_usage());
         let fullest_ppm = usages.map(core_stats::fullness_ppm).max().unwrap_or(0);
         CoreStats {
             space: space_of(shards),
@@ -104,6 +106,7 @@ impl Reporter {
             commits,
             done,
             lost_metadata: shards.iter().map(|shard| shard.lost_metadata() as u32).sum(),
+            uncopied_bytes: held.map(|single| single.bytes).sum(),
             ..CoreStats::default()
         }
     }

@@ -73,6 +73,7 @@ impl Leader {
             slow: all.slow,
             fallbacks: all.fallbacks,
             lost_metadata: all.lost_metadata,
+            uncopied_bytes: all.uncopied_bytes,
             done: all.done,
             images,
         };
