@@ -14,8 +14,8 @@ use types::{OsdId, PgId};
 /// The most pages that are tracked. Further ones are errors for their readers.
 const PAGES_MAX: usize = 64;
 
-/// A page or a PG's log counts as lost when this many reads, a tick apart, have failed. For a page, one wrong checksum is
-/// enough.
+/// A page or a PG's log counts as lost when this many reads, a tick apart, have failed. For a page, a wrong checksum in
+/// each copy is enough.
 const FAILURES_MIN: u32 = 4;
 
 #[derive(Debug)]
