@@ -6,7 +6,7 @@
 
 mod checkpoint;
 mod claims;
-mod deltas;
+pub(crate) mod deltas;
 mod evacuation;
 mod fetch;
 mod space;

@@ -105,6 +105,9 @@ pub struct Superblock {
     pub is_aligned: bool,
 }
 
+/// What a root of a release up to 0.5.0 has for each segment. It limits the size of a group.
+pub(crate) const LISTED_SEGMENT_BYTES: usize = 13;
+
 /// What a new store is made of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MkfsParams {
@@ -588,7 +591,7 @@ impl Superblock {
 fn group_segments_max(segment_bytes: u32) -> u64 {
     let segment_bytes = u64::from(segment_bytes);
     let addressed = u64::from(u32::MAX) / (segment_bytes / BLOCK);
-    addressed.min(segment_bytes / 2 / crate::root::listed::SEGMENT as u64)
+    addressed.min(segment_bytes / 2 / LISTED_SEGMENT_BYTES as u64)
 }
 
 /// Whether zones like these can be segments.

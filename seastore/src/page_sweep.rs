@@ -4,7 +4,7 @@
 //! While the deltas exceed their budget, that *merges* each delta that is not below the average. It also converts the
 //! pages that an earlier release has stored once, in the first round for which there is space.
 
-use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter};
+use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter, deltas};
 use crate::device::FetchKey;
 use crate::format::BLOCK;
 use crate::tree::TreeError;
@@ -128,7 +128,7 @@ impl PageSweep {
         if let Conversion::Resting { until } = self.conversion {
             if pager.totals().single_blocks > 0 && core.checkpoint.number >= until {
                 self.conversion = Conversion::Visiting(pager.id_end());
-            } else if self.chosen.is_empty() && pager.totals().delta_bytes <= core.delta_budget() {
+            } else if self.chosen.is_empty() && pager.totals().delta_bytes <= deltas::budget(core) {
                 return;
             }
         }
@@ -150,7 +150,7 @@ impl PageSweep {
         let mut visits = 0..VISITS_MAX.get();
         for _ in 0..PAGES_MAX {
             let converts = self.converts(core);
-            let merges = self.lasting_delta_bytes(core) > core.delta_budget()
+            let merges = self.lasting_delta_bytes(core) > deltas::budget(core)
                 && !self.fruitless.has_gone_round(core);
             if !converts && !merges || self.chosen.len() >= PAGES_MAX || !self.has_space(core, 1) {
                 return;

@@ -14,7 +14,7 @@ pub(crate) mod check;
 mod cursor;
 pub(crate) mod delta;
 mod generations;
-mod pack;
+pub(crate) mod pack;
 pub(crate) mod page;
 pub(crate) mod pager;
 pub(crate) mod pages;

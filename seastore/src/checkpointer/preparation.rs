@@ -2,7 +2,7 @@
 //!
 //! When it is done, the size of all that the checkpoint writes is known.
 
-use crate::core::{Core, Progress};
+use crate::core::{Core, Progress, deltas};
 use crate::table_log::segment_record;
 use types::bound::Bound;
 
@@ -35,7 +35,7 @@ impl Preparation {
         };
         let was_overdue = core.is_checkpoint_overdue() || core.is_ahead_of_checkpoint();
         core.checkpoint.progress = Progress::None;
-        core.fold_pages(folds);
+        deltas::fold_pages(core, folds);
         if !core.is_checkpoint_due() {
             // No completion will tell those who have waited for fewer dirty pages.
             core.wake_space_waiter();

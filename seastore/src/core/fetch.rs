@@ -200,7 +200,7 @@ impl Core {
     /// Reads a page or a block for `waiter`, unless that read is in flight already.
     pub fn fetch(&mut self, key: FetchKey, waiter: Waiter) {
         match key {
-            FetchKey::Page(id) => self.fetch_page(id, waiter),
+            FetchKey::Page(id) => pages::fetch_page(self, id, waiter),
             FetchKey::Block(place, _) => {
                 if self.join_fetch(key, place, waiter) {
                     self.read_blocks(Io::Fetch { key }, place, 1);
@@ -242,7 +242,7 @@ impl Core {
     /// Takes the result of an [`Io::Fetch`]. Returns `None` if the fetch goes on, or nobody waits any more.
     pub fn on_fetched(&mut self, key: FetchKey, result: Result<Bytes, IoError>) -> Option<Arrival> {
         let (place, crc) = match key {
-            FetchKey::Page(id) => return self.on_page_read(id, result),
+            FetchKey::Page(id) => return pages::on_page_read(self, id, result),
             FetchKey::Block(place, crc) => (place, crc),
         };
         if result.is_err() && self.status == Status::Ready && self.schedule_retry(key) {

@@ -9,8 +9,8 @@ use super::{COPIES_APART, Core, Progress};
 use crate::event::StoreEvent;
 use crate::format::BLOCK;
 use crate::root;
-use crate::table_log::CHUNK_BYTES;
 use crate::table_log::record::RECORD_BYTES;
+use crate::table_log::{self, CHUNK_BYTES};
 use crate::tree::table::{COPIES, Place};
 use std::ops::Range;
 use types::bound::Bound;
@@ -52,6 +52,19 @@ impl Core {
             return configured;
         }
         configured.min((count / 6).max(2) * sb.segment_bytes as u64)
+    }
+
+    /// See [`table_log::table_bytes`].
+    pub fn table_bytes(&self) -> u64 {
+        table_log::table_bytes(&self.meta.pager, &self.segments)
+    }
+
+    /// The most that the next checkpoint writes for the dirty pages, and for those that have been folded.
+    pub fn dirty_bytes(&self) -> usize {
+        // A running checkpoint has the space for all pending records.
+        let pager = &self.meta.pager;
+        let pending = if pager.is_frozen() { 0 } else { self.table_log.pending_blocks() };
+        pager.dirty_bytes() + (pending * COPIES * BLOCK) as usize
     }
 
     /// The bytes of dirty pages that start a checkpoint.

@@ -7,6 +7,7 @@ use super::group::{BlockRef, GroupMut, GroupRef, Step, is_old};
 use super::{GROUP, Meta, RESIDENT, key};
 use crate::segments::Segments;
 use crate::tree::TreeError;
+use crate::tree::pack::pack;
 use crate::tree::page::{PAGE_BYTES, Page, PageKind};
 use crate::tree::pages::{PageId, Pages};
 use std::ops::Range;
@@ -217,7 +218,7 @@ impl Meta {
     /// Old groups stay in their leaves, so that a conversion which visits each page once meets them
     /// all.
     pub fn pack_leaves(&mut self, group: u64) {
-        self.lba.pack(&mut self.pager, &key::lba_key(group), |leaf| !has_old_groups(leaf));
+        pack(&mut self.lba, &mut self.pager, &key::lba_key(group), |leaf| !has_old_groups(leaf));
     }
 
     /// Gives the old groups of a leaf the new encoding, and then [packs](Self::pack_leaves) it,
@@ -370,7 +371,7 @@ mod tests {
         let before = leaves(meta, 60);
         (0..60).for_each(|number| meta.pack_leaves(number));
         assert_eq!(leaves(meta, 60), before);
-        (0..60).for_each(|n| meta.lba.pack(&mut meta.pager, &key::lba_key(n), |_| true));
+        (0..60).for_each(|n| pack(&mut meta.lba, &mut meta.pager, &key::lba_key(n), |_| true));
         assert!(leaves(meta, 60).len() < before.len());
     }
 

@@ -3,7 +3,7 @@
 //! A small cache folds a page again and again. A record of each fold could take more space than the last run has
 //! reserved, which has counted the page once.
 
-use crate::core::Core;
+use crate::core::{Core, deltas};
 use crate::table_log::CHUNK_BYTES;
 use crate::tree::delta::Delta;
 use crate::tree::pages::PageId;
@@ -15,7 +15,7 @@ pub(super) struct Folds(BTreeMap<PageId, Delta>);
 impl Folds {
     /// Folds all dirty pages.
     pub fn fold(&mut self, core: &mut Core) {
-        core.fold_pages_into(usize::MAX, |log, id, later| {
+        deltas::fold_pages_into(core, usize::MAX, |log, id, later| {
             let earlier = self.0.entry(id).or_default();
             *earlier = match earlier.then(&later).filter(|both| both.len() <= CHUNK_BYTES / 2) {
                 Some(both) => both,

@@ -39,7 +39,7 @@ fn with_deltas() -> Rig {
         rig.commit(vec![change_pages(first..first + 200, 200, 1)]);
         rig.checkpoint();
     }
-    assert!((80_000..rig.core.delta_budget()).contains(&delta_bytes(&rig)));
+    assert!((80_000..deltas::budget(&rig.core)).contains(&delta_bytes(&rig)));
     rig
 }
 
@@ -47,7 +47,7 @@ fn with_deltas() -> Rig {
 fn no_delta_grows_once_the_sweep_is_a_quarter_of_the_budget_behind() {
     let mut rig = with_deltas();
     rig.commit(vec![change_pages(0..200, 600, 2)]);
-    let limit = rig.core.delta_budget() / 4 * 5;
+    let limit = deltas::budget(&rig.core) / 4 * 5;
     rig.checkpoint();
     assert!(delta_bytes(&rig).abs_diff(limit) < 600);
 }
@@ -67,7 +67,7 @@ fn stale_deltas_make_room_for_those_of_a_load_that_has_moved() {
         rig.commit(vec![change_pages(first..first + 20, 200, 2)]);
         rig.core.checkpoint.is_requested = true;
         (0..2).for_each(|_| run(&mut rig, &mut sweep));
-        assert!(delta_bytes(&rig) <= rig.core.delta_budget());
+        assert!(delta_bytes(&rig) <= deltas::budget(&rig.core));
     }
     // Only the long ones have been merged, and no more of them than necessary.
     assert!((35..70).contains(&with_long_delta(&rig)), "{}", with_long_delta(&rig));
@@ -77,10 +77,10 @@ fn stale_deltas_make_room_for_those_of_a_load_that_has_moved() {
 #[test]
 fn deltas_are_merged_when_the_cache_has_shrunk() {
     let mut rig = with_deltas().remounted_with_cache(StoreConfig::CACHE_BYTES_MIN);
-    assert!(delta_bytes(&rig) > rig.core.delta_budget());
+    assert!(delta_bytes(&rig) > deltas::budget(&rig.core));
     let mut sweep = PageSweep::default();
     (0..3).for_each(|_| run(&mut rig, &mut sweep));
-    assert!(delta_bytes(&rig) <= rig.core.delta_budget());
+    assert!(delta_bytes(&rig) <= deltas::budget(&rig.core));
 }
 
 #[test]
@@ -98,5 +98,5 @@ fn pages_that_cannot_be_read_are_tried_again_only_after_a_checkpoint() {
     rig.disk = intact;
     rig.checkpoint();
     (0..3).for_each(|_| run(&mut rig, &mut sweep));
-    assert!(delta_bytes(&rig) <= rig.core.delta_budget());
+    assert!(delta_bytes(&rig) <= deltas::budget(&rig.core));
 }

@@ -1,15 +1,15 @@
 //! The tables as releases up to 0.5.0 stored them: the root lists all segments, and the chunks of the page table.
 //! They are read until the first checkpoint has replaced them. docs/formats.md#tables-of-earlier-releases
 
+use crate::format::LISTED_SEGMENT_BYTES;
 use crate::segments::SegmentState;
 use crate::tree::page::PageKind;
 use crate::tree::pages::PageId;
 use crate::tree::table::Place;
 use types::enc::{DecodeError, Reader, Result};
 
-/// Bytes of a root for each chunk and each segment.
+/// Bytes of a root for each chunk.
 const CHUNK: usize = 12;
-pub(crate) const SEGMENT: usize = 13;
 /// Flags of a segment: it holds pages; it is cold; the entry stands for a run of segments that the shard does not own.
 const PAGES: u8 = 1;
 const COLD: u8 = 2;
@@ -46,7 +46,7 @@ impl ListedTables {
         }
 
         let mut number = 0u32;
-        for _ in 0..r.count("segments", SEGMENT)? {
+        for _ in 0..r.count("segments", LISTED_SEGMENT_BYTES)? {
             let (flags, count, last_sequence) = (r.u8()?, r.u32()?, r.u64()?);
             if flags != GAP {
                 let live = if flags & PAGES == 0 { count } else { 0 };

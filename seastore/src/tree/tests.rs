@@ -228,7 +228,7 @@ fn apply(store: &mut Store, tree: &mut Tree, model: &mut Model, op: Op) {
             assert_eq!(store.dirty.len(), 1, "the leaf alone is changed");
             store.dirty.extend(dirty);
         }
-        Op::Pack(i) => tree.pack(store, &nth(model, i), |_| true),
+        Op::Pack(i) => pack::pack(tree, store, &nth(model, i), |_| true),
         Op::Remove(i) => {
             let key = nth(model, i);
             store.until_found(tree, |t, s| touch_remove(t, s, &key));
@@ -368,12 +368,12 @@ fn leaves_whose_items_have_shrunk_are_packed() {
         insert(&mut tree, &mut store, &n.to_be_bytes(), &[2; 277]);
     }
     let joined = leaves(&store);
-    (0..3000u64).for_each(|n| tree.pack(&mut store, &n.to_be_bytes(), |_| false));
+    (0..3000u64).for_each(|n| pack::pack(&mut tree, &mut store, &n.to_be_bytes(), |_| false));
     assert_eq!(leaves(&store), joined);
     for n in shuffled(3000) {
         let (before, key) = (leaves(&store), n.to_be_bytes());
         store.dirty.clear();
-        tree.pack(&mut store, &key, |_| true);
+        pack::pack(&mut tree, &mut store, &key, |_| true);
         assert!(
             store.dirty.len() <= if leaves(&store) < before { PACKED_LEAVES_MAX + 1 } else { 0 }
         );
@@ -396,7 +396,7 @@ fn a_key_finds_its_leaf_after_packing_has_lowered_the_bound_of_the_last_one() {
     }
     let (spot, key) = (Cell::default(), 70u64.to_be_bytes());
     let before = tree.touch(&store, &spot, &key).unwrap().unwrap().0;
-    tree.pack(&mut store, &0u64.to_be_bytes(), |_| true);
+    pack::pack(&mut tree, &mut store, &0u64.to_be_bytes(), |_| true);
     let (after, value) = tree.touch(&store, &spot, &key).unwrap().unwrap();
     assert!(after != before && value.is_some());
 }

@@ -22,125 +22,119 @@ pub(super) struct PageRead {
     first: Option<Result<Bytes, FetchError>>,
 }
 
-impl Core {
-    /// A page without a place is in memory, where the next access finds it.
-    pub(super) fn fetch_page(&mut self, id: PageId, waiter: Waiter) {
-        if let Some(place) = self.meta.pager.place_of(id)
-            && self.join_fetch(FetchKey::Page(id), place.addr[0], waiter)
-        {
-            self.read_copy(id, PageRead { place, first: None });
-        }
+/// A page without a place is in memory, where the next access finds it.
+pub(super) fn fetch_page(core: &mut Core, id: PageId, waiter: Waiter) {
+    if let Some(place) = core.meta.pager.place_of(id)
+        && core.join_fetch(FetchKey::Page(id), place.addr[0], waiter)
+    {
+        read_copy(core, id, PageRead { place, first: None });
+    }
+}
+
+/// Its segment must have been pinned.
+fn read_copy(core: &mut Core, id: PageId, read: PageRead) {
+    let io = Io::Fetch { key: FetchKey::Page(id) };
+    let (addr, blocks) = (read.place.addr[usize::from(read.first.is_some())], read.place.blocks);
+    core.fetcher.pages.insert(id, read);
+    let Some(starts) = core.checkpoint.chains.get(addr) else {
+        return core.read_blocks(io, addr, blocks.into());
+    };
+
+    let offsets = starts.iter().map(|start| core.device_offset(*start)).collect();
+    let (part_bytes, bytes) = (core.segment_bytes() as usize, usize::from(blocks) * BLOCK_SIZE);
+    core.device.read_parts(io, Gather::new(offsets, part_bytes, bytes));
+}
+
+/// Returns `None` if the fetch goes on, or the shard has failed.
+pub(super) fn on_page_read(
+    core: &mut Core,
+    id: PageId,
+    result: Result<Bytes, IoError>,
+) -> Option<Arrival> {
+    let (key, PageRead { place, first }) = (FetchKey::Page(id), core.fetcher.pages.remove(&id)?);
+    let addr = place.addr[usize::from(first.is_some())];
+    core.segments.unpin(core.segments.of(addr));
+    if core.has_failed() {
+        return None;
+    }
+    if core.meta.pager.place_of(id) != Some(place) {
+        // A page of the table log is freed without being read. Whoever wants the next page of this ID asks again.
+        return core.fetcher.arrive(key, None);
     }
 
-    /// Its segment must have been pinned.
-    fn read_copy(&mut self, id: PageId, read: PageRead) {
-        let io = Io::Fetch { key: FetchKey::Page(id) };
-        let (addr, blocks) =
-            (read.place.addr[usize::from(read.first.is_some())], read.place.blocks);
-        self.fetcher.pages.insert(id, read);
-        let Some(starts) = self.checkpoint.chains.get(addr) else {
-            return self.read_blocks(io, addr, blocks.into());
-        };
-
-        let offsets = starts.iter().map(|start| self.device_offset(*start)).collect();
-        let (part_bytes, bytes) = (self.segment_bytes() as usize, usize::from(blocks) * BLOCK_SIZE);
-        self.device.read_parts(io, Gather::new(offsets, part_bytes, bytes));
-    }
-
-    /// Returns `None` if the fetch goes on, or the shard has failed.
-    pub(super) fn on_page_read(
-        &mut self,
-        id: PageId,
-        result: Result<Bytes, IoError>,
-    ) -> Option<Arrival> {
-        let (key, PageRead { place, first }) =
-            (FetchKey::Page(id), self.fetcher.pages.remove(&id)?);
-        let addr = place.addr[usize::from(first.is_some())];
-        self.segments.unpin(self.segments.of(addr));
-        if self.has_failed() {
+    let device_offset = core.device_offset(addr);
+    let result = result.map_err(|error| FetchError::Io { key, device_offset, error });
+    let result =
+        result.and_then(|bytes| install_page(core, id, device_offset, &bytes).map(|()| bytes));
+    let error = match (first, result) {
+        (None, result) if place.copy_count() > 1 && (result.is_err() || core.config.salvage) => {
+            core.segments.pin(core.segments.of(place.addr[1]));
+            read_copy(core, id, PageRead { place, first: Some(result) });
             return None;
         }
-        if self.meta.pager.place_of(id) != Some(place) {
-            // A page of the table log is freed without being read. Whoever wants the next page of this ID asks again.
-            return self.fetcher.arrive(key, None);
+        (None, result) => result.err(),
+        (Some(Ok(_)), Ok(_)) => None,
+        (Some(Ok(bytes)), Err(bad)) | (Some(Err(bad)), Ok(bytes)) => {
+            // The page may have been evicted since the first read.
+            let error = install_page(core, id, device_offset, &bytes).err();
+            error.is_none().then(|| on_bad_copy(core, id, place, bad));
+            error
         }
+        // An error of the device may pass, so that one counts.
+        (Some(Err(FetchError::Corrupt { .. })), Err(error @ FetchError::Io { .. }))
+        | (Some(Err(error)), Err(_)) => Some(error),
+    };
+    core.fetcher.arrive(key, error)
+}
 
-        let device_offset = self.device_offset(addr);
-        let result = result.map_err(|error| FetchError::Io { key, device_offset, error });
-        let result =
-            result.and_then(|bytes| self.install_page(id, device_offset, &bytes).map(|()| bytes));
-        let error = match (first, result) {
-            (None, result)
-                if place.copy_count() > 1 && (result.is_err() || self.config.salvage) =>
-            {
-                self.segments.pin(self.segments.of(place.addr[1]));
-                self.read_copy(id, PageRead { place, first: Some(result) });
-                return None;
-            }
-            (None, result) => result.err(),
-            (Some(Ok(_)), Ok(_)) => None,
-            (Some(Ok(bytes)), Err(bad)) | (Some(Err(bad)), Ok(bytes)) => {
-                // The page may have been evicted since the first read.
-                let error = self.install_page(id, device_offset, &bytes).err();
-                error.is_none().then(|| self.on_bad_copy(id, place, bad));
-                error
-            }
-            // An error of the device may pass, so that one counts.
-            (Some(Err(FetchError::Corrupt { .. })), Err(error @ FetchError::Io { .. }))
-            | (Some(Err(error)), Err(_)) => Some(error),
-        };
-        self.fetcher.arrive(key, error)
+/// Verifies a copy of a page and every value in it, and puts the page into the cache unless it is there.
+fn install_page(
+    core: &mut Core,
+    id: PageId,
+    device_offset: u64,
+    bytes: &[u8],
+) -> Result<(), FetchError> {
+    let (key, pager) = (FetchKey::Page(id), &mut core.meta.pager);
+    let corrupt = |expected, found| FetchError::Corrupt { key, device_offset, expected, found };
+    let checksum = pager.place_of(id).map_or(0, |place| place.checksum);
+    pager.install(id, bytes).map_err(|error| match error {
+        PageError::Checksum { expected, found, .. } => corrupt(expected, found),
+        PageError::Malformed { .. } | PageError::Delta { .. } => corrupt(checksum, checksum),
+    })?;
+
+    let page = pager.get(id).map_err(|_| corrupt(checksum, checksum))?;
+    let is_valid = |i| match page.kind() {
+        PageKind::Onode => is_onode(page.value(i)),
+        PageKind::Lba => is_group(page.value(i)),
+        PageKind::Omap | PageKind::Log => true,
+    };
+    if page.level() > 0 || (0..page.len()).all(is_valid) {
+        return Ok(());
+    }
+    pager.reject(id);
+    Err(corrupt(checksum, checksum))
+}
+
+/// Reports a bad copy of a page that is in memory. Without space for the repair, a later read finds it again.
+fn on_bad_copy(core: &mut Core, id: PageId, place: Place, bad: FetchError) {
+    let error = if let FetchError::Io { error, .. } = bad { Some(error) } else { None };
+    let bad = BadCopy { part: CheckpointPart::Page, device_offset: bad.device_offset(), error };
+    if core.config.salvage {
+        let known = &mut core.checkpoint.bad_copies;
+        return known.extend((!known.contains(&bad)).then_some(bad));
     }
 
-    /// Verifies a copy of a page and every value in it, and puts the page into the cache unless it is there.
-    fn install_page(
-        &mut self,
-        id: PageId,
-        device_offset: u64,
-        bytes: &[u8],
-    ) -> Result<(), FetchError> {
-        let (key, pager) = (FetchKey::Page(id), &mut self.meta.pager);
-        let corrupt = |expected, found| FetchError::Corrupt { key, device_offset, expected, found };
-        let checksum = pager.place_of(id).map_or(0, |place| place.checksum);
-        pager.install(id, bytes).map_err(|error| match error {
-            PageError::Checksum { expected, found, .. } => corrupt(expected, found),
-            PageError::Malformed { .. } | PageError::Delta { .. } => corrupt(checksum, checksum),
-        })?;
-
-        let page = pager.get(id).map_err(|_| corrupt(checksum, checksum))?;
-        let is_valid = |i| match page.kind() {
-            PageKind::Onode => is_onode(page.value(i)),
-            PageKind::Lba => is_group(page.value(i)),
-            PageKind::Omap | PageKind::Log => true,
-        };
-        if page.level() > 0 || (0..page.len()).all(is_valid) {
-            return Ok(());
-        }
-        pager.reject(id);
-        Err(corrupt(checksum, checksum))
-    }
-
-    /// Reports a bad copy of a page that is in memory. Without space for the repair, a later read finds it again.
-    fn on_bad_copy(&mut self, id: PageId, place: Place, bad: FetchError) {
-        let error = if let FetchError::Io { error, .. } = bad { Some(error) } else { None };
-        let bad = BadCopy { part: CheckpointPart::Page, device_offset: bad.device_offset(), error };
-        if self.config.salvage {
-            let known = &mut self.checkpoint.bad_copies;
-            return known.extend((!known.contains(&bad)).then_some(bad));
-        }
-
-        self.events.push(StoreEvent::BadCopy(bad));
-        let has_space = if self.is_ready() {
-            self.writable_bytes_after(place.total_blocks() * BLOCK, 0) > 0
-                && !self.is_checkpoint_overdue()
-        } else {
-            // A mount does not know its free segments yet, but the last run has reserved this much.
-            self.dirty_bytes() < self.dirty_bytes_limit()
-        };
-        if has_space {
-            self.meta.pager.rewrite(id);
-            self.checkpoint.is_requested = true;
-        }
+    core.events.push(StoreEvent::BadCopy(bad));
+    let has_space = if core.is_ready() {
+        core.writable_bytes_after(place.total_blocks() * BLOCK, 0) > 0
+            && !core.is_checkpoint_overdue()
+    } else {
+        // A mount does not know its free segments yet, but the last run has reserved this much.
+        core.dirty_bytes() < core.dirty_bytes_limit()
+    };
+    if has_space {
+        core.meta.pager.rewrite(id);
+        core.checkpoint.is_requested = true;
     }
 }
 
@@ -155,7 +149,7 @@ mod tests {
         let mut rig = Rig::with_pages(400);
         for first in (0..400).step_by(50) {
             rig.commit(vec![change_pages(first..first + 50, 8, 1)]);
-            rig.core.fold_pages(usize::MAX);
+            crate::core::deltas::fold_pages(&mut rig.core, usize::MAX);
         }
         let places = rig.core.meta.pager.places().map(|(_, place)| place);
         for place in places.filter(|place| place.kind == PageKind::Omap) {
