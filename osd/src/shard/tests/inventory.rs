@@ -37,6 +37,9 @@ impl World {
 
     /// Restarts with nothing in memory, and with a cache of a twentieth of the metadata.
     pub(super) fn restarted_cold(mut self) -> Self {
+        // The deltas shrink to the budget of that cache now, so that their merges read no pages later.
+        let cache_bytes = self.shard.store().statfs().metadata as usize / 20;
+        self.shard.store_mut().set_cache_bytes(cache_bytes);
         let (before, o) = (self.shard.store().counters().checkpoints, Rc::new(osd_object()));
         while self.shard.store().counters().checkpoints < before + 2 {
             let data = Bytes::from(vec![1; 1 << 20]);
@@ -44,8 +47,7 @@ impl World {
             self.settle();
         }
         let mut w = self.restarted();
-        let bytes = w.shard.store().statfs().metadata / 20;
-        w.shard.store_mut().set_cache_bytes(bytes as usize);
+        w.shard.store_mut().set_cache_bytes(cache_bytes);
         w
     }
 
