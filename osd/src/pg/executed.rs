@@ -33,8 +33,9 @@ const LAST_TIDS: u64 = 1024;
 /// The clients of which a PG knows that it has forgotten requests.
 const HORIZONS_MAX: usize = 2048;
 
-/// The store needs this many times their size to write batches: for its journal, its pages, and the ends of segments.
-const REWRITE_FACTOR: u64 = 3;
+/// The store needs this many times their size to write batches: once for its journal, and twice each for its
+/// pages and the ends of segments.
+const REWRITE_FACTOR: u64 = 5;
 
 /// The most that a split or a merge writes again. It holds the records of about 50 PGs whose windows are all full.
 const REWRITE_BYTES_MAX: u64 = 24 << 20;

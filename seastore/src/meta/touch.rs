@@ -9,7 +9,8 @@ use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
 use crate::meta::{CHUNK, GROUP, Meta, REMOVE_KEYS_MAX};
 use crate::root::Garbage;
 use crate::tree::TreeError;
-use crate::tree::pages::{MissingPage, PageId};
+use crate::tree::page::{Page, PageKind};
+use crate::tree::pages::{MissingPage, PageId, Pages};
 use crate::tree::range::RangeSize;
 use crate::txn::{ObjectName, TxnOp, copies_bytes};
 use bytes::Bytes;
@@ -99,6 +100,8 @@ pub(crate) struct Takes {
     leaves: Vec<(PageId, u64)>,
     /// Pages that do so besides, at most.
     others: u64,
+    /// The ranges of omap keys that have been removed so far.
+    removed: Vec<std::ops::Range<Vec<u8>>>,
     /// Bytes of omap, and of large onodes, that are copied.
     pub copied: u64,
 }
@@ -157,7 +160,15 @@ impl<'a> Toucher<'a> {
     fn dirties_leaf(&mut self, leaf: PageId, blocks: u64) {
         self.leaf_blocks_max += blocks;
         if let Some(takes) = &mut self.takes {
-            takes.leaves.push((leaf, blocks));
+            // A leaf of several blocks has one key. If an earlier operation removes that, the leaf is not written again.
+            let is_removed = |page: &Page| {
+                let key = page.key(0);
+                takes.removed.iter().any(|range| *range.start <= *key && *key < *range.end)
+            };
+            let page = self.meta.pager.get(leaf).ok().filter(|_| blocks > 1);
+            let is_gone =
+                page.is_some_and(|p| p.kind() == PageKind::Omap && p.len() == 1 && is_removed(p));
+            takes.leaves.push((leaf, if is_gone { 1 } else { blocks }));
         }
     }
     /// Pages that become dirty and were not touched one by one.
@@ -330,8 +341,11 @@ impl<'a> Toucher<'a> {
     }
     fn omap_part(&mut self, o: &ObjectName, first: &[u8], last: &[u8]) {
         if let Some(id) = self.object(o).map(|o| o.omap_id()).filter(|id| *id != 0) {
-            let size = self.omap_range(&key::omap_key(id, first), &key::omap_key(id, last));
-            self.removed_keys += size.items as u64;
+            let (first, last) = (key::omap_key(id, first), key::omap_key(id, last));
+            self.removed_keys += self.omap_range(&first, &last).items as u64;
+            if let Some(takes) = &mut self.takes {
+                takes.removed.push(first.to_vec()..last.to_vec());
+            }
         }
     }
     fn omap_clear(&mut self, o: &ObjectName) {
