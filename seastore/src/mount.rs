@@ -201,8 +201,6 @@ impl Mount {
     fn start_replay(&mut self) -> Result<(), StoreError> {
         self.stage = Stage::Journal;
         self.core.segments.replaying = true;
-        // Earlier releases derived homes by other rules, and may have filled as a hole what would be a home now.
-        self.core.meta.keeps_homes &= self.core.checkpoint.chunks.is_empty();
         self.advance()
     }
 

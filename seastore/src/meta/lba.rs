@@ -181,7 +181,7 @@ impl Meta {
     /// A block that has left its old place meanwhile stays where it is, and the new place may become its home.
     pub(super) fn move_blocks(&mut self, to: u32, moves: &[Moved], segments: &mut Segments) {
         self.steps += moves.len() as u64;
-        let (mut places, mut outdated) = (to.., Vec::new());
+        let (mut places, mut outdated, keeps_homes) = (to.., Vec::new(), self.keeps_homes);
         for moves in moves.chunk_by(|a, b| a.laddr / GROUP == b.laddr / GROUP) {
             self.change_group(moves[0].laddr / GROUP, |group| {
                 for (moved, to) in moves.iter().zip(&mut places) {
@@ -190,6 +190,10 @@ impl Meta {
                     {
                         outdated.push((moved.laddr, to));
                     }
+                }
+                if !keeps_homes {
+                    // The run that made the move may have known more members, and dropped their extent.
+                    group.forget_homes(u64::MAX);
                 }
             });
         }
@@ -332,6 +336,22 @@ mod tests {
         }
         let leaves = make_old(&mut rig.core.meta, 60);
         (rig, leaves)
+    }
+
+    #[test]
+    fn a_move_ends_the_homes_of_its_group_while_none_are_derived() {
+        use crate::meta::change::Change;
+        use crate::testing::{Rig, write};
+
+        for keeps_homes in [true, false] {
+            let mut rig = Rig::new();
+            rig.commit(vec![write(1, 0, 8, 1), write(1, 3, 1, 2)]);
+            rig.core.meta.keeps_homes = keeps_homes;
+            let (laddr, from) = rig.locate(1, 3);
+            rig.core.change(Change::Move { to: from + 9, moves: vec![Moved { laddr, from }] });
+            let group = rig.core.meta.group_ref(laddr / GROUP).unwrap().unwrap();
+            assert_eq!(group.homes().members() != 0, keeps_homes);
+        }
     }
 
     #[test]

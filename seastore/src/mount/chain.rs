@@ -18,7 +18,9 @@ use crate::event::{MountReport, StoreError, StoreEvent};
 use crate::format::BLOCK;
 use crate::journal::Head;
 use crate::journal::digest::Verifier;
-use crate::journal::record::{COLD, FILLS, FIRST, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader};
+use crate::journal::record::{
+    COLD, FILLS, FIRST, HASHED, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader,
+};
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
 use bytes::{Bytes, BytesMut};
@@ -409,6 +411,8 @@ impl Chain {
         self.report.journal_bytes += record.header.total_blocks() * BLOCK;
         self.settled = record.next_head();
         let flags = record.header.flags;
+        // Earlier releases derived homes by other rules, and may have filled as a hole what would be a home now.
+        core.meta.keeps_homes &= flags & HASHED != 0;
         if flags & FIRST != 0 {
             self.group.clear();
             self.raw.clear();

@@ -395,7 +395,7 @@ fn pages_that_a_conversion_cannot_read_are_named_and_converted_later() {
 }
 
 #[test]
-fn a_replay_behind_an_old_checkpoint_derives_no_homes() {
+fn a_replay_of_old_records_derives_no_homes() {
     let old = OldStore::load("0.5.0-mixed");
     for is_converted in [false, true] {
         let mut world = old.open(4 << 20);
