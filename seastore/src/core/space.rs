@@ -386,7 +386,7 @@ impl Core {
         // The group's leaf may split, and the record may need another block for its header.
         !self.is_overloaded()
             && self.claims.queue().bytes + 2 * BLOCK
-                <= self.writable_bytes_after(2 * BLOCK, RESERVE_CLEANER)
+                <= self.writable_bytes_after(2 * COPIES * BLOCK, RESERVE_CLEANER)
     }
 
     /// The free segments that optional work may take, because no reserve and no caller needs them.

@@ -12,6 +12,7 @@ use crate::format::BLOCK;
 use crate::meta::GROUP;
 use crate::meta::change::{Change, Moved};
 use crate::meta::group::homes::Places;
+use crate::tree::table::COPIES;
 use crate::tree::{PACKED_LEAVES_MAX, TreeError};
 use bytes::Bytes;
 use types::node::BLOCK_SIZE;
@@ -253,7 +254,7 @@ impl Batch {
 
 /// Packs the leaves around a group, if there is space for the pages that this makes dirty.
 pub(super) fn pack_leaves(core: &mut Core, group: u64) {
-    if core.can_spare((PACKED_LEAVES_MAX as u64 + 1) * BLOCK) {
+    if core.can_spare((PACKED_LEAVES_MAX as u64 + 1) * COPIES * BLOCK) {
         core.meta.pack_leaves(group);
     }
 }
