@@ -8,7 +8,7 @@ use types::bound::Bound;
 
 /// The pages that one turn folds, besides [`FOLDS_PER_CHANGE`] for each that has become dirty since the last one. So
 /// the preparation ends under any load, before the dirty pages have grown by half.
-const FOLDS_MAX: Bound = Bound { name: "seastore.folded_pages", value: 256, least: 2 };
+const FOLDS_MAX: Bound = Bound { name: "seastore.folded_pages", value: 128, least: 2 };
 const FOLDS_PER_CHANGE: usize = 3;
 /// The changed segments that one turn records, and the entries that it restates.
 const RECORDS_MAX: Bound = Bound { name: "seastore.table_records", value: 8192, least: 4 };
