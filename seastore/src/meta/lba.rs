@@ -304,6 +304,7 @@ pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::meta::change::Change;
     use crate::testing::{Rig, write};
 
     /// Gives all groups, which have only plain blocks, the old encoding in full leaves. Returns
@@ -340,9 +341,6 @@ mod tests {
 
     #[test]
     fn a_move_ends_the_homes_of_its_group_while_none_are_derived() {
-        use crate::meta::change::Change;
-        use crate::testing::{Rig, write};
-
         for keeps_homes in [true, false] {
             let mut rig = Rig::new();
             rig.commit(vec![write(1, 0, 8, 1), write(1, 3, 1, 2)]);
