@@ -16,7 +16,7 @@ DIR = cluster.directory
 DEVICE = DIR / "osd.0" / "block"
 BLOCK, OBJECT = 4096, 1 << 20
 # Bits of the features in docs/formats.md.
-ALIGNED, UPGRADED = 1 << 6, 1 << 1 | 1 << 3 | 1 << 5
+ALIGNED, UPGRADED = 1 << 6, 1 << 1 | 1 << 3 | 1 << 5 | 1 << 7
 
 
 def kermes(*args):
