@@ -11,7 +11,7 @@ mod prober;
 mod search;
 mod victim;
 
-use crate::cold_stream::{ColdStream, LiveBlock, RECORD_BLOCKS};
+use crate::cold_stream::{ColdStream, RECORD_BLOCKS};
 use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, Waiter};
 use crate::device::Completion;
 use crate::event::StoreEvent;
@@ -25,7 +25,7 @@ use cold::{ColdRecord, ColdWriter};
 use prober::Prober;
 use types::Instant;
 use types::node::IoError;
-use victim::Victim;
+use victim::{LiveBlocks, Victim};
 
 /// The most victims at once.
 const VICTIMS_MAX: usize = 4;
@@ -71,7 +71,7 @@ impl PageWait {
     }
 
     /// Returns the live blocks of the part of `victim` that has been read, or `None` while their pages are fetched.
-    fn look_up(&mut self, core: &mut Core, victim: &mut Victim) -> Option<Vec<LiveBlock>> {
+    fn look_up(&mut self, core: &mut Core, victim: &mut Victim) -> Option<LiveBlocks> {
         if self.is_reading(core) {
             return None;
         }
@@ -180,9 +180,7 @@ impl Cleaner {
         }
         let mut has_progressed = self.apply_moves(core);
         has_progressed |= self.step_victims(core);
-        for stream in 0..2 {
-            has_progressed |= self.cold.write_record(core, stream, false);
-        }
+        has_progressed |= self.cold.write_full_records(core);
         has_progressed || core.needs_cleaning() && self.choose_victim(core) || self.write_rest(core)
     }
 
@@ -235,7 +233,7 @@ impl Cleaner {
     fn step_victim(&mut self, core: &mut Core, victim: &mut Victim) -> bool {
         if victim.needs_lookup() {
             let Some(blocks) = self.pages.look_up(core, victim) else { return false };
-            self.cold.push_read(victim.stream(core), blocks);
+            self.cold.push_read(core, victim.segment(), blocks);
             return true;
         }
         victim.read_next(core, |core, blocks| {
@@ -246,7 +244,7 @@ impl Cleaner {
         })
     }
 
-    /// Begins to clean another segment, if that is needed and safe. Returns whether it has.
+    /// Begins to clean another segment, if that is needed and safe. Returns whether anything has changed.
     fn choose_victim(&mut self, core: &mut Core) -> bool {
         // Another victim is better than a record for the last few blocks.
         let has_few_blocks = (1..RECORD_BLOCKS as usize / 2).contains(&self.cold.pooled_blocks());
@@ -272,6 +270,9 @@ impl Cleaner {
         let segment = core.segments.victim(core.journal.start, core.journal.newest(), choice);
         let Some(segment) = segment.filter(|segment| self.has_output_for(core, *segment)) else {
             if self.victims.is_empty() {
+                if self.cold.close_superseded(&mut core.segments) {
+                    return true;
+                }
                 let is_waiting = request_checkpoint(core)
                     || has_pinned
                     || !core.journal.is_idle()
@@ -307,8 +308,7 @@ impl Cleaner {
     fn has_output_for(&self, core: &Core, segment: u32) -> bool {
         let mut live = [0, 0];
         for segment in self.victims.iter().map(Victim::segment).chain([segment]) {
-            let s = core.segments.get(segment);
-            live[s.is_cold() as usize] += s.live();
+            live[cold::stream_of(&core.segments, segment)] += core.segments.get(segment).live();
         }
         let (wanted, free) =
             (self.cold.segments_for(live, &core.segments), core.segments.free_count());
@@ -512,17 +512,42 @@ mod tests {
         assert!(!rig.core.claims.cleaner().is_cleaning());
     }
 
-    #[test]
-    fn all_versions_of_a_block_are_moved_in_one_visit() {
+    /// Its first segment has object 1, whose block 2 only the clone 3 has kept.
+    fn shard_with_snapshot() -> (Rig, Cleaner) {
         let (mut rig, mut cleaner) = (Rig::new(), Cleaner::default());
         let clone = TxnOp::Clone { o: crate::testing::name(1), to: crate::testing::name(3) };
         rig.commit(vec![write(1, 0, 4, 1), clone, write(1, 2, 1, 5), write(2, 0, 300, 2)]);
+        rig.commit(vec![TxnOp::Remove { o: crate::testing::name(2) }]);
         rig.checkpoint();
         cleaner.victims.push(Victim::begin(&mut rig.core, 0));
-        while rig.core.counters.segments_cleaned == 0 {
-            step(&mut cleaner, &mut rig);
-        }
+        (rig, cleaner)
+    }
+
+    /// Cleans that segment. Returns the new segments of a shared block, of the head's own and of the clone's own.
+    fn clean_snapshot(cleaner: &mut Cleaner, rig: &mut Rig) -> [u32; 3] {
+        (0..10).for_each(|_| step(cleaner, rig));
         assert_eq!(rig.core.segments.get(0).live(), 0);
+        [(1, 0), (1, 2), (3, 2)].map(|(n, block)| rig.core.segments.of(rig.locate(n, block).1))
+    }
+
+    #[test]
+    fn blocks_that_only_snapshots_have_get_a_segment_of_their_own() {
+        let (mut rig, mut cleaner) = shard_with_snapshot();
+        let [shared, new, superseded] = clean_snapshot(&mut cleaner, &mut rig);
+        assert!(shared == new && shared != superseded);
+
+        // A shard that has nothing else to clean gets the rest of that segment back.
+        rig.core.claims.want_free_bytes(32 << 20);
+        (0..10).for_each(|_| step(&mut cleaner, &mut rig));
+        assert_ne!(rig.core.segments.get(superseded).live(), 1);
+    }
+
+    #[test]
+    fn blocks_that_only_snapshots_have_take_no_reserved_segment() {
+        let (mut rig, mut cleaner) = shard_with_snapshot();
+        rig.leave_free(rig.core.checkpoint_segments() + RESERVE_CLEANER + RESERVE_FREEING);
+        let [shared, new, superseded] = clean_snapshot(&mut cleaner, &mut rig);
+        assert!(shared == new && shared == superseded);
     }
 
     #[test]

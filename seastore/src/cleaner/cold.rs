@@ -1,9 +1,12 @@
 //! Collects the live blocks of victims, and writes them to cold segments.
 //!
-//! There are two streams: one for blocks that move for the first time, and one for the rest. The live blocks of a
-//! journal segment include hot ones that are about to die, which would otherwise soon make every cold segment sparse.
+//! Blocks that die soon would make every cold segment sparse, so there are three streams. One has the blocks that move
+//! for the first time, which include the hot ones, and one those that move again. The third has those that only
+//! snapshots keep. No reserve covers it, so it takes only spare segments, and otherwise passes its blocks to the others.
+//!
 //! Blocks wait in a stream's pool until they fill a record, because each record costs a header block.
 
+use super::victim::LiveBlocks;
 use crate::cold_stream::{ColdStream, LiveBlock};
 use crate::core::Core;
 use crate::device::{Io, RelocationIo};
@@ -14,6 +17,14 @@ use std::collections::VecDeque;
 /// A pool keeps the buffers of its reads in memory, so it is written after this many even if it fills no record. Those
 /// reads had few live blocks, so they gain much more than the header costs.
 const READS_KEPT_MAX: u32 = 3;
+
+/// The index of the stream for blocks that only snapshots have.
+const SUPERSEDED: usize = 2;
+
+/// The stream whose space is reserved for the blocks of a victim: the second if they have been moved before.
+pub(super) fn stream_of(segments: &Segments, victim: u32) -> usize {
+    segments.get(victim).is_cold().into()
+}
 
 /// A record that has been submitted.
 pub(super) struct ColdRecord {
@@ -34,19 +45,49 @@ struct Stream {
     writing: VecDeque<ColdRecord>,
 }
 
+impl Stream {
+    fn push_read(&mut self, blocks: Vec<LiveBlock>) {
+        self.reads_kept += u32::from(!blocks.is_empty());
+        self.pool.extend(blocks);
+    }
+}
+
 #[derive(Default)]
 pub(super) struct ColdWriter {
-    streams: [Stream; 2],
+    streams: [Stream; 3],
     /// The records that are durable, and whose moves are not in the journal yet. Each pins its segment until then,
     /// because nothing else says that its blocks are live.
     durable: VecDeque<ColdRecord>,
 }
 
 impl ColdWriter {
-    /// Adds the live blocks of one read of a victim to a stream's pool.
-    pub fn push_read(&mut self, stream: usize, blocks: Vec<LiveBlock>) {
-        self.streams[stream].reads_kept += !blocks.is_empty() as u32;
-        self.streams[stream].pool.extend(blocks);
+    /// Adds the live blocks of one read of the segment `victim` to the pools.
+    pub fn push_read(&mut self, core: &Core, victim: u32, blocks: LiveBlocks) {
+        let LiveBlocks { mut current, mut superseded } = blocks;
+        if core.device.is_zoned() {
+            // It has no active zone to spare.
+            current.append(&mut superseded);
+        }
+        self.streams[stream_of(&core.segments, victim)].push_read(current);
+        self.streams[SUPERSEDED].push_read(superseded);
+    }
+
+    /// Passes the pool of superseded blocks to the streams that have space reserved for them.
+    fn pass_on_superseded(&mut self, segments: &Segments) {
+        let [first, again, superseded] = &mut self.streams;
+        let is_first = |block: &LiveBlock| stream_of(segments, segments.of(block.moved.from)) == 0;
+        let (of_first, of_again) = superseded.pool.drain(..).partition(is_first);
+        superseded.reads_kept = 0;
+        first.push_read(of_first);
+        again.push_read(of_again);
+    }
+
+    /// Ends the segment of superseded blocks, so that its space can be reclaimed. Returns whether one was open.
+    pub fn close_superseded(&mut self, segments: &mut Segments) -> bool {
+        let out = &mut self.streams[SUPERSEDED].out;
+        let was_open = out.segment().is_some();
+        out.close(segments);
+        was_open
     }
 
     pub fn first_stream(&mut self) -> &mut ColdStream {
@@ -58,7 +99,7 @@ impl ColdWriter {
     }
 
     pub fn pooled_blocks(&self) -> usize {
-        self.pool_len(0) + self.pool_len(1)
+        self.streams.iter().map(|stream| stream.pool.len()).sum()
     }
 
     /// The blocks that wait to be written, or are being written.
@@ -76,12 +117,12 @@ impl ColdWriter {
         self.streams.iter().any(|stream| !stream.writing.is_empty())
     }
 
-    /// Ends the segments of both streams. No record may be in flight.
+    /// Ends the segments of all streams. No record may be in flight.
     pub fn close(&mut self, segments: &mut Segments) {
         self.streams.iter_mut().for_each(|stream| stream.out.close(segments));
     }
 
-    /// The free segments that the two streams need for this many live blocks each.
+    /// The free segments that the first two streams need for this many live blocks each.
     pub fn segments_for(&self, live: [u32; 2], segments: &Segments) -> u64 {
         let blocks = segments.blocks();
         let segments = |(live, stream): (u32, &Stream)| {
@@ -93,11 +134,24 @@ impl ColdWriter {
         live.into_iter().zip(&self.streams).map(segments).sum()
     }
 
-    /// Writes the larger pool although it fills no record, with `may_mix` topped up from the other. The other one
-    /// waits, because later victims may fill it.
+    /// Submits the records that are due. Returns whether anything has changed.
+    pub fn write_full_records(&mut self, core: &mut Core) -> bool {
+        let mut has_changed = false;
+        for stream in 0..self.streams.len() {
+            has_changed |= self.write_record(core, stream, false);
+        }
+        has_changed
+    }
+
+    /// Writes the largest pool although it fills no record. With `may_mix` the first two top each other up. The others
+    /// wait, because later victims may fill them.
     pub fn write_rest(&mut self, core: &mut Core, may_mix: bool) -> bool {
         let stream = usize::from(self.pool_len(1) > self.pool_len(0));
-        let [first, second] = &mut self.streams;
+        if self.pool_len(SUPERSEDED) > self.pool_len(stream) {
+            return self.write_record(core, SUPERSEDED, true);
+        }
+
+        let [first, second, _] = &mut self.streams;
         let (large, small) = if stream == 0 { (first, second) } else { (second, first) };
         if may_mix {
             let most = large.out.record_blocks(&core.segments);
@@ -109,7 +163,7 @@ impl ColdWriter {
 
     /// Submits a record of a stream: a full one, or with `may_be_short` whatever the pool has. Returns false if there
     /// is none, if another is in flight in the same segment, or if it has to wait for a free one.
-    pub fn write_record(&mut self, core: &mut Core, index: usize, may_be_short: bool) -> bool {
+    fn write_record(&mut self, core: &mut Core, index: usize, may_be_short: bool) -> bool {
         let Stream { out, pool, reads_kept, writing } = &mut self.streams[index];
         let segments = &core.segments;
         let most = out.record_blocks(segments);
@@ -119,6 +173,11 @@ impl ColdWriter {
         if is_busy || pool.is_empty() || !is_due || !core.is_ready() {
             return false;
         }
+        if index == SUPERSEDED && out.blocks_left(segments) == 0 && core.spare_segments() == 0 {
+            self.pass_on_superseded(segments);
+            return true;
+        }
+
         // Neighbours come to lie together, and their moves encode briefly.
         let count = most.min(pool.len());
         pool[..count].sort_by_key(|block| (segments.of(block.moved.from), block.moved.laddr));

@@ -15,6 +15,7 @@ use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::address::base_of;
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
+use crate::meta::group::Survivor;
 use crate::segments::{Candidate, Obstacle};
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId};
@@ -35,6 +36,14 @@ enum State {
         buf: Result<Bytes, IoError>,
         candidates: Vec<Candidate>,
     },
+}
+
+/// The live blocks of one read of a victim.
+#[derive(Default)]
+pub(super) struct LiveBlocks {
+    pub current: Vec<LiveBlock>,
+    /// Those that only snapshots have.
+    pub superseded: Vec<LiveBlock>,
 }
 
 pub(super) struct Victim {
@@ -82,11 +91,6 @@ impl Victim {
 
     pub fn segment(&self) -> u32 {
         self.segment
-    }
-
-    /// The cold stream for its blocks: the second one if they have been moved before.
-    pub fn stream(&self, core: &Core) -> usize {
-        core.segments.get(self.segment).is_cold().into()
     }
 
     pub fn dead_blocks(&self) -> u32 {
@@ -294,22 +298,24 @@ impl Victim {
     }
 
     /// Returns the verified live blocks of the part that has been read, or else the pages that are needed first.
-    pub fn take_live_blocks(&mut self, core: &mut Core) -> Result<Vec<LiveBlock>, Vec<PageId>> {
-        let State::Lookup { start, buf, candidates } = &self.state else { return Ok(Vec::new()) };
+    pub fn take_live_blocks(&mut self, core: &mut Core) -> Result<LiveBlocks, Vec<PageId>> {
+        let State::Lookup { start, buf, candidates } = &self.state else {
+            return Ok(LiveBlocks::default());
+        };
         let (start, buf) = (*start, buf.clone());
         let mut live = Vec::new();
         let mut missing = Vec::new();
         let mut has_bad_page = false;
         for candidate in candidates {
             match core.meta.block_at(candidate.laddr, candidate.place) {
-                Ok(block) => live.extend(block.map(|block| (*candidate, block.crc))),
+                Ok(block) => live.extend(block.map(|block| (*candidate, block))),
                 Err(TreeError::Missing(MissingPage(id))) => missing.push(id),
                 Err(TreeError::Corrupt { .. }) => has_bad_page = true,
             }
         }
         if has_bad_page || missing.iter().any(|id| core.fetcher.page_error(*id).is_some()) {
             self.give_up(core, Obstacle::Page);
-            return Ok(Vec::new());
+            return Ok(LiveBlocks::default());
         }
         if !missing.is_empty() {
             return Err(missing);
@@ -320,28 +326,29 @@ impl Victim {
         self.state = State::Idle;
         let blocks = match buf {
             Ok(buf) => self.verify(core, start, &buf, live),
-            Err(_) if live.is_empty() => Vec::new(),
+            Err(_) if live.is_empty() => LiveBlocks::default(),
             Err(error) => {
                 self.give_up_unreadable(core, start, error);
-                Vec::new()
+                LiveBlocks::default()
             }
         };
-        self.found += blocks.len() as u32;
-        self.in_transit += blocks.len() as u32;
-        self.gain = self.gain.saturating_sub(blocks.len() as u32);
+        let count = (blocks.current.len() + blocks.superseded.len()) as u32;
+        self.found += count;
+        self.in_transit += count;
+        self.gain = self.gain.saturating_sub(count);
         Ok(blocks)
     }
 
-    /// Returns the blocks to move, given the checksum of each. `buf` was read from the place `start`.
+    /// Returns the blocks to move. `buf` was read from the place `start`.
     fn verify(
         &mut self,
         core: &mut Core,
         start: u32,
         buf: &Bytes,
-        live: Vec<(Candidate, u32)>,
-    ) -> Vec<LiveBlock> {
-        let mut blocks = Vec::with_capacity(live.len());
-        for (Candidate { laddr, place }, crc) in live {
+        live: Vec<(Candidate, Survivor)>,
+    ) -> LiveBlocks {
+        let mut blocks = LiveBlocks::default();
+        for (Candidate { laddr, place }, Survivor { crc, is_superseded }) in live {
             let from = (place - start) as usize * BLOCK_SIZE;
             let data = buf.slice(from..from + BLOCK_SIZE);
             if !checksum::matches(&data, crc) {
@@ -354,10 +361,11 @@ impl Victim {
                 // The tree keeps the original checksum, so readers still get an error.
                 if !core.segments.is_known_corrupt(self.segment) {
                     self.give_up(core, Obstacle::Corrupt);
-                    return Vec::new();
+                    return LiveBlocks::default();
                 }
             }
-            blocks.push(LiveBlock { moved: Moved { laddr, from: place }, data });
+            let list = if is_superseded { &mut blocks.superseded } else { &mut blocks.current };
+            list.push(LiveBlock { moved: Moved { laddr, from: place }, data });
         }
         blocks
     }

@@ -32,6 +32,14 @@ pub(crate) struct BlockRef {
     pub refs: u16,
 }
 
+/// A version of a block that is still live.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Survivor {
+    pub crc: u32,
+    /// Probably only snapshots have it, because the next clone is not expected to. It is a hint.
+    pub is_superseded: bool,
+}
+
 /// All that is stored of one version of a block.
 #[derive(Debug, Clone, Copy)]
 struct Entry {
@@ -196,11 +204,22 @@ impl<B: AsRef<[u8]>> Group<B> {
         self.entries().map(|entry| self.resolve(entry))
     }
 
-    /// A version of the block `index` that is at `place`.
-    pub fn at(&self, index: u8, place: u32) -> Option<(Slot, BlockRef)> {
+    fn entry_at(&self, index: u8, place: u32) -> Option<Entry> {
         let is_there = |entry: &Entry| entry.place == place;
         let further = || self.stored.further().of(index..index + 1).find(is_there);
-        self.first(index).filter(is_there).or_else(further).map(|entry| self.resolve(entry))
+        self.first(index).filter(is_there).or_else(further)
+    }
+
+    /// A version of the block `index` that is at `place`.
+    pub fn at(&self, index: u8, place: u32) -> Option<(Slot, BlockRef)> {
+        self.entry_at(index, place).map(|entry| self.resolve(entry))
+    }
+
+    /// The same version, as the cleaner sees it.
+    pub fn survivor_at(&self, index: u8, place: u32) -> Option<Survivor> {
+        let Entry { crc, count, .. } = self.entry_at(index, place)?;
+        let is_superseded = !self.stored.is_old && count.follows & Step::Add as u8 == 0;
+        Some(Survivor { crc, is_superseded })
     }
 
     /// Whether some version of the block `index` exists.

@@ -3,7 +3,7 @@
 use super::address::{self, Slot, Span, base_of};
 use super::block_map::Run;
 use super::change::Moved;
-use super::group::{BlockRef, GroupMut, GroupRef, Step, is_old};
+use super::group::{BlockRef, GroupMut, GroupRef, Step, Survivor, is_old};
 use super::{GROUP, Meta, RESIDENT, key};
 use crate::segments::Segments;
 use crate::tree::TreeError;
@@ -31,9 +31,9 @@ impl Meta {
     }
 
     /// The version of the address `base` that is at `place`.
-    pub fn block_at(&self, base: u64, place: u32) -> Result<Option<BlockRef>, TreeError> {
+    pub fn block_at(&self, base: u64, place: u32) -> Result<Option<Survivor>, TreeError> {
         let Some(group) = self.group_ref(base / GROUP)? else { return Ok(None) };
-        Ok(group.at(Slot::of(base).index, place).map(|(_, block)| block))
+        Ok(group.survivor_at(Slot::of(base).index, place))
     }
 
     /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
