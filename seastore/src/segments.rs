@@ -73,8 +73,8 @@ pub(crate) struct Segment {
     broken: bool,
     /// The shard owns it according to its journal, including records that are not durable yet.
     owned: bool,
-    /// The journal's sequence when a block last returned to its home here, or filled a hole.
-    returned_at: u64,
+    /// The journal's sequence from which its dead blocks count as aged, if some have been filled again.
+    filled_at: u64,
     /// Writes to its holes whose records are not confirmed. They may be in flight, and a mount would verify them.
     fills: u32,
     /// It is among [`Segments::unlogged`].
@@ -199,7 +199,7 @@ impl Segments {
             cleaning: false,
             broken: false,
             owned: false,
-            returned_at: 0,
+            filled_at: 0,
             fills: 0,
             is_unlogged: false,
         };
@@ -445,9 +445,16 @@ impl Segments {
         let s = &self.all[self.of(place) as usize];
         !s.cleaning && s.live > 0 && s.standing == Standing::Sound
     }
-    /// Records that blocks have returned to their homes at `place`, in the record `sequence`.
-    pub fn note_return(&mut self, place: u32, sequence: u64) {
-        self.get_mut(self.of(place)).returned_at = sequence;
+    /// Records that `blocks` blocks are about to return to their homes at `place`, in the record `sequence`.
+    ///
+    /// The segment loses as much of its age as of its dead blocks. So the cleaner leaves it alone while the sweep
+    /// keeps it full, but a few returns do not hide what discards and trims have freed.
+    pub fn note_return(&mut self, place: u32, blocks: u32, sequence: u64) {
+        let (segment, size) = (self.of(place), self.blocks);
+        let s = self.get_mut(segment);
+        let dead = size.saturating_sub(s.live).max(blocks);
+        let since = s.last_sequence.max(s.filled_at);
+        s.filled_at = since + sequence.saturating_sub(since) * u64::from(blocks) / u64::from(dead);
     }
     /// Records that no block is at `place`, and that it is no block's home.
     pub fn vacate(&mut self, place: u32) {
@@ -466,7 +473,7 @@ impl Segments {
     /// Keeps a segment from being cleaned or freed until the record `sequence`, which has data there, is confirmed.
     pub fn add_fill(&mut self, segment: u32, sequence: u64) {
         let s = self.get_mut(segment);
-        (s.fills, s.returned_at) = (s.fills + 1, sequence);
+        (s.fills, s.filled_at) = (s.fills + 1, sequence);
         self.fills.push_back((sequence, segment));
     }
     pub fn has_fills(&self) -> bool {
@@ -697,8 +704,8 @@ impl Segments {
         if choice.is_greedy {
             return Some(1.0 - u);
         }
-        // Holes that the sweep keeps filling are young, however old their segment is.
-        let age = sequence.saturating_sub(s.last_sequence.max(s.returned_at)) as f64 + 1.0;
+        // Holes and homes that are filled again and again are young, however old their segment is.
+        let age = sequence.saturating_sub(s.last_sequence.max(s.filled_at)) as f64 + 1.0;
         // What died since it was filled tells how fast the rest dies.
         let gone = 1.0 - u;
         Some(gone * gone * age / (u * -u.ln()))
@@ -786,6 +793,17 @@ mod tests {
             Some(39_999),
             "a window without a victim is passed"
         );
+    }
+
+    #[test]
+    fn a_segment_is_as_much_younger_as_returns_have_filled_its_dead_blocks() {
+        let mut segments = half_full(1);
+        let score = |segments: &Segments| segments.score(0, 0, 999, Choice::default()).unwrap();
+        let before = score(&segments);
+        segments.note_return(0, 32, 999);
+        assert!((0.74..0.76).contains(&(score(&segments) / before)));
+        segments.note_return(0, 128, 999);
+        assert!(score(&segments) / before < 0.01);
     }
 
     #[test]

@@ -290,7 +290,7 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
         let to = run[0].place();
         if run[0].is_to_home {
             core.forget_blocks(to..to + run.len() as u32);
-            core.segments.note_return(to, core.journal.newest());
+            core.segments.note_return(to, run.len() as u32, core.journal.newest());
         }
         for m in run {
             core.follow_block(StoredBlock { place: m.from, crc: m.crc }, m.place());
