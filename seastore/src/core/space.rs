@@ -71,7 +71,7 @@ impl Core {
     pub fn dirty_bytes_limit(&self) -> usize {
         let region = self.config.superblock.shard_bytes() as usize;
         // The upper bound keeps the reserves for checkpoints from growing with a large cache.
-        (self.config.cache_budget() / 4).min(region / 48).clamp(64 << 10, 256 << 20)
+        (self.config.cache_budget() / 4).min(region / 96).clamp(64 << 10, 256 << 20)
     }
 
     /// Whether transactions must wait because checkpoints or the write queue have fallen far behind.

@@ -91,9 +91,9 @@ fn a_checkpoint_that_finds_no_space_loses_no_record() {
 /// The last run has reserved space for each of these pages once, however often it has changed.
 #[test]
 fn a_mount_with_a_smaller_cache_needs_no_more_space_than_the_last_run() {
-    let mut rig = Rig::with_pages(50);
+    let mut rig = Rig::with_pages(36);
     for round in 1..=8 {
-        (0..50).for_each(|key| rig.apply(vec![change_pages(key..key + 1, 1400, round)]));
+        (0..36).for_each(|key| rig.apply(vec![change_pages(key..key + 1, 1400, round)]));
         rig.commit(vec![write(1, 0, 1, round)]);
     }
     assert!(!rig.core.is_checkpoint_due());
