@@ -59,13 +59,13 @@ impl StoreConfig {
         self.cache_bytes.max(Self::CACHE_BYTES_MIN)
     }
 
-    /// The journal length that is in effect. The default is 1/32 of the shard, from 2 segments to 512 MiB.
+    /// The journal length that is in effect. The default is 1/32 of the shard, from 2 segments to 256 MiB.
     pub(crate) fn journal_bytes(&self) -> u64 {
         let segment = self.superblock.segment_bytes as u64;
         let bytes = if self.journal_bytes > 0 {
             self.journal_bytes
         } else {
-            (self.superblock.shard_bytes() / 32).min(512 << 20)
+            (self.superblock.shard_bytes() / 32).min(256 << 20)
         };
         bytes.max(2 * segment).min(self.superblock.shard_bytes() / 6)
     }
