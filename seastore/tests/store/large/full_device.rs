@@ -1,5 +1,4 @@
-//! One shard of a full device of 15 TB, under an OSD's transactions. Real objects take a part of it, and ballast takes
-//! the other segments. So the segment table has its real size, and each object its real share of the default cache.
+//! One shard of a full device of 15 TB, under an OSD's transactions. Each object has its share of the default cache.
 
 use super::osd_writes::{OsdWrites, clone_of, head};
 use super::{Large, OBJECT_BLOCKS, fill, number_of, resident};
@@ -56,10 +55,10 @@ struct Shard {
 }
 
 impl Shard {
-    /// Has up to `objects` real objects, and a twelfth of their size free.
-    fn new(shards: u64, objects: u64) -> Self {
+    /// Is as full as an OSD lets clients make it.
+    fn new(shards: u64) -> Self {
         let device_bytes = (DEVICE_BYTES / shards) >> 20 << 20;
-        let objects = objects.min(device_bytes / OBJECT_BYTES * 85 / 100);
+        let objects = device_bytes / OBJECT_BYTES * 90 / 100;
         let cache_bytes = objects * (DEVICE_CACHE_BYTES / (DEVICE_BYTES / OBJECT_BYTES));
         let (mut large, mut osd) =
             (Large::new(device_bytes, cache_bytes as usize), OsdWrites::new());
@@ -72,16 +71,11 @@ impl Shard {
             large.run();
         }
 
-        let (report, segment_bytes) =
-            (large.store.space_report(), large.config.superblock.segment_bytes);
-        let spare = objects * OBJECT_BYTES / 12 / u64::from(segment_bytes);
-        large.store.add_ballast(u64::from(report.segments_free_wanted) + spare);
-        large.run();
         large.events.clear();
         let space = large.store.statfs();
         println!(
-            "{} segments, {:.1}% full; {objects} real objects, {} MiB of metadata in two copies, a cache of {} MiB",
-            report.segments,
+            "{} segments, {:.1}% full; {objects} objects, {} MiB of metadata in two copies, a cache of {} MiB",
+            large.store.space_report().segments,
             100.0 * space.used as f64 / space.total as f64,
             space.metadata >> 20,
             cache_bytes >> 20,
@@ -141,6 +135,7 @@ impl Shard {
     fn run(&mut self, what: &str, work: Work, operations: u64) -> Counts {
         let store = &self.large.store;
         let (before, reads, lookups) = (store.counters(), self.large.reads, store.page_lookups());
+        let displaced = store.displaced_bytes();
         let (mut begun, mut ended, mut times, mut most_lookups) = (0, 0, Vec::new(), 0);
         while ended < operations {
             let effects = std::mem::take(&mut self.large.fx);
@@ -192,8 +187,13 @@ impl Shard {
         let blocks = |bytes: fn(&StoreCounters) -> u64| {
             each((bytes(&after) - bytes(&before)) / BLOCK as u64)
         };
-        let counts =
-            Counts { reads: each(self.large.reads - reads), written: blocks(|c| c.device_bytes) };
+        // The sweep's backlog rises and falls, and each of its blocks is going to be read and written.
+        let owed = each(self.large.store.displaced_bytes() / BLOCK as u64)
+            - each(displaced / BLOCK as u64);
+        let counts = Counts {
+            reads: each(self.large.reads - reads) + owed,
+            written: blocks(|c| c.device_bytes) + owed,
+        };
         times.sort();
         println!(
             "{what}: {:.2} device reads, {:.2} blocks written ({:.2} by checkpoints, {:.2} home, {:.2} by the cleaner) and \
@@ -202,7 +202,7 @@ impl Shard {
             counts.reads,
             counts.written,
             blocks(|c| c.checkpoint_bytes),
-            blocks(|c| c.in_place_bytes),
+            blocks(|c| c.in_place_bytes) + owed,
             blocks(|c| c.cleaner_bytes),
             each(self.large.store.page_lookups() - lookups),
             after.checkpoints - before.checkpoints,
@@ -230,42 +230,44 @@ impl Shard {
     }
 }
 
-/// Returns the blocks that a random write costs once the sweep has settled.
-fn measure(shards: u64, objects: u64, rounds: u32) -> f64 {
-    let mut shard = Shard::new(shards, objects);
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |n| n.parse().unwrap())
+}
+
+/// Measures one of `shards` shards. Each of two rounds overwrites `SEASTORE_WRITES` blocks of each object. The default
+/// is more than a cycle of the sweep.
+fn measure(shards: u64) {
+    let mut shard = Shard::new(shards);
     let objects = shard.objects;
-    // In each round, a sixteenth of the blocks is overwritten. That is about one cycle of the sweep.
-    let writes = (0..rounds).map(|_| shard.run("random writes", Work::Write, objects * 64).written);
-    let written = writes.last().unwrap();
+    let writes = objects * setting("SEASTORE_WRITES", 64);
+    let [_, write] = [(); 2].map(|()| shard.run("random writes", Work::Write, writes));
 
     let read = shard.run("random reads", Work::Read, objects * 4);
     let clones = objects / 4;
     let first = shard.run("first writes after a snapshot", Work::CloneAndWrite, clones);
     let trim = shard.run("removal of the clones", Work::Trim, clones);
     assert_eq!(shard.cloned.len(), 0);
-    assert!(read.reads <= 2.0 && first.written <= 6.0 && trim.written <= 6.0);
 
     shard.run("random writes", Work::Write, objects);
-    shard.restart();
+    let mounted = shard.restart();
     shard.run("random reads", Work::Read, objects);
     println!("{} MiB of memory, with the model of the disk", resident() >> 20);
-    written
+
+    assert!(write.written <= 2.7 && read.reads <= 2.0);
+    assert!(first.written <= 6.0 && trim.written <= 6.0);
+    // Eight shards have 3 s at 2 GB/s.
+    assert!(mounted <= 750_000_000);
 }
 
-/// A shard of 37 GB, nearly all of whose objects are real.
 #[test]
 #[ignore = "prints the figures of docs/design/0003-seastore.md#a-full-device-of-15-tb; the step store-long runs it"]
-fn a_full_device_in_small() {
-    let written = measure(400, u64::MAX, 2);
-    assert!(written <= 2.7, "{written} blocks for each write");
+fn a_full_device_in_shards_of_37_gb() {
+    measure(400);
 }
 
-/// One of `SEASTORE_SHARDS` shards (8) has `SEASTORE_OBJECTS` real objects (40,000) of 4 MiB. 380,000 fill it.
+/// Ten times as large. `SEASTORE_SHARDS=8` gives the real size.
 #[test]
 #[ignore = "prints the figures of docs/design/0003-seastore.md#a-full-device-of-15-tb; the step store-long runs it"]
-fn a_full_device_of_15_tb() {
-    let setting = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let written = measure(setting("SEASTORE_SHARDS", 8), setting("SEASTORE_OBJECTS", 40_000), 2);
-    // This misses the target of 2.7, because the cleaner runs. The bound is just above its cost.
-    assert!(written <= 3.4, "{written} blocks for each write");
+fn a_full_device_in_large_shards() {
+    measure(setting("SEASTORE_SHARDS", 40));
 }
