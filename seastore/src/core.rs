@@ -31,6 +31,7 @@ use crate::tree::pager::Pager;
 use bytes::Bytes;
 use evacuation::Evacuation;
 use fetch::Fetcher;
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use types::Instant;
@@ -69,6 +70,8 @@ pub(crate) struct Core {
     /// The time to within a tenth of a second; `None` if the caller passes none.
     pub now: Option<Instant>,
     is_turn_requested: bool,
+    /// A part has left work for the step after some request's end. See [`Core::expects_turn`].
+    is_turn_expected: Cell<bool>,
     status: Status,
 }
 
@@ -103,6 +106,7 @@ impl Core {
             has_changed: true,
             now: None,
             is_turn_requested: false,
+            is_turn_expected: Cell::new(false),
             status: Status::Unmounted,
         }
     }
@@ -147,12 +151,19 @@ impl Core {
 
     /// Begins a step. Returns whether it was requested.
     pub fn take_turn_request(&mut self) -> bool {
+        self.is_turn_expected.set(false);
         std::mem::take(&mut self.is_turn_requested)
     }
 
-    /// Whether another step will come even if the caller does nothing new.
+    /// Whether another step will come even if the caller does nothing new. Asking makes sure
+    /// that one follows the end of any request, even of a caller's read.
     pub fn expects_turn(&self) -> bool {
+        self.is_turn_expected.set(true);
         self.is_turn_requested || self.device.has_requests()
+    }
+
+    pub fn is_turn_expected(&self) -> bool {
+        self.is_turn_expected.get()
     }
 
     /// Whether every submitted transaction is durable.

@@ -107,6 +107,11 @@ impl Relocator {
         self.sweeper.on_large_read(read.object, read.offset, read.blocks, read.requests);
     }
 
+    /// Whether the end of a caller's read may let work go on.
+    pub fn depends_on_reads(&self) -> bool {
+        self.sweeper.has_batch() || self.sweeper.has_requests()
+    }
+
     /// The step before the journal record of a loop iteration is written, so that its moves share that record.
     pub fn step_before_commit(&mut self, core: &mut Core, reads: &Reads) {
         if let Some(stream) = &mut self.stream

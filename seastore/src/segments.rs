@@ -618,6 +618,11 @@ impl Segments {
         self.empty.retain(|i| self.all[*i as usize].is_empty());
     }
 
+    /// Whether a full segment may have no live block.
+    pub fn has_empty(&self) -> bool {
+        !self.empty.is_empty()
+    }
+
     /// Segments of records that nothing refers to: they will be free once that is durable, or who
     /// reads there has ended.
     pub fn dying(&self, journal_start: u64) -> impl Iterator<Item = u32> + '_ {

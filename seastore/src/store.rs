@@ -478,20 +478,30 @@ impl Store {
         self.reads.evict_values(core, is_fetching);
     }
 
-    /// Takes the completion of an effect. Unknown IDs are ignored.
+    /// Takes the completion of an effect. Unknown IDs are ignored. That of a caller's read needs no
+    /// step of the parts, unless one of them may wait for it.
     pub fn on_io(
         &mut self,
         done: IoCompletion,
         events: &mut Vec<StoreEvent>,
         fx: &mut Vec<StoreEffect>,
     ) {
+        let mut is_quiet_read = false;
         let has_ended = match &mut self.phase {
             Phase::Mounting(mount) => {
                 let has_ended = mount.on_io(done);
                 self.phase.end_finished_mount();
                 has_ended
             }
-            Phase::Running(core) => core.complete(done).map(|done| self.dispatch(done)).is_some(),
+            Phase::Running(core) => {
+                let done = core.complete(done);
+                // The end of a read can free only a segment without live blocks.
+                is_quiet_read = matches!(done, Some(Completion { io: Io::Read { .. }, .. }))
+                    && !core.has_changed
+                    && !core.is_turn_expected()
+                    && !core.segments.has_empty();
+                done.map(|done| self.dispatch(done)).is_some()
+            }
         };
         let core = self.phase.core_mut();
         if has_ended && core.is_ready() {
@@ -501,6 +511,12 @@ impl Store {
         core.device.take_effects(fx);
         if has_ended {
             self.take_events(events);
+        }
+        if is_quiet_read {
+            let has_work = !self.queue.is_empty()
+                || self.relocator.depends_on_reads()
+                || self.core().meta.pager.is_over_budget();
+            self.phase.core_mut().has_changed = has_work;
         }
     }
 

@@ -120,6 +120,11 @@ impl Sweeper {
         self.batch.is_some()
     }
 
+    /// Whether reads have asked for objects to be gathered.
+    pub fn has_requests(&self) -> bool {
+        !self.agenda.requested.is_empty()
+    }
+
     /// Whether no page may leave the cache, because the sweep needs more at once than it holds.
     pub fn holds_pages(&self) -> bool {
         self.pages.fetches >= FETCHES_MAX && !self.pages.missing.is_empty()
@@ -258,10 +263,7 @@ impl Sweeper {
 
     /// Returns why a batch may start now, its size, and the backlog that is tolerated under load.
     fn reason(&mut self, core: &Core) -> Option<(Reason, usize, u64)> {
-        if !self.agenda.requested.is_empty()
-            && !core.claims.cleaner().is_cleaning()
-            && !core.needs_cleaning()
-        {
+        if self.has_requests() && !core.claims.cleaner().is_cleaning() && !core.needs_cleaning() {
             return Some((Reason::Reads, LOAD_BATCH, 0));
         }
         if self.agenda.has_work_at_rest()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use types::Instant;
 
 #[test]
-fn a_step_follows_writes_and_periods_but_not_lookups_or_the_start_of_a_read() {
+fn a_step_follows_writes_and_periods_but_not_lookups_or_reads() {
     let mut world = World::new(64 << 20, 1 << 20);
     let write = TxnOp::Write { o: name(1), offset: 0, data: vec![1; 4096].into() };
     world.store.submit(vec![write].into(), 1).unwrap();
@@ -25,8 +25,60 @@ fn a_step_follows_writes_and_periods_but_not_lookups_or_the_start_of_a_read() {
     store.on_time(now + Duration::from_millis(1));
     assert!(!store.needs_step());
 
-    store.on_time(now + Duration::from_secs(1));
-    assert!(store.needs_step());
+    // The sweep has looked for work while the store was at rest, and expects one more step.
+    world.waiting = fx;
+    world.run();
+    world.waiting = late_read(&mut world);
+    world.perform_requests();
+    assert!(matches!(world.events.pop(), Some(StoreEvent::ReadDone { token: 2, result: Ok(_) })));
+    assert!(!world.store.needs_step());
+
+    world.store.on_time(now + Duration::from_secs(1));
+    assert!(world.store.needs_step());
+}
+
+/// Begins a read of a block of object 1, and returns its request.
+fn late_read(world: &mut World) -> Vec<StoreEffect> {
+    let mut fx = Vec::new();
+    assert!(matches!(world.store.read(&name(1), 0, 4096, 2, &mut fx), Ok(ReadStart::Pending)));
+    fx
+}
+
+#[test]
+fn a_step_follows_a_read_that_frees_a_segment() {
+    let mut world = World::new(64 << 20, 1 << 20);
+    let write = TxnOp::Write { o: name(1), offset: 0, data: vec![1; 3 << 20].into() };
+    world.submit(vec![write], 1).unwrap();
+    world.run();
+    let read = late_read(&mut world);
+    world.submit(vec![TxnOp::Remove { o: name(1) }], 3).unwrap();
+    world.store.request_checkpoint();
+    world.run();
+
+    let free = world.store.space_report().segments_free;
+    world.waiting = read;
+    world.perform_requests();
+    assert!(world.store.space_report().segments_free > free && world.store.needs_step());
+}
+
+#[test]
+fn a_step_follows_a_read_for_which_the_sweep_waits() {
+    let mut world = World::new(64 << 20, 1 << 20);
+    let write = |len| vec![TxnOp::Write { o: name(1), offset: 0, data: vec![1; len].into() }];
+    world.submit(write(256 << 10), 1).unwrap();
+    world.run();
+    let read = late_read(&mut world);
+    world.submit(write(4096), 3).unwrap();
+    for _ in 0..3 {
+        world.run();
+        world.tick();
+    }
+    world.run();
+    assert_eq!((world.store.displaced_bytes(), world.store.counters().in_place_bytes), (4096, 0));
+
+    world.waiting = read;
+    world.run();
+    assert_eq!(world.store.counters().in_place_bytes, 4096);
 }
 
 /// A store with an omap that takes many turns to remove, and some thousand clean pages.
