@@ -77,7 +77,7 @@ impl Chosen {
 enum Conversion {
     /// No round begins before the checkpoint of this number has ended.
     Resting { until: u64 },
-    /// So many IDs have yet to be visited.
+    /// The number of IDs that remain to be visited.
     Visiting(usize),
     /// The last pages are in flight. A checkpoint follows.
     Ending,

@@ -60,7 +60,7 @@ pub(crate) struct Root {
 }
 
 impl Root {
-    /// Blocks of what [`Root::encode`] makes with a log of so many pages.
+    /// The encoded length in blocks, if the table log has this number of pages.
     pub fn blocks(&self, log_pages: usize) -> u32 {
         blocks_of(log_pages, self.collections.len(), self.garbage.len(), &self.chains)
     }

@@ -510,7 +510,7 @@ impl Pager {
     /// since the last one, which are free once it is durable.
     ///
     /// # Panics
-    /// If one is under way, or a page has not been folded.
+    /// If a checkpoint is running, or a page has not been folded.
     pub fn freeze(&mut self) -> Vec<Place> {
         assert!(!self.checkpointing, "one checkpoint at a time");
         self.settle();
@@ -551,7 +551,7 @@ impl Pager {
         self.unplaced -= 1;
         self.table.set(id, Some(place))
     }
-    /// An ID for a page that the checkpoint under way makes, which never is in memory. [`Pager::adopt`] must follow.
+    /// Returns an ID for a new page of the running checkpoint, which is not cached. [`Pager::adopt`] must follow.
     pub fn take_id(&mut self) -> PageId {
         self.reusable.pop().unwrap_or_else(|| {
             self.slots.push(Slot::default());
@@ -566,7 +566,7 @@ impl Pager {
     /// The checkpoint is durable.
     ///
     /// # Panics
-    /// If none is under way or a page has no place yet.
+    /// If no checkpoint is running, or a page has no place yet.
     pub fn thawed(&mut self) {
         assert!(self.checkpointing && self.unplaced == 0, "{} pages without place", self.unplaced);
         self.checkpointing = false;

@@ -58,7 +58,7 @@ pub(super) fn on_page_read(
         return None;
     }
     if core.meta.pager.place_of(id) != Some(place) {
-        // A page of the table log is freed without being read. Whoever wants the next page of this ID asks again.
+        // A page of the table log is freed without being read. A waiter for a later page with this ID repeats its fetch.
         return core.fetcher.arrive(key, None);
     }
 

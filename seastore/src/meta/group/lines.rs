@@ -79,7 +79,7 @@ impl Stored<Vec<u8>> {
         self.set_all(STRAYS, 0, &[]);
     }
 
-    /// Chooses the lines anew. No block changes its place.
+    /// Recomputes the lines. No block changes its place.
     pub fn redraw_lines(&mut self) {
         let blocks: Vec<(u8, u32)> = ones(self.bits(CRCS)).map(|i| (i, self.base(i))).collect();
         let runs = || blocks.chunk_by(|a, b| a.1 == b.1);
