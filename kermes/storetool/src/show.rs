@@ -44,57 +44,10 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
                 "kermes: shard {index} has chunks of pool {pool}, which is not in the stored map; their PGs are not listed"
             );
         }
-        let (space, report) = (one.store.statfs(), one.report);
         let pgs = one.store.collections().map(|(pg, _)| pg).chain(chunks.pgs);
         let pgs: Vec<String> = pgs.map(|pg| pg.to_string()).collect();
-        lines.push(format!(
-            "shard {index}: {} PGs, {} objects, {} of data and {} of metadata, {} of {} available",
-            pgs.len(),
-            space.objects,
-            human_bytes(space.data),
-            human_bytes(space.metadata),
-            human_bytes(space.available),
-            human_bytes(space.total)
-        ));
-        lines.push(format!(
-            "  {} records replayed, {}{}",
-            report.records,
-            human_bytes(report.journal_bytes),
-            if report.tail_cut { ", the last one cut short" } else { "" }
-        ));
-        let single = one.store.single_copies();
-        if single.bytes > 0 {
-            let why = if single.is_held { ", and there is no space for another" } else { "" };
-            lines.push(format!("  {} of metadata have one copy{why}", human_bytes(single.bytes)));
-        }
-        if let Some(finding) = one.damaged_journal() {
-            lines.push(format!("  {finding}"));
-        }
-        if !one.outdated.is_empty() {
-            let count = one.outdated.len();
-            lines.push(format!("  {count} objects are outdated: `kermes store fsck` names them"));
-        }
-        let room = one.store.space_report();
-        let steps = |h: &[u32]| h.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
-        lines.push(format!(
-            "  segments by tenths of them that live: records {}, pages {}",
-            steps(&room.utilisation),
-            steps(&room.utilisation_of_pages)
-        ));
-        lines.push(format!("  {}", one.store.space_line()));
-        shards.push(json!({
-            "pgs": pgs, "objects": space.objects, "data_bytes": space.data,
-            "metadata_bytes": space.metadata, "total_bytes": space.total,
-            "available_bytes": space.available, "records_replayed": report.records,
-            "journal_bytes": report.journal_bytes, "tail_cut": report.tail_cut,
-            "single_copy_bytes": single.bytes, "second_copies_held": single.is_held,
-            "outdated_objects": one.outdated.len(),
-            "journal_damaged_at": one.damaged_journal().and_then(|f| f.device_offset),
-            "segments": room.segments, "segments_free": room.segments_free,
-            "segments_free_wanted": room.segments_free_wanted,
-            "utilisation_histogram": room.utilisation,
-            "utilisation_histogram_of_pages": room.utilisation_of_pages,
-        }));
+        lines.extend(shard_lines(&one, index, pgs.len()));
+        shards.push(shard_json(&one, &pgs));
     }
     match args.format {
         Format::Plain => println!("{}", lines.join("\n")),
@@ -105,6 +58,65 @@ pub fn info(args: &DeviceArgs) -> Result<i32> {
         })),
     }
     Ok(0)
+}
+
+fn shard_lines(one: &Shard, index: u16, pg_count: usize) -> Vec<String> {
+    let (space, report) = (one.store.statfs(), one.report);
+    let mut lines = Vec::new();
+    lines.push(format!(
+        "shard {index}: {} PGs, {} objects, {} of data and {} of metadata, {} of {} available",
+        pg_count,
+        space.objects,
+        human_bytes(space.data),
+        human_bytes(space.metadata),
+        human_bytes(space.available),
+        human_bytes(space.total)
+    ));
+    lines.push(format!(
+        "  {} records replayed, {}{}",
+        report.records,
+        human_bytes(report.journal_bytes),
+        if report.tail_cut { ", the last one cut short" } else { "" }
+    ));
+    let single = one.store.single_copies();
+    if single.bytes > 0 {
+        let why = if single.is_held { ", and there is no space for another" } else { "" };
+        lines.push(format!("  {} of metadata have one copy{why}", human_bytes(single.bytes)));
+    }
+    if let Some(finding) = one.damaged_journal() {
+        lines.push(format!("  {finding}"));
+    }
+    if !one.outdated.is_empty() {
+        let count = one.outdated.len();
+        lines.push(format!("  {count} objects are outdated: `kermes store fsck` names them"));
+    }
+    let room = one.store.space_report();
+    let steps = |h: &[u32]| h.iter().map(u32::to_string).collect::<Vec<_>>().join(" ");
+    lines.push(format!(
+        "  segments by tenths of them that live: records {}, pages {}",
+        steps(&room.utilisation),
+        steps(&room.utilisation_of_pages)
+    ));
+    lines.push(format!("  {}", one.store.space_line()));
+    lines
+}
+
+fn shard_json(one: &Shard, pgs: &[String]) -> Value {
+    let (space, report) = (one.store.statfs(), one.report);
+    let (single, room) = (one.store.single_copies(), one.store.space_report());
+    json!({
+        "pgs": pgs, "objects": space.objects, "data_bytes": space.data,
+        "metadata_bytes": space.metadata, "total_bytes": space.total,
+        "available_bytes": space.available, "records_replayed": report.records,
+        "journal_bytes": report.journal_bytes, "tail_cut": report.tail_cut,
+        "single_copy_bytes": single.bytes, "second_copies_held": single.is_held,
+        "outdated_objects": one.outdated.len(),
+        "journal_damaged_at": one.damaged_journal().and_then(|f| f.device_offset),
+        "segments": room.segments, "segments_free": room.segments_free,
+        "segments_free_wanted": room.segments_free_wanted,
+        "utilisation_histogram": room.utilisation,
+        "utilisation_histogram_of_pages": room.utilisation_of_pages,
+    })
 }
 
 pub fn list(args: &DeviceArgs, only: Option<PgId>) -> Result<i32> {

@@ -451,47 +451,60 @@ impl<'a> Toucher<'a> {
             TxnOp::OmapSetHeader { o, .. } => {
                 self.omap_header(o);
             }
-            TxnOp::Clone { o, to } => {
-                if let Some(to) = self.object(to) {
-                    self.removal(to);
-                }
-                if let Some(from) = self.object(o) {
-                    self.clone_blocks(from, 0, u32::MAX);
-                    self.whole_omap(from);
-                    let bytes = from.encoded_bytes() as u64;
-                    if let Some(takes) = self.takes.as_mut().filter(|_| bytes > SMALL_ONODE_BYTES) {
-                        // The copy may need a chain of segments, and the reserves for rewriting that.
-                        takes.copied += 3 * bytes;
-                    }
-                }
-                self.omap_reset = true;
-                let (from, to) = (o.clone(), to.clone());
-                let all = Copied { to, to_block: 0, from, from_block: 0, blocks: BLOCKS_MAX };
-                self.copies.push(all);
-                self.grown_to = u64::MAX;
-            }
+            TxnOp::Clone { o, to } => self.whole_clone(o, to),
             TxnOp::CloneRange { o, to, from_offset, to_offset, len } => {
-                self.grown_to = u64::MAX;
-                let target = self.object(to);
-                self.range(to, target, *to_offset, to_offset + len);
-                let (first, end) = (from_offset / BLOCK, (from_offset + len).div_ceil(BLOCK));
-                if let Some(from) = self.object(o) {
-                    self.clone_blocks(from, first as u32, end as u32);
-                }
-                if copies_bytes(o, to, *from_offset, *to_offset, *len) {
-                    (first..end).for_each(|block| self.partial(o, block as u32));
-                    return;
-                }
-                self.edges(o, *from_offset, from_offset + len);
-                self.copies.push(Copied {
-                    to: to.clone(),
-                    to_block: (to_offset / BLOCK) as u32,
-                    from: o.clone(),
-                    from_block: first as u32,
-                    blocks: (end - first) as u32,
-                });
+                self.range_clone(o, to, *from_offset, *to_offset, *len)
             }
         }
+    }
+
+    fn whole_clone(&mut self, o: &ObjectName, to: &ObjectName) {
+        if let Some(to) = self.object(to) {
+            self.removal(to);
+        }
+        if let Some(from) = self.object(o) {
+            self.clone_blocks(from, 0, u32::MAX);
+            self.whole_omap(from);
+            let bytes = from.encoded_bytes() as u64;
+            if let Some(takes) = self.takes.as_mut().filter(|_| bytes > SMALL_ONODE_BYTES) {
+                // The copy may need a chain of segments, and the reserves for rewriting that.
+                takes.copied += 3 * bytes;
+            }
+        }
+        self.omap_reset = true;
+        let (from, to) = (o.clone(), to.clone());
+        let all = Copied { to, to_block: 0, from, from_block: 0, blocks: BLOCKS_MAX };
+        self.copies.push(all);
+        self.grown_to = u64::MAX;
+    }
+
+    fn range_clone(
+        &mut self,
+        o: &ObjectName,
+        to: &ObjectName,
+        from_offset: u64,
+        to_offset: u64,
+        len: u64,
+    ) {
+        self.grown_to = u64::MAX;
+        let target = self.object(to);
+        self.range(to, target, to_offset, to_offset + len);
+        let (first, end) = (from_offset / BLOCK, (from_offset + len).div_ceil(BLOCK));
+        if let Some(from) = self.object(o) {
+            self.clone_blocks(from, first as u32, end as u32);
+        }
+        if copies_bytes(o, to, from_offset, to_offset, len) {
+            (first..end).for_each(|block| self.partial(o, block as u32));
+            return;
+        }
+        self.edges(o, from_offset, from_offset + len);
+        self.copies.push(Copied {
+            to: to.clone(),
+            to_block: (to_offset / BLOCK) as u32,
+            from: o.clone(),
+            from_block: first as u32,
+            blocks: (end - first) as u32,
+        });
     }
 
     /// An upper bound on the size of an object after the earlier operations.
