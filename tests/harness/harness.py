@@ -45,6 +45,16 @@ def ceph(*words):
     return json.loads(output) if output else None
 
 
+def crc32c(data):
+    """Returns the CRC32C with Ceph's convention: the seed has all bits set, and the result is not inverted."""
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc
+
+
 def skip(reason):
     """Ends the script as skipped."""
     print(reason)

@@ -7,17 +7,13 @@ import os
 import rados
 from _rig import BLOCK, Rig, ends, store
 from _store import offsets_of
-from harness import until
+from harness import crc32c, until
 
 
 def ending_in_its_crc():
     """Returns a random block. All of them have the same CRC32C."""
-    body, crc = os.urandom(BLOCK - 4), 0xFFFFFFFF
-    for byte in body:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
-    return body + crc.to_bytes(4, "little")
+    body = os.urandom(BLOCK - 4)
+    return body + crc32c(body).to_bytes(4, "little")
 
 
 def read():

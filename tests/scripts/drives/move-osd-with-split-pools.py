@@ -7,10 +7,21 @@ import os
 from pathlib import Path
 
 from _rig import MIB, Rig, store, verify, write_all
-from harness import KERMES, run, until
+from harness import KERMES, crc32c, run, until
 
 OLD = Path(os.environ["KERMES_RELEASES"]) / "20f9ce1/kermes"
 MOVED = "in the wrong store shard"
+# The offset of an export file's first frame, and the length of its body in 0.5.0.
+BEGIN = 24
+OLD_BEGIN_BYTES = 50
+
+
+def drop_shard_root(path):
+    """Makes an export file as 0.5.0 writes it, which cannot open this release's stores. docs/formats.md#export"""
+    data = Path(path).read_bytes()
+    end = BEGIN + 20 + int.from_bytes(data[BEGIN + 16 : BEGIN + 20], "little")
+    frame = data[BEGIN + 4 : BEGIN + 16] + OLD_BEGIN_BYTES.to_bytes(4, "little") + data[BEGIN + 20 :][:OLD_BEGIN_BYTES]
+    Path(path).write_bytes(data[:BEGIN] + crc32c(frame).to_bytes(4, "little") + frame + data[end:])
 
 
 def move(osd, shards, program):
@@ -21,7 +32,9 @@ def move(osd, shards, program):
     ids = ["--id", info["osd"], "--fsid", info["cluster"], "--osd-uuid", info["osd_uuid"]]
     run(program, "store", "mkfs", "--device", "new", *ids, "--shards", shards)
     for pg in (pg for shard in info["shards"] for pg in shard["pgs"]):
-        run(program, "store", "export", "--device", old, "--pg", pg, "--file", "export")
+        run(KERMES, "store", "export", "--device", old, "--pg", pg, "--file", "export")
+        if program == OLD:
+            drop_shard_root("export")
         run(program, "store", "import", "--device", "new", "--file", "export")
         os.remove("export")
     os.rename("new", old)

@@ -7,7 +7,7 @@ import subprocess
 import time
 
 import rados
-from harness import Cluster
+from harness import Cluster, crc32c
 
 signal.alarm(240)
 KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
@@ -23,15 +23,6 @@ def kermes(*args):
     done = subprocess.run([KERMES, *map(str, args)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, (args, done.stdout, done.stderr)
     return done.stdout
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc
 
 
 def superblocks():
