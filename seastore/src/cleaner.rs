@@ -176,7 +176,11 @@ impl Cleaner {
     /// Returns whether there is more to do without waiting.
     fn run_round(&mut self, core: &mut Core) -> bool {
         if self.victims.is_empty() && !self.cold.has_records() && self.cold.pooled_blocks() == 0 {
-            return core.needs_cleaning() && self.choose_victim(core);
+            if core.needs_cleaning() {
+                return self.choose_victim(core);
+            }
+            self.cold.reopen_superseded();
+            return false;
         }
         let mut has_progressed = self.apply_moves(core);
         has_progressed |= self.step_victims(core);
@@ -538,8 +542,13 @@ mod tests {
 
         // A shard that has nothing else to clean gets the rest of that segment back.
         rig.core.claims.want_free_bytes(32 << 20);
-        (0..10).for_each(|_| step(&mut cleaner, &mut rig));
-        assert_ne!(rig.core.segments.get(superseded).live(), 1);
+        for _ in 0..50 {
+            step(&mut cleaner, &mut rig);
+            rig.commit(vec![]);
+            rig.core.reap_segments();
+        }
+        assert_eq!(rig.core.segments.get(superseded).usage(), Use::Free);
+        assert!(rig.core.counters.segments_cleaned <= 3, "its block goes on moving");
     }
 
     #[test]

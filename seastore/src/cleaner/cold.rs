@@ -55,6 +55,8 @@ impl Stream {
 #[derive(Default)]
 pub(super) struct ColdWriter {
     streams: [Stream; 3],
+    /// The third stream has given up its segment. Its blocks would otherwise move from one new segment to the next.
+    is_superseded_closed: bool,
     /// The records that are durable, and whose moves are not in the journal yet. Each pins its segment until then,
     /// because nothing else says that its blocks are live.
     durable: VecDeque<ColdRecord>,
@@ -64,8 +66,8 @@ impl ColdWriter {
     /// Adds the live blocks of one read of the segment `victim` to the pools.
     pub fn push_read(&mut self, core: &Core, victim: u32, blocks: LiveBlocks) {
         let LiveBlocks { mut current, mut superseded } = blocks;
-        if core.device.is_zoned() {
-            // It has no active zone to spare.
+        // A zoned device has no active zone to spare.
+        if core.device.is_zoned() || self.is_superseded_closed {
             current.append(&mut superseded);
         }
         self.streams[stream_of(&core.segments, victim)].push_read(current);
@@ -82,12 +84,18 @@ impl ColdWriter {
         again.push_read(of_again);
     }
 
-    /// Ends the segment of superseded blocks, so that its space can be reclaimed. Returns whether one was open.
+    /// Ends the segment of superseded blocks, so that its space can be reclaimed, and opens no other before
+    /// [`Self::reopen_superseded`]. Returns whether one was open.
     pub fn close_superseded(&mut self, segments: &mut Segments) -> bool {
         let out = &mut self.streams[SUPERSEDED].out;
         let was_open = out.segment().is_some();
         out.close(segments);
+        self.is_superseded_closed = true;
         was_open
+    }
+
+    pub fn reopen_superseded(&mut self) {
+        self.is_superseded_closed = false;
     }
 
     pub fn first_stream(&mut self) -> &mut ColdStream {
