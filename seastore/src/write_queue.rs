@@ -30,6 +30,8 @@ use types::HObject;
 
 /// The pages of this many waiting transactions are fetched together.
 const PREFETCH: usize = 64;
+/// Those pages take at most this fraction of the cache. More would be evicted before their turn, and read again.
+const PREFETCH_PART: usize = 4;
 /// The steps that a queued transaction counts as, so that a long queue is applied over several turns.
 const TRANSACTION_STEPS: u64 = 4;
 
@@ -398,9 +400,13 @@ impl WriteQueue {
 
     /// Fetches what the transactions behind the first one are likely to need.
     fn prefetch(&mut self, core: &mut Core) {
+        let mut pages_left = core.config.cache_budget() / PREFETCH_PART / BLOCK as usize;
         for entry in self.entries.iter_mut().take(PREFETCH).skip(1) {
-            if let Entry::Transaction(Queued { ops, admitted, wait, .. }) = entry {
+            if let Entry::Transaction(Queued { ops, admitted, wait, .. }) = entry
+                && pages_left > 0
+            {
                 wait.prefetch(core, |core| touch(core, ops, admitted, false).0);
+                pages_left = pages_left.saturating_sub(wait.prefetched_pages());
             }
         }
     }

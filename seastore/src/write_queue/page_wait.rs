@@ -22,6 +22,7 @@ pub(super) struct PageWait {
     /// How often it has missed as the first transaction, and behind another one.
     tries: u32,
     prefetches: u32,
+    prefetched_pages: usize,
 }
 
 impl PageWait {
@@ -60,8 +61,13 @@ impl PageWait {
             let is_last = needs.is_empty() || needs.pages.len() > MANY_PAGES;
             self.prefetches = if is_last { PREFETCHES_MAX } else { self.prefetches + 1 };
             needs.pages.truncate(MANY_PAGES);
+            self.prefetched_pages += needs.pages.len();
             self.fetch_each(core, needs);
         }
+    }
+
+    pub fn prefetched_pages(&self) -> usize {
+        self.prefetched_pages
     }
 
     fn fetch_each(&mut self, core: &mut Core, needs: Needs) {

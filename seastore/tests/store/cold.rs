@@ -295,6 +295,18 @@ fn a_long_queue_is_applied_over_several_turns() {
 
 /// Each change of the journal has hundreds of keys, all over the tree.
 #[test]
+fn a_queue_reads_no_further_ahead_than_the_cache_holds() {
+    let mut world = cold(40_000);
+    let before = world.store.counters().page_reads;
+    for n in 0..60 {
+        world.submit(vec![set(1, (0..4).map(|part| n * 600 + part * 150))], n).unwrap();
+    }
+    world.run();
+    let reads = world.store.counters().page_reads - before;
+    assert!((240..300).contains(&reads), "{reads} reads for 240 leaves");
+}
+
+#[test]
 fn a_mount_is_linear_in_the_keys_that_it_replays() {
     for keys in [10_000, 100_000] {
         let world = cold(keys);
