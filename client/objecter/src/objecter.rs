@@ -27,7 +27,7 @@ use messenger::Message;
 use messenger::auth::ClientAuth;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{
-    Backoff, OsdMapUpdate, OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify, kind,
+    Backoff, OsdMapUpdate, OsdOpHead, OsdOpRef, OsdOpReply, TypedMessage, WatchNotify, kind,
 };
 use messenger::table::Messenger;
 use replicas::{Replica, Replicas};
@@ -528,7 +528,7 @@ impl Objecter {
         let op = self.ops.get_mut(&tid).expect("only open operations are sent");
         let pg = op.target.pg.expect("only operations with a target are sent");
         let retry = if op.attempts > 0 { flag::RETRY } else { 0 };
-        let msg = OsdOp {
+        let request = OsdOpRef {
             head: OsdOpHead {
                 pgid: op.target.sharded(pg),
                 hash: op.target.hash,
@@ -537,24 +537,24 @@ impl Objecter {
             },
             reqid: op.reqid(tid, name),
             client_inc: 0,
-            mtime: op.spec.mtime.unwrap_or(now.wall),
-            locator: op.spec.locator.clone(),
-            name: op.spec.name.clone(),
-            ops: op.spec.ops.clone(),
+            mtime: *op.spec.mtime.get_or_insert(now.wall),
+            locator: &op.spec.locator,
+            name: &op.spec.name,
+            ops: &op.spec.ops,
             snap: op.spec.snap,
-            snapc: op.spec.snapc.clone(),
+            snapc: &op.spec.snapc,
             retry_attempt: op.attempts,
             features: features::PACIFIC,
         };
+        m.send(now, conn, request.to_message(tid.0), fx);
+
         op.attempts = op.attempts.saturating_add(1);
-        op.spec.mtime.get_or_insert(now.wall);
         op.sent = Some(conn);
         #[cfg(test)]
         self.sends.push(tid);
         self.in_flight_bytes += op.bytes;
         self.homeless.remove(&tid);
         self.throttled.remove(&tid);
-        m.send(now, conn, msg.into_message(tid.0), fx);
     }
 
     /// Takes an operation off its session.

@@ -33,7 +33,7 @@ pub use mon::{
 };
 pub use op::{Op, OpCode, OpRequest};
 pub use osd_map::OsdMapUpdate;
-pub use osd_op::{Backoff, OsdOp, OsdOpHead, OsdOpReply, Outcome, WatchNotify};
+pub use osd_op::{Backoff, OsdOp, OsdOpHead, OsdOpRef, OsdOpReply, Outcome, WatchNotify};
 pub use pool::{GetPoolStats, ObjectStatSum, PoolOp, PoolOpReply, PoolStat, PoolStatsReply};
 
 use crate::message::{Data, Message, priority};
@@ -108,16 +108,7 @@ pub trait TypedMessage: Sized {
     fn into_message(mut self, tid: u64) -> Message {
         let mut front = Vec::with_capacity(self.front_room());
         self.encode_front(&mut front);
-        Message {
-            kind: Self::KIND,
-            tid,
-            priority: Self::PRIORITY,
-            version: Self::VERSION,
-            compat: Self::COMPAT,
-            front: front.into(),
-            middle: Bytes::new(),
-            data: self.take_data(),
-        }
+        message_of::<Self>(tid, front, self.take_data())
     }
 
     /// Fails for another kind of message, for one that needs a newer reader, and for a front that
@@ -133,6 +124,20 @@ pub trait TypedMessage: Sized {
         check::<Self>(msg)?;
         let data = std::mem::take(&mut msg.data);
         Self::decode_front(&mut Reader::new(&msg.front), msg, data)
+    }
+}
+
+#[inline]
+fn message_of<M: TypedMessage>(tid: u64, front: Vec<u8>, data: Data) -> Message {
+    Message {
+        kind: M::KIND,
+        tid,
+        priority: M::PRIORITY,
+        version: M::VERSION,
+        compat: M::COMPAT,
+        front: front.into(),
+        middle: Bytes::new(),
+        data,
     }
 }
 

@@ -1,7 +1,7 @@
 //! MOSDOp, its reply, watch-notify and backoff (docs/ceph-protocol.md sections 7.1, 7.2, 7.5).
 
 use super::op::{OP_SIZE, Op, OpCode, decode_ops};
-use super::{TypedMessage, kind, share};
+use super::{TypedMessage, kind, message_of, share};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, fixed, put_blob};
@@ -53,6 +53,8 @@ const REPLY_SIZE: usize = 4 + REPLY_HEAD_SIZE + 4 + REPLY_TAIL_SIZE;
 const REPLY_HEAD_SIZE: usize = 17 + 8 + 4 + 12 + 4 + 4;
 const REPLY_TAIL_SIZE: usize = 12 + 8 + 1 + TRACE_SIZE;
 const REPLY_OP_SIZE: usize = OP_SIZE + 4;
+/// Length of a request's front without its names, operations and snapshots.
+const REQUEST_SIZE: usize = 171;
 /// Bytes of a front that [`OsdOpHead::peek`] reads.
 const HEAD_SIZE: usize = 36;
 
@@ -146,24 +148,20 @@ impl TypedMessage for OsdOp {
     const COMPAT: u16 = 3;
     const PRIORITY: u16 = priority::CLIENT_OP;
     fn encode_front(&self, out: &mut Vec<u8>) {
-        self.head.pgid.encode(out);
-        self.head.hash.encode(out);
-        self.head.epoch.encode(out);
-        self.head.flags.encode(out);
-        self.reqid.encode(out);
-        out.extend_from_slice(&[0; TRACE_SIZE]);
-        self.client_inc.encode(out);
-        self.mtime.encode(out);
-        self.locator.encode(out);
-        self.name.encode(out);
-        (self.ops.len() as u16).encode(out);
-        for op in &self.ops {
-            op.encode_with(op.input.len() as u32, out);
-        }
-        self.snap.encode(out);
-        self.snapc.encode(out);
-        self.retry_attempt.encode(out);
-        self.features.encode(out);
+        let borrowed = OsdOpRef {
+            head: self.head,
+            reqid: self.reqid,
+            client_inc: self.client_inc,
+            mtime: self.mtime,
+            locator: &self.locator,
+            name: &self.name,
+            ops: &self.ops,
+            snap: self.snap,
+            snapc: &self.snapc,
+            retry_attempt: self.retry_attempt,
+            features: self.features,
+        };
+        borrowed.encode_front(out);
     }
     fn decode_front(r: &mut Reader<'_>, msg: &Message, data: Data) -> Result<Self> {
         check_kind(msg)?;
@@ -197,6 +195,63 @@ impl TypedMessage for OsdOp {
             data.push(std::mem::take(&mut op.input));
         }
         data
+    }
+}
+
+/// An [`OsdOp`] whose parts stay with the client, which may have to send them again.
+#[derive(Debug, Clone, Copy)]
+pub struct OsdOpRef<'a> {
+    pub head: OsdOpHead,
+    pub reqid: ReqId,
+    pub client_inc: u32,
+    pub mtime: UTime,
+    pub locator: &'a ObjectLocator,
+    pub name: &'a str,
+    pub ops: &'a [Op],
+    pub snap: SnapId,
+    pub snapc: &'a SnapContext,
+    pub retry_attempt: i32,
+    pub features: u64,
+}
+
+impl OsdOpRef<'_> {
+    pub fn to_message(&self, tid: u64) -> Message {
+        let mut front = Vec::with_capacity(self.front_len());
+        self.encode_front(&mut front);
+        debug_assert_eq!(front.len(), self.front_len());
+
+        let mut data = Data::default();
+        for op in self.ops.iter().filter(|op| !op.input.is_empty()) {
+            data.push(op.input.clone());
+        }
+        message_of::<OsdOp>(tid, front, data)
+    }
+
+    /// A front that fills its buffer becomes `Bytes` without a second allocation.
+    fn front_len(&self) -> usize {
+        let names = self.locator.key.len() + self.locator.nspace.len() + self.name.len();
+        REQUEST_SIZE + names + OP_SIZE * self.ops.len() + size_of_val(&self.snapc.snaps[..])
+    }
+
+    fn encode_front(&self, out: &mut Vec<u8>) {
+        self.head.pgid.encode(out);
+        self.head.hash.encode(out);
+        self.head.epoch.encode(out);
+        self.head.flags.encode(out);
+        self.reqid.encode(out);
+        out.extend_from_slice(&[0; TRACE_SIZE]);
+        self.client_inc.encode(out);
+        self.mtime.encode(out);
+        self.locator.encode(out);
+        self.name.encode(out);
+        (self.ops.len() as u16).encode(out);
+        for op in self.ops {
+            op.encode_with(op.input.len() as u32, out);
+        }
+        self.snap.encode(out);
+        self.snapc.encode(out);
+        self.retry_attempt.encode(out);
+        self.features.encode(out);
     }
 }
 

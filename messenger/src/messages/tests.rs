@@ -139,6 +139,26 @@ fn mosdop_has_the_layout_of_version_8() {
 }
 
 #[test]
+fn a_borrowed_mosdop_makes_the_message_of_an_owned_one() {
+    let mut op = an_op();
+    op.locator.key = "key".into();
+    let borrowed = OsdOpRef {
+        head: op.head,
+        reqid: op.reqid,
+        client_inc: op.client_inc,
+        mtime: op.mtime,
+        locator: &op.locator,
+        name: &op.name,
+        ops: &op.ops,
+        snap: op.snap,
+        snapc: &op.snapc,
+        retry_attempt: op.retry_attempt,
+        features: op.features,
+    };
+    assert_eq!(borrowed.to_message(7), op.into_message(7));
+}
+
+#[test]
 fn an_operation_is_38_bytes_with_its_arguments_in_place() {
     let mut out = Vec::new();
     let op = Op::write(0x1122, Bytes::from_static(b"data"));
