@@ -27,7 +27,8 @@ use messenger::Message;
 use messenger::auth::ClientAuth;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{
-    Backoff, OsdMapUpdate, OsdOpHead, OsdOpRef, OsdOpReply, TypedMessage, WatchNotify, kind,
+    Backoff, OsdMapUpdate, OsdOpHead, OsdOpRef, OsdOpReplyRef, Outcome, TypedMessage, WatchNotify,
+    kind,
 };
 use messenger::table::Messenger;
 use replicas::{Replica, Replicas};
@@ -655,16 +656,18 @@ impl Objecter {
         &mut self,
         now: Now,
         conn: ConnId,
-        msg: &Message,
+        msg: &mut Message,
         m: &mut Messenger,
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) -> Result<(), types::DecodeError> {
         match msg.kind {
             kind::OSD_OP_REPLY => {
-                let reply = OsdOpReply::from_message(msg)?;
+                let data = std::mem::take(&mut msg.data);
+                let reply = OsdOpReplyRef::of(msg)?;
+                let outcomes = reply.outcomes(data)?;
                 self.tokens.learn(now.mono, &reply);
-                if self.on_reply(conn, Tid(msg.tid), reply, out) {
+                if self.on_reply(conn, Tid(msg.tid), &reply, outcomes, out) {
                     self.place(now, Tid(msg.tid), true, m, out, fx);
                 }
                 self.use_room(now, m, out, fx);
@@ -690,14 +693,15 @@ impl Objecter {
         &mut self,
         conn: ConnId,
         tid: Tid,
-        mut reply: OsdOpReply,
+        reply: &OsdOpReplyRef<'_>,
+        mut outcomes: Vec<Outcome>,
         out: &mut Vec<ObjecterEvent>,
     ) -> bool {
         let Some(op) = self.ops.get_mut(&tid) else { return false };
         let is_of_tail =
-            op.flags & reply.flags as u32 & flag::TAIL_REPLIES != 0 && reply.ops.is_empty();
+            op.flags & reply.flags as u32 & flag::TAIL_REPLIES != 0 && outcomes.is_empty();
         if is_of_tail {
-            reply.outcomes.resize_with(op.spec.ops.len(), Default::default);
+            outcomes.resize_with(op.spec.ops.len(), Default::default);
         } else if op.sent != Some(conn)
             || reply.retry_attempt >= 0 && reply.retry_attempt != op.attempts - 1
         {
@@ -714,7 +718,7 @@ impl Objecter {
             result: reply.result,
             user_version: reply.user_version,
             version: reply.replay_version,
-            outcomes: reply.outcomes,
+            outcomes,
         };
         self.finish(tid, Ok(reply), out);
         false

@@ -33,7 +33,9 @@ pub use mon::{
 };
 pub use op::{Op, OpCode, OpRequest};
 pub use osd_map::OsdMapUpdate;
-pub use osd_op::{Backoff, OsdOp, OsdOpHead, OsdOpRef, OsdOpReply, Outcome, WatchNotify};
+pub use osd_op::{
+    Backoff, OsdOp, OsdOpHead, OsdOpRef, OsdOpReply, OsdOpReplyRef, Outcome, WatchNotify,
+};
 pub use pool::{GetPoolStats, ObjectStatSum, PoolOp, PoolOpReply, PoolStat, PoolStatsReply};
 
 use crate::message::{Data, Message, priority};

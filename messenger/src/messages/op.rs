@@ -369,11 +369,21 @@ impl Op {
     #[inline]
     pub fn decode(r: &mut Reader<'_>) -> Result<(Self, u32)> {
         let bytes: &[u8; OP_SIZE] = r.take("operation", OP_SIZE)?.try_into().expect("its length");
-        let [c0, c1, f0, f1, f2, f3, args @ .., l0, l1, l2, l3] = *bytes;
+        Ok((Self::from_bytes(bytes), Self::payload_len(bytes)))
+    }
+
+    #[inline]
+    pub(super) fn from_bytes(bytes: &[u8; OP_SIZE]) -> Self {
+        let [c0, c1, f0, f1, f2, f3, args @ .., _, _, _, _] = *bytes;
         let code = OpCode(u16::from_le_bytes([c0, c1]));
         let flags = u32::from_le_bytes([f0, f1, f2, f3]);
-        let payload_len = u32::from_le_bytes([l0, l1, l2, l3]);
-        Ok((Self { code, flags, args, input: Bytes::new() }, payload_len))
+        Self { code, flags, args, input: Bytes::new() }
+    }
+
+    #[inline]
+    pub(super) fn payload_len(bytes: &[u8; OP_SIZE]) -> u32 {
+        let [.., l0, l1, l2, l3] = *bytes;
+        u32::from_le_bytes([l0, l1, l2, l3])
     }
 
     /// Writes the 38 bytes. A request's `payload_len` is its input's length, a reply's its output's.

@@ -1,7 +1,7 @@
 //! MOSDOp, its reply, watch-notify and backoff (docs/ceph-protocol.md sections 7.1, 7.2, 7.5).
 
 use super::op::{OP_SIZE, Op, OpCode, decode_ops};
-use super::{TypedMessage, kind, message_of, share};
+use super::{TypedMessage, check, kind, message_of, share};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, fixed, put_blob};
@@ -317,38 +317,20 @@ impl TypedMessage for OsdOpReply {
         REPLY_SIZE + self.name.len() + REPLY_OP_SIZE * self.ops.len()
     }
     fn decode_front(r: &mut Reader<'_>, msg: &Message, data: Data) -> Result<Self> {
-        if msg.version < 7 {
-            let value = msg.version as u64;
-            return Err(DecodeError::Invalid { what: "MOSDOpReply version", value });
-        }
-        let name = r.get()?;
-        let pg = r.get()?;
-        let flags = r.u64()?;
-        let result = r.i32()?;
-        let bad_replay_version = r.get()?;
-        let epoch = r.get()?;
-        let count = r.count("operations", OP_SIZE)?;
-        let mut ops = decode_ops(r, count, data.into_bytes())?;
-        let retry_attempt = r.i32()?;
-        let outcomes = ops
-            .iter_mut()
-            .map(|op| {
-                let output = Data::from(std::mem::take(&mut op.input));
-                Ok(Outcome { result: r.i32()?, output })
-            })
-            .collect::<Result<Vec<_>>>()?;
+        let mut at_name = r.clone();
+        let reply = OsdOpReplyRef::decode(r, msg)?;
         Ok(Self {
-            name,
-            pg,
-            flags,
-            result,
-            bad_replay_version,
-            epoch,
-            ops,
-            outcomes,
-            retry_attempt,
-            replay_version: r.get()?,
-            user_version: r.u64()?,
+            name: at_name.get()?,
+            pg: reply.pg,
+            flags: reply.flags,
+            result: reply.result,
+            bad_replay_version: reply.bad_replay_version,
+            epoch: reply.epoch,
+            ops: reply.ops().collect(),
+            outcomes: reply.outcomes(data)?,
+            retry_attempt: reply.retry_attempt,
+            replay_version: reply.replay_version,
+            user_version: reply.user_version,
         })
     }
     fn take_data(&mut self) -> Data {
@@ -357,6 +339,84 @@ impl TypedMessage for OsdOpReply {
             data.append(std::mem::take(&mut outcome.output));
         }
         data
+    }
+}
+
+/// An [`OsdOpReply`] that is read in place. A client knows the object's name and the operations, so it need not copy them.
+#[derive(Debug, Clone, Copy)]
+pub struct OsdOpReplyRef<'a> {
+    pub pg: PgId,
+    pub flags: u64,
+    pub result: i32,
+    pub bad_replay_version: EVersion,
+    pub epoch: Epoch,
+    ops: &'a [[u8; OP_SIZE]],
+    pub retry_attempt: i32,
+    /// One for each of `ops`.
+    results: &'a [[u8; 4]],
+    pub replay_version: EVersion,
+    pub user_version: u64,
+}
+
+impl<'a> OsdOpReplyRef<'a> {
+    /// Reads the front. [`OsdOpReplyRef::outcomes`] checks the data.
+    #[inline]
+    pub fn of(msg: &'a Message) -> Result<Self> {
+        check::<OsdOpReply>(msg)?;
+        Self::decode(&mut Reader::new(&msg.front), msg)
+    }
+
+    #[inline]
+    fn decode(r: &mut Reader<'a>, msg: &Message) -> Result<Self> {
+        if msg.version < 7 {
+            let value = msg.version as u64;
+            return Err(DecodeError::Invalid { what: "MOSDOpReply version", value });
+        }
+
+        let _name = r.blob()?;
+        let pg = r.get()?;
+        let flags = r.u64()?;
+        let result = r.i32()?;
+        let bad_replay_version = r.get()?;
+        let epoch = r.get()?;
+        let count = r.count("operations", OP_SIZE)?;
+        Ok(Self {
+            pg,
+            flags,
+            result,
+            bad_replay_version,
+            epoch,
+            ops: r.take("operations", count * OP_SIZE)?.as_chunks().0,
+            retry_attempt: r.i32()?,
+            results: r.take("results", count * 4)?.as_chunks().0,
+            replay_version: r.get()?,
+            user_version: r.u64()?,
+        })
+    }
+
+    /// The request's operations, without their inputs.
+    #[inline]
+    pub fn ops(&self) -> impl Iterator<Item = Op> + use<'a> {
+        self.ops.iter().map(Op::from_bytes)
+    }
+
+    /// Divides the message's `data` among the operations.
+    pub fn outcomes(&self, data: Data) -> Result<Vec<Outcome>> {
+        let at = data.len();
+        let mut rest = data.into_bytes();
+        let mut outcomes = Vec::with_capacity(self.ops.len());
+        for (op, result) in self.ops.iter().zip(self.results) {
+            let output = match Op::payload_len(op) as usize {
+                0 => Data::default(),
+                len if len <= rest.len() => rest.split_to(len).into(),
+                len => {
+                    let needed = len - rest.len();
+                    return Err(DecodeError::Truncated { what: "operation output", at, needed });
+                }
+            };
+            outcomes.push(Outcome { result: i32::from_le_bytes(*result), output });
+        }
+        Ok(outcomes)
     }
 }
 

@@ -262,6 +262,10 @@ fn replies_round_trip() {
     let (few, all) = (vec![reply.outcomes[0].clone()], reply.outcomes[0].clone());
     assert_eq!(told(few).1, [all, Outcome::default()]);
     assert_eq!(told(Vec::new()), told(vec![Outcome::default(); 2]));
+
+    let in_place = OsdOpReplyRef::of(&msg).unwrap();
+    assert_eq!(in_place.outcomes(msg.data.clone()).unwrap(), reply.outcomes);
+    assert!(in_place.outcomes(Bytes::from_static(b"abc").into()).is_err());
 }
 
 #[test]

@@ -291,8 +291,8 @@ impl Objecter {
                     self.place_homeless(now, m, out, fx);
                 }
             }
-            Event::Message { conn, msg, charge, .. } if self.conns.contains_key(&conn) => {
-                if let Err(e) = self.on_message(now, conn, &msg, m, out, fx) {
+            Event::Message { conn, mut msg, charge, .. } if self.conns.contains_key(&conn) => {
+                if let Err(e) = self.on_message(now, conn, &mut msg, m, out, fx) {
                     log(fx, format!("message {} of an OSD cannot be read: {e}", msg.kind));
                 }
                 m.release(conn, charge, fx);

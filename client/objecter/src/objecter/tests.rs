@@ -1,7 +1,7 @@
 use super::*;
 use bytes::Bytes;
 use messenger::auth::AuthName;
-use messenger::messages::Op;
+use messenger::messages::{Op, OsdOpReply};
 use messenger::table::{CloseCause, Event, MessengerConfig};
 use std::convert::Infallible;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 use crate::op::OpSpec;
 use maps::OsdMap;
 use messenger::messages::fence::{Fence, Token};
-use messenger::messages::{OpCode, OsdOpReply};
+use messenger::messages::{OpCode, OsdOpReplyRef};
 use std::time::Duration;
 use types::{FixedMap, Instant, PgId};
 
@@ -18,8 +18,8 @@ const AGE_MAX: Duration = Duration::from_secs(300);
 pub(super) struct Tokens(FixedMap<PgId, (Token, Instant)>);
 
 impl Tokens {
-    pub fn learn(&mut self, now: Instant, reply: &OsdOpReply) {
-        let Some(Fence { token, .. }) = Fence::of(&reply.ops) else { return };
+    pub fn learn(&mut self, now: Instant, reply: &OsdOpReplyRef<'_>) {
+        let Some(Fence { token, .. }) = Fence::of(reply.ops().next().as_slice()) else { return };
         let known = self.0.entry(reply.pg).or_default();
         if token > known.0 {
             *known = (token, now);
