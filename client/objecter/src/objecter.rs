@@ -6,6 +6,7 @@
 //! * Operations of one object leave in the order of submission, resends included, and by one session:
 //!   the one with the core that serves their PG (`cores.rs`), or with the OSD at the map's address.
 //!   Plain reads may go to a replica instead (`replicas.rs`).
+//! * An operation has the target of the current map (`targets.rs`).
 //! * An operation is in exactly one place: on a session, or homeless (no map, pool, primary, ticket
 //!   or room; paused; held back by the OSD).
 
@@ -14,6 +15,7 @@ mod in_flight;
 mod location;
 mod replicas;
 mod sessions;
+mod targets;
 mod tokens;
 mod watches;
 
@@ -22,7 +24,7 @@ use crate::op::{OpFailure, OpReply, OpSpec};
 use crate::sockets::SocketBudget;
 use cores::CoreBook;
 use in_flight::InFlightLimits;
-use maps::{Incremental, Mapping, OsdMap, map_flags, pool_flags};
+use maps::{Incremental, OsdMap};
 use messenger::Message;
 use messenger::auth::ClientAuth;
 use messenger::messages::osd_op::flag;
@@ -35,14 +37,12 @@ use replicas::{Replica, Replicas};
 use sessions::{Door, Session};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use targets::{Target, Targets};
 use tokens::Tokens;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{
-    EntityName, Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, ShardedPgId,
-    features,
-};
+use types::{EntityName, Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, features};
 use watches::Standing;
 
 /// An operation under way; also its transaction id on the wire.
@@ -86,51 +86,14 @@ pub enum ObjecterEvent {
     },
 }
 
-/// Everything by which a change makes an OSD forget what it was sent.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Target {
-    pg: Option<PgId>,
-    hash: u32,
-    mapping: Rc<Mapping>,
-    pg_num: u32,
-    size: u8,
-    min_size: u8,
-    force_resend: Epoch,
-    paused: bool,
-    pool_exists: bool,
-    is_erasure_coded: bool,
-}
-
-impl Target {
-    fn osd(&self) -> Option<OsdId> {
-        self.mapping.primary()
-    }
-
-    /// The PG as requests name it: in an erasure-coded pool, with the position of its primary.
-    fn sharded(&self, pg: PgId) -> ShardedPgId {
-        let Mapping { acting, acting_primary, .. } = &*self.mapping;
-        match acting.iter().position(|osd| osd == acting_primary) {
-            Some(position) if self.is_erasure_coded => ShardedPgId { pg, shard: position as i8 },
-            _ => ShardedPgId::replicated(pg),
-        }
-    }
-
-    /// Whether an operation that was sent to `self` must be sent again now that `now` holds.
-    fn resend_for(&self, now: &Target) -> bool {
-        self.pg != now.pg
-            || self.mapping != now.mapping
-            || self.pg_num != now.pg_num
-            || self.size != now.size
-            || self.min_size != now.min_size
-            || self.force_resend != now.force_resend
-    }
-}
-
 #[derive(Debug)]
 struct OpState {
     spec: OpSpec,
     flags: u32,
-    target: Target,
+    /// The hash of its object.
+    hash: u32,
+    /// `None` before the first map, and while the map has no such pool.
+    target: Option<Rc<Target>>,
     /// The session it was sent on, if it counts as sent.
     sent: Option<ConnId>,
     /// Where it was last to go in.
@@ -156,25 +119,40 @@ impl OpState {
     /// Where it is to go: its replica, or the primary.
     fn osd(&self) -> Option<OsdId> {
         match self.replica {
-            Some((replica, _)) => replica.osd(&self.target.mapping),
-            None => self.target.osd(),
+            Some((replica, _)) => replica.osd(&self.target.as_ref()?.mapping),
+            None => self.primary(),
         }
     }
-}
 
-/// Where PGs lie in the map at hand, as far as operations asked: CRUSH is dear, and its answer stays the
-/// same until the next map. At most one entry for each PG.
-type Placed = FixedMap<PgId, Rc<Mapping>>;
+    fn primary(&self) -> Option<OsdId> {
+        self.target.as_ref()?.mapping.primary()
+    }
+
+    fn pg(&self) -> Option<PgId> {
+        self.target.as_deref().map(Target::pg)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.target.as_ref().is_some_and(|target| target.pauses(self.flags))
+    }
+
+    /// Takes the target of a new map. Returns whether an OSD that was sent the operation may have dropped it.
+    fn retarget(&mut self, target: Option<Rc<Target>>) -> bool {
+        let was_paused = self.is_paused();
+        let earlier = std::mem::replace(&mut self.target, target);
+        let (Some(earlier), Some(target)) = (earlier, &self.target) else { return true };
+        // An OSD drops what comes while the map pauses it.
+        !target.continues(&earlier) || (was_paused && !self.is_paused())
+    }
+}
 
 #[derive(Debug)]
 pub struct Objecter {
     map: Option<OsdMap>,
     reply_epoch: Epoch,
-    placed: Placed,
+    targets: Targets,
     /// It has no order: operations are sent again in that of `homeless`.
     ops: FixedMap<Tid, Box<OpState>>,
-    /// The target of an operation that was not placed yet.
-    nowhere: Target,
     /// Of those, the ones that are not on a session.
     homeless: BTreeSet<Tid>,
     /// Of the homeless, those that wait for room. They leave in order.
@@ -213,9 +191,8 @@ impl Objecter {
             cores: to_cores.then(CoreBook::default),
             map: None,
             reply_epoch: Epoch(0),
-            placed: Placed::default(),
+            targets: Targets::default(),
             ops: FixedMap::default(),
-            nowhere: Target::default(),
             is_dialling: false,
             homeless: BTreeSet::new(),
             throttled: BTreeSet::new(),
@@ -281,8 +258,11 @@ impl Objecter {
     ) -> Tid {
         let tid = Tid(self.tid_next);
         self.tid_next += 1;
+        let hash = spec.locator.hash_of(&spec.name);
+        let pool = spec.locator.pool;
+        let target = self.map.as_ref().and_then(|map| self.targets.find(map, pool, hash));
         match self.has_extensions {
-            true => self.tokens.attach(now.mono, self.map.as_ref(), &mut spec),
+            true => self.tokens.attach(now.mono, target.as_deref().map(Target::pg), &mut spec),
             false => spec.flags &= !(flag::BALANCE_READS | flag::LOCALIZE_READS),
         }
         let deadline = spec.timeout.map_or(Instant::NEVER, |t| now.mono + t);
@@ -293,7 +273,8 @@ impl Objecter {
             flags: spec.wire_flags(),
             bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
             spec,
-            target: self.nowhere.clone(),
+            hash,
+            target,
             sent: None,
             waits_at: None,
             attempts: 0,
@@ -341,30 +322,6 @@ impl Objecter {
 
     // Where an operation goes.
 
-    fn calculate(map: &OsdMap, placed: &mut Placed, spec: &OpSpec, flags: u32) -> Target {
-        let Some(pool) = map.pool(spec.locator.pool) else { return Target::default() };
-        let hash = spec.locator.hash_of(&spec.name);
-        let pg = PgId { pool: spec.locator.pool, seed: pool.seed_of_hash(hash) };
-        let mapping = placed.entry(pg).or_insert_with(|| Rc::new(map.pg_to_up_acting(pg))).clone();
-        let full = map.has_flag(map_flags::FULL) || pool.has_flag(pool_flags::FULL);
-        let heeds_full = flags & (flag::FULL_TRY | flag::FULL_FORCE) == 0;
-        let write_paused = map.has_flag(map_flags::PAUSEWR) || full && heeds_full;
-        let paused = flags & flag::READ != 0 && map.has_flag(map_flags::PAUSERD)
-            || flags & flag::WRITE != 0 && write_paused;
-        Target {
-            pg: Some(pg),
-            hash,
-            mapping,
-            pg_num: pool.pg_num,
-            size: pool.size,
-            min_size: pool.min_size,
-            force_resend: pool.last_force_op_resend,
-            paused,
-            pool_exists: true,
-            is_erasure_coded: !pool.is_replicated(),
-        }
-    }
-
     /// Tries to send a homeless operation. `alone`: the caller does not try all of them in order.
     fn place<H>(
         &mut self,
@@ -375,32 +332,28 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        let (Some(map), Some(op)) = (&self.map, self.ops.get_mut(&tid)) else { return };
+        let (Some(_), Some(op)) = (&self.map, self.ops.get_mut(&tid)) else { return };
         debug_assert!(op.sent.is_none());
         op.waits_at = None;
         // It may have to wait for a map now, and then must not keep the room from later ones.
         self.throttled.remove(&tid);
-        op.target = Self::calculate(map, &mut self.placed, &op.spec, op.flags);
-        if !op.target.pool_exists {
-            return self.on_unknown_pool(tid, out);
-        }
+        let Some(target) = op.target.clone() else { return self.on_unknown_pool(tid, out) };
         let op = &self.ops[&tid];
-        let (Some(osd), false) = (op.osd(), op.target.paused) else { return };
+        let (Some(osd), false) = (op.osd(), op.is_paused()) else { return };
         let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
         if !first || !self.has_room_for(op) {
             self.throttled.insert(tid);
             return;
         }
-        let pg = op.target.pg.expect("only operations with a target have a primary");
         let takes_tail_reply = op.flags & flag::TAIL_REPLIES != 0;
-        let tail = takes_tail_reply.then(|| Replica::Tail.osd(&op.target.mapping)).flatten();
+        let tail = takes_tail_reply.then(|| Replica::Tail.osd(&target.mapping)).flatten();
         // The tail replies only to a client that is connected to it. Nothing waits for that.
         if let Some(door) =
-            tail.filter(|tail| *tail != osd).and_then(|tail| self.door(now, tail, pg, out))
+            tail.filter(|tail| *tail != osd).and_then(|tail| self.door(now, tail, &target, out))
         {
             self.connect_ahead(now, door, m, fx);
         }
-        let door = self.door(now, osd, pg, out);
+        let door = self.door(now, osd, &target, out);
         self.ops.get_mut(&tid).expect("looked up above").waits_at = door;
         let Some(door) = door else { return };
         let Some((conn, opened)) = self.session(now, door, m, fx) else { return };
@@ -482,7 +435,7 @@ impl Objecter {
         let Some(first_later) = self.asked_newest_before.take() else { return };
         for tid in self.homeless.range(..first_later) {
             let op = self.ops.get_mut(tid).expect("homeless operations exist");
-            if !op.target.pool_exists && op.pool_bound.is_none() {
+            if op.target.is_none() && op.pool_bound.is_none() {
                 op.pool_bound = Some(newest);
             }
         }
@@ -493,7 +446,7 @@ impl Objecter {
         let at = &op.spec.locator;
         HObject {
             pool: at.pool,
-            hash: op.target.hash,
+            hash: op.hash,
             nspace: at.nspace.clone(),
             key: if at.key == op.spec.name { String::new() } else { at.key.clone() },
             name: op.spec.name.clone(),
@@ -510,7 +463,7 @@ impl Objecter {
         let op = &self.ops[&tid];
         let object = Self::object_of(op);
         session.backoffs.iter().any(|b| {
-            Some(b.pgid.pg) == op.target.pg
+            Some(b.pgid.pg) == op.pg()
                 && object >= b.begin
                 && (object < b.end || b.begin == b.end && object == b.begin)
         })
@@ -527,15 +480,10 @@ impl Objecter {
     ) {
         let epoch = self.epoch();
         let op = self.ops.get_mut(&tid).expect("only open operations are sent");
-        let pg = op.target.pg.expect("only operations with a target are sent");
+        let pgid = op.target.as_ref().expect("only operations with a target are sent").pgid;
         let retry = if op.attempts > 0 { flag::RETRY } else { 0 };
         let request = OsdOpRef {
-            head: OsdOpHead {
-                pgid: op.target.sharded(pg),
-                hash: op.target.hash,
-                epoch,
-                flags: op.flags | retry,
-            },
+            head: OsdOpHead { pgid, hash: op.hash, epoch, flags: op.flags | retry },
             reqid: op.reqid(tid, name),
             client_inc: 0,
             mtime: *op.spec.mtime.get_or_insert(now.wall),
@@ -631,19 +579,14 @@ impl Objecter {
         }
     }
 
-    /// After each new map: forgets where PGs were, and takes operations off their sessions whose
-    /// interval or pause ended with this epoch.
+    /// After each new map: gives all operations their new targets, and takes those off their sessions whose interval or
+    /// pause has ended with this epoch.
     fn recall_changed(&mut self) {
-        self.placed.clear();
         self.standing_moved(false);
         let map = self.map.as_ref().expect("called after a map came");
-        let placed = &mut self.placed;
         let mut changed = Vec::new();
-        for (tid, op) in self.ops.iter_mut().filter(|(_, op)| op.sent.is_some()) {
-            let now = Self::calculate(map, placed, &op.spec, op.flags);
-            // An OSD drops what comes while the map pauses it.
-            let resumed = std::mem::replace(&mut op.target.paused, now.paused) && !now.paused;
-            if resumed || op.target.resend_for(&now) {
+        for (tid, op) in &mut self.ops {
+            if op.retarget(self.targets.find(map, op.spec.locator.pool, op.hash)) {
                 changed.push(*tid);
             }
         }

@@ -9,8 +9,7 @@
 //! replica takes part only while nothing but plain reads of that object is in flight.
 
 use super::location::Location;
-use super::{Objecter, OpSpec, OpState, Placed, Tid};
-use maps::replication::Scheme;
+use super::{Objecter, OpSpec, OpState, Tid};
 use maps::{Mapping, OsdMap, PgPool};
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::flag;
@@ -60,18 +59,12 @@ impl Replicas {
     }
 
     /// The replica for a plain read, or `None` for the primary.
-    fn choose(
-        &mut self,
-        map: &OsdMap,
-        placed: &mut Placed,
-        tid: Tid,
-        op: &OpState,
-    ) -> Option<Replica> {
+    fn choose(&mut self, map: &OsdMap, tid: Tid, op: &OpState) -> Option<Replica> {
         let pool = map.pool(op.spec.locator.pool)?;
-        let mut mapping = || Objecter::calculate(map, placed, &op.spec, op.flags).mapping;
+        let target = op.target.as_ref()?;
+        let mapping = &target.mapping;
         let is_avoided = |osd: &OsdId| self.avoided.contains_key(osd);
         if pool.is_replicated() && op.flags & ANY_REPLICA != 0 {
-            let mapping = mapping();
             let candidates = || mapping.acting_osds().filter(|osd| !is_avoided(osd));
             let osd = match op.flags & flag::BALANCE_READS {
                 0 => self.location.nearest(map, mapping.primary()?, candidates()),
@@ -79,11 +72,11 @@ impl Replicas {
             };
             return (Some(osd) != mapping.primary()).then_some(Replica::Osd(osd));
         }
-        let replica = match pool.has_data_first() {
+        let replica = match target.has_data_first {
             true => Replica::Position(position_of(pool, &op.spec, self.stripe_bytes)?),
-            false => (Scheme::of(pool) != Scheme::PrimaryCopy).then_some(Replica::Tail)?,
+            false => target.has_tail.then_some(Replica::Tail)?,
         };
-        let is_usable = self.avoided.is_empty() || !is_avoided(&replica.osd(&mapping())?);
+        let is_usable = self.avoided.is_empty() || !is_avoided(&replica.osd(mapping)?);
         is_usable.then_some(replica)
     }
 }
@@ -165,10 +158,9 @@ impl Objecter {
     /// object from replicas, which have to reach the primary first.
     pub(super) fn choose_replica(&mut self, now: Instant, tid: Tid) -> bool {
         let Some(op) = self.ops.get(&tid) else { return false };
-        let pool = self.map.as_ref().and_then(|map| map.pool(op.spec.locator.pool));
-        let has_tail = pool.is_some_and(|pool| Scheme::of(pool) != Scheme::PrimaryCopy);
-        self.replicas.are_used |=
-            has_tail || pool.is_some_and(PgPool::has_data_first) || op.flags & ANY_REPLICA != 0;
+        let has_tail = op.target.as_ref().is_some_and(|target| target.has_tail);
+        let has_data_first = op.target.as_ref().is_some_and(|target| target.has_data_first);
+        self.replicas.are_used |= has_tail || has_data_first || op.flags & ANY_REPLICA != 0;
         if !self.replicas.are_used {
             return false;
         }
@@ -177,7 +169,7 @@ impl Objecter {
         if op.is_plain_read() {
             let is_free = earlier.all(|(_, other)| other.is_plain_read());
             let map = self.map.as_ref().filter(|_| is_free);
-            let replica = map.and_then(|map| self.replicas.choose(map, &mut self.placed, tid, op));
+            let replica = map.and_then(|map| self.replicas.choose(map, tid, op));
             let late_at = now + PATIENCE;
             self.replicas.check_at =
                 self.replicas.check_at.min(replica.map_or(Instant::NEVER, |_| late_at));
@@ -216,7 +208,7 @@ impl Objecter {
             }
             // A read that is at the primary already stays there.
             let osd = op.osd();
-            if op.sent.is_none() || osd != op.target.osd() {
+            if op.sent.is_none() || osd != op.primary() {
                 op.set_replica(None);
                 // A read that has only waited in this client says nothing about its replica.
                 avoided.extend(

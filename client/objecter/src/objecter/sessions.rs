@@ -1,7 +1,7 @@
 //! Sessions with OSDs: one for each core that operations go to, or one at the address in the map.
 
 use super::cores::CoreBook;
-use super::{Objecter, ObjecterEvent, Tid, log};
+use super::{Objecter, ObjecterEvent, Target, Tid, log};
 use crate::sockets::{SocketBudget, SocketClaim};
 use maps::OsdMap;
 use messenger::auth::ClientAuth;
@@ -12,7 +12,7 @@ use std::collections::btree_map::Entry;
 use std::time::Duration;
 use types::node::{ConnId, Effect};
 use types::time::Now;
-use types::{EntityAddrVec, EntityKind, EntityName, Epoch, Instant, OsdId, PgId};
+use types::{EntityAddrVec, EntityKind, EntityName, Epoch, Instant, OsdId};
 
 /// Before an OSD that did not answer is dialled again, doubled up to the second value.
 const REDIAL_MIN: Duration = Duration::from_millis(100);
@@ -76,29 +76,27 @@ pub(super) fn up_from(map: &OsdMap, osd: OsdId) -> Option<Epoch> {
 }
 
 impl Objecter {
-    /// Where operations of a PG enter its primary. `None` while the monitor is asked.
+    /// Where the operations of `target` enter one of its OSDs. `None` while the monitor is asked.
     pub(super) fn door(
         &mut self,
         now: Now,
         osd: OsdId,
-        pg: PgId,
+        target: &Target,
         out: &mut Vec<ObjecterEvent>,
     ) -> Option<Door> {
         let plain = Door { osd, core: None };
         let Some(book) = &mut self.cores else { return Some(plain) };
-        let map = self.map.as_ref();
-        let Some((up_from, pg)) =
-            map.and_then(|map| Some((up_from(map, osd)?, map.shard_root_of(pg))))
-        else {
+        let Some(up_from) = self.map.as_ref().and_then(|map| up_from(map, osd)) else {
             return Some(plain);
         };
         if book.must_ask(now, osd, up_from) {
             out.push(ObjecterEvent::AskMetadata { osd, up_from });
         }
-        let conn = self.sessions.get(&plain).and_then(|session| session.conn);
-        let ops = &self.ops;
-        let is_idle = || conn.is_none() || ops.values().all(|op| op.sent != conn);
-        book.core(now, osd, pg, is_idle).map(|core| Door { osd, core })
+        let is_idle = || {
+            let conn = self.sessions.get(&plain).and_then(|session| session.conn);
+            conn.is_none() || self.ops.values().all(|op| op.sent != conn)
+        };
+        book.core(now, osd, target.shard_root, is_idle).map(|core| Door { osd, core })
     }
 
     /// The session at `door`, opened if need be, and whether it was. `None` while it cannot be.
@@ -336,7 +334,7 @@ impl Objecter {
         }
         // A session is dialled for an operation that may go. One that waits for a map, a ticket or
         // room is placed when that comes: a dial that is overdue until then would keep us awake.
-        let may_go = |tid: &Tid| !self.ops[tid].target.paused && !self.throttled.contains(tid);
+        let may_go = |tid: &Tid| !self.ops[tid].is_paused() && !self.throttled.contains(tid);
         let wanted = |door: &Door| {
             self.auth.is_some()
                 && self.map.as_ref().is_some_and(|map| map.client_addrs(door.osd).is_some())

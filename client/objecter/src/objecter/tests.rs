@@ -1,5 +1,6 @@
 use super::*;
 use bytes::Bytes;
+use maps::map_flags;
 use messenger::auth::AuthName;
 use messenger::messages::{Op, OsdOpReply};
 use messenger::table::{CloseCause, Event, MessengerConfig};
@@ -8,6 +9,7 @@ use std::time::Duration;
 use types::{EVersion, EntityAddrVec, EntityKind, EntityName};
 
 mod replicas;
+mod targets;
 mod to_cores;
 mod watches;
 
@@ -86,7 +88,7 @@ impl World {
     fn reply_to(&self, tid: Tid, retry_attempt: i32) -> OsdOpReply {
         OsdOpReply {
             name: "object".into(),
-            pg: self.o.ops[&tid].target.pg.unwrap(),
+            pg: self.o.ops[&tid].pg().unwrap(),
             flags: 0,
             result: 0,
             bad_replay_version: EVersion::default(),
@@ -147,15 +149,15 @@ fn a_new_interval_sends_again_and_other_maps_do_not() {
     let tid = w.write();
     w.incremental(|_| {});
     assert_eq!(w.sent(tid).1, 1);
-    let target = w.o.ops[&tid].target.clone();
+    let target = w.o.ops[&tid].target.clone().unwrap();
     let map = w.o.map().unwrap();
-    let other = map.osds().find(|o| map.is_up(*o) && Some(*o) != target.osd());
+    let other = map.osds().find(|o| map.is_up(*o) && Some(*o) != target.mapping.primary());
     let acting = match other {
         Some(osd) => vec![osd.0 as i32],
         // One OSD only: the same primary, but another set.
         None => vec![target.mapping.acting[0], map.max_osd() as i32 + 1],
     };
-    let pg = target.pg.unwrap();
+    let pg = target.pg();
     w.incremental(|inc| drop(inc.new_pg_temp.insert(pg, acting)));
     assert_eq!(w.sent(tid).1, 2);
 }

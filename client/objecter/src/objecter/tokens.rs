@@ -4,7 +4,6 @@
 //! the writes that have overtaken it.
 
 use crate::op::OpSpec;
-use maps::OsdMap;
 use messenger::messages::fence::{Fence, Token};
 use messenger::messages::{OpCode, OsdOpReplyRef};
 use std::time::Duration;
@@ -26,13 +25,10 @@ impl Tokens {
         }
     }
 
-    /// Completes the fence of `spec`, if it has one.
-    pub fn attach(&self, now: Instant, map: Option<&OsdMap>, spec: &mut OpSpec) {
+    /// Completes the fence of `spec`, if it has one. `pg` is its PG, if that is known.
+    pub fn attach(&self, now: Instant, pg: Option<PgId>, spec: &mut OpSpec) {
         let Some(Fence { valid_for, .. }) = Fence::of(&spec.ops) else { return };
-        let pool = spec.locator.pool;
-        let seed = map.and_then(|map| map.pool(pool));
-        let seed = seed.map(|found| found.seed_of_hash(spec.locator.hash_of(&spec.name)));
-        let known = seed.and_then(|seed| self.0.get(&PgId { pool, seed }));
+        let known = pg.and_then(|pg| self.0.get(&pg));
         match known.map(|(token, arrived)| (*token, now.since(*arrived))) {
             // The token was issued before it arrived, so the write expires no later than its caller has asked.
             Some((token, age)) if age < AGE_MAX => {

@@ -22,7 +22,7 @@ pub(super) struct Standing {
     spec: OpSpec,
     purpose: Purpose,
     /// The session and the interval in which the OSD knows of it.
-    known: Option<(ConnId, Target)>,
+    known: Option<(ConnId, Rc<Target>)>,
     asked: Option<Tid>,
     /// When the next operation is to be sent, if none is under way.
     due: Instant,
@@ -168,7 +168,7 @@ impl Objecter {
             _ if errno < 0 => self.end(id, errno, out),
             // An OSD that has executed it before may answer from its log, and know nothing of this session.
             Some(conn) if op.attempts == 1 => {
-                standing.known = Some((conn, op.target.clone()));
+                standing.known = op.target.clone().map(|target| (conn, target));
                 let said = result.as_ref().map(|reply| reply.output(0).to_bytes());
                 self.known(id, &said.unwrap_or_default(), out);
             }
@@ -271,10 +271,10 @@ impl Objecter {
         let Some(map) = &self.map else { return };
         let mut pings = Vec::new();
         for standing in self.standing.values_mut() {
-            let Some((_, target)) = &standing.known else { continue };
-            let flags = standing.spec.wire_flags();
-            let now = Self::calculate(map, &mut self.placed, &standing.spec, flags);
-            if all || target.resend_for(&now) {
+            let Some((_, earlier)) = &standing.known else { continue };
+            let OpSpec { locator, name, .. } = &standing.spec;
+            let target = self.targets.find(map, locator.pool, locator.hash_of(name));
+            if all || !target.is_some_and(|target| target.continues(earlier)) {
                 pings.extend(standing.forget());
             }
         }

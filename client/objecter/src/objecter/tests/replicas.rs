@@ -14,7 +14,7 @@ fn splay() -> World {
 fn reply_as_tail(w: &mut World, conn: ConnId, tid: Tid) {
     let reply = OsdOpReply {
         name: String::new(),
-        pg: w.o.ops[&tid].target.pg.unwrap(),
+        pg: w.o.ops[&tid].pg().unwrap(),
         flags: flag::TAIL_REPLIES.into(),
         result: 0,
         bad_replay_version: EVersion::default(),

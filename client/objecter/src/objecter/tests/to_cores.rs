@@ -74,13 +74,13 @@ impl World {
         Some(self.o.conns[&conn])
     }
     fn core_of(&self, tid: Tid, cores: u16) -> u16 {
-        core_of(shard_of(self.o.ops[&tid].target.pg.unwrap(), SHARDS), cores)
+        core_of(shard_of(self.o.ops[&tid].pg().unwrap(), SHARDS), cores)
     }
     /// Every operation is on the session of its core, or at the map's address.
     fn assert_sent(&self, tids: &[Tid], cores: Option<u16>) {
         for tid in tids {
             let core = cores.map(|cores| self.core_of(*tid, cores));
-            let osd = self.o.ops[tid].target.osd().unwrap();
+            let osd = self.o.ops[tid].primary().unwrap();
             assert_eq!(self.door_of(*tid), Some(Door { osd, core }), "{tid:?}");
         }
     }
@@ -147,8 +147,7 @@ fn the_monitor_is_asked_once_and_each_operation_goes_to_its_core() {
     let tids = w.write_many();
     assert!(tids.iter().all(|tid| w.sent(*tid) == (None, 0)) && w.take_dialled().is_empty());
     let asked = w.take_asked();
-    let primaries: BTreeSet<OsdId> =
-        tids.iter().filter_map(|tid| w.o.ops[tid].target.osd()).collect();
+    let primaries: BTreeSet<OsdId> = tids.iter().filter_map(|tid| w.o.ops[tid].primary()).collect();
     assert_eq!(asked.iter().map(|(osd, _)| *osd).collect::<BTreeSet<_>>(), primaries);
     assert_eq!(asked.len(), primaries.len());
     for (osd, up) in asked {
@@ -199,7 +198,7 @@ fn a_monitor_that_does_not_answer_holds_nothing_up_for_long() {
     assert!(plain.iter().all(|conn| !w.o.conns.contains_key(conn)));
     assert_eq!(w.o.sends.iter().collect::<BTreeSet<_>>().len(), tids.len());
     // In order within each OSD: they were told of one after the other.
-    let osd = |tid: &Tid| w.o.ops[tid].target.osd();
+    let osd = |tid: &Tid| w.o.ops[tid].primary();
     assert!(w.o.sends.iter().all(|a| {
         let of_one: Vec<Tid> = w.o.sends.iter().copied().filter(|b| osd(a) == osd(b)).collect();
         ascending(&of_one)
@@ -211,7 +210,7 @@ fn a_core_that_refuses_is_left_for_the_map_address_in_order() {
     let mut w = World::to_cores(true);
     let first = w.write_to("object1");
     let second = w.write_to("object1");
-    let (osd, core) = (w.o.ops[&first].target.osd().unwrap(), w.core_of(first, 2));
+    let (osd, core) = (w.o.ops[&first].primary().unwrap(), w.core_of(first, 2));
     let conn = w.sent(first).0.unwrap();
     w.o.sends.clear();
     w.close(conn);
@@ -223,7 +222,7 @@ fn a_core_that_refuses_is_left_for_the_map_address_in_order() {
     // The other core is no worse for it.
     let others = w.write_many();
     let other =
-        others.iter().find(|t| w.o.ops[t].target.osd() == Some(osd) && w.core_of(**t, 2) != core);
+        others.iter().find(|t| w.o.ops[t].primary() == Some(osd) && w.core_of(**t, 2) != core);
     assert_eq!(w.door_of(*other.unwrap()), Some(Door { osd, core: Some(1 - core) }));
     // Much later, but nothing may overtake what is under way.
     w.later(Duration::from_secs(40));
@@ -284,7 +283,7 @@ fn after_a_restart_with_other_cores_everything_is_asked_and_sent_anew_in_order()
     let old: Vec<ConnId> = w.o.conns.keys().copied().collect();
     let osd = w.o.conns[&old[0]].osd;
     let mine: Vec<Tid> =
-        tids.iter().copied().filter(|t| w.o.ops[t].target.osd() == Some(osd)).collect();
+        tids.iter().copied().filter(|t| w.o.ops[t].primary() == Some(osd)).collect();
     w.o.sends.clear();
     w.out.clear();
     w.boots_again(osd);
@@ -300,7 +299,7 @@ fn after_a_restart_with_other_cores_everything_is_asked_and_sent_anew_in_order()
     w.o.sends.clear();
     w.tell((osd, now_up), Some(&text));
     let here: Vec<Tid> =
-        tids.iter().copied().filter(|t| w.o.ops[t].target.osd() == Some(osd)).collect();
+        tids.iter().copied().filter(|t| w.o.ops[t].primary() == Some(osd)).collect();
     assert!(!here.is_empty());
     w.assert_sent(&here, Some(3));
     assert!(ascending(&w.o.sends));

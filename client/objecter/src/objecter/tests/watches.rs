@@ -39,7 +39,7 @@ impl World {
     /// Answers the only operation; returns the session it came by.
     fn answer(&mut self, result: i32, output: &[u8]) -> ConnId {
         let (tid, op) = self.only();
-        let (conn, attempts, pg) = (op.sent.unwrap(), op.attempts, op.target.pg.unwrap());
+        let (conn, attempts, pg) = (op.sent.unwrap(), op.attempts, op.pg().unwrap());
         let outcome = Outcome { result, output: Bytes::copy_from_slice(output).into() };
         let reply = OsdOpReply {
             name: "object".into(),
@@ -105,10 +105,10 @@ impl World {
     }
     fn another_primary(&mut self) {
         let map = self.o.map().unwrap();
-        let target = self.only().1.target.clone();
-        let is_other = |osd: &OsdId| map.is_up(*osd) && Some(*osd) != target.osd();
+        let target = self.only().1.target.clone().unwrap();
+        let is_other = |osd: &OsdId| map.is_up(*osd) && Some(*osd) != target.mapping.primary();
         let other = map.osds().find(is_other).expect("the map has several OSDs");
-        let pg = target.pg.unwrap();
+        let pg = target.pg();
         self.incremental(|inc| drop(inc.new_pg_temp.insert(pg, vec![other.0 as i32])));
     }
 }
