@@ -6,9 +6,9 @@
 //! * Operations of one object leave in the order of submission, resends included, and by one session:
 //!   the one with the core that serves their PG (`cores.rs`), or with the OSD at the map's address.
 //!   Plain reads may go to a replica instead (`replicas.rs`).
-//! * An operation has the target of the current map (`targets.rs`).
-//! * An operation is in exactly one place: on a session, or homeless (no map, pool, primary, ticket
-//!   or room; paused; held back by the OSD).
+//! * An operation has one record, its `OpState`, with the target of the current map (`targets.rs`).
+//! * That record names the session on which it was sent. Otherwise it is *homeless*: it has no map, pool, primary,
+//!   ticket or room, it is paused, or the OSD holds it back.
 
 mod cores;
 mod in_flight;
@@ -23,7 +23,7 @@ use crate::notice::{Heard, Notified, WatchId};
 use crate::op::{OpFailure, OpReply, OpSpec};
 use crate::sockets::SocketBudget;
 use cores::CoreBook;
-use in_flight::InFlightLimits;
+use in_flight::InFlight;
 use maps::{Incremental, OsdMap};
 use messenger::Message;
 use messenger::auth::ClientAuth;
@@ -136,6 +136,51 @@ impl OpState {
         self.target.as_ref().is_some_and(|target| target.pauses(self.flags))
     }
 
+    fn object(&self) -> HObject {
+        let OpSpec { locator, name, snap, .. } = &self.spec;
+        HObject {
+            pool: locator.pool,
+            hash: self.hash,
+            nspace: locator.nspace.clone(),
+            key: if locator.key == *name { String::new() } else { locator.key.clone() },
+            name: name.clone(),
+            snap: *snap,
+            max: false,
+        }
+    }
+
+    fn is_held_back_by(&self, backoff: &Backoff) -> bool {
+        let Backoff { pgid, begin, end, .. } = backoff;
+        if Some(pgid.pg) != self.pg() {
+            return false;
+        }
+        let object = self.object();
+        if begin == end { object == *begin } else { *begin <= object && object < *end }
+    }
+
+    /// Counts an attempt, and returns its message for a session with this name.
+    fn next_attempt(&mut self, tid: Tid, now: Now, epoch: Epoch, session: EntityName) -> Message {
+        let pgid = self.target.as_ref().expect("only operations with a target are sent").pgid;
+        let retry_attempt = self.attempts;
+        let retry = if retry_attempt > 0 { flag::RETRY } else { 0 };
+        self.attempts = retry_attempt.saturating_add(1);
+
+        let request = OsdOpRef {
+            head: OsdOpHead { pgid, hash: self.hash, epoch, flags: self.flags | retry },
+            reqid: self.reqid(tid, session),
+            client_inc: 0,
+            mtime: *self.spec.mtime.get_or_insert(now.wall),
+            locator: &self.spec.locator,
+            name: &self.spec.name,
+            ops: &self.spec.ops,
+            snap: self.spec.snap,
+            snapc: &self.spec.snapc,
+            retry_attempt,
+            features: features::PACIFIC,
+        };
+        request.to_message(tid.0)
+    }
+
     /// Takes the target of a new map. Returns whether an OSD that was sent the operation may have dropped it.
     fn retarget(&mut self, target: Option<Rc<Target>>) -> bool {
         let was_paused = self.is_paused();
@@ -151,10 +196,8 @@ pub struct Objecter {
     map: Option<OsdMap>,
     reply_epoch: Epoch,
     targets: Targets,
-    /// It has no order: operations are sent again in that of `homeless`.
+    /// It has no order. Operations are sent again in that of their tids.
     ops: FixedMap<Tid, Box<OpState>>,
-    /// Of those, the ones that are not on a session.
-    homeless: BTreeSet<Tid>,
     /// Of the homeless, those that wait for room. They leave in order.
     throttled: BTreeSet<Tid>,
     /// Where the cores of OSDs listen; `None`: everything goes to the addresses in the map.
@@ -175,8 +218,7 @@ pub struct Objecter {
     replicas: Replicas,
     /// Whether it uses the tokens of limits, and reads and replies of replicas.
     has_extensions: bool,
-    in_flight_bytes: usize,
-    limits: InFlightLimits,
+    in_flight: InFlight,
     /// While the newest epoch is requested, the first operation that came later. Its pool may be newer than the reply.
     asked_newest_before: Option<Tid>,
     /// Every send, in order.
@@ -194,7 +236,6 @@ impl Objecter {
             targets: Targets::default(),
             ops: FixedMap::default(),
             is_dialling: false,
-            homeless: BTreeSet::new(),
             throttled: BTreeSet::new(),
             sessions: BTreeMap::new(),
             conns: FixedMap::default(),
@@ -207,8 +248,7 @@ impl Objecter {
             tid_next: 1,
             replicas: Replicas::default(),
             has_extensions: true,
-            in_flight_bytes: 0,
-            limits: InFlightLimits::DEFAULT,
+            in_flight: InFlight::default(),
             asked_newest_before: None,
             #[cfg(test)]
             sends: Vec::new(),
@@ -269,7 +309,7 @@ impl Objecter {
         if deadline != Instant::NEVER {
             self.deadlines.insert((deadline, tid));
         }
-        let state = OpState {
+        let mut op = Box::new(OpState {
             flags: spec.wire_flags(),
             bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
             spec,
@@ -282,10 +322,11 @@ impl Objecter {
             deadline,
             pool_bound: None,
             replica: None,
-        };
-        self.ops.insert(tid, Box::new(state));
-        self.homeless.insert(tid);
-        match self.has_extensions && self.choose_replica(now.mono, tid) {
+        });
+
+        let has_recalled = self.has_extensions && self.choose_replica(now.mono, tid, &mut op);
+        self.ops.insert(tid, op);
+        match has_recalled {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
@@ -299,11 +340,10 @@ impl Objecter {
 
     fn remove(&mut self, tid: Tid) -> Option<Box<OpState>> {
         let op = self.ops.remove(&tid)?;
-        self.homeless.remove(&tid);
         self.throttled.remove(&tid);
         self.deadlines.remove(&(op.deadline, tid));
         if op.sent.is_some() {
-            self.in_flight_bytes -= op.bytes;
+            self.in_flight.remove(op.bytes);
         }
         Some(op)
     }
@@ -338,32 +378,52 @@ impl Objecter {
         // It may have to wait for a map now, and then must not keep the room from later ones.
         self.throttled.remove(&tid);
         let Some(target) = op.target.clone() else { return self.on_unknown_pool(tid, out) };
-        let op = &self.ops[&tid];
         let (Some(osd), false) = (op.osd(), op.is_paused()) else { return };
-        let first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
-        if !first || !self.has_room_for(op) {
+        let is_first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
+        if !is_first || !self.in_flight.has_room_for(op.bytes) {
             self.throttled.insert(tid);
             return;
         }
-        let takes_tail_reply = op.flags & flag::TAIL_REPLIES != 0;
-        let tail = takes_tail_reply.then(|| Replica::Tail.osd(&target.mapping)).flatten();
+
         // The tail replies only to a client that is connected to it. Nothing waits for that.
-        if let Some(door) =
-            tail.filter(|tail| *tail != osd).and_then(|tail| self.door(now, tail, &target, out))
+        if op.flags & flag::TAIL_REPLIES != 0
+            && let Some(tail) = Replica::Tail.osd(&target.mapping).filter(|tail| *tail != osd)
+            && let Some(door) = self.door(now, tail, &target, out)
         {
             self.connect_ahead(now, door, m, fx);
         }
-        let door = self.door(now, osd, &target, out);
-        self.ops.get_mut(&tid).expect("looked up above").waits_at = door;
-        let Some(door) = door else { return };
-        let Some((conn, opened)) = self.session(now, door, m, fx) else { return };
-        if alone && opened && self.homeless.len() > 1 {
+
+        let Some(door) = self.door(now, osd, &target, out) else { return };
+        let session = self.session(now, door, m, fx);
+        let others_wait = self.homeless_count() > 1;
+        let op = self.ops.get_mut(&tid).expect("looked up above");
+        op.waits_at = Some(door);
+        let Some((conn, is_new)) = session else { return };
+        if alone && is_new && others_wait {
             // Others may have waited for the same session, and nothing else would send them.
             return self.place_homeless(now, m, out, fx);
         }
-        if !self.is_held_back(door, tid) {
-            self.send(now, tid, conn, self.sessions[&door].name, m, fx);
+        let session = &self.sessions[&door];
+        if session.backoffs.iter().any(|backoff| op.is_held_back_by(backoff)) {
+            return;
         }
+
+        let epoch = self.map.as_ref().expect("it has a target").epoch;
+        m.send(now, conn, op.next_attempt(tid, now, epoch, session.name), fx);
+        op.sent = Some(conn);
+        self.in_flight.add(op.bytes);
+        #[cfg(test)]
+        self.sends.push(tid);
+    }
+
+    /// In no order. The search ends with the last of them, so it costs nothing while all operations are sent.
+    fn homeless(&self) -> impl Iterator<Item = (Tid, &OpState)> {
+        let unsent = self.ops.iter().filter(|(_, op)| op.sent.is_none());
+        unsent.take(self.homeless_count()).map(|(tid, op)| (*tid, &**op))
+    }
+
+    fn homeless_count(&self) -> usize {
+        self.ops.len() - self.in_flight.ops()
     }
 
     fn place_homeless<H>(
@@ -373,7 +433,8 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        let tids: Vec<Tid> = self.homeless.iter().copied().collect();
+        let mut tids: Vec<Tid> = self.homeless().map(|(tid, _)| tid).collect();
+        tids.sort_unstable();
         for tid in tids {
             self.place(now, tid, false, m, out, fx);
         }
@@ -394,18 +455,14 @@ impl Objecter {
 
     /// The first operation that waits for room, if there is enough for it now.
     fn next_with_room(&self) -> Option<Tid> {
-        self.throttled.first().copied().filter(|tid| self.has_room_for(&self.ops[tid]))
-    }
-
-    fn has_room_for(&self, op: &OpState) -> bool {
-        let in_flight = self.ops.len() - self.homeless.len();
-        self.limits.admit(in_flight, self.in_flight_bytes + op.bytes)
+        let first = self.throttled.first().copied();
+        first.filter(|tid| self.in_flight.has_room_for(self.ops[tid].bytes))
     }
 
     /// Follows `objecter_inflight_ops` and `objecter_inflight_op_bytes`.
     pub(crate) fn set_limits(&mut self, options: &BTreeMap<String, String>, m: &mut Messenger) {
-        self.limits = InFlightLimits::from_options(options);
-        m.widen_send_queues(self.limits.queue_bytes());
+        self.in_flight.set_limits(options);
+        m.widen_send_queues(self.in_flight.queue_bytes());
     }
 
     fn on_unknown_pool(&mut self, tid: Tid, out: &mut Vec<ObjecterEvent>) {
@@ -433,86 +490,20 @@ impl Objecter {
         fx: &mut Vec<Effect<H>>,
     ) {
         let Some(first_later) = self.asked_newest_before.take() else { return };
-        for tid in self.homeless.range(..first_later) {
-            let op = self.ops.get_mut(tid).expect("homeless operations exist");
-            if op.target.is_none() && op.pool_bound.is_none() {
+        for (tid, op) in &mut self.ops {
+            if *tid < first_later && op.target.is_none() && op.pool_bound.is_none() {
                 op.pool_bound = Some(newest);
             }
         }
         self.place_homeless(now, m, out, fx);
     }
 
-    fn object_of(op: &OpState) -> HObject {
-        let at = &op.spec.locator;
-        HObject {
-            pool: at.pool,
-            hash: op.hash,
-            nspace: at.nspace.clone(),
-            key: if at.key == op.spec.name { String::new() } else { at.key.clone() },
-            name: op.spec.name.clone(),
-            snap: op.spec.snap,
-            max: false,
-        }
-    }
-
-    fn is_held_back(&self, door: Door, tid: Tid) -> bool {
-        let Some(session) = self.sessions.get(&door) else { return false };
-        if session.backoffs.is_empty() {
-            return false;
-        }
-        let op = &self.ops[&tid];
-        let object = Self::object_of(op);
-        session.backoffs.iter().any(|b| {
-            Some(b.pgid.pg) == op.pg()
-                && object >= b.begin
-                && (object < b.end || b.begin == b.end && object == b.begin)
-        })
-    }
-
-    fn send<H>(
-        &mut self,
-        now: Now,
-        tid: Tid,
-        conn: ConnId,
-        name: EntityName,
-        m: &mut Messenger,
-        fx: &mut Vec<Effect<H>>,
-    ) {
-        let epoch = self.epoch();
-        let op = self.ops.get_mut(&tid).expect("only open operations are sent");
-        let pgid = op.target.as_ref().expect("only operations with a target are sent").pgid;
-        let retry = if op.attempts > 0 { flag::RETRY } else { 0 };
-        let request = OsdOpRef {
-            head: OsdOpHead { pgid, hash: op.hash, epoch, flags: op.flags | retry },
-            reqid: op.reqid(tid, name),
-            client_inc: 0,
-            mtime: *op.spec.mtime.get_or_insert(now.wall),
-            locator: &op.spec.locator,
-            name: &op.spec.name,
-            ops: &op.spec.ops,
-            snap: op.spec.snap,
-            snapc: &op.spec.snapc,
-            retry_attempt: op.attempts,
-            features: features::PACIFIC,
-        };
-        m.send(now, conn, request.to_message(tid.0), fx);
-
-        op.attempts = op.attempts.saturating_add(1);
-        op.sent = Some(conn);
-        #[cfg(test)]
-        self.sends.push(tid);
-        self.in_flight_bytes += op.bytes;
-        self.homeless.remove(&tid);
-        self.throttled.remove(&tid);
-    }
-
     /// Takes an operation off its session.
     fn recall(&mut self, tid: Tid) {
         let op = self.ops.get_mut(&tid).expect("recalled operations exist");
         if op.sent.take().is_some() {
-            self.in_flight_bytes -= op.bytes;
+            self.in_flight.remove(op.bytes);
         }
-        self.homeless.insert(tid);
     }
 
     // Maps.
@@ -681,15 +672,15 @@ impl Objecter {
         match backoff.op {
             Backoff::BLOCK => {
                 let ack = Backoff { op: Backoff::ACK_BLOCK, ..backoff.clone() };
-                session.backoffs.push(backoff);
                 m.send(now, conn, ack.into_message(0), fx);
                 // The OSD has dropped what it held of this range.
                 let held: Vec<Tid> = self
                     .ops
                     .iter()
-                    .filter(|(tid, op)| op.sent == Some(conn) && self.is_held_back(door, **tid))
+                    .filter(|(_, op)| op.sent == Some(conn) && op.is_held_back_by(&backoff))
                     .map(|(tid, _)| *tid)
                     .collect();
+                session.backoffs.push(backoff);
                 held.into_iter().for_each(|tid| self.recall(tid));
             }
             Backoff::UNBLOCK => {

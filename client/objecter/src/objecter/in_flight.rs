@@ -1,4 +1,4 @@
-//! The limits of what a client has in flight. Further operations wait in the objecter.
+//! What a client has in flight, and the limits of that. Further operations wait in the objecter.
 
 use std::collections::BTreeMap;
 use types::bound::Bound;
@@ -8,17 +8,24 @@ const OPS: Bound = Bound { name: "objecter.ops_in_flight", value: 1024, least: 8
 /// An allowance for the headers and names of one operation in a send queue.
 const HEADER_BYTES: usize = 1024;
 
-#[derive(Debug, Clone, Copy)]
-pub(super) struct InFlightLimits {
-    ops: Bound,
-    bytes: Bound,
+/// The operations that are on sessions.
+#[derive(Debug)]
+pub(super) struct InFlight {
+    ops: usize,
+    bytes: usize,
+    ops_max: Bound,
+    bytes_max: Bound,
 }
 
-impl InFlightLimits {
-    pub const DEFAULT: Self = Self { ops: OPS, bytes: BYTES };
+impl Default for InFlight {
+    fn default() -> Self {
+        Self { ops: 0, bytes: 0, ops_max: OPS, bytes_max: BYTES }
+    }
+}
 
+impl InFlight {
     /// Reads Ceph's options, in which 0 means no limit. An invalid value leaves the default.
-    pub fn from_options(options: &BTreeMap<String, String>) -> Self {
+    pub fn set_limits(&mut self, options: &BTreeMap<String, String>) {
         let read = |name: &str, default: Bound| {
             let normal = |text: &String| types::options::find(name)?.normal(text).ok();
             let value = match options.get(name).and_then(normal).map(|text| text.parse()) {
@@ -28,19 +35,33 @@ impl InFlightLimits {
             };
             Bound { value, least: default.least.min(value), ..default }
         };
-        Self {
-            ops: read("objecter_inflight_ops", OPS),
-            bytes: read("objecter_inflight_op_bytes", BYTES),
-        }
+        self.ops_max = read("objecter_inflight_ops", OPS);
+        self.bytes_max = read("objecter_inflight_op_bytes", BYTES);
     }
 
-    /// Whether an operation may join `ops` others. `bytes` includes its own, and a single operation may have any size.
-    pub fn admit(&self, ops: usize, bytes: usize) -> bool {
-        !self.ops.is_reached_by(ops) && (ops == 0 || !self.bytes.is_exceeded_by(bytes))
+    pub fn ops(&self) -> usize {
+        self.ops
+    }
+
+    /// Whether an operation of `bytes` may be sent. A single one may have any size.
+    pub fn has_room_for(&self, bytes: usize) -> bool {
+        !self.ops_max.is_reached_by(self.ops)
+            && (self.ops == 0 || !self.bytes_max.is_exceeded_by(self.bytes + bytes))
+    }
+
+    pub fn add(&mut self, bytes: usize) {
+        self.ops += 1;
+        self.bytes += bytes;
+    }
+
+    pub fn remove(&mut self, bytes: usize) {
+        self.ops -= 1;
+        self.bytes -= bytes;
+        debug_assert!(self.ops > 0 || self.bytes == 0, "{} bytes of no operation", self.bytes);
     }
 
     /// Returns what a session must be able to queue, because all operations may go to one OSD.
     pub fn queue_bytes(&self) -> usize {
-        self.ops.value.saturating_mul(HEADER_BYTES).saturating_add(self.bytes.value)
+        self.ops_max.value.saturating_mul(HEADER_BYTES).saturating_add(self.bytes_max.value)
     }
 }

@@ -154,18 +154,17 @@ impl Objecter {
         self.replicas.location = Location::parse(text);
     }
 
-    /// Decides whether a replica takes part in a new operation. Returns true if it has recalled earlier reads of the same
+    /// Decides whether a replica takes part in an operation that is not entered yet. Returns true if it has recalled earlier reads of the same
     /// object from replicas, which have to reach the primary first.
-    pub(super) fn choose_replica(&mut self, now: Instant, tid: Tid) -> bool {
-        let Some(op) = self.ops.get(&tid) else { return false };
+    pub(super) fn choose_replica(&mut self, now: Instant, tid: Tid, op: &mut OpState) -> bool {
         let has_tail = op.target.as_ref().is_some_and(|target| target.has_tail);
         let has_data_first = op.target.as_ref().is_some_and(|target| target.has_data_first);
         self.replicas.are_used |= has_tail || has_data_first || op.flags & ANY_REPLICA != 0;
         if !self.replicas.are_used {
             return false;
         }
-        let mut earlier =
-            self.ops.iter().filter(|(id, other)| **id < tid && other.is_on_object_of(&op.spec));
+
+        let mut earlier = self.ops.iter().filter(|(_, other)| other.is_on_object_of(&op.spec));
         if op.is_plain_read() {
             let is_free = earlier.all(|(_, other)| other.is_plain_read());
             let map = self.map.as_ref().filter(|_| is_free);
@@ -173,19 +172,16 @@ impl Objecter {
             let late_at = now + PATIENCE;
             self.replicas.check_at =
                 self.replicas.check_at.min(replica.map_or(Instant::NEVER, |_| late_at));
-            self.ops
-                .entry(tid)
-                .and_modify(|op| op.set_replica(replica.map(|replica| (replica, late_at))));
+            op.set_replica(replica.map(|replica| (replica, late_at)));
             return false;
         }
+
         let mut earlier = earlier.peekable();
         let tail_replies = has_tail && op.flags & flag::WRITE != 0 && earlier.peek().is_none();
         let reads: Vec<Tid> =
             earlier.filter(|(_, other)| other.replica.is_some()).map(|(tid, _)| *tid).collect();
-        self.ops.entry(tid).and_modify(|op| {
-            op.set_replica(None);
-            op.flags |= if tail_replies { flag::TAIL_REPLIES } else { 0 };
-        });
+        op.set_replica(None);
+        op.flags |= if tail_replies { flag::TAIL_REPLIES } else { 0 };
         for read in &reads {
             self.ops.entry(*read).and_modify(|op| op.set_replica(None));
             self.recall(*read);

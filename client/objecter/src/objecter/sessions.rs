@@ -1,7 +1,7 @@
 //! Sessions with OSDs: one for each core that operations go to, or one at the address in the map.
 
 use super::cores::CoreBook;
-use super::{Objecter, ObjecterEvent, Target, Tid, log};
+use super::{Objecter, ObjecterEvent, OpState, Target, Tid, log};
 use crate::sockets::{SocketBudget, SocketClaim};
 use maps::OsdMap;
 use messenger::auth::ClientAuth;
@@ -161,7 +161,7 @@ impl Objecter {
         fx: &mut Vec<Effect<H>>,
     ) {
         let is_open = self.sessions.get(&door).is_some_and(|session| session.conn.is_some());
-        if !is_open && self.homeless.len() == 1 {
+        if !is_open && self.homeless_count() == 1 {
             self.session(now, door, m, fx);
         }
     }
@@ -329,19 +329,16 @@ impl Objecter {
         if self.must_free_sockets() {
             return Instant::ZERO;
         }
-        if self.homeless.is_empty() && !self.is_dialling {
+        if self.homeless_count() == 0 && !self.is_dialling {
             return Instant::NEVER;
         }
         // A session is dialled for an operation that may go. One that waits for a map, a ticket or
         // room is placed when that comes: a dial that is overdue until then would keep us awake.
-        let may_go = |tid: &Tid| !self.ops[tid].is_paused() && !self.throttled.contains(tid);
+        let may_go = |tid: Tid, op: &OpState| !op.is_paused() && !self.throttled.contains(&tid);
         let wanted = |door: &Door| {
             self.auth.is_some()
                 && self.map.as_ref().is_some_and(|map| map.client_addrs(door.osd).is_some())
-                && self
-                    .homeless
-                    .iter()
-                    .any(|tid| self.ops[tid].waits_at == Some(*door) && may_go(tid))
+                && self.homeless().any(|(tid, op)| op.waits_at == Some(*door) && may_go(tid, op))
         };
         let due = |(door, session): (&Door, &Session)| match session.conn {
             None if wanted(door) => session.redial_at,
@@ -373,7 +370,7 @@ impl Objecter {
         }
         let redial = |s: &Session| s.conn.is_none() && s.redial_at <= now.mono;
         go_on |= self.sessions.values().any(redial);
-        if go_on && !self.homeless.is_empty() {
+        if go_on && self.homeless_count() > 0 {
             self.place_homeless(now, m, out, fx);
         }
     }

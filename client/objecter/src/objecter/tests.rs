@@ -140,7 +140,7 @@ fn a_lost_session_is_dialled_again_and_the_operation_keeps_its_tid() {
     assert_eq!(w.o.pending(), 0);
     let done = |e: &ObjecterEvent| matches!(e, ObjecterEvent::Done { tid: t, result: Ok(r) } if *t == tid && r.user_version == 7);
     assert!(w.out.iter().any(done));
-    assert_eq!(w.o.in_flight_bytes, 0);
+    assert_eq!(w.o.in_flight.ops(), 0);
 }
 
 #[test]
@@ -412,4 +412,36 @@ fn all_the_room_of_an_operation_is_used_however_it_ends() {
         w.o.sends.len()
     });
     assert_eq!(sends, [1 + 50; 3]);
+}
+
+#[test]
+fn a_backoff_holds_the_writes_of_its_range_until_it_ends() {
+    type RangeAround = fn(HObject) -> (HObject, HObject);
+    let ranges: [(RangeAround, bool); 4] = [
+        (|object| (object.clone(), object), true),
+        (|object| (object, HObject::max()), true),
+        (|object| (HObject::min(), object), false),
+        (|_| (HObject::min(), HObject::min()), false),
+    ];
+    for (range, is_held) in ranges {
+        let mut w = World::with_map();
+        let first = w.write();
+        let op = &w.o.ops[&first];
+        let conn = op.sent.unwrap();
+        let pgid = op.target.as_ref().unwrap().pgid;
+        let (begin, end) = range(op.object());
+        let backoff = Backoff { pgid, epoch: w.o.epoch(), op: Backoff::BLOCK, id: 1, begin, end };
+        let deliver = |w: &mut World, op| {
+            let msg = Backoff { op, ..backoff.clone() }.into_message(0);
+            w.event(Event::Message { conn, msg, charge: 0, since: Instant::ZERO });
+        };
+
+        deliver(&mut w, Backoff::BLOCK);
+        let second = w.write();
+        assert_eq!([first, second].map(|tid| w.sent(tid).0.is_none()), [is_held; 2]);
+
+        deliver(&mut w, Backoff::UNBLOCK);
+        let expected = if is_held { vec![first, first, second] } else { vec![first, second] };
+        assert_eq!(w.o.sends, expected);
+    }
 }
