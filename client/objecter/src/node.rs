@@ -16,7 +16,7 @@ use messenger::messages::pool::pool_op;
 use messenger::messages::{Op, PoolOpReply, PoolStatsReply, StatfsReply, SubscribeItem, kind};
 use messenger::mon_client::{CLIENT_SERVICES, MonClient, MonClientConfig, MonEvent, MonRequestId};
 use messenger::table::{CloseCause, Event, Limits, Messenger, MessengerConfig};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,8 +24,7 @@ use types::errno::{EMFILE, ENFILE, ENOTCONN};
 use types::node::{CloseReason, ConnId, Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
 use types::{
-    Decode, EntityAddrVec, EntityKind, EntityName, Epoch, FixedMap, HObject, Instant, OsdId,
-    PoolId, SnapId,
+    Decode, EntityAddrVec, EntityKind, EntityName, Epoch, HObject, Instant, OsdId, PoolId, SnapId,
 };
 
 #[derive(Debug, Clone)]
@@ -48,8 +47,16 @@ pub struct ClientConfig {
 #[derive(Debug, Clone, Copy)]
 pub struct SharedAddress(u32);
 
+/// Identifies a request of one client. Later requests have greater IDs, which need not be consecutive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
+
+impl RequestId {
+    /// A request and its operation have the same number, so no table leads from one to the other.
+    fn tid(self) -> Tid {
+        Tid(self.0)
+    }
+}
 
 #[derive(Debug, Clone)]
 pub enum Request {
@@ -227,10 +234,10 @@ pub struct ClientNode {
     messenger: Messenger,
     mon: MonClient,
     objecter: Objecter,
-    next_id: u64,
     /// Requests that need a map first.
     waiting: BTreeMap<RequestId, Waiting>,
-    ops: FixedMap<Tid, (RequestId, OpUse)>,
+    /// The operations whose replies are pages of a listing.
+    listings: BTreeSet<RequestId>,
     /// Watches that do not stand yet, and notifications.
     standing: BTreeMap<WatchId, RequestId>,
     mon_requests: BTreeMap<MonRequestId, MonUse>,
@@ -247,11 +254,6 @@ pub struct ClientNode {
     objecter_events: Vec<ObjecterEvent>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OpUse {
-    Plain,
-    List,
-}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MonUse {
     /// For the caller.
@@ -310,9 +312,8 @@ impl ClientNode {
             messenger: Messenger::new(messenger, seed),
             mon: MonClient::new(mon, mon_seed).with_methods(config.required.client),
             objecter: Objecter::new(config.to_cores),
-            next_id: 1,
             waiting: BTreeMap::new(),
-            ops: FixedMap::default(),
+            listings: BTreeSet::new(),
             standing: BTreeMap::new(),
             mon_requests: BTreeMap::new(),
             completions: VecDeque::new(),
@@ -401,8 +402,9 @@ impl ClientNode {
     /// The request whose reply has begun in `buf`. See [`Messenger::partial`].
     pub fn partial_reply(&self, conn: ConnId, buf: &[u8]) -> Option<(RequestId, Partial)> {
         let partial = self.messenger.partial(conn, buf)?;
-        let (id, _) = self.ops.get(&Tid(partial.header.tid))?;
-        (partial.header.kind == kind::OSD_OP_REPLY).then_some((*id, partial))
+        let id = RequestId(partial.header.tid);
+        let is_reply = partial.header.kind == kind::OSD_OP_REPLY && self.objecter.has(id.tid());
+        is_reply.then_some((id, partial))
     }
 
     /// Takes the data of the [`ClientNode::partial_reply`].
@@ -412,14 +414,13 @@ impl ClientNode {
 
     /// Starts a request. Exactly one completion will name it.
     pub fn submit<H>(&mut self, now: Now, request: Request, fx: &mut Fx<H>) -> RequestId {
-        let id = RequestId(self.next_id);
-        self.next_id += 1;
+        let id = RequestId(self.objecter.next_tid().0);
         if let Some(failure) = self.dead {
             self.complete(id, Completion::Failed(failure));
             return id;
         }
         match request {
-            Request::Op(spec) => self.submit_op(now, id, OpUse::Plain, spec, fx),
+            Request::Op(spec) => self.submit_op(now, id, spec, fx),
             Request::Connect => self.wait(now, id, Waiting::Connect, fx),
             Request::NewestMap => self.wait(now, id, Waiting::Newest { bound: None }, fx),
             Request::Pools => self.wait(now, id, Waiting::Pools, fx),
@@ -486,11 +487,8 @@ impl ClientNode {
             return false;
         }
         self.waiting.remove(&id);
-        let op = self.ops.iter().find(|(_, (of, _))| *of == id).map(|(tid, _)| *tid);
-        if let Some(tid) = op {
-            self.ops.remove(&tid);
-            self.objecter.cancel(tid);
-        }
+        self.listings.remove(&id);
+        self.objecter.cancel(id.tid());
         let asked = self.mon_requests.iter().find(|(_, of)| of.request() == Some(id));
         if let Some(asked) = asked.map(|(asked, _)| *asked) {
             self.mon_requests.remove(&asked);
@@ -536,17 +534,9 @@ impl ClientNode {
         self.completions.push_back((id, completion));
     }
 
-    fn submit_op<H>(
-        &mut self,
-        now: Now,
-        id: RequestId,
-        purpose: OpUse,
-        spec: OpSpec,
-        fx: &mut Fx<H>,
-    ) {
+    fn submit_op<H>(&mut self, now: Now, id: RequestId, spec: OpSpec, fx: &mut Fx<H>) {
         let out = &mut self.objecter_events;
-        let tid = self.objecter.submit(now, spec, &mut self.messenger, out, fx);
-        self.ops.insert(tid, (id, purpose));
+        self.objecter.submit_as(now, (id.tid(), None), spec, &mut self.messenger, out, fx);
     }
 
     /// `None`: the watch was lost before.
@@ -558,7 +548,7 @@ impl ClientNode {
         fx: &mut Fx<H>,
     ) {
         match spec {
-            Some(spec) => self.submit_op(now, id, OpUse::Plain, spec, fx),
+            Some(spec) => self.submit_op(now, id, spec, fx),
             None => self.complete(id, Completion::Failed(Failure::Errno(ENOTCONN))),
         }
     }
@@ -612,7 +602,8 @@ impl ClientNode {
         let mut spec = OpSpec::new(pool, &nspace, "", Vec::new());
         spec.locator.hash = pg.map_or(0, |pg| pg.seed as i64);
         spec.ops.push(Op::pgnls(count, self.objecter.epoch().0, &cursor));
-        self.submit_op(now, id, OpUse::List, spec, fx);
+        self.listings.insert(id);
+        self.submit_op(now, id, spec, fx);
     }
 
     /// Handles what the parts have to say to each other until they are silent.
@@ -734,13 +725,10 @@ impl ClientNode {
 
     fn fail_all(&mut self, failure: Failure) {
         self.dead = Some(failure);
-        let waiting = std::mem::take(&mut self.waiting).into_keys();
-        // They fail in the order of their submission.
-        let ops: BTreeMap<_, _> = self.ops.drain().map(|(tid, (id, _))| (tid, id)).collect();
-        let mut ids: Vec<RequestId> = waiting.collect();
-        for (tid, id) in ops {
-            self.objecter.cancel(tid);
-            ids.push(id);
+        let mut ids: Vec<RequestId> = std::mem::take(&mut self.waiting).into_keys().collect();
+        for tid in self.objecter.cancel_all() {
+            self.listings.remove(&RequestId(tid.0));
+            ids.push(RequestId(tid.0));
         }
         for (watch, id) in std::mem::take(&mut self.standing) {
             self.objecter.unwatch(watch);
@@ -756,12 +744,13 @@ impl ClientNode {
     fn on_objecter_event<H>(&mut self, now: Now, event: ObjecterEvent, fx: &mut Fx<H>) {
         match event {
             ObjecterEvent::Done { tid, result } => {
-                let Some((id, purpose)) = self.ops.remove(&tid) else { return };
-                let completion = match (result, purpose) {
-                    (Ok(reply), OpUse::Plain) => Completion::Op(reply),
-                    (Ok(reply), OpUse::List) => list_page(&reply),
-                    (Err(OpFailure::NoSuchPool), _) => Completion::Failed(Failure::NoSuchPool),
-                    (Err(OpFailure::TimedOut), _) => Completion::Failed(Failure::TimedOut),
+                let id = RequestId(tid.0);
+                let is_listing = self.listings.remove(&id);
+                let completion = match result {
+                    Ok(reply) if is_listing => list_page(&reply),
+                    Ok(reply) => Completion::Op(reply),
+                    Err(OpFailure::NoSuchPool) => Completion::Failed(Failure::NoSuchPool),
+                    Err(OpFailure::TimedOut) => Completion::Failed(Failure::TimedOut),
                 };
                 self.complete(id, completion);
             }
@@ -853,3 +842,6 @@ impl Node for ClientNode {
             .min(self.connect_by)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -89,6 +89,8 @@ pub enum ObjecterEvent {
 #[derive(Debug)]
 struct OpState {
     spec: OpSpec,
+    /// The watch or notification that has submitted it; `None` for an operation of the caller.
+    standing: Option<WatchId>,
     flags: u32,
     /// The hash of its object.
     hash: u32,
@@ -291,13 +293,32 @@ impl Objecter {
     pub fn submit<H>(
         &mut self,
         now: Now,
-        mut spec: OpSpec,
+        spec: OpSpec,
         m: &mut Messenger,
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) -> Tid {
-        let tid = Tid(self.tid_next);
+        let tid = self.next_tid();
+        self.submit_as(now, (tid, None), spec, m, out, fx);
+        tid
+    }
+
+    /// Draws a number that no other request, operation or watch of this client has. Later ones are greater.
+    pub(crate) fn next_tid(&mut self) -> Tid {
         self.tid_next += 1;
+        Tid(self.tid_next - 1)
+    }
+
+    /// As [`Objecter::submit`], with a number from [`Objecter::next_tid`], and the watch that gets the reply, if any.
+    pub(crate) fn submit_as<H>(
+        &mut self,
+        now: Now,
+        (tid, standing): (Tid, Option<WatchId>),
+        mut spec: OpSpec,
+        m: &mut Messenger,
+        out: &mut Vec<ObjecterEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
         let hash = spec.locator.hash_of(&spec.name);
         let pool = spec.locator.pool;
         let target = self.map.as_ref().and_then(|map| self.targets.find(map, pool, hash));
@@ -313,6 +334,7 @@ impl Objecter {
             flags: spec.wire_flags(),
             bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
             spec,
+            standing,
             hash,
             target,
             sent: None,
@@ -330,12 +352,24 @@ impl Objecter {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
-        tid
     }
 
     /// Gives an operation up. An OSD may still execute it.
     pub fn cancel(&mut self, tid: Tid) {
         self.remove(tid);
+    }
+
+    /// Gives up all operations of the caller, and returns them in the order of their submission.
+    pub(crate) fn cancel_all(&mut self) -> Vec<Tid> {
+        let mut tids: Vec<Tid> = self.ops.keys().copied().filter(|tid| self.has(*tid)).collect();
+        tids.sort_unstable();
+        tids.iter().for_each(|tid| self.cancel(*tid));
+        tids
+    }
+
+    /// Whether this is an operation of the caller that is not done yet.
+    pub(crate) fn has(&self, tid: Tid) -> bool {
+        self.ops.get(&tid).is_some_and(|op| op.standing.is_none())
     }
 
     fn remove(&mut self, tid: Tid) -> Option<Box<OpState>> {
@@ -355,8 +389,9 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
     ) {
         let Some(op) = self.remove(tid) else { return };
-        if !self.standing_answered(tid, &op, &result, out) {
-            out.push(ObjecterEvent::Done { tid, result });
+        match op.standing {
+            Some(id) => self.standing_answered(id, &op, &result, out),
+            None => out.push(ObjecterEvent::Done { tid, result }),
         }
     }
 

@@ -119,8 +119,7 @@ impl Objecter {
     ) -> WatchId {
         // A watch that waited for room in a full cluster would be given up.
         spec.flags |= flag::FULL_TRY;
-        let id = WatchId(self.tid_next);
-        self.tid_next += 1;
+        let id = WatchId(self.next_tid().0);
         let standing = Standing { spec, purpose, known: None, asked: None, due: now.mono };
         self.standing.insert(id, standing);
         self.standing_tick(now, m, out, fx);
@@ -142,19 +141,15 @@ impl Objecter {
         Some(OpSpec { ops, ..standing.spec })
     }
 
-    /// After an operation left. Returns whether it belongs to a watch or a notification.
+    /// The operation of a watch or a notification is done.
     pub(super) fn standing_answered(
         &mut self,
-        tid: Tid,
+        id: WatchId,
         op: &OpState,
         result: &Result<OpReply, OpFailure>,
         out: &mut Vec<ObjecterEvent>,
-    ) -> bool {
-        let mut all = self.standing.iter_mut();
-        let Some((id, standing)) = all.find(|(_, standing)| standing.asked == Some(tid)) else {
-            return false;
-        };
-        let id = *id;
+    ) {
+        let Some(standing) = self.standing.get_mut(&id) else { return };
         standing.asked = None;
         let errno = match result {
             Ok(reply) => reply.result.min(0),
@@ -174,7 +169,6 @@ impl Objecter {
             }
             _ => drop(standing.forget()),
         }
-        true
     }
 
     /// The OSD has taken it in, and answered with `said`.
@@ -294,7 +288,7 @@ impl Objecter {
     ) {
         let due = self.standing.iter().filter(|(_, standing)| standing.deadline() <= now.mono);
         for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-            let tid = Tid(self.tid_next);
+            let tid = self.next_tid();
             let standing = self.standing.get_mut(&id).expect("just listed");
             standing.asked = Some(tid);
             standing.due = match &standing.purpose {
@@ -302,8 +296,7 @@ impl Objecter {
                 Purpose::Notify { .. } => Instant::NEVER,
             };
             let spec = OpSpec { ops: vec![standing.next_op(id)], ..standing.spec.clone() };
-            let sent = self.submit(now, spec, m, out, fx);
-            assert_eq!(sent, tid, "numbers are given in order");
+            self.submit_as(now, (tid, Some(id)), spec, m, out, fx);
         }
     }
 }
