@@ -6,6 +6,7 @@
 //! A borrower writes only to objects that the owner has written during the same loan. Those exist, need nothing of a
 //! parent, and are in the object map. This holds until the loan ends, because no object is removed meanwhile.
 
+use super::fence::submit;
 use super::write::write_ops;
 use super::{Disk, check_range};
 use crate::header::Layers;
@@ -77,7 +78,7 @@ impl<C: Cluster> Borrowed<C> {
             return Ok(false);
         };
         let ops = write_ops(image, &[run], data);
-        image.data.write_under(&image.data_object(object), image.context.clone(), ops).await?;
+        submit(image, (object, &image.context), ops, None).await?;
         Ok(true)
     }
 

@@ -8,6 +8,7 @@ use crate::lock::lease::TRANSIT;
 use crate::{Cluster, Image};
 use messenger::messages::Op;
 use messenger::messages::fence::REFUSED;
+use messenger::messages::osd_op::flag;
 use objecter::{Failure, OpSpec};
 use std::future::poll_fn;
 use std::task::{Context, Poll};
@@ -36,12 +37,14 @@ pub struct Fence<'a> {
 /// A fenced change fails if there is no space for it, because its host would not wait.
 pub async fn submit<C: Cluster>(
     image: &Image<C>,
-    (name, snapshots): (&str, &SnapContext),
+    (object, snapshots): (u64, &SnapContext),
     ops: Vec<Op>,
     fence: Option<Fence<'_>>,
 ) -> Result<(), Failure> {
+    let spec =
+        |flags, ops| OpSpec { snapc: snapshots.clone(), ..image.data_spec(object, flags, ops) };
     let Some(Fence { permit, until }) = fence else {
-        return image.data.write_under(name, snapshots.clone(), ops).await;
+        return image.data.cluster.op(spec(flag::WRITE, ops)).await.map(drop);
     };
     loop {
         // Nothing may be awaited from here to the submission, or the objecter could learn a token that is newer than the permit.
@@ -52,8 +55,7 @@ pub async fn submit<C: Cluster>(
         }
         let valid_for = until.min(permit.expires_at()).since(now);
         let fenced = std::iter::once(Op::fence(valid_for)).chain(ops.iter().cloned()).collect();
-        let spec = OpSpec { snapc: snapshots.clone(), ..image.data.spec_when_full(name, fenced) };
-        match image.data.cluster.op(spec).await {
+        match image.data.cluster.op(spec(flag::WRITE | flag::FULL_TRY, fenced)).await {
             Err(Failure::Errno(REFUSED)) => {}
             result => return result.map(drop),
         }

@@ -178,8 +178,7 @@ impl<C: Cluster> Inherited<'_, C> {
             // flatten, which copies only the objects that are missing then.
             self.announce().await?;
             map.mark_in_snapshots(image, self.object, State::Pending).await?;
-            let name = image.data_object(self.object);
-            match submit(image, (&name, &SnapContext::default()), copy, self.fence).await {
+            match submit(image, (self.object, &SnapContext::default()), copy, self.fence).await {
                 Err(Failure::Errno(EEXIST)) => {}
                 result => result?,
             }
@@ -209,6 +208,6 @@ impl<C: Cluster> Inherited<'_, C> {
 
     async fn write(&self, ops: Vec<Op>) -> Result<(), Failure> {
         let image = &self.layers[0];
-        submit(image, (&image.data_object(self.object), &image.context), ops, self.fence).await
+        submit(image, (self.object, &image.context), ops, self.fence).await
     }
 }

@@ -129,8 +129,7 @@ fn padded(data: Bytes, len: usize) -> Bytes {
 
 fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32) -> OpSpec {
     let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
-    let name = image.data_object(object);
-    OpSpec { name, flags: flag::READ | flags, snap: image.at, ..image.data.spec("", ops) }
+    OpSpec { snap: image.at, ..image.data_spec(object, flag::READ | flags, ops) }
 }
 
 /// Reads from a layer, and falls back to its ancestors for objects that do not exist.

@@ -230,8 +230,7 @@ impl<C: Cluster> Disk<C> {
             return Ok(());
         }
         self.mark(image, object, State::Pending).await?;
-        let name = image.data_object(object);
-        found(submit(image, (&name, &image.context), vec![Op::delete()], fence).await)?;
+        found(submit(image, (object, &image.context), vec![Op::delete()], fence).await)?;
         self.mark(image, object, State::Absent).await
     }
 
@@ -270,9 +269,7 @@ impl<C: Cluster> Disk<C> {
         };
         if !inherits {
             self.mark(image, object, State::Exists).await?;
-            return Ok(
-                submit(image, (&image.data_object(object), &image.context), ops, fence).await?
-            );
+            return Ok(submit(image, (object, &image.context), ops, fence).await?);
         }
         let if_absent = match change {
             Change::CompareAndWrite { .. } => IfAbsent::CopyUp,

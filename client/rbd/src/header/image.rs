@@ -13,7 +13,7 @@ use crate::{Cluster, Pool, found};
 use futures_util::future::try_join_all;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
-use objecter::{Failure, OpReply};
+use objecter::{Failure, OpReply, OpSpec};
 use types::{PoolId, SnapContext, SnapId};
 
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
@@ -92,12 +92,17 @@ impl<C: Cluster> Image<C> {
     }
     pub fn data_object(&self, index: u64) -> String {
         // Every request has one, and `format!` takes several times as long.
-        let digit = |place: u32| b"0123456789abcdef"[(index >> (4 * place)) as usize & 15] as char;
-        let mut name = String::with_capacity(self.object_prefix.len() + 17);
+        let digits: [u8; 16] =
+            std::array::from_fn(|at| b"0123456789abcdef"[(index >> (60 - 4 * at)) as usize & 15]);
+        let mut name = String::with_capacity(self.object_prefix.len() + 1 + digits.len());
         name.push_str(&self.object_prefix);
         name.push('.');
-        name.extend((0..16).rev().map(digit));
+        name.push_str(str::from_utf8(&digits).expect("digits are ASCII"));
         name
+    }
+    /// The request for `ops` on a data object, with these flags.
+    pub(crate) fn data_spec(&self, object: u64, flags: u32, ops: Vec<Op>) -> OpSpec {
+        OpSpec { name: self.data_object(object), flags, ..self.data.spec("", ops) }
     }
     pub fn object_bytes(&self) -> u64 {
         1 << self.order
@@ -126,10 +131,8 @@ impl<C: Cluster> Image<C> {
     }
     /// Asks for the versions of a data object. Returns `None` if neither the image nor a snapshot has it.
     pub(crate) async fn list_versions(&self, object: u64) -> Result<Option<OpReply>, Failure> {
-        let mut spec = self.data.spec(&self.data_object(object), vec![Op::new(OpCode::LIST_SNAPS)]);
-        spec.flags |= flag::READ;
-        spec.snap = SnapId::DIR;
-        found(self.data.cluster.op(spec).await)
+        let spec = self.data_spec(object, flag::READ, vec![Op::new(OpCode::LIST_SNAPS)]);
+        found(self.data.cluster.op(OpSpec { snap: SnapId::DIR, ..spec }).await)
     }
     pub(crate) fn layout(&self) -> Layout {
         Layout { order: self.order, stripe: self.stripe }
