@@ -252,7 +252,9 @@ impl Engine {
             let has_slack = || has_ready && self.clock.mono() < core.slack_until;
             return core.poller.is_none() && (core.unsent as u64 * BATCHES < depth || has_slack());
         }
-        if core.background != Background::Running && core.burst < BURST {
+        // A callback wakes its program before the background thread is back. A lone request gains nothing by waiting for that.
+        let joins_others = core.background == Background::Running && !core.has_lone_request();
+        if !joins_others && core.burst < BURST {
             return false;
         }
         self.wake_background(core);
@@ -456,6 +458,12 @@ impl Driver for Engine {
 impl Core {
     fn local(&self) -> Result<&Rc<Local>> {
         self.local.as_ref().ok_or(Errno::SHUT_DOWN)
+    }
+
+    /// Whether the request that was just submitted is the only one, and follows at most one callback.
+    fn has_lone_request(&self) -> bool {
+        let is_only = |local: &Rc<Local>| local.in_flight.get() + local.due.borrow().len() == 1;
+        self.taken - self.delivered <= 1 && self.local.as_ref().is_some_and(is_only)
     }
 
     /// Sends all requests. A send can let a task go on, by returning its buffer.

@@ -155,6 +155,23 @@ def a_callback_may_wait_for_io():
 
 
 @test
+def a_lone_request_does_not_wait_for_the_callback_that_has_woken_its_program():
+    woken, may_return = threading.Event(), threading.Event()
+    callback = CALLBACK(lambda *_: (woken.set(), may_return.wait()))
+    with client.create("lone", SIZE) as image:
+        first, second = completion(callback), completion()
+        ok(image.call("aio_write", 0, 5, b"first", first))
+        try:
+            assert woken.wait(PATIENCE)
+            ok(image.call("aio_write", 0, 6, b"second", second))
+            with rbd.Image(io, "lone", read_only=True) as other:
+                until("it has arrived", lambda: other.read(0, 6) == b"second")
+        finally:
+            may_return.set()
+        assert [result_of(first), result_of(second)] == [0, 0]
+
+
+@test
 def every_kind_of_descriptor_announces_every_completion():
     pipe = os.pipe()
     plain, semaphore = os.eventfd(0, os.EFD_NONBLOCK), os.eventfd(0, os.EFD_SEMAPHORE)
