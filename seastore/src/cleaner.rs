@@ -540,8 +540,10 @@ mod tests {
         let [shared, new, superseded] = clean_snapshot(&mut cleaner, &mut rig);
         assert!(shared == new && shared != superseded);
 
-        // A shard that has nothing else to clean gets the rest of that segment back.
-        rig.core.claims.want_free_bytes(32 << 20);
+        // A shard that has nothing else to clean gets the rest of that segment back, once.
+        rig.commit(vec![]);
+        rig.checkpoint();
+        rig.leave_free(rig.core.free_target() - 1);
         for _ in 0..50 {
             step(&mut cleaner, &mut rig);
             rig.core.commit();
