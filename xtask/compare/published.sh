@@ -39,6 +39,14 @@ kermes_with() { # OPTION_OF_DEV_UP...
 END
 }
 
+# A discard punches holes into the file of a loop device, and later writes have to allocate its blocks again.
+without_holes() { # OPTION_OF_DEV_UP...
+    "$kermes" dev up --dir "$work/kermes" --osds 3 "$@" >/dev/null
+    "$kermes" dev down --dir "$work/kermes" >/dev/null
+    printf '[osd]\nbdev_enable_discard = false\n' >>"$work/kermes/ceph.conf"
+    for file in "$work"/kermes[123]; do dd if="$file" of="$file" bs=4M conv=notrunc oflag=direct status=none; done
+}
+
 systems() {
     "${compare[@]}" systems "${runs[@]}" --rest 0 --dir "$work" "$@"
 }
@@ -77,6 +85,7 @@ no_flushes() {
         theirs+=("$(device_without_flushes "vitastor$osd")")
     done
     vitastor_on "${theirs[@]}"
+    without_holes "${ours[@]}" --pool rbd:3:32
     kermes_with "${ours[@]}" --pool rbd:3:32
     systems --mib 128 --loads read-1,read,write-1,write "$work/kermes.json" "$work/vitastor/system.json"
 }
