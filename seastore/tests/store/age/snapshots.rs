@@ -259,8 +259,9 @@ fn long_snapshots() {
             println!("{} pages for each object", image.pages_of_an_object());
             image.bench.assert_consistent();
             let bound = match (is_thin && keeps_many, is_uncached) {
-                // These miss the target of 4.5, because the cleaner moves the blocks that have lost their homes.
-                (true, _) => 5.7,
+                // This misses the target of 4.5, because the cleaner moves the blocks that have lost their homes.
+                (true, true) => 4.9,
+                (true, false) => 4.3,
                 (false, true) => 4.5,
                 (false, false) => 4.0,
             };
