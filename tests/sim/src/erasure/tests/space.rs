@@ -87,8 +87,17 @@ fn used_bytes_include_the_overlay_small_objects_and_overwritten_chunks() {
     assert!(assert_exact(&mut pool) < unfolded);
 }
 
+/// The available space of the fullest OSD, once the monitor has heard of it.
+fn least_available_bytes(pool: &mut Scripted) -> u64 {
+    pool.cluster.world.run_for(Duration::from_secs(6));
+    let df = pool.order(json!({ "prefix": "osd df", "format": "json" }));
+    let nodes = df["nodes"].as_array().unwrap().iter();
+    nodes.map(|node| node["kb_avail"].as_u64().unwrap() * KIB).min().unwrap()
+}
+
 #[test]
 fn folding_and_deletion_free_space_on_osds_that_are_filled_to_the_failsafe_ratio() {
+    const RESERVE_BYTES: u64 = 1100 * KIB;
     let tuning = Tuning {
         stripe_bytes: 256 << 10,
         fold_delay: Duration::from_secs(8),
@@ -111,6 +120,19 @@ fn folding_and_deletion_free_space_on_osds_that_are_filled_to_the_failsafe_ratio
     }
     assert!((0..3).all(|osd| pool.positions_on(osd).is_empty()), "nothing is folded yet");
     let full_bytes = pool.data_bytes();
+
+    // Three primaries have had three times the reserve in flight, and may have used what folds need.
+    let delete = |pool: &Scripted, number: usize| OpSpec {
+        flags: flag::FULL_TRY,
+        ..pool.spec(&number.to_string(), Op::delete())
+    };
+    let mut deleted = 0;
+    while least_available_bytes(&mut pool) < RESERVE_BYTES {
+        pool.run(vec![delete(&pool, deleted)]);
+        deleted += 1;
+    }
+    assert!(deleted <= 10, "{deleted} objects have to be deleted before a fold");
+
     // A fold that finds an OSD full pauses for five delays, and that happens several times.
     pool.cluster.world.run_for(tuning.fold_delay * 40);
     assert!(pool.data_bytes() < full_bytes * 8 / 10, "folds free space");
@@ -129,11 +151,7 @@ fn folding_and_deletion_free_space_on_osds_that_are_filled_to_the_failsafe_ratio
             break;
         }
     }
-    let delete = |number: usize| OpSpec {
-        flags: flag::FULL_TRY,
-        ..pool.spec(&number.to_string(), Op::delete())
-    };
-    pool.run((0..count).map(delete).collect());
+    pool.run((0..count).map(|number| delete(&pool, number)).collect());
     pool.wait_until("deletion frees all space", |pool| pool.data_bytes() == 0);
 }
 
