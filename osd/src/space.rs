@@ -58,7 +58,7 @@ pub enum Transfer {
 
 impl Space {
     pub fn of(store: &Store, ratios: FullRatios) -> Self {
-        let usage = store.device_usage();
+        let usage = store.rough_device_usage();
         Self { capacity: usage.capacity, available: usage.available, ratios }
     }
 

@@ -43,6 +43,14 @@ pub(crate) struct Checkpointer {
 }
 
 impl Checkpointer {
+    /// Whether no checkpoint runs, is being prepared or waits to begin.
+    pub fn is_at_rest(&self, core: &Core) -> bool {
+        self.running.is_none()
+            && !self.preparation.has_begun()
+            && !core.checkpoint.is_requested
+            && core.checkpoint.shortage.is_none()
+    }
+
     /// Starts a checkpoint if one is due, and submits what the running one can. Returns whether one has ended.
     pub fn step(&mut self, core: &mut Core) -> bool {
         if core.has_failed() {

@@ -99,6 +99,18 @@ pub(crate) struct Cleaner {
 }
 
 impl Cleaner {
+    /// Whether it has nothing to move, and does not look for anything.
+    pub fn is_at_rest(&self, core: &Core) -> bool {
+        self.has_no_moves()
+            && !core.claims.cleaner().is_stalled
+            && !core.evacuation.has_pages()
+            && !core.segments.has_setbacks()
+    }
+
+    fn has_no_moves(&self) -> bool {
+        self.victims.is_empty() && !self.cold.has_records() && self.cold.pooled_blocks() == 0
+    }
+
     /// Does all that can be done without waiting. Call it only between transactions.
     pub fn step(&mut self, core: &mut Core) {
         core.rewrite_fetched_pages();
@@ -175,7 +187,7 @@ impl Cleaner {
 
     /// Returns whether there is more to do without waiting.
     fn run_round(&mut self, core: &mut Core) -> bool {
-        if self.victims.is_empty() && !self.cold.has_records() && self.cold.pooled_blocks() == 0 {
+        if self.has_no_moves() {
             if core.needs_cleaning() {
                 return self.choose_victim(core);
             }

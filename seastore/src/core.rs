@@ -6,6 +6,7 @@
 
 mod checkpoint;
 mod claims;
+mod credit;
 pub(crate) mod deltas;
 mod evacuation;
 mod fetch;
@@ -13,6 +14,7 @@ mod space;
 
 pub(crate) use checkpoint::{COPIES_APART, CheckpointState, Progress, Shortage};
 pub(crate) use claims::Claims;
+pub(crate) use credit::EXACT_SEGMENTS;
 pub(crate) use fetch::{Arrival, FetchError, Staged, StoredBlock, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};
 
@@ -29,6 +31,7 @@ use crate::segments::{Obstacle, Segments};
 use crate::table_log::TableLog;
 use crate::tree::pager::Pager;
 use bytes::Bytes;
+use credit::Credit;
 use evacuation::Evacuation;
 use fetch::Fetcher;
 use std::cell::Cell;
@@ -57,6 +60,7 @@ pub(crate) struct Core {
     pub table_log: TableLog,
     pub checkpoint: CheckpointState,
     pub claims: Claims,
+    pub credit: Credit,
     /// The places of blocks that a partial write made from an unreadable block, while they may be in memory. Their
     /// checksum matches no contents.
     pub incomplete: BTreeSet<u32>,
@@ -65,8 +69,10 @@ pub(crate) struct Core {
     pub counters: StoreCounters,
     /// The blocks that callers have read or written, at least one per operation. Background work measures the load by it.
     pub client_blocks: u64,
-    /// Something has happened since the last step of the store's parts.
+    /// Something has happened since the last step of the store's parts that may give one work.
     pub has_changed: bool,
+    /// The number of those steps.
+    pub steps: u64,
     /// The time to within a tenth of a second; `None` if the caller passes none.
     pub now: Option<Instant>,
     is_turn_requested: bool,
@@ -99,11 +105,13 @@ impl Core {
             table_log: TableLog::default(),
             checkpoint: CheckpointState::default(),
             claims: Claims::new(&config),
+            credit: Credit::default(),
             incomplete: BTreeSet::new(),
             events: Vec::new(),
             counters: StoreCounters::default(),
             client_blocks: 0,
             has_changed: true,
+            steps: 0,
             now: None,
             is_turn_requested: false,
             is_turn_expected: Cell::new(false),

@@ -196,8 +196,13 @@ impl Journal {
 
     /// The blocks that are left in the head's segment, after the open record.
     pub fn blocks_left(&self, segments: &Segments) -> u32 {
-        let open = self.open.as_ref().map_or(0, |open| open.header_blocks + open.data_blocks);
-        segments.blocks() - self.head.block - open
+        segments.blocks() - self.head.block - self.open_blocks()
+    }
+
+    /// The blocks of the open record; 0 if there is none.
+    #[inline]
+    pub fn open_blocks(&self) -> u32 {
+        self.open.as_ref().map_or(0, |open| open.header_blocks + open.data_blocks)
     }
 
     /// Whether changes of this many blocks are sure to need no further segment.

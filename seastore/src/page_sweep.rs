@@ -121,6 +121,12 @@ pub(crate) struct PageSweep {
 }
 
 impl PageSweep {
+    pub fn is_at_rest(&self, core: &Core) -> bool {
+        matches!(self.conversion, Conversion::Resting { .. })
+            && self.chosen.is_empty()
+            && core.meta.pager.totals().delta_bytes <= deltas::budget(core)
+    }
+
     /// Call it between transactions, and before pages are evicted.
     #[inline]
     pub fn step(&mut self, core: &mut Core) {

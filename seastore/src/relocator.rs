@@ -112,6 +112,10 @@ impl Relocator {
         self.sweeper.has_batch() || self.sweeper.has_requests()
     }
 
+    pub fn is_at_rest(&self, core: &Core) -> bool {
+        !self.depends_on_reads() && !self.sweeper.holds_pages() && self.cleaner.is_at_rest(core)
+    }
+
     /// The step before the journal record of a loop iteration is written, so that its moves share that record.
     pub fn step_before_commit(&mut self, core: &mut Core, reads: &Reads) {
         if let Some(stream) = &mut self.stream

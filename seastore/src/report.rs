@@ -91,19 +91,25 @@ impl Usage {
 
     /// The usage of a shard, with the capacity of its equal part of the device.
     pub(crate) fn of_region(core: &Core) -> Self {
-        let (sb, owned) = (&core.config.superblock, Self::of_owned_segments(core));
+        Self::of_owned_segments(core, core.available_blocks(0)).in_region(core)
+    }
+
+    /// The usage of a shard's own segments, with the capacity of its equal part of the device.
+    pub(crate) fn in_region(self, core: &Core) -> Self {
+        let sb = &core.config.superblock;
         if sb.shares_segments() {
-            Self { capacity: capacity_of(core, sb.shard_segments()), ..owned }
+            Self { capacity: capacity_of(core, sb.shard_segments()), ..self }
         } else {
-            owned
+            self
         }
     }
 
     /// The usage of the segments that a shard owns, or is handing over.
-    pub(crate) fn of_owned_segments(core: &Core) -> Self {
+    pub(crate) fn of_owned_segments(core: &Core, available_blocks: i64) -> Self {
         let capacity =
             capacity_of(core, core.segments.sound_count() + core.claims.handovers().in_transit());
-        let mut available = (core.headroom() - unreported_blocks(core)).max(0) as u64 * BLOCK;
+        let headroom = available_blocks + core.blocks_in_transit();
+        let mut available = (headroom - unreported_blocks(core)).max(0) as u64 * BLOCK;
         if core.config.superblock.shares_segments() {
             // The space for queued transactions is not given to other shards.
             available = available.saturating_sub(core.claims.queue().bytes);

@@ -69,12 +69,18 @@ impl Phase {
     /// Any change may give a part work, so this makes the next end of a turn take a step.
     #[inline]
     fn core_mut(&mut self) -> &mut Core {
-        let core = match self {
-            Self::Mounting(mount) => mount.core_mut(),
-            Self::Running(core) => core,
-        };
+        let core = self.core_unmarked();
         core.has_changed = true;
         core
+    }
+
+    /// The same for a caller that decides by itself whether a step has to follow.
+    #[inline]
+    fn core_unmarked(&mut self) -> &mut Core {
+        match self {
+            Self::Mounting(mount) => mount.core_mut(),
+            Self::Running(core) => core,
+        }
     }
 
     fn end_finished_mount(&mut self) {
@@ -204,9 +210,15 @@ impl Store {
     /// Whether now is a good time to start an operation that writes. While it is not, hold new operations back until
     /// [`StoreEvent::Room`]. Operations that have begun may still submit.
     pub fn accepting(&self) -> bool {
-        let accepting = self.core().accepts(1);
+        let core = self.core();
+        if core.credit.covers(core, 1) {
+            debug_assert!(core.accepts(1), "there is credit in a shard that accepts nothing");
+            return true;
+        }
+
+        let accepting = core.accepts(1);
         if !accepting {
-            self.core().claims.want_free_bytes(1);
+            core.claims.want_free_bytes(1);
         }
         accepting
     }
@@ -219,7 +231,10 @@ impl Store {
 
     /// As [`Store::submit`]. It takes the operations out of `txn`, and leaves them there on an error.
     pub fn try_submit(&mut self, txn: &mut Transaction, token: u64) -> Result<(), SubmitError> {
-        self.queue.submit(self.phase.core_mut(), &self.reads, &mut self.relocator, txn, token)
+        let core = self.phase.core_unmarked();
+        let result = self.queue.submit(core, &self.reads, &mut self.relocator, txn, token);
+        core.has_changed |= result.is_err() || !core.credit.lasts(core);
+        result
     }
 
     /// Takes transactions again after a prerequisite has been refused. See [`Transaction::is_prerequisite`].
@@ -305,10 +320,10 @@ impl Store {
     /// A transaction that waits for them delays all later ones, so call this before submitting it. It ignores queued
     /// transactions and missing pages, and is only an optimisation.
     pub fn prefetch_edges(&mut self, o: &HObject, range: Range<u64>) -> Option<Miss> {
-        let core = self.phase.core_mut();
         let mut miss = None;
         for edge in [range.start, range.end] {
             if !edge.is_multiple_of(BLOCK)
+                && let core = self.phase.core_mut()
                 && core.is_ready()
                 && let Some(block) = block_at(core, o, edge).filter(|block| !core.has_block(*block))
             {
@@ -384,19 +399,43 @@ impl Store {
     /// Writes everything submitted since the last call as one journal record, and gives all background work one step.
     /// Call it after every batch of inputs, completions included.
     pub fn end_of_turn(&mut self, fx: &mut Vec<StoreEffect>) {
-        if !self.needs_step() {
-            return;
+        if self.do_parts_need_step() {
+            self.step(fx);
+        } else if self.has_record_to_close() {
+            let core = self.phase.core_unmarked();
+            core.commit();
+            core.device.take_effects(fx);
         }
+    }
+
+    fn step(&mut self, fx: &mut Vec<StoreEffect>) {
         if self.phase.core_mut().take_turn_request() {
             self.continue_work();
         }
         self.edge_reads.submit(self.phase.core_mut());
         while self.core().is_ready() && !self.core().config.salvage && self.step_parts() {}
         self.queue.end_turn();
+
+        match self.are_parts_at_rest() {
+            true => self.core().credit.offer(),
+            false => self.core().credit.withdraw(),
+        }
         let core = self.phase.core_mut();
+        core.steps += 1;
         core.device.take_effects(fx);
         // Pages that were held for this turn can go in the next one, whenever that comes.
         core.has_changed = core.meta.pager.is_over_budget();
+    }
+
+    /// Whether no part waits for a journal record, or for anything but a transaction.
+    fn are_parts_at_rest(&self) -> bool {
+        let core = self.core();
+        !core.is_turn_expected()
+            && !core.is_turn_requested()
+            && self.relocator.is_at_rest(core)
+            && self.checkpointer.is_at_rest(core)
+            && self.page_sweep.is_at_rest(core)
+            && self.exchange.is_at_rest()
     }
 
     /// Continues the work that has requested this turn, and that the step of the parts leaves out.
@@ -416,10 +455,21 @@ impl Store {
         }
     }
 
-    /// Whether [`Store::end_of_turn`] can have anything to do: the store has had an input since, it
-    /// wants a turn, or a caller waits for space.
+    /// Whether [`Store::end_of_turn`] can have anything to do.
     #[inline]
     pub fn needs_step(&self) -> bool {
+        self.do_parts_need_step() || self.has_record_to_close()
+    }
+
+    #[inline]
+    fn has_record_to_close(&self) -> bool {
+        let core = self.core();
+        core.journal.open_blocks() > 0 && core.is_ready() && may_close_record(core)
+    }
+
+    /// Whether an input may have given a part work, one wants a turn, or a caller waits for space.
+    #[inline]
+    fn do_parts_need_step(&self) -> bool {
         let core = self.core();
         core.has_changed || core.is_turn_requested() || core.claims.free_bytes_wanted() > 0
     }
@@ -478,15 +528,15 @@ impl Store {
         self.reads.evict_values(core, is_fetching);
     }
 
-    /// Takes the completion of an effect. Unknown IDs are ignored. That of a caller's read needs no
-    /// step of the parts, unless one of them may wait for it.
+    /// Takes the completion of an effect. Unknown IDs are ignored. That of a caller's read or of
+    /// a journal record needs no step of the parts, unless one of them may wait for it.
     pub fn on_io(
         &mut self,
         done: IoCompletion,
         events: &mut Vec<StoreEvent>,
         fx: &mut Vec<StoreEffect>,
     ) {
-        let mut is_quiet_read = false;
+        let (mut is_quiet_read, mut is_quiet_record) = (false, false);
         let has_ended = match &mut self.phase {
             Phase::Mounting(mount) => {
                 let has_ended = mount.on_io(done);
@@ -500,6 +550,8 @@ impl Store {
                     && !core.has_changed
                     && !core.is_turn_expected()
                     && !core.segments.has_empty();
+                is_quiet_record = matches!(done, Some(Completion { io: Io::Record { .. }, .. }))
+                    && !core.has_changed;
                 done.map(|done| self.dispatch(done)).is_some()
             }
         };
@@ -517,6 +569,9 @@ impl Store {
                 || self.relocator.depends_on_reads()
                 || self.core().meta.pager.is_over_budget();
             self.phase.core_mut().has_changed = has_work;
+        } else if is_quiet_record {
+            let core = self.phase.core_unmarked();
+            core.has_changed = !core.credit.lasts(core);
         }
     }
 
@@ -612,10 +667,9 @@ impl Store {
     /// The next message for the broker. Call it last in a loop iteration, after the transactions that waited for
     /// [`StoreEvent::Room`] have been submitted again.
     pub fn take_broker_message(&mut self) -> Option<ToBroker> {
-        let had_changed = self.core().has_changed;
-        let core = self.phase.core_mut();
+        let core = self.phase.core_unmarked();
         let message = self.exchange.take_message(core);
-        core.has_changed = had_changed || message.is_some();
+        core.has_changed |= message.is_some();
         message
     }
 
@@ -642,6 +696,11 @@ impl Store {
     /// How often a page of metadata has been looked up. It measures the store's work independently of the machine.
     pub fn page_lookups(&self) -> u64 {
         self.core().meta.pager.lookups()
+    }
+
+    /// How often the background parts have had a step, which measures their overhead likewise.
+    pub fn steps(&self) -> u64 {
+        self.core().steps
     }
 
     /// The token of the last transaction whose records have all been submitted to the device, as have those of all

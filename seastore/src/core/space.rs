@@ -40,8 +40,21 @@ impl Core {
         self.checkpoint.is_requested
             || self.checkpoint.shortage.is_some()
             || self.journal.blocks * BLOCK >= self.journal_bytes_limit()
-            || REPLAY_STEPS.is_reached_by(self.meta.replay_steps() as usize)
+            || self.is_replay_long()
             || self.dirty_bytes() >= self.dirty_bytes_limit()
+    }
+
+    /// Whether the replay of the journal takes enough steps to start a checkpoint.
+    #[inline]
+    pub(super) fn is_replay_long(&self) -> bool {
+        REPLAY_STEPS.is_reached_by(self.meta.replay_steps() as usize)
+    }
+
+    /// By how many bytes the journal, or the dirty pages, can grow before they start a checkpoint.
+    pub(super) fn bytes_before_checkpoint(&self) -> u64 {
+        let journal = (self.journal.blocks + u64::from(self.journal.open_blocks())) * BLOCK;
+        let pages = self.dirty_bytes_limit().saturating_sub(self.dirty_bytes());
+        self.journal_bytes_limit().saturating_sub(journal).min(pages as u64)
     }
 
     /// The length of the journal that starts a checkpoint. It is less in a shard that has given segments away.
@@ -193,7 +206,12 @@ impl Core {
 
     /// The available blocks, with the segments in transit counted as the shard's own.
     pub fn headroom(&self) -> i64 {
-        self.available_blocks(0) + self.claims.handovers().in_transit() as i64 * self.segment_gain()
+        self.available_blocks(0) + self.blocks_in_transit()
+    }
+
+    /// The blocks of data that the segments in transit can store.
+    pub fn blocks_in_transit(&self) -> i64 {
+        self.claims.handovers().in_transit() as i64 * self.segment_gain()
     }
 
     /// The blocks of data that one more segment lets the shard store.

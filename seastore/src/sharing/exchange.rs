@@ -48,7 +48,7 @@ pub(crate) struct Exchange {
     /// The cleaner could not free a segment for the broker, at this checkpoint and headroom.
     stuck_at: Option<(u64, i64)>,
     /// The inputs of the balance when it was last computed, so that an idle shard computes nothing.
-    computed_at: (u64, u64, u64, u64, Option<i64>),
+    computed_at: (u64, u64, u64, Option<i64>),
 }
 
 impl Exchange {
@@ -71,6 +71,11 @@ impl Exchange {
 
     pub fn has_joined(&self) -> bool {
         matches!(self.stage, Stage::Alone) || self.others.is_some()
+    }
+
+    /// Whether no hand-over waits for a record or for free segments.
+    pub fn is_at_rest(&self) -> bool {
+        matches!(self.stage, Stage::Alone | Stage::Idle) && self.arriving.is_empty()
     }
 
     /// Enters a stage, and records what it means for the shard's space.
@@ -232,9 +237,8 @@ impl Exchange {
     }
 
     fn is_report_due(&mut self, core: &Core) -> bool {
-        let (sequence, wanted) = (core.journal.head.sequence, core.claims.available_wanted());
-        let inputs =
-            (sequence, core.checkpoint.number, core.claims.queue().bytes, self.received, wanted);
+        let wanted = core.claims.available_wanted();
+        let inputs = (core.steps, core.claims.queue().bytes, self.received, wanted);
         if std::mem::replace(&mut self.computed_at, inputs) == inputs {
             return false;
         }

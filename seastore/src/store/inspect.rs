@@ -37,10 +37,19 @@ impl Store {
     /// The usage of the whole device, as far as it limits what this shard can store: that of the
     /// shard's group, with the other shards as the broker last reported them.
     pub fn device_usage(&self) -> Usage {
-        match self.exchange.others() {
-            Some(others) => self.usage().plus(others),
-            None => Usage::of_owned_segments(self.core()),
-        }
+        self.device_usage_with(self.core().available_blocks(0))
+    }
+
+    /// The same for the decision on each write, at a third of the cost. It may show up to 3% too
+    /// much of this shard's space as available.
+    pub fn rough_device_usage(&self) -> Usage {
+        let core = self.core();
+        self.device_usage_with(core.credit.available_blocks(core))
+    }
+
+    fn device_usage_with(&self, available_blocks: i64) -> Usage {
+        let owned = Usage::of_owned_segments(self.core(), available_blocks);
+        self.exchange.others().map_or(owned, |others| owned.in_region(self.core()).plus(others))
     }
 
     /// The dead bytes of this shard that count as used, because their segments cannot be emptied.

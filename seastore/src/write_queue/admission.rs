@@ -5,7 +5,7 @@
 //! reserves are near or the pages are many. An admitted transaction can be written without waiting for the cleaner.
 
 use super::class::{Class, SMALL_BYTES_MAX, created_if_missing};
-use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
+use crate::core::{Core, EXACT_SEGMENTS, RESERVE_CLEANER, RESERVE_FREEING};
 use crate::event::SubmitError;
 use crate::format::{BLOCK, VALUE_BYTES_MAX};
 use crate::meta::touch::Takes;
@@ -35,7 +35,16 @@ pub(super) struct Admitted {
 impl Admitted {
     /// Validates `txn`, and admits it if the space is available and can be written now.
     pub fn new(core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
-        let mut this = Self::estimate(core, txn)?;
+        let this = Self::estimate(core, txn)?;
+        if core.credit.covers(core, this.bytes) {
+            debug_assert!(this.admit(core, txn).is_ok(), "the credit covers {this:?} wrongly");
+            return Ok(this);
+        }
+        this.admit(core, txn)
+    }
+
+    fn admit(self, core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
+        let mut this = self;
         let creates_object =
             || created_if_missing(txn).any(|o| matches!(core.meta.onode_ref(o), Ok(None)));
         if this.class == Class::Freeing && core.available_blocks(0) < 0 && creates_object() {
@@ -133,8 +142,10 @@ impl Admitted {
 
     /// Whether [`Admitted::check_exact`] is needed, because of a clone or because the reserves are near.
     pub fn needs_exact_count(&self, core: &Core) -> bool {
-        self.has_clone
-            || core.writable_bytes(self.reserve()) < self.bytes + 4 * core.segment_bytes()
+        let are_reserves_near = || {
+            core.writable_bytes(self.reserve()) < self.bytes + EXACT_SEGMENTS * core.segment_bytes()
+        };
+        self.has_clone || !core.credit.covers(core, self.bytes) && are_reserves_near()
     }
 
     /// Checks that the transaction, whose pages are in memory now, leaves the reserves alone. The pages that it dirties

@@ -37,6 +37,48 @@ fn a_step_follows_writes_and_periods_but_not_lookups_or_reads() {
     assert!(world.store.needs_step());
 }
 
+fn overwrite(world: &mut World, token: u64) {
+    let write = TxnOp::Write { o: name(1), offset: 0, data: vec![token as u8; 4096].into() };
+    world.store.submit(vec![write].into(), token).unwrap();
+    world.run();
+}
+
+#[test]
+fn small_writes_share_a_step_of_the_parts_while_every_limit_is_far() {
+    let steps_of = |world: &mut World, writes: u64| {
+        let before = world.store.steps();
+        (1..=writes).for_each(|token| overwrite(world, token));
+        world.store.steps() - before
+    };
+    let mut world = World::new(256 << 20, 4 << 20);
+    let steps = steps_of(&mut world, 500);
+    assert!((4..50).contains(&steps), "{steps} steps");
+
+    // Without available space there is no credit.
+    for number in 2.. {
+        let write = TxnOp::Write { o: name(number), offset: 0, data: vec![1; 256 << 10].into() };
+        if world.submit(vec![write], 1).is_err() {
+            break;
+        }
+        world.run();
+    }
+    world.submit(vec![TxnOp::Remove { o: name(2) }], 1).unwrap();
+    world.run();
+    assert!(steps_of(&mut world, 100) >= 100);
+}
+
+#[test]
+fn a_checkpoint_begins_with_the_write_that_makes_it_due() {
+    let mut world = World::new(256 << 20, 4 << 20);
+    let (checkpoints, mut writes) = (world.store.counters().checkpoints, 0);
+    while world.store.counters().checkpoints == checkpoints {
+        writes += 1;
+        overwrite(&mut world, writes);
+    }
+    // The journal may have 8 MiB, and each write adds a header and a block.
+    assert!((1020..=1024).contains(&writes), "{writes} writes");
+}
+
 /// Begins a read of a block of object 1, and returns its request.
 fn late_read(world: &mut World) -> Vec<StoreEffect> {
     let mut fx = Vec::new();
