@@ -272,7 +272,7 @@ impl Checkpoint {
                 core.segments.meta_kill(place, blocks);
             }
         }
-        core.segments.release_kills(&self.leaks);
+        core.segments.release_kills(self.leaks.iter().copied());
         core.checkpoint.chains = root.chains;
         core.meta.pager.thawed();
         core.segments.changed();

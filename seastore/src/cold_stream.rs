@@ -115,7 +115,8 @@ impl ColdStream {
         header.encode(&core.journal.location(place), &mut encoded);
         let front = front(&encoded, &deltas, header_blocks);
         let data: Vec<Bytes> = blocks.iter().map(|block| block.data.clone()).collect();
-        let writes = gather(&*core.journal.memory, front, &data, core.device_offset(place));
+        let (mut writes, offset) = (Vec::new(), core.device_offset(place));
+        gather(&*core.journal.memory, front, &data, offset, |write| writes.push(write));
         let appended = Appended { to, blocks: blocks.len(), writes: writes.len() as u32 };
         for (offset, buf) in writes {
             core.counters.cleaner_bytes += buf.len() as u64;

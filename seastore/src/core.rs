@@ -205,11 +205,10 @@ impl Core {
         if self.journal.exhausted {
             self.fail(StoreError::ReserveExhausted);
         }
-        let writes = std::mem::take(&mut self.journal.writes);
         if self.has_failed() {
-            return;
+            return self.journal.writes.clear();
         }
-        for (sequence, (offset, buf)) in writes {
+        while let Some((sequence, (offset, buf))) = self.journal.writes.pop_front() {
             self.write(Io::Record { sequence }, offset, buf, true);
         }
     }
@@ -219,9 +218,8 @@ impl Core {
         if !self.has_succeeded(done) {
             return;
         }
-        let mut tokens = Vec::new();
-        self.journal.written(sequence, &mut self.segments, &mut tokens);
-        self.events.extend(tokens.into_iter().map(|token| StoreEvent::Durable { token }));
+        let on_durable = |token| self.events.push(StoreEvent::Durable { token });
+        self.journal.written(sequence, &mut self.segments, on_durable);
     }
 
     /// Whether a write or a flush has succeeded on a shard that has not failed. An error fails the shard, because the state

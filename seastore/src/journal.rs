@@ -56,7 +56,6 @@ struct OpenRecord {
     header_blocks: u32,
     /// Header and data.
     blocks_max: u32,
-    data: Vec<Bytes>,
     data_blocks: u32,
     fills: Vec<Fill>,
     digest: Digest,
@@ -78,13 +77,18 @@ pub(crate) struct InFlight {
     pub sequence: u64,
     /// Device writes that have not ended.
     pub waiting: u32,
-    pub tokens: Vec<u64>,
-    pub kills: Vec<(u32, u32)>,
-    /// Its data, by place, that reads find in memory until it is durable.
-    pub fresh: Vec<u32>,
+    own: Entries,
     ends_group: bool,
     /// The last record of the last group that its header says is durable.
     confirms: u64,
+}
+
+/// How many entries a record has in each of the journal's queues.
+#[derive(Debug, Clone, Copy, Default)]
+struct Entries {
+    tokens: usize,
+    kills: usize,
+    fresh_places: usize,
 }
 
 /// What to write: (device offset, aligned bytes).
@@ -112,11 +116,18 @@ pub(crate) struct Journal {
     /// Blocks of records since the store was opened.
     pub appended: u64,
     open: Option<OpenRecord>,
+    /// The changes and the data of the open record.
     deltas: Vec<u8>,
+    data: Vec<Bytes>,
     /// The object of the last change in the open record.
     pub last: Option<ObjectName>,
-    fresh_of_open: Vec<u32>,
-    tokens: Vec<u64>,
+    /// What the records in flight and the open one acknowledge, free and take out of `fresh` when
+    /// they are durable. All records share these queues, so that none allocates.
+    tokens: VecDeque<u64>,
+    kills: VecDeque<(u32, u32)>,
+    fresh_places: VecDeque<u32>,
+    /// The entries that belong to no record in flight.
+    unclosed: Entries,
     /// The last transaction in a record that is whole and on its way.
     pub submitted: u64,
     /// The group of the open record has earlier records.
@@ -129,7 +140,7 @@ pub(crate) struct Journal {
     pub exhausted: bool,
     /// The next record stands for what could not be written in the segment before.
     pub resumed: bool,
-    pub writes: Vec<(u64, DeviceWrite)>,
+    pub writes: VecDeque<(u64, DeviceWrite)>,
     /// Where records are put together.
     pub memory: Rc<dyn WriteMemory>,
 }
@@ -154,9 +165,12 @@ impl Journal {
             appended: 0,
             open: None,
             deltas: Vec::new(),
+            data: Vec::new(),
             last: None,
-            fresh_of_open: Vec::new(),
-            tokens: Vec::new(),
+            tokens: VecDeque::new(),
+            kills: VecDeque::new(),
+            fresh_places: VecDeque::new(),
+            unclosed: Entries::default(),
             submitted: 0,
             group_goes_on: false,
             header_guess: 1,
@@ -164,7 +178,7 @@ impl Journal {
             part_blocks_max: (part_bytes_max / BLOCK) as u32,
             exhausted: false,
             resumed: false,
-            writes: Vec::new(),
+            writes: VecDeque::new(),
             memory: Rc::new(Heap),
         }
     }
@@ -181,7 +195,7 @@ impl Journal {
     }
     /// Transactions in the open group.
     pub fn transactions(&self) -> usize {
-        self.tokens.len()
+        self.unclosed.tokens
     }
     /// Sequence of the newest record, open or not.
     pub fn newest(&self) -> u64 {
@@ -238,7 +252,6 @@ impl Journal {
             place: segments.start(self.head.segment) + self.head.block,
             header_blocks,
             blocks_max: left.min(self.record_blocks_max.max(header_blocks + 1)),
-            data: Vec::new(),
             data_blocks: 0,
             fills: Vec::new(),
             digest: Digest::EMPTY,
@@ -339,13 +352,14 @@ impl Journal {
                 fill.left.start - blocks
             }
             None => {
-                open.data.push(data.clone());
+                self.data.push(data.clone());
                 open.data_blocks += blocks;
                 open.place + open.header_blocks + open.data_blocks - blocks
             }
         };
         self.fresh.insert(place, data);
-        self.fresh_of_open.push(place);
+        self.fresh_places.push_back(place);
+        self.unclosed.fresh_places += 1;
     }
 
     /// Encodes one change with `put`, which is given the object of the change before it.
@@ -392,7 +406,8 @@ impl Journal {
         if self.open.is_none() {
             self.open(0, false, segments);
         }
-        self.tokens.push(token);
+        self.tokens.push_back(token);
+        self.unclosed.tokens += 1;
     }
 
     /// Ends the open record. `more`: its group goes on in the next one.
@@ -425,13 +440,14 @@ impl Journal {
         let mut head = [0; HEADER_BYTES];
         let crc = header.encode(&self.location(open.place), &mut head);
         let front = front(&head, &self.deltas, open.header_blocks);
-        let sequence = self.head.sequence;
-        let mut writes = gather(&*self.memory, front, &open.data, device_offset);
+        let (sequence, earlier_writes) = (self.head.sequence, self.writes.len());
+        let mut add_write = |write| self.writes.push_back((sequence, write));
+        gather(&*self.memory, front, &self.data, device_offset, &mut add_write);
         for Fill { place, label, data, .. } in &open.fills {
-            writes.extend(gather(&*self.memory, vec![label], data, self.device_offset(*place)));
+            let offset = self.layout.device_offset(*place);
+            gather(&*self.memory, vec![label], data, offset, &mut add_write);
         }
-        let waiting = writes.len() as u32;
-        self.writes.extend(writes.into_iter().map(|write| (sequence, write)));
+        let waiting = (self.writes.len() - earlier_writes) as u32;
         if !open.raw {
             // A fifth more than this time.
             self.header_guess = (used + used / 4).clamp(1, HEADER_GUESS_MAX);
@@ -444,26 +460,22 @@ impl Journal {
         self.appended += total as u64;
         segments.note_record(self.head.segment, sequence);
         self.deltas.clear();
+        self.data.clear();
         self.last = None;
         self.group_goes_on = more;
-        let (tokens, kills) = if more {
-            (Vec::new(), Vec::new())
-        } else {
+
+        let fresh_places = std::mem::take(&mut self.unclosed.fresh_places);
+        let mut own = Entries { fresh_places, ..Entries::default() };
+        if !more {
             segments.holes.end_group(sequence);
-            (std::mem::take(&mut self.tokens), segments.take_kills())
-        };
-        self.submitted = tokens.last().copied().unwrap_or(self.submitted);
-        let fresh = std::mem::take(&mut self.fresh_of_open);
+            let kills = segments.take_kills();
+            own.kills = kills.len();
+            self.kills.extend(kills);
+            own.tokens = std::mem::take(&mut self.unclosed.tokens);
+            self.submitted = self.tokens.back().copied().unwrap_or(self.submitted);
+        }
         let (ends_group, confirms) = (!more, self.durable_group);
-        self.in_flight.push_back(InFlight {
-            sequence,
-            waiting,
-            tokens,
-            kills,
-            fresh,
-            ends_group,
-            confirms,
-        });
+        self.in_flight.push_back(InFlight { sequence, waiting, own, ends_group, confirms });
     }
 
     /// Asserts that a record overwrites nothing, and that a mount will find it.
@@ -505,7 +517,6 @@ impl Journal {
                 place: segments.start(self.head.segment) + self.head.block,
                 header_blocks: 1,
                 blocks_max: left,
-                data: Vec::new(),
                 data_blocks: 0,
                 fills: Vec::new(),
                 digest: Digest::EMPTY,
@@ -515,8 +526,13 @@ impl Journal {
         }
     }
 
-    /// One device write of a record ended. Returns records that are durable now, in order.
-    pub fn written(&mut self, sequence: u64, segments: &mut Segments, tokens: &mut Vec<u64>) {
+    /// One device write of a record ended. Passes on the transactions that are durable now, in order.
+    pub fn written(
+        &mut self,
+        sequence: u64,
+        segments: &mut Segments,
+        mut on_durable: impl FnMut(u64),
+    ) {
         let first = self.durable + 1;
         let is_awaited = sequence >= first
             && self.in_flight.get((sequence - first) as usize).is_some_and(|f| f.waiting > 0);
@@ -530,7 +546,7 @@ impl Journal {
                 flight.sequence
             );
             assert!(
-                flight.ends_group || flight.tokens.is_empty() && flight.kills.is_empty(),
+                flight.ends_group || flight.own.tokens == 0 && flight.own.kills == 0,
                 "record {} acknowledges or frees something before its group has ended",
                 flight.sequence
             );
@@ -540,20 +556,27 @@ impl Journal {
             if flight.ends_group {
                 self.durable_group = flight.sequence;
             }
-            segments.release_kills(&flight.kills);
-            for place in flight.fresh {
+            segments.release_kills(take_first(&mut self.kills, flight.own.kills));
+            for place in take_first(&mut self.fresh_places, flight.own.fresh_places) {
                 self.fresh.remove(&place);
             }
-            tokens.extend(flight.tokens);
+            take_first(&mut self.tokens, flight.own.tokens).for_each(&mut on_durable);
         }
     }
+}
+
+/// As `drain`, which takes several times as many instructions for one entry.
+fn take_first<T>(queue: &mut VecDeque<T>, count: usize) -> impl Iterator<Item = T> {
+    (0..count).map(|_| queue.pop_front().expect("each record has counted its entries"))
 }
 
 /// Header and deltas, filled up to whole blocks.
 pub(crate) fn front<'a>(header: &'a [u8], deltas: &'a [u8], blocks: u32) -> Vec<&'a [u8]> {
     static ZEROS: [u8; BLOCK_SIZE] = [0; BLOCK_SIZE];
     let mut left = blocks as usize * BLOCK_SIZE - header.len() - deltas.len();
-    let mut parts = vec![header, deltas];
+    // The record's data follow in the same vector.
+    let mut parts = Vec::with_capacity(8);
+    parts.extend([header, deltas]);
     while left > 0 {
         let zeros = left.min(BLOCK_SIZE);
         parts.push(&ZEROS[..zeros]);
@@ -570,12 +593,12 @@ pub(crate) fn gather<'a>(
     front: Vec<&'a [u8]>,
     data: &'a [Bytes],
     offset: u64,
-) -> Vec<DeviceWrite> {
-    let mut writes = Vec::new();
+    mut add_write: impl FnMut(DeviceWrite),
+) {
     let mut at = offset;
     let mut write = |buf: Bytes| {
         let len = buf.len() as u64;
-        writes.push((at, buf));
+        add_write((at, buf));
         at += len;
     };
     let mut joined = front;
@@ -594,5 +617,4 @@ pub(crate) fn gather<'a>(
     if !joined.is_empty() {
         write(memory.join(&joined));
     }
-    writes
 }

@@ -505,18 +505,18 @@ impl Segments {
         }
     }
     /// Deaths that the record being written makes durable.
-    pub fn take_kills(&mut self) -> Vec<(u32, u32)> {
-        std::mem::take(&mut self.kills)
+    pub fn take_kills(&mut self) -> std::vec::Drain<'_, (u32, u32)> {
+        self.kills.drain(..)
     }
     pub fn no_kills(&self) -> bool {
         self.kills.is_empty()
     }
     /// They are durable.
-    pub fn release_kills(&mut self, kills: &[(u32, u32)]) {
+    pub fn release_kills(&mut self, kills: impl IntoIterator<Item = (u32, u32)>) {
         for (segment, blocks) in kills {
-            let s = self.get_mut(*segment);
+            let s = self.get_mut(segment);
             s.held -= blocks;
-            self.may_reap |= self.all[*segment as usize].is_dead();
+            self.may_reap |= self.all[segment as usize].is_dead();
         }
     }
     /// Pages of a checkpoint lie there.
