@@ -13,6 +13,7 @@ mod control;
 mod core;
 mod device;
 mod fetch;
+mod hop;
 mod intake;
 pub mod leader;
 mod lifelines;
@@ -33,30 +34,21 @@ mod undecodable;
 
 use self::core::Core;
 use crate::auth::OsdAuth;
-use crate::client_op::{ClientOp, Origin};
 use crate::context::Out;
-use crate::core_stats::CoreStats;
 use crate::map::{Answered, MapHistory, View};
-use crate::observe::{HopCounts, Part, Question, Turns};
+use crate::observe::{HopCounts, Turns};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
 use crate::watch::WatchMessage;
-use clients::{Came, Clients, Closed};
+use clients::{Came, Clients};
+pub use hop::OsdHop;
+use hop::{FromLeader, ToLeader};
 use leader::Leader;
 use leader::misplaced::StoredPg;
 use map_requests::MapRequests;
-use messenger::auth::ClientAuth;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
-use messenger::message::Message;
 use messenger::messages::config_changes::ConfigChanges;
-use messenger::messages::force::ForceOrder;
-use messenger::messages::image_stats::ImageStats;
-use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
-use messenger::messages::peer::Heartbeat;
-use messenger::messages::qos::Grant;
-use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
-use messenger::messages::{OsdOpReply, WatchNotify};
 use messenger::table::{Event, Limits, Messenger, MessengerConfig};
 use peers::Peers;
 use seastore::sharing::{Broker, ToBroker, ToShard};
@@ -67,13 +59,13 @@ use std::rc::Rc;
 use std::time::Duration;
 use twox_hash::XxHash64;
 use types::node::{
-    ConnId, CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports,
+    CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports,
     WriteMemory,
 };
 use types::options::{By, Settings};
 use types::shard::core_of;
 use types::time::Now;
-use types::{EntityAddrVec, EntityName, Epoch, Instant, OsdId};
+use types::{EntityAddrVec, EntityName, Epoch, Instant};
 
 /// Between two looks at what is due, while something is under way and while nothing is.
 const TICK_BUSY: Duration = Duration::from_millis(250);
@@ -123,135 +115,6 @@ pub struct OsdConfig {
     pub store_discard: bool,
     /// What ceph.conf says for this OSD, by names in the form `osd_op_history_size`.
     pub options: BTreeMap<String, String>,
-}
-
-/// What the cores of one OSD say to each other.
-#[derive(Debug)]
-pub enum OsdHop {
-    /// To core 0: every shard of the sender is mounted. The space of all cores together makes the
-    /// OSD's weight when it boots for the first time.
-    Mounted {
-        space: Space,
-        pgs: Vec<StoredPg>,
-    },
-    /// To core 0: chunks of this PG are in the wrong shard.
-    Misplaced(types::PgId),
-    /// To core 0: a store shard's message for the broker of free segments.
-    ToBroker {
-        shard: u16,
-        message: Box<ToBroker>,
-    },
-    /// From core 0: the broker's message for a store shard.
-    FromBroker {
-        shard: u16,
-        message: ToShard,
-    },
-    /// From core 0: the map that was stored last.
-    StoredMap(bytes::Bytes),
-    /// From core 0: an OSD_MAP message, and the leases that were confirmed before it.
-    Maps(Message, Box<Answered>),
-    /// From core 0: the OSD at the other end has maps that we lack.
-    AskForMaps {
-        conn: ConnId,
-    },
-    /// To core 0: an OSD_MAP message of another OSD.
-    PeerMaps(Message),
-    /// From core 0: what to show to other OSDs.
-    Credentials(Box<ClientAuth>),
-    /// From core 0: secrets of tickets.
-    Secrets(Box<RotatingKeysReply>),
-    /// From core 0: until when some peers have confirmed the map.
-    Lease(BTreeMap<OsdId, Instant>),
-    /// From core 0: these PGs are to be scrubbed.
-    Scrub(ScrubOrder),
-    /// To core 0, or as a reply to the core of its PG.
-    ScrubSlot {
-        from: OsdId,
-        to: OsdId,
-        message: ScrubSlot,
-    },
-    /// From core 0: these PGs come first when members get what they lack.
-    Force(ForceOrder),
-    /// From core 0: changes of the central configuration.
-    Options(ConfigChanges),
-    /// To core 0: another OSD asks over this connection of the sender whether we are there.
-    Asked {
-        conn: ConnId,
-        osd: OsdId,
-        beat: Heartbeat,
-    },
-    /// From core 0: that is to be answered so.
-    Answer {
-        conn: ConnId,
-        beat: Heartbeat,
-    },
-    /// To core 0: OSDs with which the sender shares PGs.
-    Neighbours(Vec<OsdId>),
-    /// To core 0: the changes to the map that the sender's PGs need.
-    MapRequests(MapRequests),
-    /// To core 0: the sender serves nothing until the OSD has booted in this epoch or a later one.
-    BootAgain(Epoch),
-    /// From core 0: serve nothing more of the boot in this epoch. Answered with the next one.
-    Withdraw(Epoch),
-    Withdrawn(Epoch),
-    /// To core 0.
-    Pulse(Box<pulse::Pulse>),
-    /// From core 0: issue no device request during the probe with this number. Answered with the next one.
-    HoldDevice(u64),
-    DeviceDrained(device::Drained),
-    /// From core 0: the probe is over.
-    ReleaseDevice,
-    /// The process stops: no reads any more. Answered with the next one.
-    EndReads,
-    ReadsEnded,
-    /// To core 0.
-    Stats {
-        pgs: Vec<PgStat>,
-        core: CoreStats,
-        images: Option<Box<ImageStats>>,
-    },
-    ClientOp(Box<ClientOp>),
-    Reply {
-        origin: Origin,
-        reply: OsdOpReply,
-    },
-    Dropped {
-        origin: Origin,
-    },
-    /// To the core of its connection: a request waits for a limit.
-    Limited {
-        origin: Origin,
-    },
-    Reset {
-        conn: ConnId,
-    },
-    /// To a client that watches an object of the sender's, or has notified others of it.
-    Watch {
-        conn: ConnId,
-        message: Box<WatchNotify>,
-    },
-    /// Clients' connections of the sender are gone.
-    Closed(Box<Closed>),
-    /// To core 0: a message for the monitor, which may be lost.
-    ToMonitor(Message),
-    /// From core 0: the monitor's tokens for this core.
-    Grants(Vec<Grant>),
-    Peer {
-        from: OsdId,
-        message: Message,
-    },
-    /// To core 0, and from there to all: the device failed, nothing may be acknowledged any more.
-    DeviceFailed,
-    /// From another core, or from outside under a number of its own: answered with [`OsdHop::Observed`]
-    /// and the same id.
-    Ask {
-        id: u64,
-        question: Question,
-    },
-    Observed {
-        id: u64,
-        part: Box<Part>,
-    },
 }
 
 /// What a turn has brought so far.
@@ -539,7 +402,7 @@ impl OsdNode {
         if self.core.is_leader() {
             self.on_core_mounted(now, CoreId(0), space, pgs, fx);
         } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Mounted { space, pgs } });
+            fx.push(ToLeader::Mounted { space, pgs }.hop());
         }
     }
 
@@ -602,98 +465,24 @@ impl OsdNode {
     }
 
     fn on_hop(&mut self, now: Now, from: CoreId, msg: OsdHop, fx: &mut Fx) {
-        let msg = match msg {
+        match msg {
             // Of a device that failed, too, people want to know more.
-            OsdHop::Ask { id, question } => return self.on_ask(now, from, id, question, fx),
-            OsdHop::Observed { id, part } => return self.on_observed(now, id, *part, fx),
+            OsdHop::Ask { id, question } => self.on_ask(now, from, id, question, fx),
+            OsdHop::Observed { id, part } => self.on_observed(now, id, *part, fx),
             OsdHop::EndReads => {
                 self.shards.iter_mut().for_each(Shard::end_reads);
-                return fx.push(Effect::Hop { to: from, msg: OsdHop::ReadsEnded });
+                fx.push(Effect::Hop { to: from, msg: OsdHop::ReadsEnded });
             }
             OsdHop::ReadsEnded => {
                 if let Some(leader) = &mut self.leader {
                     leader.on_reads_ended(&mut self.core, now, &self.shards, fx);
                 }
-                return;
             }
-            msg => msg,
-        };
-        if self.core.device_failed {
-            return;
-        }
-        match msg {
-            OsdHop::DeviceFailed => self.on_device_failed(now, fx),
-            OsdHop::Mounted { space, pgs } => self.on_core_mounted(now, from, space, pgs, fx),
-            OsdHop::Misplaced(pg) => self.on_misplaced(pg, fx),
-            OsdHop::ToBroker { shard, message } => {
-                _ = self.route_to_broker(now, shard, *message, fx)
-            }
-            OsdHop::FromBroker { shard, message } => _ = self.route_to_shard(shard, message, fx),
-            OsdHop::BootAgain(epoch) => self.boot_again(now, epoch, fx),
-            OsdHop::Withdraw(up_from) => {
-                self.boot_again(now, up_from.next(), fx);
-                fx.push(Effect::Hop { to: from, msg: OsdHop::Withdrawn(up_from) });
-            }
-            OsdHop::Withdrawn(up_from) => {
-                if let Some(leader) = &mut self.leader {
-                    leader.sickness.on_withdrawn(now.mono, up_from);
-                }
-            }
-            OsdHop::Pulse(pulse) => {
-                if let Some(leader) = &mut self.leader {
-                    leader.on_pulse(&self.core, now, from, *pulse, fx);
-                }
-            }
-            OsdHop::HoldDevice(probe) => self.device.hold(now.mono, probe),
-            OsdHop::DeviceDrained(drained) => {
-                if let Some(leader) = &mut self.leader {
-                    leader.sickness.probe.on_drained(drained);
-                }
-            }
-            OsdHop::ReleaseDevice => self.device.release(now.mono, fx),
-            OsdHop::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
-            OsdHop::Maps(message, answered) => {
-                self.answered = *answered;
-                self.on_maps_message(now, &message, fx)
-            }
-            OsdHop::AskForMaps { conn } => {
-                leader::relay::ask_for_maps(&mut self.core, now, conn, fx)
-            }
-            OsdHop::PeerMaps(message) => self.on_peer_maps(now, message, fx),
-            OsdHop::Credentials(auth) => self.peers.credentials = Some(*auth),
-            OsdHop::Secrets(reply) => {
-                self.core.auth.take(&reply);
-            }
-            OsdHop::Options(changes) => self.on_options(now, changes),
-            OsdHop::Scrub(order) => self.order_scrubs(now, &order, fx),
-            OsdHop::ScrubSlot { from, to, message } => {
-                self.route_scrub_slot(now, from, to, message, fx)
-            }
-            OsdHop::Force(order) => self.force_recovery(now, &order, fx),
-            OsdHop::Lease(until) => self.on_lease(now, until, fx),
-            OsdHop::Asked { conn, osd, beat } => {
-                if let Some(leader) = &mut self.leader {
-                    leader.lag.on_peer_epoch(&mut self.core, now, from, conn, beat.epoch, fx);
-                }
-                let beat = self.confirm(now, osd, beat);
-                fx.push(Effect::Hop { to: from, msg: OsdHop::Answer { conn, beat } });
-            }
-            OsdHop::Answer { conn, beat } => self.answer(now, conn, beat, fx),
-            OsdHop::Neighbours(osds) => {
-                if let Some(leader) = &mut self.leader {
-                    leader.heartbeats.set_neighbours(from, osds);
-                }
-            }
-            OsdHop::MapRequests(requests) => {
-                if let Some(leader) = &mut self.leader {
-                    leader.on_map_requests(&mut self.core, now, requests, fx);
-                }
-            }
-            OsdHop::Stats { pgs, core, images } => {
-                self.on_core_stats(now, from, pgs, core, images, fx)
-            }
+            _ if self.core.device_failed => {}
+
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
+            OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
             OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),
             OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),
@@ -701,15 +490,69 @@ impl OsdNode {
                 self.clients.tell_watcher(&mut self.core, now, conn, *message, fx)
             }
             OsdHop::Closed(closed) => self.on_closed(now, from, &closed),
-            OsdHop::ToMonitor(message) => self.send_to_monitor(now, message, fx),
-            OsdHop::Grants(grants) => self.scheduler.on_grants(now.mono, grants),
-            OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
-            OsdHop::Ask { .. }
-            | OsdHop::Observed { .. }
-            | OsdHop::EndReads
-            | OsdHop::ReadsEnded => {
-                unreachable!("taken above")
+            OsdHop::ScrubSlot { from, to, message } => {
+                self.route_scrub_slot(now, from, to, message, fx)
             }
+            OsdHop::DeviceFailed => self.on_device_failed(now, fx),
+            OsdHop::ToLeader(msg) => self.on_hop_to_leader(now, from, msg, fx),
+            OsdHop::FromLeader(msg) => self.on_hop_from_leader(now, msg, fx),
+        }
+    }
+
+    fn on_hop_to_leader(&mut self, now: Now, from: CoreId, msg: ToLeader, fx: &mut Fx) {
+        let leader = self.leader.as_deref_mut().expect("only core 0 gets what is for the leader");
+        match msg {
+            ToLeader::Mounted { space, pgs } => self.on_core_mounted(now, from, space, pgs, fx),
+            ToLeader::Misplaced(pg) => self.on_misplaced(pg, fx),
+            ToLeader::Broker { shard, message } => {
+                _ = self.route_to_broker(now, shard, *message, fx)
+            }
+            ToLeader::PeerMaps(message) => self.on_peer_maps(now, message, fx),
+            ToLeader::Asked { conn, osd, beat } => {
+                leader.lag.on_peer_epoch(&mut self.core, now, from, conn, beat.epoch, fx);
+                let beat = self.confirm(now, osd, beat);
+                fx.push(FromLeader::Answer { conn, beat }.hop_to(from));
+            }
+            ToLeader::Neighbours(osds) => leader.heartbeats.set_neighbours(from, osds),
+            ToLeader::MapRequests(requests) => {
+                leader.on_map_requests(&mut self.core, now, requests, fx)
+            }
+            ToLeader::BootAgain(epoch) => self.boot_again(now, epoch, fx),
+            ToLeader::Withdrawn(up_from) => leader.sickness.on_withdrawn(now.mono, up_from),
+            ToLeader::Pulse(pulse) => leader.on_pulse(&self.core, now, from, *pulse, fx),
+            ToLeader::DeviceDrained(drained) => leader.sickness.probe.on_drained(drained),
+            ToLeader::Stats { pgs, core, images } => {
+                self.on_core_stats(now, from, pgs, core, images, fx)
+            }
+            ToLeader::ToMonitor(message) => self.send_to_monitor(now, message, fx),
+        }
+    }
+
+    fn on_hop_from_leader(&mut self, now: Now, msg: FromLeader, fx: &mut Fx) {
+        match msg {
+            FromLeader::Broker { shard, message } => _ = self.route_to_shard(shard, message, fx),
+            FromLeader::StoredMap(bytes) => self.on_stored_map(&bytes, fx),
+            FromLeader::Maps(message, answered) => {
+                self.answered = *answered;
+                self.on_maps_message(now, &message, fx)
+            }
+            FromLeader::AskForMaps { conn } => {
+                leader::relay::ask_for_maps(&mut self.core, now, conn, fx)
+            }
+            FromLeader::Credentials(auth) => self.peers.credentials = Some(*auth),
+            FromLeader::Secrets(reply) => _ = self.core.auth.take(&reply),
+            FromLeader::Lease(until) => self.on_lease(now, until, fx),
+            FromLeader::Scrub(order) => self.order_scrubs(now, &order, fx),
+            FromLeader::Force(order) => self.force_recovery(now, &order, fx),
+            FromLeader::Options(changes) => self.on_options(now, changes),
+            FromLeader::Answer { conn, beat } => self.answer(now, conn, beat, fx),
+            FromLeader::Withdraw(up_from) => {
+                self.boot_again(now, up_from.next(), fx);
+                fx.push(ToLeader::Withdrawn(up_from).hop());
+            }
+            FromLeader::HoldDevice(probe) => self.device.hold(now.mono, probe),
+            FromLeader::ReleaseDevice => self.device.release(now.mono, fx),
+            FromLeader::Grants(grants) => self.scheduler.on_grants(now.mono, grants),
         }
     }
 
@@ -787,8 +630,7 @@ impl OsdNode {
         fx: &mut Fx,
     ) -> bool {
         let Some(broker) = &mut self.broker else {
-            let msg = OsdHop::ToBroker { shard, message: Box::new(message) };
-            fx.push(Effect::Hop { to: CoreId(0), msg });
+            fx.push(ToLeader::Broker { shard, message: Box::new(message) }.hop());
             return false;
         };
         let mut out = Vec::new();
@@ -814,7 +656,7 @@ impl OsdNode {
             let slot = (shard / self.core.config.cores) as usize;
             self.shards[slot].store_mut().on_broker_message(message);
         } else {
-            fx.push(Effect::Hop { to, msg: OsdHop::FromBroker { shard, message } });
+            fx.push(FromLeader::Broker { shard, message }.hop_to(to));
         }
         self.core.is_core(to)
     }

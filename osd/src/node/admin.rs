@@ -5,6 +5,7 @@ use super::transports;
 use super::{Fx, OsdHop, OsdNode};
 use crate::config;
 use crate::core_stats::CoreStats;
+use crate::node::hop::ToLeader;
 use crate::observe::{BenchReport, Load};
 use crate::observe::{Change, Gather, Level, Part, Question, Reply, Request};
 use messenger::message::{Data, Message};
@@ -291,9 +292,7 @@ impl OsdNode {
         let images = self.image_stats(now, all, fx).map(Box::new);
         match self.core.is_leader() {
             true => self.on_core_stats(now, CoreId(0), pgs, core, images, fx),
-            false => {
-                fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Stats { pgs, core, images } })
-            }
+            false => fx.push(ToLeader::Stats { pgs, core, images }.hop()),
         }
     }
 

@@ -2,8 +2,9 @@
 
 use super::leader::Leader;
 use super::leader::boot::{leave, pg_nums};
-use super::{Fx, OsdHop, OsdNode, log};
+use super::{Fx, OsdNode, log};
 use crate::map::{Next, Step, View, last_boot, shows_up};
+use crate::node::hop::{FromLeader, ToLeader};
 use crate::shard::Shard;
 use maps::OsdMap;
 use messenger::message::Message;
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use types::node::ConnId;
-use types::node::{CoreId, Effect, LogLevel};
+use types::node::{CoreId, LogLevel};
 use types::time::Now;
 use types::{EntityKind, Epoch, Instant};
 use types::{OsdId, PgId};
@@ -175,7 +176,7 @@ impl OsdNode {
         if let Some(leader) = &mut self.leader {
             leader.heartbeats.set_neighbours(core, neighbours);
         } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Neighbours(neighbours) });
+            fx.push(ToLeader::Neighbours(neighbours).hop());
         }
     }
 
@@ -188,7 +189,7 @@ impl OsdNode {
         self.core.view.iter_mut().for_each(|view| view.booted = false);
         match &mut self.leader {
             Some(leader) => leader.boot_again(&mut self.core, now, fx),
-            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::BootAgain(epoch) }),
+            None => fx.push(ToLeader::BootAgain(epoch).hop()),
         }
     }
 
@@ -197,7 +198,7 @@ impl OsdNode {
         let Some(leader) = &mut self.leader else { return };
         if let Some(up_from) = leader.sickness.withdraw_if_unfit(&self.core, now.mono) {
             leader.sickness.on_withdrawn(now.mono, up_from);
-            self.core.to_others(fx, || OsdHop::Withdraw(up_from));
+            self.core.to_others(fx, || FromLeader::Withdraw(up_from));
             let why = leader.sickness.reason(leader.heartbeats.cpu_wait());
             log(fx, LogLevel::Warn, format!("osd.{} has itself marked down: {why}", self.core.me));
             self.boot_again(now, up_from.next(), fx);
@@ -218,9 +219,9 @@ impl OsdNode {
                 leader.sickness.probe.advance(&self.core, now.mono, &mut self.device, fx);
             }
             None => {
-                let pulse = pulse.map(|pulse| OsdHop::Pulse(Box::new(pulse)));
-                for msg in pulse.into_iter().chain(drained.map(OsdHop::DeviceDrained)) {
-                    fx.push(Effect::Hop { to: CoreId(0), msg });
+                let pulse = pulse.map(|pulse| ToLeader::Pulse(Box::new(pulse)));
+                for msg in pulse.into_iter().chain(drained.map(ToLeader::DeviceDrained)) {
+                    fx.push(msg.hop());
                 }
             }
         }
@@ -264,7 +265,7 @@ impl OsdNode {
             return;
         }
         if let Some(bytes) = self.shards[0].take_stored_map() {
-            self.core.to_others(fx, || OsdHop::StoredMap(bytes.clone()));
+            self.core.to_others(fx, || FromLeader::StoredMap(bytes.clone()));
             self.on_stored_map(&bytes, fx);
         }
         if let Some(leader) = &mut self.leader {
@@ -295,7 +296,7 @@ impl OsdNode {
             }
             MonEvent::Tickets => {
                 if let Some(auth) = leader.mon.service_auth(EntityKind::Osd) {
-                    self.core.to_others(fx, || OsdHop::Credentials(Box::new(auth.clone())));
+                    self.core.to_others(fx, || FromLeader::Credentials(Box::new(auth.clone())));
                     self.peers.credentials = Some(auth);
                 }
             }
@@ -319,7 +320,7 @@ impl OsdNode {
     }
 
     fn spread_options(&mut self, now: Now, changes: ConfigChanges, fx: &mut Fx) {
-        self.core.to_others(fx, || OsdHop::Options(changes.clone()));
+        self.core.to_others(fx, || FromLeader::Options(changes.clone()));
         self.on_options(now, changes);
     }
 
@@ -351,20 +352,20 @@ impl OsdNode {
                 let Some(order) = self.core.decode::<ScrubOrder>(now, from, &message, fx) else {
                     return;
                 };
-                self.core.to_others(fx, || OsdHop::Scrub(order.clone()));
+                self.core.to_others(fx, || FromLeader::Scrub(order.clone()));
                 self.order_scrubs(now, &order, fx);
             }
             kind::FORCE_ORDER => {
                 let Some(order) = self.core.decode::<ForceOrder>(now, from, &message, fx) else {
                     return;
                 };
-                self.core.to_others(fx, || OsdHop::Force(order.clone()));
+                self.core.to_others(fx, || FromLeader::Force(order.clone()));
                 self.force_recovery(now, &order, fx);
             }
             kind::TOKEN_GRANTS => match self.core.decode(now, from, &message, fx) {
                 Some(TokenGrants { core: 0, grants }) => self.scheduler.on_grants(now.mono, grants),
                 Some(TokenGrants { core, grants }) if core < self.core.config.cores => {
-                    fx.push(Effect::Hop { to: CoreId(core), msg: OsdHop::Grants(grants) })
+                    fx.push(FromLeader::Grants(grants).hop_to(CoreId(core)))
                 }
                 _ => {}
             },
@@ -383,7 +384,7 @@ impl OsdNode {
             );
         }
         let message = update.clone().into_message(0);
-        self.core.to_others(fx, || OsdHop::Maps(message.clone(), self.answered.clone().into()));
+        self.core.to_others(fx, || FromLeader::Maps(message.clone(), self.answered.clone().into()));
         self.intake.push(update);
         self.apply_maps(now, fx);
     }
@@ -391,7 +392,7 @@ impl OsdNode {
     /// A peer sends maps. Core 0 takes them as it takes the monitor's, and tells the monitor not to send them too.
     pub(super) fn on_peer_maps(&mut self, now: Now, message: Message, fx: &mut Fx) {
         if self.leader.is_none() {
-            return fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::PeerMaps(message) });
+            return fx.push(ToLeader::PeerMaps(message).hop());
         }
         let Some(update) = self.core.decode::<OsdMapUpdate>(now, "an OSD", &message, fx) else {
             return;
@@ -448,7 +449,7 @@ impl OsdNode {
     pub(super) fn on_misplaced(&mut self, pg: PgId, fx: &mut Fx) {
         match &mut self.leader {
             Some(leader) => leader.on_misplaced(pg),
-            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Misplaced(pg) }),
+            None => fx.push(ToLeader::Misplaced(pg).hop()),
         }
     }
 
@@ -493,7 +494,7 @@ impl OsdNode {
     pub(super) fn pass_leases(&mut self, now: Now, fx: &mut Fx) {
         let due = self.leader.as_mut().and_then(|leader| leader.heartbeats.take_leases(now.mono));
         if let Some(leases) = due {
-            self.core.to_others(fx, || OsdHop::Lease(leases.clone()));
+            self.core.to_others(fx, || FromLeader::Lease(leases.clone()));
             self.on_lease(now, leases, fx);
         }
     }
@@ -514,7 +515,7 @@ impl OsdNode {
             let beat = self.confirm(now, osd, beat);
             self.answer(now, conn, beat, fx);
         } else {
-            fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::Asked { conn, osd, beat } });
+            fx.push(ToLeader::Asked { conn, osd, beat }.hop());
         }
     }
 
@@ -582,7 +583,7 @@ impl OsdNode {
         let requests = std::mem::take(&mut self.map_requests);
         match &mut self.leader {
             Some(leader) => leader.on_map_requests(&mut self.core, now, requests, fx),
-            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::MapRequests(requests) }),
+            None => fx.push(ToLeader::MapRequests(requests).hop()),
         }
     }
 }

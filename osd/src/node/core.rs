@@ -70,9 +70,9 @@ impl Core {
         self.view.as_ref().is_some_and(|v| v.booted)
     }
 
-    pub fn to_others(&self, fx: &mut Fx, mut msg: impl FnMut() -> OsdHop) {
+    pub fn to_others<M: Into<OsdHop>>(&self, fx: &mut Fx, mut msg: impl FnMut() -> M) {
         for core in (0..self.config.cores).map(CoreId).filter(|c| *c != self.config.core) {
-            fx.push(Effect::Hop { to: core, msg: msg() });
+            fx.push(Effect::Hop { to: core, msg: msg().into() });
         }
     }
 

@@ -8,6 +8,7 @@ use super::{Fx, OsdHop, OsdNode, fetch, peers, transports};
 use crate::client_op::{Arrival, ClientOp, INTERNAL, KeyName, Origin};
 use crate::config;
 use crate::map::View;
+use crate::node::hop::ToLeader;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::Op;
 use crate::ops::copy::CopySource;
@@ -503,7 +504,7 @@ impl OsdNode {
     pub(super) fn send_to_monitor(&mut self, now: Now, message: Message, fx: &mut Fx) {
         match &mut self.leader {
             Some(leader) => _ = leader.send_mon(&mut self.core, now, message, fx),
-            None => fx.push(Effect::Hop { to: CoreId(0), msg: OsdHop::ToMonitor(message) }),
+            None => fx.push(ToLeader::ToMonitor(message).hop()),
         }
     }
 

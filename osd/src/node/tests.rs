@@ -7,25 +7,29 @@ mod order;
 mod stuck;
 
 use super::*;
-use crate::client_op::Origin;
-use crate::observe::{Kind, Track};
+use crate::client_op::{ClientOp, Origin};
+use crate::node::hop::FromLeader;
+use crate::observe::{Kind, Question, Track};
 use crate::ops::OpRequest;
 use maps::osd_map::osd_state;
 use maps::pool::PgPool;
 use maps::{MonMap, OsdMap};
 use messenger::auth::AuthName;
 use messenger::auth::{AuthMethod, AuthServer, EntityAuth, Mode, PeerCaps};
+use messenger::message::Message;
 use messenger::messages::internal::{MarkDown, MarkDownAck, OsdBoot, kind};
 use messenger::messages::op::Op;
 use messenger::messages::osd_op::flag;
+use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{
     self, ConfigUpdate, MonMapUpdate, OsdMapUpdate, OsdOp, OsdOpHead, OsdOpReply, TypedMessage,
 };
 use seastore::{MkfsParams, mkfs_plan, probe, superblock_offsets};
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use types::OsdId;
 use types::enc::Encode;
-use types::node::{Heap, IoError, aligned_buf, recv_room};
+use types::node::{ConnId, Heap, IoError, aligned_buf, recv_room};
 use types::shard::shard_of;
 use types::{
     EntityAddr, Epoch, Fsid, HObject, ObjectLocator, PoolId, ReqId, ShardedPgId, SnapContext,
@@ -777,7 +781,10 @@ fn the_scrubs_of_all_cores_are_limited_together() {
         w.settle();
         let order = ScrubOrder { pgs: Vec::new(), deep: true, repair: false };
         for core in 0..2 {
-            w.input(core, Input::Hop { from: ELSEWHERE, msg: OsdHop::Scrub(order.clone()) });
+            w.input(
+                core,
+                Input::Hop { from: ELSEWHERE, msg: FromLeader::Scrub(order.clone()).into() },
+            );
         }
         let mut counts = Vec::new();
         for _ in 0..400 {

@@ -7,6 +7,7 @@
 use super::Leader;
 use super::misplaced::{EXIT_MISPLACED, StoredPg};
 use crate::crush_place::Place;
+use crate::node::hop::FromLeader;
 use crate::node::{Core, Fx, OsdHop, log};
 use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
@@ -130,7 +131,7 @@ impl Leader {
             return;
         }
         self.boot.keys_at = now.mono + KEYS_INTERVAL;
-        core.to_others(fx, || OsdHop::Secrets(Box::new(reply.clone())));
+        core.to_others(fx, || FromLeader::Secrets(Box::new(reply.clone())));
         self.try_boot(core, now, fx);
     }
 

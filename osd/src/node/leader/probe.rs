@@ -5,7 +5,8 @@
 //! The write is the first block of a held one, so it changes nothing that was not about to be written.
 
 use crate::node::device::{Device, Drained, HOLD_MAX};
-use crate::node::{Core, Fx, OsdHop};
+use crate::node::hop::FromLeader;
+use crate::node::{Core, Fx};
 use crate::shard::Shard;
 use seastore::StoreEffect;
 use std::collections::VecDeque;
@@ -97,7 +98,7 @@ impl Probe {
         self.step =
             Step::Draining { cores_left: core.config.cores, time: Duration::ZERO, blocks: 0 };
         device.hold(now, self.number);
-        core.to_others(fx, || OsdHop::HoldDevice(self.number));
+        core.to_others(fx, || FromLeader::HoldDevice(self.number));
         shard.touch_journal();
     }
 
@@ -175,7 +176,7 @@ impl Probe {
         self.step = Step::Idle;
         self.next_at = now + PAUSE_MIN.max(PAUSE_FACTOR * now.since(self.began_at).min(HOLD_MAX));
         device.release(now, fx);
-        core.to_others(fx, || OsdHop::ReleaseDevice);
+        core.to_others(fx, || FromLeader::ReleaseDevice);
     }
 }
 

@@ -3,12 +3,13 @@
 //!
 //! The RADOS paper has every peer push what another one lacks. Asking one peer brings each epoch once.
 
-use crate::node::{Core, Fx, OsdHop};
+use crate::node::hop::FromLeader;
+use crate::node::{Core, Fx};
 use messenger::message::Message;
 use messenger::messages::{Subscribe, SubscribeItem, TypedMessage};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::node::{ConnId, CoreId, Effect};
+use types::node::{ConnId, CoreId};
 use types::time::Now;
 use types::{Epoch, Instant};
 
@@ -54,7 +55,7 @@ impl Lag {
         let ours = core.history.epoch();
         match ours > Epoch(0) && self.asks(now.mono, ours, theirs) {
             true if core.is_core(via) => ask_for_maps(core, now, conn, fx),
-            true => fx.push(Effect::Hop { to: via, msg: OsdHop::AskForMaps { conn } }),
+            true => fx.push(FromLeader::AskForMaps { conn }.hop_to(via)),
             false => {}
         }
     }

@@ -1,6 +1,7 @@
 //! What an epoch costs a core, and what holds while a core has not applied one yet.
 
 use super::*;
+use crate::node::hop::FromLeader;
 use crate::node::intake::CHOICES_PER_TURN;
 use maps::Incremental;
 use messenger::messages::peer::Heartbeat;
@@ -99,7 +100,7 @@ fn no_lease_is_granted_or_used_across_a_map_that_waits() {
     assert!(w.nodes.iter().all(|node| node.epoch() < w.map.epoch));
     let beat = Heartbeat { epoch: w.nodes[0].epoch(), ..Heartbeat::default() };
     assert_eq!(w.nodes[0].confirm(w.now, peer, beat).epoch, w.map.epoch);
-    let msg = OsdHop::Lease([(peer, Instant::NEVER)].into());
+    let msg = FromLeader::Lease([(peer, Instant::NEVER)].into()).into();
     w.input(1, Input::Hop { from: CoreId(0), msg });
     let has_lease = |w: &World| w.nodes[1].shards[0].shared.lease.until.contains_key(&peer);
     assert!(!has_lease(&w));
