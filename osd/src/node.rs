@@ -8,6 +8,7 @@
 
 mod access;
 mod admin;
+mod agenda;
 mod clients;
 mod control;
 mod core;
@@ -40,6 +41,7 @@ use crate::observe::{HopCounts, Turns};
 use crate::scheduler::Scheduler;
 use crate::shard::Shard;
 use crate::watch::WatchMessage;
+use agenda::{Agenda, Inputs};
 use clients::{Came, Clients};
 pub use hop::OsdHop;
 use hop::{FromLeader, ToLeader};
@@ -59,8 +61,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use twox_hash::XxHash64;
 use types::node::{
-    CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports,
-    WriteMemory,
+    CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports, WriteMemory,
 };
 use types::options::{By, Settings};
 use types::shard::core_of;
@@ -117,14 +118,6 @@ pub struct OsdConfig {
     pub options: BTreeMap<String, String>,
 }
 
-/// What a turn has brought so far.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Inputs {
-    None,
-    OnlySent,
-    Other,
-}
-
 pub struct OsdNode {
     core: Core,
     leader: Option<Box<Leader>>,
@@ -154,8 +147,8 @@ pub struct OsdNode {
     /// Where the driver has more than TCP.
     transports: Option<Rc<dyn Transports>>,
 
+    agenda: Agenda,
     /// Of this turn.
-    inputs: Inputs,
     map_requests: MapRequests,
     outs: Vec<Out>,
     events: Vec<Event>,
@@ -224,7 +217,7 @@ impl OsdNode {
             peers: Peers::default(),
             lifelines: Default::default(),
             transports: None,
-            inputs: Inputs::None,
+            agenda: Agenda::default(),
             map_requests: MapRequests::default(),
             outs: Vec::new(),
             events: Vec::new(),
@@ -310,6 +303,7 @@ impl OsdNode {
             if self.core.device_failed {
                 break;
             }
+            self.agenda.note(Inputs::of_out(&out));
             match out {
                 Out::Store(effect) => self.device.submit(now.mono, effect.into_effect(slot), fx),
                 Out::Reply { origin, reply } => {
@@ -428,6 +422,7 @@ impl OsdNode {
     }
 
     fn on_event(&mut self, now: Now, event: Event, fx: &mut Fx) {
+        self.agenda.note(Inputs::of_event(&event));
         let Some(event) = self.leader_event(now, event, fx) else { return };
         if self.core.device_failed {
             if let Event::Message { conn, charge, .. } = event {
@@ -558,6 +553,7 @@ impl OsdNode {
 
     /// From now on this core acknowledges nothing, and core 0 tells the others and the monitor.
     fn on_device_failed(&mut self, now: Now, fx: &mut Fx) {
+        self.agenda.note(Inputs::Other);
         if std::mem::replace(&mut self.core.device_failed, true) {
             return;
         }
@@ -580,6 +576,94 @@ impl OsdNode {
     fn shards_wake_at(&self) -> Instant {
         let at = self.shards.iter().map(Shard::wake_at).fold(Instant::NEVER, Instant::min);
         if self.core.device_failed { Instant::NEVER } else { at }
+    }
+
+    /// Starts the requests whose turn it is, and has the shards write and acknowledge.
+    fn serve_requests(&mut self, now: Now, fx: &mut Fx) {
+        if self.clients.has_work() {
+            self.run_stalled(now, fx);
+            self.send_closed(now, fx);
+        }
+        self.run_scheduled(now, fx);
+
+        loop {
+            for slot in 0..self.shards.len() {
+                self.shards[slot].end_of_turn(now, self.core.view.as_ref(), &mut self.outs);
+                self.perform(now, slot, fx);
+            }
+            if !self.send_to_broker(now, fx) {
+                break;
+            }
+        }
+
+        while let Some((conn, charge)) = self.peers.unwritten.pop_written(&self.shards) {
+            self.core.messenger.release(conn, charge, fx);
+        }
+        self.peers.send_backlogs(&mut self.core, now, fx);
+        self.scheduler.end_of_turn(now);
+        self.request_tokens(now, fx);
+    }
+
+    /// The part of a review on which the requests of the same turn depend.
+    #[inline(never)]
+    fn begin_review(&mut self, now: Now, fx: &mut Fx) {
+        self.pass_leases(now, fx);
+        if let Some(leader) = &mut self.leader {
+            let (device, shard) = (&mut self.device, &mut self.shards[0]);
+            leader.sickness.probe.begin_if_due(&self.core, now.mono, device, shard, fx);
+        }
+    }
+
+    #[inline(never)]
+    fn end_review(&mut self, now: Now, fx: &mut Fx) {
+        self.intake.end_of_turn();
+        self.log_queue.end_of_turn();
+        if !self.core.device_failed {
+            self.watch_device(now, fx);
+            self.review_sickness(now, fx);
+            self.send_map_requests(now, fx);
+            self.check_bench(now, fx);
+            if self.stats.end_of_turn(now.mono) {
+                self.core.tick_at = self.core.tick_at.min(now.mono + TICK_BUSY);
+            }
+        }
+
+        self.agenda.on_reviewed(now.mono, self.reviewed_deadline());
+        if self.measures_device() {
+            self.agenda.review_next_turn();
+        }
+    }
+
+    /// Whether a probe or a benchmark has to learn at once when a device request ends.
+    fn measures_device(&self) -> bool {
+        self.device.is_held()
+            || self.bench.is_some()
+            || self.leader.as_ref().is_some_and(|leader| leader.sickness.probe.is_running())
+    }
+
+    /// The first deadline of the parts on the [`Agenda`].
+    #[inline(never)]
+    fn reviewed_deadline(&self) -> Instant {
+        let mut deadline = (self.log_queue.next_deadline())
+            .min(self.intake.next_deadline())
+            .min(self.stats.next_deadline());
+        if let Some(Leader { mon, heartbeats, .. }) = self.leader.as_deref() {
+            deadline = deadline.min(mon.next_deadline()).min(heartbeats.next_deadline());
+        }
+        if self.core.device_failed {
+            return deadline;
+        }
+
+        let sickness = self.leader.as_ref().map_or(Instant::NEVER, |l| l.sickness.next_deadline());
+        deadline.min(sickness).min(self.device.next_deadline())
+    }
+
+    /// Asks all parts on the [`Agenda`], which only builds with debug assertions do in every turn.
+    fn is_review_needless(&self) -> bool {
+        self.agenda.deadline() == Some(self.reviewed_deadline())
+            && self.map_requests.is_empty()
+            && !self.stats.is_wanted_soon()
+            && !self.measures_device()
     }
 
     fn on_tick(&mut self, now: Now, fx: &mut Fx) {
@@ -705,13 +789,10 @@ impl Node for OsdNode {
             }
             _ => {}
         }
-        let kind =
-            if matches!(input, Input::Sent { .. }) { Inputs::OnlySent } else { Inputs::Other };
-        self.inputs = self.inputs.max(kind);
+        self.agenda.note(Inputs::of_input(&input));
         let input =
             self.core.messenger.handle(now, input, &mut self.core.auth, &mut self.events, fx);
         if !self.events.is_empty() {
-            self.inputs = Inputs::Other;
             let mut events = std::mem::take(&mut self.events);
             events.drain(..).for_each(|event| self.on_event(now, event, fx));
             self.events = events;
@@ -731,51 +812,22 @@ impl Node for OsdNode {
     }
 
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
-        // Each message of a lone request has a turn in which its send completes. That only shortens a send queue.
-        let inputs = std::mem::replace(&mut self.inputs, Inputs::None);
-        if inputs == Inputs::OnlySent && !self.has_work_left() {
-            return;
+        if self.agenda.inputs() == Inputs::Sent && !self.has_work_left() {
+            return self.agenda.end_turn();
         }
-        self.intake.end_of_turn();
-        self.log_queue.end_of_turn();
-        if self.core.device_failed {
-            return;
-        }
-        self.pass_leases(now, fx);
-        if self.clients.has_work() {
-            self.run_stalled(now, fx);
-            self.send_closed(now, fx);
-        }
-        self.run_scheduled(now, fx);
-        if let Some(leader) = &mut self.leader {
-            let (device, shard) = (&mut self.device, &mut self.shards[0]);
-            leader.sickness.probe.begin_if_due(&self.core, now.mono, device, shard, fx);
-        }
-        let view = self.core.view.clone();
-        loop {
-            for slot in 0..self.shards.len() {
-                self.shards[slot].end_of_turn(now, view.as_ref(), &mut self.outs);
-                self.perform(now, slot, fx);
-            }
-            if !self.send_to_broker(now, fx) {
-                break;
-            }
-        }
+
         if !self.core.device_failed {
-            self.watch_device(now, fx);
-            self.review_sickness(now, fx);
+            if self.agenda.is_review_due(now.mono) {
+                self.begin_review(now, fx);
+            }
+            self.serve_requests(now, fx);
         }
-        while let Some((conn, charge)) = self.peers.unwritten.pop_written(&self.shards) {
-            self.core.messenger.release(conn, charge, fx);
+        if self.agenda.is_review_due(now.mono) {
+            self.end_review(now, fx);
+        } else {
+            debug_assert!(self.is_review_needless(), "a request has left work for a review");
         }
-        self.peers.send_backlogs(&mut self.core, now, fx);
-        self.scheduler.end_of_turn(now);
-        self.request_tokens(now, fx);
-        self.send_map_requests(now, fx);
-        self.check_bench(now, fx);
-        if self.stats.end_of_turn(now.mono) {
-            self.core.tick_at = self.core.tick_at.min(now.mono + TICK_BUSY);
-        }
+        self.agenda.end_turn();
     }
 
     fn on_turn_measured(&mut self, cpu: Duration) {
@@ -784,21 +836,14 @@ impl Node for OsdNode {
     }
 
     fn next_deadline(&self) -> Instant {
-        let leader = self.leader.as_ref().map_or(Instant::NEVER, |leader| {
-            leader.mon.next_deadline().min(leader.heartbeats.next_deadline())
-        });
-        let sickness = self.leader.as_ref().map_or(Instant::NEVER, |l| l.sickness.next_deadline());
-        let device = self.device.next_deadline().min(self.pulse.next_deadline(&self.device));
-        let work = self.scheduler.next_deadline().min(sickness).min(device);
-        self.core
-            .messenger
-            .next_deadline()
-            .min(if self.core.device_failed { Instant::NEVER } else { work })
-            .min(self.log_queue.next_deadline())
-            .min(self.intake.next_deadline())
-            .min(leader)
-            .min(self.core.tick_at)
-            .min(self.stats.next_deadline())
+        let reviewed = self.agenda.deadline().unwrap_or_else(|| self.reviewed_deadline());
+        let deadline = reviewed.min(self.core.tick_at).min(self.core.messenger.next_deadline());
+        if self.core.device_failed {
+            return deadline;
+        }
+        deadline
+            .min(self.scheduler.next_deadline())
+            .min(self.pulse.next_deadline(&self.device))
             .min(self.shards_wake_at())
     }
 }

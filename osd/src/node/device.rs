@@ -124,6 +124,10 @@ impl Device {
         }
     }
 
+    pub fn is_held(&self) -> bool {
+        self.hold.is_some()
+    }
+
     /// When the hold has to be released.
     pub fn next_deadline(&self) -> Instant {
         self.hold.as_ref().map_or(Instant::NEVER, |hold| hold.until)

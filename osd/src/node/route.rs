@@ -1,5 +1,6 @@
 //! Routes messages: from sessions through the scheduler to the shard of their PG, on this core or another, and replies back.
 
+use super::agenda::Inputs;
 use super::clients::{Came, Closed, Parked};
 use super::shares::{
     REQUEST_MEMORY_MIN, Work, is_exempt, is_unordered, name_of, replaced_by, request_of, resume,
@@ -502,6 +503,7 @@ impl OsdNode {
 
     /// Sends a message that may be lost.
     pub(super) fn send_to_monitor(&mut self, now: Now, message: Message, fx: &mut Fx) {
+        self.agenda.note(Inputs::Other);
         match &mut self.leader {
             Some(leader) => _ = leader.send_mon(&mut self.core, now, message, fx),
             None => fx.push(ToLeader::ToMonitor(message).hop()),

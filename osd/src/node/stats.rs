@@ -50,6 +50,10 @@ impl Reporter {
         self.is_wanted_soon = true;
     }
 
+    pub fn is_wanted_soon(&self) -> bool {
+        self.is_wanted_soon
+    }
+
     /// Has the next report include every PG.
     pub fn request_all(&mut self) {
         self.all_at = Instant::ZERO;

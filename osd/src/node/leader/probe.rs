@@ -77,6 +77,10 @@ impl Probe {
         }
     }
 
+    pub fn is_running(&self) -> bool {
+        self.step != Step::Idle
+    }
+
     /// Begins a probe if one is due. `shard` is one of core 0, and has yet to end this turn.
     pub(crate) fn begin_if_due(
         &mut self,

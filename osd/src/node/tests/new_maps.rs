@@ -125,6 +125,7 @@ fn a_turn_copies_fewer_maps_in_a_larger_cluster() {
         let (fsid, fulls, newest) = (w.map.fsid, BTreeMap::new(), w.map.epoch);
         let update = OsdMapUpdate { fsid, incrementals, fulls, oldest: first, newest };
         let mut fx = Vec::new();
+        w.nodes[0].agenda.note(Inputs::Other);
         w.nodes[0].on_osd_maps(w.now, update, &mut fx);
         let applied = w.nodes[0].epoch().0 - first.0;
         w.perform(0, fx);
