@@ -7,6 +7,7 @@
 mod admission;
 mod copy_from;
 mod degraded;
+mod detour;
 mod edges;
 mod fence;
 mod full_waits;
@@ -32,6 +33,7 @@ use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
+use detour::Detour;
 use maps::map_flags;
 use read::{EarlierWrites, Goal, Reads};
 use seastore::{Miss, SubmitError};
@@ -103,68 +105,107 @@ impl Requests {
 
     /// Runs a request that has just passed the gate, unless it has to wait for something else.
     fn start(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
-        if follows_writes(cx, &op) && !may_overlap_writes(cx, &op) {
-            return cx.pg.queues().put_first(op.hash, op, false);
+        if let Some(op) = self.prepare(cx, backend, op) {
+            self.execute(cx, backend, op);
         }
-        let Some(mut op) = self.admission.pass(op) else { return };
+    }
+
+    /// Returns the request if it can be executed now. A step that returns `None` has taken it over.
+    #[inline]
+    fn prepare(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        op: Box<ClientOp>,
+    ) -> Option<Box<ClientOp>> {
+        let mut op = self.pass_earlier_requests(cx, op)?;
         op.request.now = cx.now.wall;
         if !self.watchers.number_notifications(cx, &mut op) {
-            return cx.reply(op, errno::EAGAIN);
+            cx.reply(op, errno::EAGAIN);
+            return None;
         }
-        if !cx.pg.is_primary() {
-            return self.read_at_replica(cx, backend, op);
-        }
-        if !cx.pg.is_active() && !is_readable_beside_unfound(cx, &op) {
-            return self.block(cx, op);
-        }
-        if op.damage == Damage::Wrong {
-            return cx.pass_on(op, Next::Repair);
-        }
-        if matches!(op.damage, Damage::Found(_)) || cx.pg.replaced().contains(&op.request.object) {
-            return cx.pass_on(op, Next::Pull);
-        }
+        op = self.pass(Detour::of_copy, cx, backend, op)?;
+
         if op.is_write() {
-            if self.watchers.is_obsolete_expiry(&op) {
-                return cx.reply(op, 0);
+            op = self.pass_earlier_attempts(cx, op)?;
+            op = self.pass(Detour::of_write, cx, backend, op)?;
+            if let Some(miss) = edges::prefetch(cx, &op) {
+                op.edge_waits += 1;
+                self.await_metadata(cx, op, &miss);
+                return None;
             }
-            let Some(unseen) = degraded::pass_resent(cx, op)
-                .and_then(|op| self.writes.filter_resent(cx, &mut self.watchers, op))
-            else {
-                return;
-            };
-            let Some(admitted) = fence::check(cx, unseen) else { return };
-            op = admitted;
-            // Delayed transactions are not in the store yet, so an operation would not see them.
-            if op.failure.is_none() && !op.only_frees() && !cx.store.accepting()
-                || !cx.store.is_current()
-            {
+            snaps::set_context(&cx.view.map, &mut op);
+        }
+
+        op = snaps::resolve(cx, op)?;
+        op = self.pass(Detour::of_clone, cx, backend, op)?;
+        backend.load(cx, op)
+    }
+
+    /// Returns `op` unless it has to stay behind a write that is in flight or waits for space.
+    fn pass_earlier_requests(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: Box<ClientOp>,
+    ) -> Option<Box<ClientOp>> {
+        if follows_writes(cx, &op) && !may_overlap_writes(cx, &op) {
+            cx.pg.queues().put_first(op.hash, op, false);
+            return None;
+        }
+        self.admission.pass(op)
+    }
+
+    /// Returns the write `op` unless it has been executed before, or has become obsolete.
+    fn pass_earlier_attempts(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: Box<ClientOp>,
+    ) -> Option<Box<ClientOp>> {
+        if self.watchers.is_obsolete_expiry(&op) {
+            cx.reply(op, 0);
+            return None;
+        }
+        let op = degraded::pass_resent(cx, op)?;
+        let op = self.writes.filter_resent(cx, &mut self.watchers, op)?;
+        fence::check(cx, op)
+    }
+
+    /// Returns `op` unless `detour_of` finds a detour for it.
+    #[inline]
+    fn pass(
+        &mut self,
+        detour_of: impl Fn(&PgContext<'_>, &ClientOp) -> Option<Detour>,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        op: Box<ClientOp>,
+    ) -> Option<Box<ClientOp>> {
+        let Some(detour) = detour_of(cx, &op) else { return Some(op) };
+        self.take_detour(cx, backend, op, detour);
+        None
+    }
+
+    #[cold]
+    fn take_detour(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        op: Box<ClientOp>,
+        detour: Detour,
+    ) {
+        match detour {
+            Detour::Replica => self.read_at_replica(cx, backend, op),
+            Detour::AwaitPg => self.block(cx, op),
+            Detour::Repair => cx.pass_on(op, Next::Repair),
+            Detour::Pull => cx.pass_on(op, Next::Pull),
+            Detour::AwaitLease => cx.pg.await_lease(op),
+            Detour::AwaitStore => {
                 if let Some(op) = self.admission.admit_unexecuted(cx, &self.writes, op) {
                     cx.hold(&op);
                     self.store_busy.push_back(op);
                 }
-                return;
             }
-            if let Some(result) = op.failure {
-                return self.write(cx, backend, op, Execution::failed(result));
-            }
-            if op.trims.is_some() {
-                return cx.pass_on(op, Next::Trim);
-            }
-            if let Some(miss) = edges::prefetch(cx, &op) {
-                op.edge_waits += 1;
-                return self.await_metadata(cx, op, &miss);
-            }
-            snaps::set_context(&cx.view.map, &mut op);
-        } else if !has_lease(cx) {
-            return cx.pg.await_lease(op);
-        }
-        let Some(op) = snaps::resolve(cx, op) else { return };
-        // The request may name a clone now.
-        if cx.pg.replaced().contains(&op.request.object) {
-            return cx.pass_on(op, Next::Pull);
-        }
-        if let Some(op) = backend.load(cx, op) {
-            self.execute(cx, backend, op);
+            Detour::LogFailure(result) => self.write(cx, backend, op, Execution::failed(result)),
+            Detour::Trim => cx.pass_on(op, Next::Trim),
         }
     }
 
