@@ -69,6 +69,10 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("inputs", |_| inputs::run()),
     ("library", |_| library::run()),
     ("losses", |_| losses::run()),
+    ("lone-request", |_| {
+        program::choose(&program::target().join("release/kermes"))?;
+        scripts::run_alone("tests/scripts/scale/lone_request.py", &[])
+    }),
     ("mirroring", |_| mirroring::run()),
     ("nvmeof", |_| nvmeof::run()),
     ("nvmeof-rdma-vm", |_| scripts::run(&["tests/scripts/nvmeof/rdma.py".into()])),

@@ -19,7 +19,7 @@ const PACKAGES: &str = "ceph-common ceph-base ceph-mon ceph-mgr ceph-osd \
 const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils rbd-mirror zfs-fuse \
     ibverbs-providers libacl1-dev acl chromium chromium-driver ceph-grafana-dashboards \
     nvme-cli gawk busybox-static cpio curl kmod libfaketime libibverbs-dev \
-    rpm ansible-core python3-apt strace udev gdisk tgt tgt-rbd";
+    rpm ansible-core python3-apt strace udev gdisk tgt tgt-rbd valgrind";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
 const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
 const DENY: &str = "cargo-deny@0.22.2";

@@ -278,6 +278,10 @@ pub const STEPS: &[Step] = &[
     Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),
+    Step::cluster("lone-request", "a request at depth 1 takes no more instructions than it did")
+        .long()
+        .after(&["build", "build-release"])
+        .needs(&[CEPH, RADOS, Programs("fio valgrind callgrind_control")]),
     Step::cluster("disks-zfs", "mkfs refuses a disk of a ZFS pool")
         .long()
         .needs(&[Root, Programs("zfs-fuse zpool")]),
