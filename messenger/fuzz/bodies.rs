@@ -113,12 +113,14 @@ pub fn bodies() -> Vec<Body> {
     let absent = Chunk { last: true, absent: true, ..Chunk::default() };
     vec![
         Body::RepOp(RepOp {
+            session: None,
             tail_replies: false,
             entry: b("entry"),
             complete: 4,
             changes: changes(),
         }),
         Body::RepOp(RepOp {
+            session: None,
             tail_replies: false,
             entry: b(""),
             complete: u64::MAX,
@@ -176,7 +178,13 @@ pub fn bodies() -> Vec<Body> {
         Body::Have { object: object.clone(), seq: 3 },
         Body::Prepare { wipe: true, objects: vec![], keep: true },
         Body::Push { object: object.clone(), seq: 5, chunk: lost },
-        Body::RepOp(RepOp { tail_replies: false, entry: b("clone"), complete: 5, changes: copies }),
+        Body::RepOp(RepOp {
+            session: None,
+            tail_replies: false,
+            entry: b("clone"),
+            complete: 5,
+            changes: copies,
+        }),
         Body::Push { object: object.clone(), seq: 6, chunk: begins(Some((SnapId(7), b("info")))) },
         Body::Push { object: object.clone(), seq: 7, chunk: begins(None) },
         Body::PushAck { object, seq: 6, begun: true },
@@ -188,6 +196,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Info { info: Some(with_targets) },
         Body::Unreadable,
         Body::Kept { head: 7 },
+        Body::Answer { version: 8 },
     ]
 }
 

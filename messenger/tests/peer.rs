@@ -89,13 +89,14 @@ fn a_newer_encoding_is_refused_by_its_header() {
 #[test]
 fn the_fixed_headers_have_their_layout() {
     let op = RepOp {
+        session: None,
         tail_replies: false,
         entry: bytes("entry"),
         complete: 0x0807,
         changes: changes()[..2].to_vec(),
     };
     let encoded = message(Body::RepOp(op)).encode();
-    let mut expected = vec![1, 0, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0];
+    let mut expected = vec![1, 2, 0, 0, 5, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 5, 0, 0, 0];
     expected.extend([7, 8, 0, 0, 0, 0, 0, 0]);
     expected.extend(b"entry");
     // Touch; write of 5 bytes at 5.
@@ -113,6 +114,9 @@ fn the_fixed_headers_have_their_layout() {
     expected.extend([3, 0, 0, 0, 0, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0]);
     assert_eq!(encoded.front, expected);
 
+    (expected[20], expected[32], expected[33]) = (8, 0, 0);
+    assert_eq!(message(Body::Answer { version: 3 }).encode().front, expected);
+
     let mut other = encoded.front.to_vec();
     other[0] = 2;
     let other = Message { front: other.into(), ..encoded };
@@ -124,8 +128,13 @@ fn the_fixed_headers_have_their_layout() {
 fn the_data_of_a_write_is_not_copied() {
     let data = Bytes::from(vec![7u8; 4096]);
     let change = Change::Write { offset: 0, data: data.clone() };
-    let op =
-        RepOp { tail_replies: false, entry: bytes("entry"), complete: 0, changes: vec![change] };
+    let op = RepOp {
+        session: None,
+        tail_replies: false,
+        entry: bytes("entry"),
+        complete: 0,
+        changes: vec![change],
+    };
     let encoded = message(Body::RepOp(op)).encode();
     assert_eq!(encoded.data.parts()[0].as_ptr(), data.as_ptr());
     let Body::RepOp(op) = PeerMessage::decode(&encoded).unwrap().body else { panic!() };
@@ -136,7 +145,13 @@ fn the_data_of_a_write_is_not_copied() {
 
 #[test]
 fn writes_and_the_data_segment_have_the_same_length() {
-    let op = RepOp { tail_replies: false, entry: bytes("entry"), complete: 4, changes: changes() };
+    let op = RepOp {
+        session: None,
+        tail_replies: false,
+        entry: bytes("entry"),
+        complete: 4,
+        changes: changes(),
+    };
     let encoded = message(Body::RepOp(op)).encode();
     for data in ["", "helloagai", "helloagain!"] {
         let wrong = Message { data: bytes(data).into(), ..encoded.clone() };

@@ -334,6 +334,7 @@ impl OsdNode {
                 Out::Peer { to, pg, message } => {
                     self.peers.send(&mut self.core, now, to, pg, message, fx)
                 }
+                Out::Answer { conn, message } => self.core.messenger.send(now, conn, message, fx),
                 Out::ScrubSlot { to, message } => {
                     self.route_scrub_slot(now, self.core.me, to, message, fx)
                 }
@@ -477,7 +478,7 @@ impl OsdNode {
 
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
-            OsdHop::Peer { from, message } => self.on_peer_message(now, from, message, fx),
+            OsdHop::Peer { from, message } => self.on_peer_message(now, from, None, message, fx),
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
             OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),
             OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use chunks::ChunkMessage;
 use schema::{Builder, Offset, ReadAsRoot, Vector, WriteAsOffset};
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
+use types::node::ConnId;
 use types::{EVersion, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
 /// Are you there? And the answer.
@@ -203,6 +204,11 @@ pub enum Body {
     /// Primary: apply this change and log it. Durable before it is acknowledged.
     RepOp(RepOp),
     RepAck(RepAck),
+    /// A [`RepAck`] without a report of free space, which returns on the session of a [`RepOp`].
+    /// It is the only message of a PG that may overtake others.
+    Answer {
+        version: u64,
+    },
     /// Primary: what do you have?
     Query,
     /// `None`: no copy of the PG.
@@ -328,7 +334,7 @@ impl Body {
     fn kind(&self) -> u16 {
         match self {
             Self::RepOp(_) => kind::REP_OP,
-            Self::RepAck(_) => kind::REP_ACK,
+            Self::RepAck(_) | Self::Answer { .. } => kind::REP_ACK,
             Self::Query => kind::PG_QUERY,
             Self::Info { .. } => kind::PG_INFO,
             Self::Unreadable => kind::PG_UNREADABLE,
@@ -396,6 +402,7 @@ impl PeerMessage {
                 return rep_op_message(head, &op.entry, &op.changes);
             }
             Body::RepAck(ack) => ack.encode(head),
+            Body::Answer { version } => replication::encode_answer(head, *version),
             Body::Chunks(message) => message.encode(head, &mut data),
             body => {
                 match body {
@@ -433,6 +440,11 @@ impl PeerMessage {
     /// Fails for other kinds of message, for one that needs a newer reader, and for bytes that are
     /// none of ours. What it allocates is bounded by what has arrived.
     pub fn decode(message: &Message) -> Result<Self> {
+        Self::decode_from(message, None)
+    }
+
+    /// As [`Self::decode`], for a message that may have come on a session of this core.
+    pub fn decode_from(message: &Message, session: Option<ConnId>) -> Result<Self> {
         let known = if message.kind == kind::PG_PUSH { VERSION_LOST } else { VERSION };
         if message.compat > known {
             return Err(DecodeError::TooNew {
@@ -444,13 +456,10 @@ impl PeerMessage {
         let front = &message.front;
         let (head, body) = match message.kind {
             kind::REP_OP => {
-                let (head, op) = RepOp::decode(front, &message.data.to_bytes())?;
+                let (head, op) = RepOp::decode(front, &message.data.to_bytes(), session)?;
                 (head, Body::RepOp(op))
             }
-            kind::REP_ACK => {
-                let (head, ack) = RepAck::decode(front)?;
-                (head, Body::RepAck(ack))
-            }
+            kind::REP_ACK => replication::decode_ack(front)?,
             kind::PG_CHUNKS => {
                 let (head, message) = ChunkMessage::decode(front, message.data.to_bytes())?;
                 (head, Body::Chunks(message))
@@ -500,7 +509,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
     let h = schema::PgHead { pool: head.pg.pool.0, seed: head.pg.seed, epoch: head.epoch.0 };
     let b = &mut Builder::new();
     match body {
-        Body::RepOp(_) | Body::RepAck(_) | Body::Chunks(_) => {
+        Body::RepOp(_) | Body::RepAck(_) | Body::Answer { .. } | Body::Chunks(_) => {
             unreachable!("replication and chunks have headers of their own")
         }
         Body::Query

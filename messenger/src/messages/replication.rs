@@ -1,10 +1,11 @@
 //! What goes to the other members of a PG with every write, and back: fixed headers, read in place.
 //! Part of [`super::peer`], where the other messages of a PG are. docs/formats.md#on-the-path-of-a-write
 
-use super::peer::PgHead;
+use super::peer::{Body, PgHead};
 use crate::message::Data;
 use bytes::Bytes;
 use types::enc::{DecodeError, Encode, Reader, Result, put_blob};
+use types::node::ConnId;
 use types::{Epoch, PgId, PoolId, SnapId};
 
 const FORMAT: u8 = 1;
@@ -61,7 +62,7 @@ pub enum Change {
 /// ```text
 /// | offset | size | front, little endian                                    |
 /// |      0 |    1 | format, 1                                               |
-/// |      1 |    1 | flags: 1 tail_replies                                   |
+/// |      1 |    1 | flags: 1 tail_replies, 2 the sender takes answers       |
 /// |      2 |    2 | 0                                                       |
 /// |      4 |    4 | PG seed                                                 |
 /// |      8 |    8 | pool, i64                                               |
@@ -80,6 +81,8 @@ pub struct RepOp {
     pub complete: u64,
     /// The tail replies to the client too, so every member acknowledges this write to it.
     pub tail_replies: bool,
+    /// The session that has brought it to this core, if its sender takes an answer there.
+    pub session: Option<ConnId>,
 }
 
 /// What a [`RepOp`] says besides its entry and its changes.
@@ -110,6 +113,7 @@ impl RepOp {
 /// |     24 |    8 | version                                                 |
 /// |     32 |    8 | room                                                    |
 /// ```
+/// With the flag 8 it has no report, and is a [`Body::Answer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RepAck {
     pub version: u64,
@@ -139,6 +143,10 @@ const REP_OP_HEADER: usize = 32;
 /// The offset of a [`RepOp`]'s flags, which earlier releases skip.
 const FLAGS_AT: usize = 1;
 const TAIL_REPLIES: u8 = 1;
+/// Releases up to 0.5.0 do not set it. They ignore acknowledgements on sessions that they dialled.
+const TAKES_ANSWERS: u8 = 2;
+/// The flag of an acknowledgement without a report of free space.
+const IS_ANSWER: u32 = 8;
 const REP_ACK_SIZE: usize = 40;
 /// Room for the changes of a small write: touch, write, and the xattr with the object's info.
 const CHANGES_HINT: usize = 512;
@@ -181,7 +189,7 @@ pub(super) fn encode_rep_op(
     let mut out = Vec::with_capacity(REP_OP_HEADER + entry.len() + CHANGES_HINT);
     let entry_len = u32::try_from(entry.len()).expect("an entry is smaller than 4 GiB");
     put_head(head.pg, entry_len, &mut out);
-    out[FLAGS_AT] = if head.tail_replies { TAIL_REPLIES } else { 0 };
+    out[FLAGS_AT] = TAKES_ANSWERS | if head.tail_replies { TAIL_REPLIES } else { 0 };
     head.complete.encode(&mut out);
     debug_assert_eq!(out.len(), REP_OP_HEADER);
     out.extend_from_slice(entry);
@@ -191,7 +199,11 @@ pub(super) fn encode_rep_op(
 
 impl RepOp {
     /// The entry and the changes share the memory of `front` and `data`.
-    pub(super) fn decode(front: &Bytes, data: &Bytes) -> Result<(PgHead, Self)> {
+    pub(super) fn decode(
+        front: &Bytes,
+        data: &Bytes,
+        session: Option<ConnId>,
+    ) -> Result<(PgHead, Self)> {
         let mut r = Reader::new(front);
         let (head, entry_len) = get_head(&mut r)?;
         let complete = r.u64()?;
@@ -199,33 +211,47 @@ impl RepOp {
         let changes = get_changes(&mut r, front, data)?;
         r.finish("replicated write")?;
         let tail_replies = front[FLAGS_AT] & TAIL_REPLIES != 0;
-        Ok((head, Self { entry, changes, complete, tail_replies }))
+        let session = session.filter(|_| front[FLAGS_AT] & TAKES_ANSWERS != 0);
+        Ok((head, Self { entry, changes, complete, tail_replies, session }))
     }
 }
 
 impl RepAck {
     pub(super) fn encode(&self, head: PgHead) -> Vec<u8> {
-        let mut out = Vec::with_capacity(REP_ACK_SIZE);
         let SpaceReport { room, is_full, is_exhausted, refuses_transfers } = self.space;
         let flags =
             u32::from(is_full) | u32::from(is_exhausted) << 1 | u32::from(refuses_transfers) << 2;
-        put_head(head, flags, &mut out);
-        self.version.encode(&mut out);
-        room.encode(&mut out);
-        debug_assert_eq!(out.len(), REP_ACK_SIZE);
-        out
+        encode_ack(head, flags, self.version, room)
     }
+}
 
-    pub(super) fn decode(front: &[u8]) -> Result<(PgHead, Self)> {
-        let mut r = Reader::new(front);
-        let (head, flags) = get_head(&mut r)?;
-        let (version, room) = (r.u64()?, r.u64()?);
-        let [is_full, is_exhausted, refuses_transfers] = [1, 2, 4].map(|bit| flags & bit != 0);
-        let ack =
-            Self { version, space: SpaceReport { room, is_full, is_exhausted, refuses_transfers } };
-        r.finish("replication acknowledgement")?;
-        Ok((head, ack))
+/// The front of a [`Body::Answer`].
+pub(super) fn encode_answer(head: PgHead, version: u64) -> Vec<u8> {
+    encode_ack(head, IS_ANSWER, version, 0)
+}
+
+fn encode_ack(head: PgHead, flags: u32, version: u64, room: u64) -> Vec<u8> {
+    let mut out = Vec::with_capacity(REP_ACK_SIZE);
+    put_head(head, flags, &mut out);
+    version.encode(&mut out);
+    room.encode(&mut out);
+    debug_assert_eq!(out.len(), REP_ACK_SIZE);
+    out
+}
+
+/// Returns a [`Body::RepAck`] or a [`Body::Answer`].
+pub(super) fn decode_ack(front: &[u8]) -> Result<(PgHead, Body)> {
+    let mut r = Reader::new(front);
+    let (head, flags) = get_head(&mut r)?;
+    let (version, room) = (r.u64()?, r.u64()?);
+    r.finish("replication acknowledgement")?;
+
+    if flags & IS_ANSWER != 0 {
+        return Ok((head, Body::Answer { version }));
     }
+    let [is_full, is_exhausted, refuses_transfers] = [1, 2, 4].map(|bit| flags & bit != 0);
+    let space = SpaceReport { room, is_full, is_exhausted, refuses_transfers };
+    Ok((head, Body::RepAck(RepAck { version, space })))
 }
 
 /// A blob of `front` without copying it.

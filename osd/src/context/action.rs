@@ -47,6 +47,11 @@ pub enum Out {
         pg: PgId,
         message: Message,
     },
+    /// A message for the OSD that has dialled this session. It is lost with the session.
+    Answer {
+        conn: ConnId,
+        message: Message,
+    },
     /// A request or release of a scrub slot, also of this OSD. Replies go to `Shard::on_scrub_slot`.
     ScrubSlot {
         to: OsdId,

@@ -57,9 +57,11 @@ impl Inputs {
     #[inline]
     pub fn of_out(out: &Out) -> Self {
         match out {
-            Out::Store(_) | Out::Reply { .. } | Out::TailReply { .. } | Out::Peer { .. } => {
-                Self::Requests
-            }
+            Out::Store(_)
+            | Out::Reply { .. }
+            | Out::TailReply { .. }
+            | Out::Peer { .. }
+            | Out::Answer { .. } => Self::Requests,
             _ => Self::Other,
         }
     }

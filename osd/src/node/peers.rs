@@ -5,6 +5,8 @@
 //! hops. What is sent before waits for that: the messages of a PG stay in order, as they never change to
 //! another session but by a loss, of which the PGs hear. docs/design/0006
 //!
+//! Of the messages about PGs, only the answers to our writes come back on these sessions.
+//!
 //! Heartbeats have a session of their own, so that they never wait behind data. It is this OSD's [lifeline](super::lifelines).
 
 mod backlog;

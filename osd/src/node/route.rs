@@ -58,7 +58,7 @@ impl OsdNode {
             && PeerMessage::is_kind(message.kind)
             && let Some(from) = self.accepted_osd(conn)
         {
-            self.on_peer_message(now, from, message, fx);
+            self.on_peer_message(now, from, Some(conn), message, fx);
             return self.peers.unwritten.add(conn, came.charge, &mut self.shards);
         }
         self.core.messenger.release(conn, came.charge, fx);
@@ -84,9 +84,14 @@ impl OsdNode {
                     self.route_scrub_slot(now, from, self.core.me, message, fx);
                 }
             }
+            internal::REP_ACK if !conn.is_accepted() => {
+                if let Some(from) = self.peers.osd_of(conn) {
+                    self.on_peer_message(now, from, None, message, fx);
+                }
+            }
             kind if PeerMessage::is_kind(kind) => {
                 if let Some(from) = self.accepted_osd(conn) {
-                    self.on_peer_message(now, from, message, fx);
+                    self.on_peer_message(now, from, Some(conn), message, fx);
                 }
             }
             _ => {}
@@ -215,7 +220,15 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn on_peer_message(&mut self, now: Now, from: OsdId, message: Message, fx: &mut Fx) {
+    /// `session` is the one that has brought the message, if `from` has dialled it to this core.
+    pub(super) fn on_peer_message(
+        &mut self,
+        now: Now,
+        from: OsdId,
+        session: Option<ConnId>,
+        message: Message,
+        fx: &mut Fx,
+    ) {
         let sender = EntityName::osd(from);
         let Some(pg) = self.core.decode_with(PeerMessage::peek_pg, now, sender, &message, fx)
         else {
@@ -227,8 +240,8 @@ impl OsdNode {
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
-        if let Some(message) = self.core.decode_with(PeerMessage::decode, now, sender, &message, fx)
-        {
+        let decode = |message: &Message| PeerMessage::decode_from(message, session);
+        if let Some(message) = self.core.decode_with(decode, now, sender, &message, fx) {
             self.run_peer(now, from, message, fx);
         }
     }

@@ -117,8 +117,8 @@ impl Pg {
             Role::Member { active: true, .. } => {
                 // The reply was lost, or is still in flight.
                 let last = entries.last().and_then(|bytes| Entry::parse(bytes).ok());
-                self.ack_due |=
-                    last.map_or(keep, |entry| entry.version).version <= self.local.durable;
+                let version = last.map_or(keep, |entry| entry.version).version;
+                self.acks.repeat_if(version <= self.local.durable);
                 return;
             }
             _ => return,

@@ -10,6 +10,7 @@
 //! OSD of the acting set, which has at least the pool's `min_size`. So any one OSD of the last interval that served
 //! has all acknowledged writes.
 
+mod acks;
 mod authority;
 pub mod changed;
 mod dirty;
@@ -368,7 +369,7 @@ pub struct Pg {
     published: u64,
     /// Head of the log at the last tick.
     head_before: u64,
-    ack_due: bool,
+    acks: acks::Acks,
     surplus_scan: Option<SurplusScan>,
 }
 
@@ -448,7 +449,7 @@ impl Pg {
             search: Search::default(),
             published: 0,
             head_before: 0,
-            ack_due: false,
+            acks: Default::default(),
             surplus_scan: None,
         }
     }
@@ -732,7 +733,7 @@ impl Pg {
         self.search = Search::default();
         self.surplus_scan = None;
         self.published = 0;
-        self.ack_due = false;
+        self.acks = Default::default();
         if !self.local.wiping {
             self.local.dropping = false;
         }
@@ -808,6 +809,7 @@ impl Pg {
         match body {
             Body::RepOp(op) => self.on_rep_op(from, op, fx),
             Body::RepAck(ack) => self.on_rep_ack(from, ack.version, fx),
+            Body::Answer { version } => self.on_rep_ack(from, version, fx),
             Body::Query => {
                 let info = (!self.local.dropping).then(|| self.local.copy_info().into());
                 fx.push(Effect::Send { to: from, body: Body::Info { info } });

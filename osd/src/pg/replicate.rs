@@ -1,6 +1,7 @@
 //! Replication of one write: the primary logs and stores it, and sends it to the replicas on the route of its [`scheme`].
 //! Each replica acknowledges to the primary, which replies to the client when the write is durable on all of them.
 
+use super::acks::Ack;
 use super::executed::{Earlier, Record};
 use super::log::{Entry, EntryFields, EntryKind, StoredOutcome};
 use super::totals::Totals;
@@ -212,7 +213,7 @@ impl Pg {
         {
             return;
         }
-        let RepOp { entry, changes, complete, tail_replies } = op;
+        let RepOp { entry, changes, complete, tail_replies, session } = op;
         let Some((entry, object)) = decoded(from, Entry::parse_with_object(&entry), fx) else {
             return;
         };
@@ -220,10 +221,12 @@ impl Pg {
         let Role::Member { active, parked } = &mut self.role else { return };
         let version = entry.version.version;
         let change = Parked { entry, object, changes, complete, tail_replies };
+        let is_next = *active && version == head + 1;
+        self.acks.on_write(session.filter(|_| is_next && mapping.primary == Some(from)));
         if *active && version <= head {
             // Sent again after its session was lost: acknowledged again, once durable.
-            self.ack_due |= version <= self.local.durable;
-        } else if *active && version == head + 1 {
+            self.acks.repeat_if(version <= self.local.durable);
+        } else if is_next {
             if self.apply_next(change, fx) {
                 self.run_parked(fx);
             }
@@ -288,7 +291,7 @@ impl Pg {
         self.local.durable = self.local.durable.max(version);
         let me = self.local.me;
         match self.role {
-            Role::Member { active: true, .. } => self.ack_due = true,
+            Role::Member { active: true, .. } => self.acks.on_durable(),
             Role::Primary(Primary::Active) => {
                 self.writes.on_ack(&mut self.local, &self.targets, me, version, fx)
             }
@@ -305,25 +308,23 @@ impl Pg {
         }
     }
 
-    /// Takes the acknowledgement that is due at the end of the turn: its primary, and the last durable version.
-    pub fn take_ack(&mut self) -> Option<(OsdId, u64)> {
-        if !std::mem::take(&mut self.ack_due) {
-            return None;
-        }
+    /// Takes the acknowledgement that is due at the end of the turn.
+    pub fn take_ack(&mut self) -> Option<Ack> {
         let durable = self.local.durable;
+        let ack = self.acks.take(self.local.info.mapping.primary, durable)?;
         let head = self.local.log.head();
         assert!(
             durable <= head.version,
             "pg {}: {durable} is beyond the log's head {head}",
             self.local.id
         );
-        Some((self.local.info.mapping.primary?, durable))
+        Some(ack)
     }
 
     /// Has the last acknowledgement repeated. Returns false if this OSD follows no primary.
     pub fn ack_again(&mut self) -> bool {
         let active = matches!(self.role, Role::Member { active: true, .. });
-        self.ack_due |= active;
+        self.acks.repeat_if(active);
         active
     }
 

@@ -287,7 +287,7 @@ impl World {
         pg.handle(Instant(100_000_000_000), &self.map, input, &mut fx);
         let ack = pg.take_ack();
         self.perform(osd, fx);
-        if let Some((to, version)) = ack {
+        if let Some(super::acks::Ack { to, version, .. }) = ack {
             self.post(osd, to, Body::RepAck(RepAck { version, space: Default::default() }));
         }
     }

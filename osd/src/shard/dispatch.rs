@@ -307,8 +307,8 @@ impl Parts {
 
     fn on_pg_message(&mut self, cx: &mut PgContext<'_>, (from, epoch): (OsdId, Epoch), body: Body) {
         let pg = cx.pg.id();
-        if let Body::RepAck(ack) = &body {
-            cx.time_write(from, ack.version);
+        if let Body::RepAck(RepAck { version, .. }) | Body::Answer { version } = body {
+            cx.time_write(from, version);
         }
         match &body {
             Body::RepOp(op) => cx.recorder.on_subop(op.data_bytes()),

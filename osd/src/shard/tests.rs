@@ -456,7 +456,13 @@ pub(crate) fn activate(entries: &[Entry]) -> Body {
 
 fn rep_op(entry: &Entry) -> Body {
     let changes = vec![Change::Touch];
-    Body::RepOp(RepOp { tail_replies: false, entry: entry.bytes().clone(), changes, complete: 0 })
+    Body::RepOp(RepOp {
+        session: None,
+        tail_replies: false,
+        entry: entry.bytes().clone(),
+        changes,
+        complete: 0,
+    })
 }
 
 #[test]

@@ -1,9 +1,14 @@
-//! Acknowledgements of replicas. A PG sends at most one per turn, and each carries a report of the device's free space.
+//! Acknowledgements of replicas. A PG sends at most one per turn: an answer on the primary's
+//! session, or one on its own session with a report of the device's free space.
 
 use crate::context::{Context, Out, PgContext};
 use crate::space::AMPLE;
-use messenger::messages::peer::{Body, RepAck, SpaceReport};
+use messenger::messages::peer::{Body, PeerMessage, RepAck, SpaceReport};
+use types::node::ConnId;
 use types::{HObject, OsdId};
+
+/// An acknowledgement reports the free space again when it has changed by one part in this many.
+const ROOM_STEPS: u64 = 16;
 
 impl Context<'_> {
     /// Sends one acknowledgement for each PG that has made writes durable in this turn.
@@ -19,9 +24,12 @@ impl Context<'_> {
         touched.dedup();
         for id in touched.drain(..) {
             if let Some(cx) = &mut self.resolve(id)
-                && let Some((to, version)) = cx.pg.take_ack()
+                && let Some(ack) = cx.pg.take_ack()
             {
-                cx.send_ack(to, version);
+                match ack.session.filter(|_| cx.is_report_current()) {
+                    Some(session) => cx.answer(session, ack.version),
+                    None => cx.send_ack(ack.to, ack.version),
+                }
             }
         }
         self.pending.touched = touched;
@@ -62,6 +70,24 @@ impl Context<'_> {
 }
 
 impl PgContext<'_> {
+    /// Whether the primary needs no new report. While the device is short of space it always does,
+    /// so that no write is acknowledged before the primary knows of the shortage.
+    fn is_report_current(&mut self) -> bool {
+        let space = self.pg.report(self.store.space().report());
+        let old = self.pg.interval.reported.unwrap_or(AMPLE);
+        let is_plain = |report: SpaceReport| report == SpaceReport::with_room(report.room);
+        is_plain(space) && is_plain(old) && space.room.abs_diff(old.room) <= old.room / ROOM_STEPS
+    }
+
+    /// Acknowledges the PG's log up to `version` on the session that has brought its last write.
+    fn answer(&mut self, conn: ConnId, version: u64) {
+        if self.view.booted {
+            let (pg, epoch) = (self.pg.id(), self.pg.epoch());
+            let message = PeerMessage { pg, epoch, body: Body::Answer { version } }.encode();
+            self.out.push(Out::Answer { conn, message });
+        }
+    }
+
     /// Acknowledges the PG's log up to `version`.
     fn send_ack(&mut self, to: OsdId, version: u64) {
         let space = self.pg.report(self.store.space().report());

@@ -1,5 +1,7 @@
 //! An OSD's sessions with other OSDs. Those are messengers that reply to heartbeats and record all other messages.
 
+mod answers;
+
 use super::new_maps::publish;
 use super::*;
 use crate::pg::MapView;
@@ -8,7 +10,7 @@ use messenger::messages::peer::{Heartbeat, OsdCores};
 /// Has one PG for each other OSD, which is its primary. This OSD is the replica.
 const SHARED: PoolId = PoolId(2);
 
-/// A connection that a core has dialled.
+/// A connection between a core and another OSD, which listens at `port`.
 struct Wire {
     core: usize,
     port: u16,
@@ -110,6 +112,32 @@ impl Cluster {
         has_any
     }
 
+    /// Has osd.1 dial a core, and returns the index of the wire.
+    fn dial(&mut self, core: usize) -> usize {
+        let (now, at, mut fx) = (self.w.now, self.wires.len(), Fx::new());
+        let credentials = self.w.nodes[0].peers.credentials.clone().unwrap();
+        let (to, policy) = (core_addr(core as u16), messenger::table::Policy::Lossy);
+        let conn = self.others[0].connect(now, &to, EntityKind::Osd, policy, credentials, &mut fx);
+        let Some(Effect::Connect { addr: peer, .. }) = fx.pop() else { panic!("not dialled") };
+
+        let (accepted, local) =
+            (ConnId(ConnId::ACCEPTED | at as u64), "10.0.0.1:1".parse().unwrap());
+        let ends = [accepted, conn].map(|conn| End { conn: Some(conn), ..End::default() });
+        self.wires.push(Some(Wire { core, port: 7010, ends, is_stalled: false, unconfirmed: 0 }));
+        self.w.input(core, Input::Accepted { conn: accepted, local: peer, peer: local });
+        self.other_input(at, Input::Connected { conn, local, peer });
+        self.pass(1);
+        at
+    }
+
+    /// Has osd.1 send a message on a wire.
+    fn tell(&mut self, at: usize, message: Message) {
+        let (conn, mut fx) = (self.wire(at).ends[1].conn.unwrap(), Fx::new());
+        self.others[0].send(self.w.now, conn, message, &mut fx);
+        let Some(Effect::Send { bufs, .. }) = fx.pop() else { panic!("not sent") };
+        bufs.iter().for_each(|buf| self.wire(at).ends[0].inbox.extend(&buf[..]));
+    }
+
     fn wire(&mut self, at: usize) -> &mut Wire {
         self.wires[at].as_mut().unwrap()
     }
@@ -149,6 +177,7 @@ impl Cluster {
         other.handle(now, input, &mut Open, &mut events, &mut fx);
         for event in events {
             match event {
+                Event::Ready { peer, .. } if !peer.accepted => {}
                 Event::Ready { conn, .. } => {
                     let ports = if self.has_cores { &[1, 2][..] } else { &[0] };
                     let addrs = ports.iter().map(|core| addr(wire.port / 10 * 10 + core)).collect();

@@ -77,7 +77,13 @@ fn a_replica_holds_the_messages_of_a_pg_while_it_fetches_an_omap() {
     w.told(activate(&[]));
     let rep_op = |version, change| {
         let entry = entry(3, version).bytes().clone();
-        Body::RepOp(RepOp { tail_replies: false, entry, changes: vec![change], complete: 0 })
+        Body::RepOp(RepOp {
+            session: None,
+            tail_replies: false,
+            entry,
+            changes: vec![change],
+            complete: 0,
+        })
     };
     for n in 0..20 {
         w.told(rep_op(n + 1, Change::OmapSet { pairs: pairs(n * 1000..(n + 1) * 1000) }));

@@ -62,7 +62,7 @@ fn a_replica_reads_the_edges_of_a_stream_together() {
     let write = |version, offset, data| {
         let (entry, changes) =
             (entry(3, version).bytes().clone(), vec![Change::Write { offset, data }]);
-        Body::RepOp(RepOp { tail_replies: false, entry, changes, complete: 0 })
+        Body::RepOp(RepOp { session: None, tail_replies: false, entry, changes, complete: 0 })
     };
     w.told(write(1, 0, filled(1, 128 * BLOCK)));
     for n in 0..32 {

@@ -283,7 +283,7 @@ fn a_clone_of_a_head_whose_repair_has_failed_is_missing_too() {
         outcomes: Vec::new(),
     });
     let (entry, changes) = (entry.bytes().clone(), vec![Change::CopyOf { snap: SnapId::HEAD }]);
-    w.told(Body::RepOp(RepOp { entry, changes, complete: 1, tail_replies: false }));
+    w.told(Body::RepOp(RepOp { session: None, entry, changes, complete: 1, tail_replies: false }));
     assert!(w.restarted().shard.shared.pgs[&super::PG].local.is_dirty(&x_at(SNAP)));
 }
 
@@ -323,7 +323,7 @@ fn the_next_repair_completes_a_clone_whose_repair_has_failed() {
 fn the_removal_of_an_object_whose_repair_has_failed_completes_the_copy() {
     let mut w = World::replica_with_torn_head();
     let (entry, changes) = (super::entry(3, 2).bytes().clone(), vec![Change::Remove]);
-    w.told(Body::RepOp(RepOp { entry, changes, complete: 1, tail_replies: false }));
+    w.told(Body::RepOp(RepOp { session: None, entry, changes, complete: 1, tail_replies: false }));
     assert!(!w.restarted().shard.shared.pgs[&super::PG].is_being_copied());
 }
 

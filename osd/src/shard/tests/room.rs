@@ -191,6 +191,7 @@ fn a_replica_that_cannot_store_a_logged_write_reloads_and_then_takes_deletes() {
     w.told(activate(&[]));
     let op = |version, change| {
         Body::RepOp(RepOp {
+            session: None,
             tail_replies: false,
             entry: entry(3, version).bytes().clone(),
             changes: vec![change],

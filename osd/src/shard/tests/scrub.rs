@@ -237,7 +237,13 @@ impl World {
         w.told(activate(&[]));
         let changes = vec![Change::Touch, Change::OmapSet { pairs: pairs.to_vec() }];
         let entry = entry(3, 1).bytes().clone();
-        w.told(Body::RepOp(RepOp { tail_replies: false, entry, changes, complete: 0 }));
+        w.told(Body::RepOp(RepOp {
+            session: None,
+            tail_replies: false,
+            entry,
+            changes,
+            complete: 0,
+        }));
         w
     }
 
