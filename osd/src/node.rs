@@ -836,6 +836,10 @@ impl Node for OsdNode {
         self.pulse.cpu += cpu;
     }
 
+    fn awaits_sent(&self) -> bool {
+        self.has_work_left()
+    }
+
     fn next_deadline(&self) -> Instant {
         let reviewed = self.agenda.deadline().unwrap_or_else(|| self.reviewed_deadline());
         let deadline = reviewed.min(self.core.tick_at).min(self.core.messenger.next_deadline());

@@ -82,6 +82,7 @@ pub enum Input<H> {
         buf: BytesMut,
     },
     /// `bytes` more of what the node sent are in the kernel's hands. Bounds send queues.
+    /// See [`Node::awaits_sent`].
     Sent {
         conn: ConnId,
         bytes: usize,
@@ -262,6 +263,12 @@ pub trait Node {
 
     /// The CPU time of the turn whose effects have just been performed. A simulator reports it only if it models a CPU.
     fn on_turn_measured(&mut self, _cpu: Duration) {}
+
+    /// Whether something waits for [`Input::Sent`]. If not, a driver may keep that input until its
+    /// next turn, however late that is.
+    fn awaits_sent(&self) -> bool {
+        true
+    }
 
     /// When the node wants an [`Input::Tick`]; [`Instant::NEVER`] for not at all.
     fn next_deadline(&self) -> Instant;

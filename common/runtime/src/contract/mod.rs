@@ -19,7 +19,7 @@ use types::node::{ConnId, Effect, Input, Node};
 use types::time::{Instant, Now};
 
 /// The limit of every wait. It only ends a test that hangs.
-const PATIENCE: Duration = Duration::from_secs(240);
+pub const PATIENCE: Duration = Duration::from_secs(240);
 
 #[derive(Debug, Clone, Copy)]
 enum Driver {
@@ -171,7 +171,7 @@ fn listener() -> TcpListener {
 }
 
 /// Bytes that differ by their position and by `seed`.
-fn pattern(seed: usize, len: usize) -> Vec<u8> {
+pub fn pattern(seed: usize, len: usize) -> Vec<u8> {
     let period: Vec<u8> = (0..=250).chain(seed.to_le_bytes()).collect();
     let mut bytes = period.repeat(len / period.len() + 2).split_off(251);
     bytes.truncate(len);

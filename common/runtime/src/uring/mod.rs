@@ -40,7 +40,7 @@ use helper::{Helper, Request};
 use io_uring::{IoUring, cqueue, opcode, squeue, types as ring};
 use lent::Lent;
 use net::Net;
-use ops::{Op, Slab};
+use ops::{NO_OP, Op, Slab};
 use polled_reads::PolledReads;
 use polling::BusyPoll;
 use std::io;
@@ -118,7 +118,7 @@ fn run_on<N: Node>(
         for effect in effects.drain(..) {
             core.perform(effect);
         }
-        core.send_due();
+        core.send_due(&node);
         core.flush_rdma();
         let companion_deadline = companion.perform(now, &mut node);
         core.port.flush();
@@ -316,12 +316,18 @@ impl<H> Core<H> {
     /// Queues one operation. `op` must own all memory that `entry` points to.
     fn submit(&mut self, op: Op, entry: squeue::Entry) {
         let entry = entry.user_data(self.slab.insert(op));
-        loop {
-            // SAFETY: `op` owns the memory that `entry` points to. That memory is on the heap, so it does not move with
-            // `op`, which the slab keeps until its last completion.
-            if unsafe { self.uring.submission().push(&entry) }.is_ok() {
-                return;
-            }
+        // SAFETY: `op` owns the memory that `entry` points to. That memory is on the heap, so it
+        // does not move with `op`, which the slab keeps until its last completion.
+        unsafe { self.push(&[entry]) }
+    }
+
+    /// Queues entries that the kernel takes in one submission, as a link needs.
+    ///
+    /// # Safety
+    /// The memory that they point to must stay valid until their last completions.
+    unsafe fn push<const N: usize>(&mut self, entries: &[squeue::Entry; N]) {
+        // SAFETY: the caller keeps the memory valid.
+        while unsafe { self.uring.submission().push_multiple(entries) }.is_err() {
             // The submission queue is full, so the kernel must take its entries first.
             if let Err(e) = self.uring.submit()
                 && !is_transient(&e)
@@ -451,6 +457,7 @@ impl<H> Core<H> {
             || !self.net.outbox.conns.is_empty()
             || deadline <= now
             || !self.uring.completion().is_empty();
+        let quiet_sends = std::mem::take(&mut self.net.quiet_sends);
         let result = if busy || !self.port.sleep() {
             wait::poll(&mut self.uring)
         } else {
@@ -459,7 +466,7 @@ impl<H> Core<H> {
                 let entry = opcode::Timeout::new(&raw const *time).build();
                 self.submit(Op::Timeout { _time: time }, entry);
             }
-            let result = wait::sleep(&mut self.uring);
+            let result = wait::sleep(&mut self.uring, 1 + quiet_sends);
             self.port.awake();
             result
         };
@@ -473,6 +480,7 @@ impl<H> Core<H> {
             self.uring
                 .completion()
                 .take(TURN_COMPLETIONS)
+                .filter(|c| c.user_data() != NO_OP)
                 .map(|c| (c.user_data(), c.result(), c.flags())),
         );
         if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, completions)) {
@@ -622,7 +630,7 @@ impl<H> Core<H> {
             let done: Vec<_> =
                 self.uring.completion().map(|c| (c.user_data(), c.result(), c.flags())).collect();
             for (key, result, flags) in done {
-                if cqueue::more(flags) {
+                if cqueue::more(flags) || key == NO_OP {
                     continue;
                 }
                 match self.slab.remove(key) {

@@ -2,9 +2,12 @@
 //!
 //! A connection has at most one receive and one send in flight, which keeps its bytes in order. Its socket stays open
 //! until both have completed, so that the descriptor cannot be reused under them.
+//!
+//! Most sends complete while they are submitted, which would end the core's sleep at once. So the
+//! core waits for one more completion for each [quiet](Completion::Quiet) send.
 
 use super::lent;
-use super::ops::{Op, SendBatch};
+use super::ops::{NO_OP, Op, SendBatch};
 use super::outbox::Outbox;
 use super::{Core, LINGER};
 use crate::hang_ups::HangUps;
@@ -16,7 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::{AsRawFd, FromRawFd};
 use types::fixed_map::FixedMap;
-use types::node::{CloseReason, ConnId, CoreId, Input};
+use types::node::{CloseReason, ConnId, CoreId, Input, Node};
 use types::time::Instant;
 
 /// The most send batches that are kept for reuse.
@@ -36,6 +39,17 @@ pub struct Net {
     #[allow(clippy::vec_box)]
     spare: Vec<Box<SendBatch>>,
     pub hang_ups: HangUps,
+    /// The quiet sends that have been queued since the core last entered the kernel to wait.
+    pub quiet_sends: usize,
+}
+
+/// What the completion of a send does to a sleeping core.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Completion {
+    Wakes,
+    /// The send never waits for room in the socket, so it completes during its submission. Unless
+    /// it sends everything, it fails a linked no-op, whose completion wakes the core.
+    Quiet,
 }
 
 struct Conn {
@@ -83,6 +97,7 @@ impl Net {
             failed: Vec::new(),
             spare: Vec::new(),
             hang_ups,
+            quiet_sends: 0,
         }
     }
 
@@ -312,25 +327,30 @@ impl<H> Core<H> {
     }
 
     /// Submits the sends that are due at the end of a turn. The core must not sleep while others are left.
-    pub fn send_due(&mut self) {
-        let (uring, is_running) = (&mut self.uring, self.exit.is_none());
-        let is_behind =
-            || is_running && (!uring.completion().is_empty() || uring.submission().taskrun());
+    pub fn send_due(&mut self, node: &impl Node) {
+        if self.net.outbox.conns.is_empty() {
+            return;
+        }
+        let is_running = self.exit.is_none();
+        let is_behind = is_running
+            && (!self.uring.completion().is_empty() || self.uring.submission().taskrun());
         if self.net.outbox.end_turn(is_behind) {
-            self.send_all();
+            // A core that is behind does not sleep, so the no-ops would be wasted.
+            let is_quiet = is_running && !is_behind && !node.awaits_sent();
+            self.send_all(if is_quiet { Completion::Quiet } else { Completion::Wakes });
         }
     }
 
     /// Submits the turn's sends, with one operation for each connection, so that the peer does not wake up for the
     /// first of many messages.
-    pub fn send_all(&mut self) {
+    pub fn send_all(&mut self, completion: Completion) {
         let mut conns = std::mem::take(&mut self.net.outbox.conns);
-        conns.drain(..).for_each(|conn| self.send_next(conn));
+        conns.drain(..).for_each(|conn| self.send_next(conn, completion));
         self.net.outbox.conns = conns;
     }
 
     /// Submits the front of a connection's queue, unless a send is in flight.
-    fn send_next(&mut self, conn: ConnId) {
+    fn send_next(&mut self, conn: ConnId, completion: Completion) {
         let Some(c) = self.net.conns.get_mut(&conn) else { return };
         if c.sending || c.queue.is_empty() {
             return;
@@ -341,10 +361,21 @@ impl<H> Core<H> {
         c.sending = true;
         c.ops += 1;
         let fd = ring::Fd(c.stream.as_raw_fd());
-        let entry = opcode::SendMsg::new(fd, &raw const batch.header)
-            .flags(libc::MSG_NOSIGNAL as u32)
-            .build();
-        self.submit(Op::Send { conn, batch }, entry);
+        let send = opcode::SendMsg::new(fd, &raw const batch.header);
+        let op = Op::Send { conn, batch };
+
+        // The driver itself waits for a send that the rest of the queue or a close must follow.
+        if completion == Completion::Wakes || !c.queue.is_empty() || c.state != State::Open {
+            return self.submit(op, send.flags(libc::MSG_NOSIGNAL as u32).build());
+        }
+        let flags = libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT | libc::MSG_WAITALL;
+        let send = send.flags(flags as u32).build().flags(squeue::Flags::IO_LINK);
+        let alarm = opcode::Nop::new().build().flags(squeue::Flags::SKIP_SUCCESS);
+        let entries = [send.user_data(self.slab.insert(op)), alarm.user_data(NO_OP)];
+        // SAFETY: the operation owns the header, the vectors and the bytes, which are on the heap,
+        // and the slab keeps it until its completion. A no-op refers to no memory.
+        unsafe { self.push(&entries) };
+        self.net.quiet_sends += 1;
     }
 
     pub fn sent(
@@ -371,7 +402,7 @@ impl<H> Core<H> {
                 return None;
             }
             State::Shut => self.net.forget_if_done(conn),
-            _ => self.send_next(conn),
+            _ => self.send_next(conn, Completion::Wakes),
         }
         (state == State::Open).then_some(Input::Sent { conn, bytes })
     }

@@ -6,6 +6,9 @@ use io_uring::types::Timespec;
 use std::collections::VecDeque;
 use types::node::{ConnId, IoId};
 
+/// The user data of a submission that has no [`Op`], and whose completion only ends a sleep.
+pub const NO_OP: u64 = u64::MAX;
+
 /// One operation. It owns its buffers, which are on the heap and so keep their addresses when the value moves.
 pub enum Op {
     Accept {

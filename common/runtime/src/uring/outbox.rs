@@ -26,9 +26,9 @@ impl Outbox {
     }
 
     /// Ends a turn, and returns whether its sends are due. `is_behind` says whether the next turn has completions already.
-    pub fn end_turn(&mut self, is_behind: impl FnOnce() -> bool) -> bool {
+    pub fn end_turn(&mut self, is_behind: bool) -> bool {
         let is_scattered = self.conns.len() > 1 && self.bytes < self.conns.len() * LARGE_BYTES;
-        let is_held = is_scattered && self.held_turns < HELD_TURNS_MAX && is_behind();
+        let is_held = is_scattered && self.held_turns < HELD_TURNS_MAX && is_behind;
         (self.held_turns, self.bytes) =
             if is_held { (self.held_turns + 1, self.bytes) } else { (0, 0) };
         !is_held
@@ -42,7 +42,7 @@ mod tests {
     fn turns_until_sent(conns: u64, bytes: usize, is_behind: bool) -> usize {
         let mut outbox = Outbox::default();
         (0..conns).for_each(|conn| outbox.add(ConnId(conn), bytes, true));
-        (1..10).find(|_| outbox.end_turn(|| is_behind)).unwrap()
+        (1..10).find(|_| outbox.end_turn(is_behind)).unwrap()
     }
 
     #[test]

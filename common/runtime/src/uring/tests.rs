@@ -3,7 +3,7 @@
 use super::*;
 use crate::contract::resources;
 use crate::hop::mesh;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use types::node::{BLOCK_SIZE, IoId, WriteMemory};
 use types::time::Now;
@@ -129,9 +129,121 @@ fn a_connection_that_sends_is_not_drained() {
         let Some(Input::Accepted { conn, .. }) = core.take(stream) else { panic!("not taken") };
         if sends {
             core.send(conn, vec!["more".into()]);
-            core.send_all();
+            core.send_all(net::Completion::Wakes);
         }
         core.close(conn);
         assert_eq!(core.net.is_drained(), !sends);
+    }
+}
+
+/// Sends `bufs` on its first connection, and awaits no [`Input::Sent`]. It has no deadline, and
+/// exits when the peer closes, with the number of turns that have brought only that input.
+#[derive(Default)]
+struct Sender {
+    bufs: Vec<bytes::Bytes>,
+    unconfirmed: usize,
+    has_sent: bool,
+    has_other: bool,
+    idle_turns: i32,
+}
+
+impl Node for Sender {
+    type Hop = usize;
+
+    fn handle(&mut self, _: Now, input: Input<usize>, fx: &mut Vec<Effect<usize>>) {
+        if let Input::Sent { bytes, .. } = input {
+            self.unconfirmed -= bytes;
+            self.has_sent = true;
+            return;
+        }
+        self.has_other = true;
+        match input {
+            Input::Accepted { conn, .. } | Input::Received { conn, .. } => {
+                self.unconfirmed += self.bufs.iter().map(|buf| buf.len()).sum::<usize>();
+                fx.push(Effect::Send { conn, bufs: self.bufs.clone() });
+                fx.push(Effect::Recv { conn, buf: Default::default() });
+            }
+            Input::Closed { .. } => {
+                assert_eq!(self.unconfirmed, 0);
+                fx.push(Effect::Exit { code: self.idle_turns });
+            }
+            _ => {}
+        }
+    }
+    fn end_of_turn(&mut self, _: Now, _: &mut Vec<Effect<usize>>) {
+        let has_other = std::mem::take(&mut self.has_other);
+        self.idle_turns += i32::from(std::mem::take(&mut self.has_sent) && !has_other);
+    }
+    fn awaits_sent(&self) -> bool {
+        false
+    }
+    fn next_deadline(&self) -> Instant {
+        Instant::NEVER
+    }
+}
+
+/// Has a [`Sender`] send these buffers `rounds` times, and returns its exit code.
+fn idle_turns(bufs: Vec<bytes::Bytes>, rounds: usize) -> i32 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut peer = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    peer.set_read_timeout(Some(crate::contract::PATIENCE)).unwrap();
+    let expected = bufs.concat();
+    let core = std::thread::spawn(|| {
+        let resources = resources(mesh(1).unwrap().0.remove(0), vec![listener], None);
+        run(Sender { bufs, ..Sender::default() }, resources).unwrap()
+    });
+
+    let mut arrived = vec![0; expected.len()];
+    for round in 0..rounds {
+        if round > 0 {
+            peer.write_all(b"?").unwrap();
+        }
+        peer.read_exact(&mut arrived).unwrap();
+        assert!(arrived == expected);
+        // The core has time for any turn that it wants.
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    drop(peer);
+    core.join().unwrap()
+}
+
+#[test]
+fn a_whole_send_does_not_wake_the_core() {
+    crate::skip_without_io_uring!();
+    assert_eq!(idle_turns(vec![vec![7; 4096].into()], 20), 0);
+}
+
+#[test]
+fn the_rest_of_a_send_follows_without_another_event() {
+    crate::skip_without_io_uring!();
+    let more_than_the_socket_takes = vec![crate::contract::pattern(1, 32 << 20).into()];
+    assert!(idle_turns(more_than_the_socket_takes, 2) > 0);
+    let more_than_a_batch = (0..=ops::SendBatch::BUFFERS_MAX).map(|n| vec![n as u8].into());
+    assert!(idle_turns(more_than_a_batch.collect(), 2) > 0);
+}
+
+#[test]
+fn a_quiet_send_to_a_full_socket_wakes_the_core() {
+    crate::skip_without_io_uring!();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let _peer = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    let hang_ups = HangUps::new(false).unwrap();
+    let mut core = Core::new(Ring::open().unwrap(), with_device(None), hang_ups).unwrap();
+    let (stream, _) = listener.accept().unwrap();
+    let Some(Input::Accepted { conn, .. }) = core.take(stream) else { panic!("not taken") };
+
+    loop {
+        core.send(conn, vec![vec![7; 1 << 20].into()]);
+        core.send_all(net::Completion::Quiet);
+        core.uring.submit().unwrap();
+        wait::poll(&mut core.uring).unwrap();
+        let done: Vec<_> = core.uring.completion().collect();
+        assert_eq!(done.len(), if done[0].result() == 1 << 20 { 1 } else { 2 });
+        if done[0].result() == -libc::EAGAIN {
+            return;
+        }
+        // A short send counts as a whole one here, so that the next one is quiet too.
+        let op = core.slab.remove(done[0].user_data());
+        core.completed(op, 1 << 20, 0);
     }
 }

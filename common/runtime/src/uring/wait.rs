@@ -13,12 +13,13 @@ pub(super) fn poll(uring: &mut IoUring) -> io::Result<()> {
     Ok(())
 }
 
-/// Submits the queued entries, sleeps until one completes, and posts the completions that are ready.
+/// Submits the queued entries, sleeps until there are `count` completions, and posts all that are
+/// ready.
 ///
 /// After a sleep, recent kernels post only as many completions as the caller waited for. The first one would get a turn
 /// of its own, with its own send and its own notification of the device, so the others are fetched at once.
-pub(super) fn sleep(uring: &mut IoUring) -> io::Result<()> {
-    uring.submit_and_wait(1)?;
+pub(super) fn sleep(uring: &mut IoUring, count: usize) -> io::Result<()> {
+    uring.submit_and_wait(count)?;
     if uring.submission().taskrun() && uring.completion().len() < super::TURN_COMPLETIONS {
         poll(uring)?;
     }
@@ -46,7 +47,7 @@ mod tests {
             writer.write_all(b"x").unwrap();
             writer
         });
-        sleep(uring).unwrap();
+        sleep(uring, 1).unwrap();
         let posted = uring.completion().count();
         waker.join().unwrap();
         poll(uring).unwrap();
