@@ -99,7 +99,6 @@ struct Outlet<H> {
     ring: rtrb::Producer<H>,
     waiting: VecDeque<H>,
     bell: Arc<Doorbell>,
-    pushed: bool,
 }
 
 /// One core's end of the mesh.
@@ -109,6 +108,8 @@ pub struct Port<H> {
     inlets: Vec<Option<rtrb::Consumer<H>>>,
     bell: Arc<Doorbell>,
     stop_seen: bool,
+    /// Some outlet has messages that are not in its ring.
+    has_pushed: bool,
     /// Of all cores.
     bells: Vec<Arc<Doorbell>>,
     /// Connections handed out so far, by all cores.
@@ -139,6 +140,7 @@ pub fn mesh<H>(cores: usize) -> io::Result<(Vec<Port<H>>, Stopper)> {
             inlets: (0..cores).map(|_| None).collect(),
             bell: bells[core].clone(),
             stop_seen: false,
+            has_pushed: false,
             bells: bells.clone(),
             turn: turn.clone(),
             door: door.clone(),
@@ -155,7 +157,6 @@ pub fn mesh<H>(cores: usize) -> io::Result<(Vec<Port<H>>, Stopper)> {
                 ring: producer,
                 waiting: Default::default(),
                 bell: bells[to].clone(),
-                pushed: false,
             }));
             ports[to].inlets[from] = Some(consumer);
         }
@@ -178,15 +179,19 @@ impl<H> Port<H> {
     pub fn push(&mut self, to: CoreId, msg: H) {
         let outlet = self.out[to.0 as usize].as_mut().expect("a core does not hop to itself");
         outlet.waiting.push_back(msg);
-        outlet.pushed = true;
+        self.has_pushed = true;
     }
 
     /// Moves what was pushed into the rings, as far as there is room, and wakes sleepers once each.
+    #[inline]
     pub fn flush(&mut self) {
+        if std::mem::take(&mut self.has_pushed) {
+            self.fill_rings();
+        }
+    }
+
+    fn fill_rings(&mut self) {
         for outlet in self.out.iter_mut().flatten() {
-            if !outlet.pushed {
-                continue;
-            }
             let mut moved = false;
             while let Some(msg) = outlet.waiting.pop_front() {
                 match outlet.ring.push(msg) {
@@ -197,7 +202,7 @@ impl<H> Port<H> {
                     }
                 }
             }
-            outlet.pushed = !outlet.waiting.is_empty();
+            self.has_pushed |= !outlet.waiting.is_empty();
             if moved {
                 // Pairs with the fence in `sleep`: either the sleeper sees the message, or this
                 // core sees that it sleeps.
@@ -211,7 +216,7 @@ impl<H> Port<H> {
 
     /// Whether some message still waits for room in a ring.
     pub fn is_blocked(&self) -> bool {
-        self.out.iter().flatten().any(|o| o.pushed)
+        self.has_pushed
     }
 
     /// The next message from another core, taking the senders in turn of their index.

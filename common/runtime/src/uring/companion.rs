@@ -11,6 +11,7 @@ pub trait Companion<N> {
     }
 
     /// Gives the node its inputs of this turn, and returns their number. `is_ready` reports the descriptor.
+    /// A companion without one has no inputs.
     fn deliver(&mut self, _now: Now, _is_ready: bool, _node: &mut N) -> usize {
         0
     }

@@ -74,11 +74,8 @@ impl<H> Core<H> {
         }
     }
 
-    /// Resumes accepting once descriptors are free.
+    /// Resumes accepting if descriptors are free, or sets the time of the next check.
     pub fn open_doors(&mut self, now: Instant) {
-        if self.doors.deadline() > now {
-            return;
-        }
         if !self.doors.listeners.first().is_some_and(|any| self.doors.descriptors.has_room(any)) {
             self.doors.look_at = Some(now + PAUSE);
             return;

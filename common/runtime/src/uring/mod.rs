@@ -119,7 +119,9 @@ fn run_on<N: Node>(
             core.perform(effect);
         }
         core.send_due(&node);
-        core.flush_rdma();
+        if core.rdma.is_some() {
+            core.flush_rdma();
+        }
         let companion_deadline = companion.perform(now, &mut node);
         core.port.flush();
         if let Some(code) = core.exit {
@@ -142,14 +144,23 @@ fn run_on<N: Node>(
         now = core.clock.now();
         turns.begin::<N>(now.mono);
         let mut events = core.reap(now, &mut node, &mut effects);
-        events += core.turn_rdma(&mut node, &mut effects);
+
+        // Other sources can bring a request that has arrived since, so they read the clock again.
+        if core.device_of_rdma.is_some() {
+            events += core.turn_rdma(&mut node, &mut effects);
+            now = core.clock.now();
+        }
         for _ in 0..HOPS_PER_TURN_MAX {
             let Some((from, msg)) = core.port.pop() else { break };
             events += 1;
-            node.handle(core.clock.now(), Input::Hop { from, msg }, &mut effects);
+            now = core.clock.now();
+            node.handle(now, Input::Hop { from, msg }, &mut effects);
         }
-        now = core.clock.now();
-        events += companion.deliver(now, !core.companion_armed, &mut node);
+        if companion.fd().is_some() {
+            now = core.clock.now();
+            events += companion.deliver(now, !core.companion_armed, &mut node);
+        }
+
         while let Some(stream) = core.port.take_handed() {
             if let Some(input) = core.take(stream) {
                 node.handle(now, input, &mut effects);
@@ -476,13 +487,11 @@ impl<H> Core<H> {
     /// Takes the completions of this turn from the rings.
     fn collect_completions(&mut self) {
         let completions = &mut self.completions;
-        completions.extend(
-            self.uring
-                .completion()
-                .take(TURN_COMPLETIONS)
-                .filter(|c| c.user_data() != NO_OP)
-                .map(|c| (c.user_data(), c.result(), c.flags())),
-        );
+        for done in self.uring.completion().take(TURN_COMPLETIONS) {
+            if done.user_data() != NO_OP {
+                completions.push((done.user_data(), done.result(), done.flags()));
+            }
+        }
         if self.polled_reads.as_mut().is_some_and(|p| p.reap(TURN_COMPLETIONS, completions)) {
             self.warn("the device has no polled queues, so reads use interrupts");
         }
@@ -514,7 +523,9 @@ impl<H> Core<H> {
             node.handle(now, input, effects);
         }
         self.net.end_lingering(now.mono);
-        self.open_doors(now.mono);
+        if self.doors.deadline() <= now.mono {
+            self.open_doors(now.mono);
+        }
         events
     }
 

@@ -101,10 +101,12 @@ impl Net {
         }
     }
 
+    #[inline]
     pub fn linger_deadline(&self) -> Instant {
         self.lingering.first_key_value().map_or(Instant::NEVER, |((at, _), ())| *at)
     }
 
+    #[inline]
     pub fn end_lingering(&mut self, now: Instant) {
         while let Some(entry) = self.lingering.first_entry()
             && entry.key().0 <= now

@@ -130,6 +130,7 @@ pub struct Slab {
 }
 
 impl Slab {
+    #[inline]
     pub fn insert(&mut self, op: Op) -> u64 {
         match self.free.pop() {
             Some(index) => {
@@ -143,12 +144,14 @@ impl Slab {
         }
     }
 
+    #[inline]
     pub fn remove(&mut self, key: u64) -> Op {
         self.free.push(key as u32);
         std::mem::replace(&mut self.slots[key as usize], Op::Shared)
     }
 
     /// Starts loading the data of a completed read into the CPU's cache.
+    #[inline]
     pub fn prefetch(&self, key: u64) {
         if let Op::Read { buf, .. } = &self.slots[key as usize] {
             buf.prefetch();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use types::time::Instant;
 
 /// The window that a core begins with once polling would have avoided a sleep.
-const WINDOW_MIN: Duration = Duration::from_micros(10);
+const WINDOW_MIN_NS: u64 = 10_000;
 
 /// What a core polls.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -25,28 +25,31 @@ pub struct Polling {
 /// under light load does not spin in vain after every event.
 #[derive(Debug)]
 pub(super) struct BusyPoll {
-    limit: Duration,
-    window: Duration,
+    /// In nanoseconds, as the window is, because every turn computes with them.
+    limit: u64,
+    window: u64,
     last_event: Instant,
 }
 
 impl BusyPoll {
     pub fn new(limit: Duration) -> Self {
-        Self { limit, window: Duration::ZERO, last_event: Instant::ZERO }
+        Self { limit: limit.as_nanos() as u64, window: 0, last_event: Instant::ZERO }
     }
 
     /// Whether the core should look for events again instead of sleeping.
+    #[inline]
     pub fn polls(&self, now: Instant) -> bool {
-        now < self.last_event + self.window
+        now.0.saturating_sub(self.last_event.0) < self.window
     }
 
     /// Records that a turn had something to do.
+    #[inline]
     pub fn on_event(&mut self, now: Instant) {
-        let previous = std::mem::replace(&mut self.last_event, now);
-        if now > previous + self.limit {
+        let gap = now.0.saturating_sub(std::mem::replace(&mut self.last_event, now).0);
+        if gap > self.limit {
             self.window /= 2;
-        } else if now > previous + self.window {
-            self.window = (2 * self.window).max(WINDOW_MIN).min(self.limit);
+        } else if gap > self.window {
+            self.window = (2 * self.window).max(WINDOW_MIN_NS).min(self.limit);
         }
     }
 }

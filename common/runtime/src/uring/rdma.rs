@@ -257,9 +257,6 @@ impl<H> Core<H> {
         effects: &mut Vec<Effect<H>>,
     ) -> usize {
         let mut events = 0;
-        if self.device_of_rdma.is_none() {
-            return events;
-        }
         if let Some(rdma) = &mut self.rdma {
             rdma.turn(self.clock.mono());
         }

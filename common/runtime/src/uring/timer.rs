@@ -15,6 +15,7 @@ pub(super) struct Timer {
 
 impl Timer {
     /// Returns whether a core that sleeps until `deadline` needs a new timeout, which the caller must then submit.
+    #[inline]
     pub fn arm(&mut self, now: Instant, deadline: Instant) -> bool {
         while self.pending.pop_if(|at| *at <= now).is_some() {}
         let is_needed = deadline < self.pending.last().copied().unwrap_or(Instant::NEVER);
