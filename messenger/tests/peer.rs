@@ -37,7 +37,7 @@ fn every_kind_round_trips() {
 #[test]
 fn a_chunk_says_which_writes_are_in_it() {
     let chunk = Chunk { as_of: 5, ..Chunk::default() };
-    let sent = message(Body::Push { object: HObject::min(), seq: 4, chunk });
+    let sent = message(Body::Push { object: HObject::min(), seq: 4, chunk: Box::new(chunk) });
     assert_eq!(PeerMessage::decode(&sent.encode()), Ok(sent));
 }
 

@@ -199,6 +199,8 @@ pub struct Beginning {
     pub holes: Vec<(u64, u64)>,
 }
 
+/// What one OSD says to another about a PG. The large parts are boxed, because every replicated
+/// write and its acknowledgements are moved through each layer at the size of the largest variant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Body {
     /// Primary: apply this change and log it. Durable before it is acknowledged.
@@ -252,7 +254,7 @@ pub enum Body {
     Push {
         object: HObject,
         seq: u32,
-        chunk: Chunk,
+        chunk: Box<Chunk>,
     },
     PushAck {
         object: HObject,
@@ -302,7 +304,7 @@ pub enum Body {
     /// Primary: what do you have? Answered with the same number.
     Look {
         number: u32,
-        look: Look,
+        look: Box<Look>,
     },
     Seen {
         number: u32,
@@ -329,6 +331,8 @@ pub enum Body {
     /// About the chunks of an erasure-coded PG. The receiver need not have the PG's log.
     Chunks(ChunkMessage),
 }
+
+const _: () = assert!(size_of::<Body>() <= 160);
 
 impl Body {
     fn kind(&self) -> u16 {
@@ -617,7 +621,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             finish(b, root)
         }
         Body::Look { number, look } => {
-            let Look { after, upto, deep, from } = look;
+            let Look { after, upto, deep, from } = &**look;
             let (after, upto, key) = (after.to_vec(), upto.to_vec(), &from.key[..]);
             let root = schema::PgLook::create(
                 b,
@@ -831,7 +835,7 @@ impl<'a> Front<'a> {
             deep: self.value(t.deep())?,
             from,
         };
-        Ok((t.head(), Body::Look { number: self.value(t.number())?, look }))
+        Ok((t.head(), Body::Look { number: self.value(t.number())?, look: Box::new(look) }))
     }
 
     fn seen_object(&mut self, t: schema::SeenObjectRef<'a>) -> Result<SeenObject> {
@@ -870,7 +874,10 @@ impl<'a> Front<'a> {
             omap_gone: self.list(t.omap_gone(), Self::pair)?,
             beginning: self.value(t.beginning())?.map(|t| self.beginning(t)).transpose()?,
         };
-        Ok((t.head(), Body::Push { object, seq: self.value(t.sequence())?, chunk }))
+        Ok((
+            t.head(),
+            Body::Push { object, seq: self.value(t.sequence())?, chunk: Box::new(chunk) },
+        ))
     }
 
     fn beginning(&mut self, t: schema::BeginningRef<'a>) -> Result<Box<Beginning>> {

@@ -213,7 +213,7 @@ impl World {
                     self.wholes_sent += !keep as usize;
                     let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
                     self.blocks_sent += chunk.omap.len();
-                    self.post(osd, to, Body::Push { object, seq: 0, chunk });
+                    self.post(osd, to, Body::Push { object, seq: 0, chunk: Box::new(chunk) });
                 }
                 Effect::Reply { write_id: WriteId(write_id) }
                 | Effect::TailReply(TailReply { user_version: write_id, .. }) => {

@@ -141,7 +141,8 @@ impl Pushes {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let Some(chunk) = t.sent.clone() else { return };
         (t.outdated, t.overtaken) = (false, false);
-        let body = Body::Push { object: key.2, seq: t.seq, chunk: Chunk { as_of, ..chunk } };
+        let body =
+            Body::Push { object: key.2, seq: t.seq, chunk: Box::new(Chunk { as_of, ..chunk }) };
         cx.send(to, body);
     }
 

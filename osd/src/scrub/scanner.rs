@@ -99,7 +99,7 @@ impl Scanner {
     pub fn on_request(&mut self, cx: &mut PgContext<'_>, number: u32, look: Look) {
         let Some(from) = cx.pg.mapping().primary else { return };
         for next in scheme::next_hops(cx.pg.mapping(), cx.me).collect::<Vec<_>>() {
-            cx.send(next, Body::Look { number, look: look.clone() });
+            cx.send(next, Body::Look { number, look: Box::new(look.clone()) });
         }
         self.scan(cx, ScanRequest::new(cx.pg.id(), cx.pg.since(), from, number, look));
     }

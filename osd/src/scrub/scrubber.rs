@@ -306,7 +306,7 @@ impl Scrubber {
         scrub.replies.clear();
         scrub.resume_at = cx.now.mono + PATIENCE;
         for osd in next_hops {
-            cx.send(osd, Body::Look { number, look: look.clone() });
+            cx.send(osd, Body::Look { number, look: Box::new(look.clone()) });
         }
         let request = ScanRequest::new(id, since, cx.me, number, look);
         cx.defer_scrub(ScrubAction::Scan(Box::new(request)));

@@ -336,7 +336,7 @@ impl Parts {
         match body {
             Body::Push { object, seq, chunk } => {
                 let repair = self.pulls.state(&self.repairs, pg, &object);
-                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, chunk, repair)
+                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, *chunk, repair)
             }
             Body::PushAck { object, seq, begun } => {
                 self.repairs.on_progress(cx.now.mono, &(pg, object.clone()), from);
@@ -346,7 +346,7 @@ impl Parts {
                 self.pushes.on_have(cx, ChunkId { pg, from, object, seq })
             }
             Body::List { after } => scan::list(cx, after, Some(from)),
-            Body::Look { number, look } => self.scanner.on_request(cx, number, look),
+            Body::Look { number, look } => self.scanner.on_request(cx, number, *look),
             Body::Seen { number, seen } => self.scrubber.on_seen(cx, from, number, seen),
             Body::Repair { number: DAMAGE_REPORT, object } if object.name.is_empty() => {
                 cx.note_lost_page()

@@ -240,7 +240,10 @@ fn an_interrupted_push_leaves_the_old_object_with_a_member_and_with_a_target_tha
         };
         w.told_in(Epoch(4), order);
         let chunk = Chunk { first: true, as_of: is_target.into(), ..Chunk::default() };
-        w.told_in(Epoch(4), Body::Push { object: object.clone(), seq: 1 << 16, chunk });
+        w.told_in(
+            Epoch(4),
+            Body::Push { object: object.clone(), seq: 1 << 16, chunk: Box::new(chunk) },
+        );
         let keys = |w: &World| w.shard.store().stat(&object).unwrap().map(|stat| stat.omap_count);
         assert_eq!(keys(&w), Some(0), "the push has begun");
         change(&mut w, 5, &[1]);

@@ -223,7 +223,7 @@ fn a_replica_indexes_the_clones_that_are_pushed_to_it() {
     w.told(Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false });
     let xattrs = vec![(CLONES_XATTR.into(), clones.into())];
     let chunk = Chunk { first: true, last: true, xattrs, ..Chunk::default() };
-    w.told(Body::Push { object, seq: 0, chunk });
+    w.told(Body::Push { object, seq: 0, chunk: Box::new(chunk) });
     assert_eq!(w.index_keys(), primary.index_keys());
 }
 

@@ -81,7 +81,7 @@ impl World {
             deep: true,
             from: Place::default(),
         };
-        self.hears(Body::Look { number: 1, look });
+        self.hears(Body::Look { number: 1, look: Box::new(look) });
     }
 
     pub(super) fn hears(&mut self, body: Body) -> Vec<(OsdId, Body)> {

@@ -263,7 +263,7 @@ fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
         let [(OsdId(1), Body::Push { object, seq, chunk })] = &sent[..] else {
             panic!("one chunk at a time: {sent:?}")
         };
-        chunks.push(chunk.clone());
+        chunks.push(Chunk::clone(chunk));
         let from = OsdId(1);
         let ack = ChunkId { pg: PG, from, object: object.clone(), seq: *seq };
         out = Vec::new();

@@ -19,7 +19,7 @@ fn write(name: &str, bytes: usize) -> Transaction {
 }
 
 fn push(seq: u32, chunk: Chunk) -> Body {
-    Body::Push { object: named("new"), seq, chunk }
+    Body::Push { object: named("new"), seq, chunk: Box::new(chunk) }
 }
 
 fn first() -> Chunk {
@@ -256,7 +256,7 @@ fn a_version_from_during_the_backfill_does_not_spare_an_object_its_copy() {
         let said = w.told(Body::Push {
             object: named(name),
             seq: 1 << 16,
-            chunk: Chunk { xattrs, ..first() },
+            chunk: Box::new(Chunk { xattrs, ..first() }),
         });
         assert_eq!(
             matches!(said[..], [(PRIMARY, Body::Have { .. })]),

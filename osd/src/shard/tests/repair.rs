@@ -36,7 +36,7 @@ impl World {
 
     fn chunk(&mut self, seq: u32, chunk: Chunk) -> Vec<(OsdId, Body)> {
         let object = HObject::head(super::PG.pool, "", "", "x");
-        self.told(Body::Push { object, seq, chunk })
+        self.told(Body::Push { object, seq, chunk: Box::new(chunk) })
     }
 
     fn pulls(&self) -> usize {
@@ -185,7 +185,7 @@ impl World {
         let info = w.shard.store().xattr(&x_at(SNAP), super::INFO_XATTR).unwrap().unwrap();
         let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
         let chunk = Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() };
-        w.told(Body::Push { object: x_at(SNAP), seq: 1 << 16, chunk });
+        w.told(Body::Push { object: x_at(SNAP), seq: 1 << 16, chunk: Box::new(chunk) });
         w.time_pulls_out();
         assert!(w.shard.parts.repairs.is_idle());
         w.sent.clear();
@@ -219,8 +219,11 @@ fn a_last_chunk_that_is_durable_late_does_not_end_the_next_transfer() {
     let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
     let first = Chunk { first: true, size: BYTES as u64, xattrs, ..Chunk::default() };
     let last = Chunk { last: true, data: Bytes::from(vec![7; BYTES]), ..Chunk::default() };
-    let push =
-        |seq: u32, chunk: &Chunk| Body::Push { object: x_at(SNAP), seq, chunk: chunk.clone() };
+    let push = |seq: u32, chunk: &Chunk| Body::Push {
+        object: x_at(SNAP),
+        seq,
+        chunk: Box::new(chunk.clone()),
+    };
     w.read_snapshot(3);
     w.settle();
     w.told(push(2 << 16, &first));
@@ -302,7 +305,7 @@ fn a_scrub_reports_an_object_whose_repair_has_failed_as_unreadable() {
     let mut w = World::replica_with_torn_head();
     let x = x_at(SnapId::HEAD);
     let look = Look { after: x.clone(), upto: x, deep: true, from: Default::default() };
-    let sent = w.told(Body::Look { number: 1, look });
+    let sent = w.told(Body::Look { number: 1, look: Box::new(look) });
     let [(_, Body::Seen { seen, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(seen.as_of, 1);
     assert!(seen.objects[0].unreadable);
@@ -315,7 +318,7 @@ fn the_next_repair_completes_a_clone_whose_repair_has_failed() {
     w.scrub(|_| {});
     assert!(!w.shard.parts.repairs.is_idle(), "{:?}", w.alarms);
     let chunk = Chunk { first: true, last: true, ..Chunk::default() };
-    w.told(Body::Push { object: x_at(SNAP), seq: 2 << 16, chunk });
+    w.told(Body::Push { object: x_at(SNAP), seq: 2 << 16, chunk: Box::new(chunk) });
     assert!(!w.shard.shared.pgs[&super::PG].is_being_copied());
 }
 

@@ -63,7 +63,7 @@ impl World {
     /// What the replica is asked, and what this OSD itself would answer.
     pub(super) fn asked(&mut self) -> Option<(u32, Look, Seen)> {
         let (number, look) = self.sent.drain(..).find_map(|(_, body)| match body {
-            Body::Look { number, look } => Some((number, look)),
+            Body::Look { number, look } => Some((number, *look)),
             _ => None,
         })?;
         let view = self.view.clone();
@@ -273,7 +273,7 @@ impl World {
 fn look_at_object(name: &str) -> Body {
     let object = HObject::head(PG.pool, "", "", name);
     let look = Look { after: object.clone(), upto: object, deep: true, from: Place::default() };
-    Body::Look { number: 1, look }
+    Body::Look { number: 1, look: Box::new(look) }
 }
 
 #[test]

@@ -178,7 +178,7 @@ fn an_unfound_object_gets_the_newer_version_of_an_outdated_replica() {
     assert_eq!(asked, [(OUTDATED, Body::Pull { object: x(), base: None })]);
     let data = Bytes::from_static(b"second");
     let chunk = Chunk { first: true, last: true, size: 6, data, ..Chunk::default() };
-    w.told_by(OUTDATED, Epoch(6), Body::Push { object: x(), seq: 1 << 16, chunk });
+    w.told_by(OUTDATED, Epoch(6), Body::Push { object: x(), seq: 1 << 16, chunk: Box::new(chunk) });
     assert_eq!(w.marks_of_x(), Some(None), "a client may have read the third version");
     assert_eq!(w.shard.shared.store.stat(&x()).unwrap().map(|info| info.size), Some(6));
 }

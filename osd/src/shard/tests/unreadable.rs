@@ -44,7 +44,9 @@ impl World {
         let mut all = Vec::new();
         let mut sent = self.told(Body::Pull { object: object(), base: None });
         while let Some((_, body)) = sent.pop() {
-            if let Body::Push { seq, chunk: Chunk { last: false, .. }, .. } = &body {
+            if let Body::Push { seq, chunk, .. } = &body
+                && !chunk.last
+            {
                 sent = self.told(Body::PushAck { object: object(), seq: *seq, begun: false });
             }
             all.push(body);
@@ -87,7 +89,7 @@ fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
     };
     let lost = Chunk { offset: BLOCK, lost: vec![(BLOCK, BLOCK)], ..Chunk::default() };
     for (seq, chunk) in (1 << 16..).zip([first, of(0), lost, Chunk { last: true, ..of(2) }]) {
-        let acked = w.told(Body::Push { object: object(), seq, chunk });
+        let acked = w.told(Body::Push { object: object(), seq, chunk: Box::new(chunk) });
         assert_eq!(acked, [(PRIMARY, Body::PushAck { object: object(), seq, begun: false })]);
     }
     w.told(activate(&[]));
@@ -158,7 +160,7 @@ fn two_damaged_copies_make_a_whole_one() {
             let parts = [ROTTEN, ROTTEN + BLOCK].map(|at| Chunk { offset: at, ..block(at) });
             let all = [first, parts[0].clone(), Chunk { last: true, ..parts[1].clone() }];
             for (seq, chunk) in (transfer << 16..).zip(all) {
-                w.told(Body::Push { object: object(), seq, chunk });
+                w.told(Body::Push { object: object(), seq, chunk: Box::new(chunk) });
             }
         }
         let result = if lost == ROTTEN { -5 } else { 0 };
@@ -262,7 +264,8 @@ fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chu
     for _ in 0..TRANSFERS {
         let mut next = Some(Body::Pull { object: object(), base: None });
         while let Some((_, mut push)) = next.and_then(|body| sender.told(body).pop()) {
-            if let Body::Push { chunk: Chunk { lost_checksum: Some(checksum), .. }, .. } = &mut push
+            if let Body::Push { chunk, .. } = &mut push
+                && let Some(checksum) = &mut chunk.lost_checksum
                 && names_crc
             {
                 *checksum = types::hash::crc32c(!0, newest);
@@ -272,7 +275,7 @@ fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chu
     }
     receiver.told(activate(&[]));
     let Some(Body::Push { chunk, .. }) = receiver.pull().pop() else { panic!() };
-    chunk
+    *chunk
 }
 
 fn with_block(data: Option<Bytes>) -> World {
