@@ -179,6 +179,12 @@ impl Device {
         !self.requests.is_empty()
     }
 
+    /// Whether a request has not been given to the driver yet.
+    #[inline]
+    pub fn has_effects(&self) -> bool {
+        !self.effects.is_empty()
+    }
+
     #[inline]
     pub fn take_effects(&mut self, fx: &mut Vec<StoreEffect>) {
         fx.append(&mut self.effects);

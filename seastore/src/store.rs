@@ -406,6 +406,7 @@ impl Store {
             core.commit();
             core.device.take_effects(fx);
         }
+        debug_assert!(!self.core().device.has_effects(), "a device request outlasts its turn");
     }
 
     fn step(&mut self, fx: &mut Vec<StoreEffect>) {

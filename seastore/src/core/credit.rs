@@ -63,6 +63,7 @@ impl Credit {
         let State::Granted(grant) = self.state.get() else { return false };
         consumed_bytes(core) < grant.ceiling
             && core.segments.free_count() == grant.free_segments
+            && !core.device.has_effects()
             && is_quiet(core)
     }
 
@@ -99,7 +100,8 @@ impl Grant {
 
         // The reserve for checkpoints grows in whole segments, and with the records of dirty pages.
         let margin = (EXACT_SEGMENTS + 1) * core.segment_bytes();
-        let writable = core.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING).checked_sub(margin)?;
+        let writable =
+            core.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING).checked_sub(margin)?;
         if core.is_below_free_target() {
             return None;
         }

@@ -1,6 +1,6 @@
 //! The store takes a step only in the turns that concern it.
 
-use crate::common::name;
+use crate::common::{format, format_zoned, name};
 use crate::world::World;
 use seastore::*;
 use std::time::Duration;
@@ -65,6 +65,27 @@ fn small_writes_share_a_step_of_the_parts_while_every_limit_is_far() {
     world.submit(vec![TxnOp::Remove { o: name(2) }], 1).unwrap();
     world.run();
     assert!(steps_of(&mut world, 100) >= 100);
+}
+
+#[test]
+fn a_transaction_that_fills_records_on_credit_needs_no_further_input() {
+    for (disk, superblock) in [format(256 << 20, 1), format_zoned(256)] {
+        let mut world = World::formatted(disk, StoreConfig::new(superblock, 0, 1));
+        overwrite(&mut world, 1);
+        let set = |number| TxnOp::SetXattr {
+            o: name(1),
+            name: format!("a{number}").into(),
+            value: vec![7; 3000].into(),
+        };
+        world.store.submit((0..10).map(set).collect::<Vec<_>>().into(), 2).unwrap();
+
+        world.turn();
+        while !world.waiting.is_empty() {
+            world.perform(0);
+            world.turn();
+        }
+        assert!(world.events.contains(&StoreEvent::Durable { token: 2 }));
+    }
 }
 
 #[test]
