@@ -139,25 +139,26 @@ impl World {
     }
 
     fn before_start(cores: u16) -> Self {
-        Self::with_limits(cores, Limits::default())
+        Self::with_limits(cores, DEVICE, Limits::default())
     }
 
-    fn with_limits(cores: u16, limits: Limits) -> Self {
+    fn with_limits(cores: u16, device_bytes: u64, limits: Limits) -> Self {
         let params = MkfsParams {
             cluster: Fsid([1; 16]),
             osd: OsdId(0),
             osd_uuid: Fsid([2; 16]),
             store_uuid: Fsid([3; 16]),
-            device_bytes: DEVICE,
+            device_bytes,
             shards: SHARDS,
             zones: None,
         };
-        let mut disk = vec![0; DEVICE as usize];
+        let mut disk = vec![0; device_bytes as usize];
         for (at, bytes) in mkfs_plan(&params).unwrap() {
             disk[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
         }
-        let [a, b] = superblock_offsets(DEVICE).map(|at| &disk[at as usize..at as usize + 4096]);
-        let superblock = probe(DEVICE, a, b).unwrap();
+        let [a, b] =
+            superblock_offsets(device_bytes).map(|at| &disk[at as usize..at as usize + 4096]);
+        let superblock = probe(device_bytes, a, b).unwrap();
         let now = Now { mono: Instant(1_000_000_000), wall: UTime { sec: 1000, nsec: 0 } };
         let mut map = OsdMap::new(params.cluster, now.wall);
         map.epoch = Epoch(3);

@@ -236,7 +236,8 @@ impl Plan {
             size,
             erasure: None,
             shards: if full { 1 } else { *chance.pick(&[1, 2]) },
-            disk_bytes: if full { 36 << 20 } else { 256 << 20 },
+            // Only a replica with ample space answers on its primary's session.
+            disk_bytes: if full { 36 << 20 } else { 384 << 20 },
             zoned_one_in: 4,
             zones,
             zone_count: if full { 31 } else { 100 },

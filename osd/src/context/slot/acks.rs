@@ -7,9 +7,6 @@ use messenger::messages::peer::{Body, PeerMessage, RepAck, SpaceReport};
 use types::node::ConnId;
 use types::{HObject, OsdId};
 
-/// An acknowledgement reports the free space again when it has changed by one part in this many.
-const ROOM_STEPS: u64 = 16;
-
 impl Context<'_> {
     /// Sends one acknowledgement for each PG that has made writes durable in this turn.
     pub fn send_acks(&mut self) {
@@ -26,7 +23,7 @@ impl Context<'_> {
             if let Some(cx) = &mut self.resolve(id)
                 && let Some(ack) = cx.pg.take_ack()
             {
-                match ack.session.filter(|_| cx.is_report_current()) {
+                match ack.session.filter(|_| cx.has_ample_space()) {
                     Some(session) => cx.answer(session, ack.version),
                     None => cx.send_ack(ack.to, ack.version),
                 }
@@ -70,13 +67,11 @@ impl Context<'_> {
 }
 
 impl PgContext<'_> {
-    /// Whether the primary needs no new report. While the device is short of space it always does,
-    /// so that no write is acknowledged before the primary knows of the shortage.
-    fn is_report_current(&mut self) -> bool {
-        let space = self.pg.report(self.store.space().report());
-        let old = self.pg.interval.reported.unwrap_or(AMPLE);
-        let is_plain = |report: SpaceReport| report == SpaceReport::with_room(report.room);
-        is_plain(space) && is_plain(old) && space.room.abs_diff(old.room) <= old.room / ROOM_STEPS
+    /// Whether the primary needs no report. With any less space, an answer could overtake the
+    /// reports, and the primary would go on writing by an old one.
+    fn has_ample_space(&mut self) -> bool {
+        self.pg.report(self.store.space().report()) == AMPLE
+            && self.pg.interval.reported.is_none_or(|report| report == AMPLE)
     }
 
     /// Acknowledges the PG's log up to `version` on the session that has brought its last write.

@@ -40,8 +40,8 @@ fn pg_of(osd: u16) -> PgId {
 
 impl Cluster {
     fn new(cores: u16, osds: u16, has_cores: bool) -> Self {
-        let mut w =
-            World::with_limits(cores, Limits { send_queue_bytes: 1 << 16, ..Limits::default() });
+        let limits = Limits { send_queue_bytes: 1 << 16, ..Limits::default() };
+        let mut w = World::with_limits(cores, crate::space::ROOM_CAP + DEVICE, limits);
         w.add_osds(osds);
         w.map.pools.clear();
         w.map.pools.insert(SHARED, PgPool::new_replicated(2, osds.into(), 0, Epoch(2), w.now.wall));

@@ -35,7 +35,7 @@ impl Replica {
         let mut replica = Self { c, core, wire };
         replica.c.tell(wire, replica.message(activate(&[])));
         replica.c.pass(1);
-        assert_eq!(replica.acks(), [Got::Report { version: 0 }]);
+        assert_eq!(replica.acks(), []);
         replica
     }
 
@@ -138,19 +138,17 @@ fn a_primary_of_an_earlier_release_gets_no_answer() {
 }
 
 #[test]
-fn a_device_that_fills_is_reported_in_steps_and_then_with_every_write() {
+fn no_answer_can_overtake_a_report_of_less_than_ample_space() {
     let mut r = Replica::new();
     let wire = r.wire;
-    let is_full = |r: &Replica| r.c.w.nodes[r.core].shards[0].shared.store.space().report().is_full;
-    let (mut version, mut reports) = (0, 0);
-    while !is_full(&r) {
+    let report = |r: &Replica| r.c.w.nodes[r.core].shards[0].shared.store.space().report();
+    let mut version = 0;
+    while report(&r) == crate::space::AMPLE {
         version += 1;
         r.c.tell(wire, r.rep_op(version, 60 << 10));
-        let acks = r.acks();
-        assert!(!acks.is_empty(), "write {version}");
-        reports += acks.iter().filter(|got| matches!(got, Got::Report { .. })).count() as u64;
+        assert!(!r.acks().is_empty(), "write {version}");
     }
-    assert!((20..version / 4).contains(&reports), "{reports} of {version}");
+    assert!(version > 10, "{version} writes");
 
     for version in version + 1..version + 4 {
         assert_eq!(r.write(wire, version), [Got::Report { version }]);
