@@ -661,9 +661,9 @@ impl OsdNode {
 
     /// Asks all parts on the [`Agenda`], which only builds with debug assertions do in every turn.
     fn is_review_needless(&self) -> bool {
+        let has_reports = !self.map_requests.is_empty() || self.stats.is_wanted_soon();
         self.agenda.deadline() == Some(self.reviewed_deadline())
-            && self.map_requests.is_empty()
-            && !self.stats.is_wanted_soon()
+            && (!has_reports || self.core.device_failed)
             && !self.measures_device()
     }
 
