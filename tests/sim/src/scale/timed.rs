@@ -61,6 +61,10 @@ impl<N: Node> Node for Timed<N> {
         self.node.on_turn_measured(cpu);
     }
 
+    fn awaits_sent(&self) -> bool {
+        self.node.awaits_sent()
+    }
+
     fn next_deadline(&self) -> Instant {
         self.node.next_deadline()
     }
