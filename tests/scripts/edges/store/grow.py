@@ -10,6 +10,8 @@ cluster = Cluster("grow", "--port", PORT, "--web-port", PORT + 90)
 DIR = cluster.directory
 DEVICE = DIR / "osd.0" / "block"
 MIB = 1 << 20
+# Twice this fits between the full ratio and the reserve. A larger write could wait below that ratio.
+OBJECT_BYTES = MIB // 2
 
 
 def kermes(*args, code=0):
@@ -27,7 +29,7 @@ def warnings():
 
 
 def contents(number):
-    return number.to_bytes(4, "little") * (MIB // 4)
+    return number.to_bytes(4, "little") * (OBJECT_BYTES // 4)
 
 
 def waits_for_space(write):
