@@ -477,8 +477,8 @@ impl OsdNode {
             _ if self.core.device_failed => {}
 
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
-            OsdHop::Reply { origin, reply } => self.reply(now, origin, reply, fx),
-            OsdHop::Peer { from, message } => self.on_peer_message(now, from, None, message, fx),
+            OsdHop::Reply { origin, reply } => self.reply(now, origin, *reply, fx),
+            OsdHop::Peer { from, message } => self.on_peer_message(now, from, None, *message, fx),
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
             OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),
             OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),
@@ -490,8 +490,8 @@ impl OsdNode {
                 self.route_scrub_slot(now, from, to, message, fx)
             }
             OsdHop::DeviceFailed => self.on_device_failed(now, fx),
-            OsdHop::ToLeader(msg) => self.on_hop_to_leader(now, from, msg, fx),
-            OsdHop::FromLeader(msg) => self.on_hop_from_leader(now, msg, fx),
+            OsdHop::ToLeader(msg) => self.on_hop_to_leader(now, from, *msg, fx),
+            OsdHop::FromLeader(msg) => self.on_hop_from_leader(now, *msg, fx),
         }
     }
 

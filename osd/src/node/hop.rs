@@ -24,7 +24,8 @@ use std::collections::BTreeMap;
 use types::node::{ConnId, CoreId, Effect};
 use types::{Epoch, Instant, OsdId, PgId};
 
-/// A message from one core to another.
+/// A message from one core to another. It sets the size of every input and effect of a core, so
+/// large contents are boxed.
 #[derive(Debug)]
 pub enum OsdHop {
     /// To the core of its PG.
@@ -32,12 +33,12 @@ pub enum OsdHop {
     /// To the core of its PG: a message of another OSD.
     Peer {
         from: OsdId,
-        message: Message,
+        message: Box<Message>,
     },
     /// To the core of the request's connection, as are the next four.
     Reply {
         origin: Origin,
-        reply: OsdOpReply,
+        reply: Box<OsdOpReply>,
     },
     Dropped {
         origin: Origin,
@@ -77,8 +78,8 @@ pub enum OsdHop {
         id: u64,
         part: Box<Part>,
     },
-    ToLeader(ToLeader),
-    FromLeader(FromLeader),
+    ToLeader(Box<ToLeader>),
+    FromLeader(Box<FromLeader>),
 }
 
 /// What a core reports to core 0, or asks of it.
@@ -162,7 +163,7 @@ pub enum FromLeader {
 
 impl ToLeader {
     pub(super) fn hop(self) -> Effect<OsdHop> {
-        Effect::Hop { to: CoreId(0), msg: OsdHop::ToLeader(self) }
+        Effect::Hop { to: CoreId(0), msg: OsdHop::ToLeader(Box::new(self)) }
     }
 }
 
@@ -174,6 +175,6 @@ impl FromLeader {
 
 impl From<FromLeader> for OsdHop {
     fn from(msg: FromLeader) -> Self {
-        Self::FromLeader(msg)
+        Self::FromLeader(Box::new(msg))
     }
 }

@@ -216,6 +216,7 @@ impl OsdNode {
             }
             self.clients.reply(&mut self.core, now, origin, reply, fx);
         } else {
+            let reply = Box::new(reply);
             fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Reply { origin, reply } });
         }
     }
@@ -237,6 +238,7 @@ impl OsdNode {
         let (core, _) = self.core.place_of(pg);
         if !self.core.is_core(core) {
             self.hops.peers += 1;
+            let message = Box::new(message);
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
@@ -262,7 +264,7 @@ impl OsdNode {
         let (core, slot) = self.core.place_of(message.pg);
         if !self.core.is_core(core) {
             // A PG that the map has just made.
-            let message = message.encode();
+            let message = Box::new(message.encode());
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }

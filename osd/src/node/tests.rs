@@ -256,7 +256,7 @@ impl World {
                     self.ios.push_back((core, effect))
                 }
                 Effect::Hop { to: ELSEWHERE, msg: OsdHop::Reply { origin, reply } } => {
-                    self.replies.push((origin.tid, reply))
+                    self.replies.push((origin.tid, *reply))
                 }
                 Effect::Hop { to: ELSEWHERE, .. } => {}
                 Effect::Hop { to, msg } => self.hops.push_back((CoreId(core as u16), to, msg)),

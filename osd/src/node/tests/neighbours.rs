@@ -317,7 +317,7 @@ fn a_turn_sends_two_logs_however_many_are_requested() {
     let mut c = Cluster::new(1, 6, false);
     for osd in 1..=6 {
         let request = PeerMessage { pg: pg_of(osd), epoch: c.w.map.epoch, body: Body::GetLog };
-        let msg = OsdHop::Peer { from: OsdId(osd.into()), message: request.encode() };
+        let msg = OsdHop::Peer { from: OsdId(osd.into()), message: request.encode().into() };
         c.w.input(0, Input::Hop { from: ELSEWHERE, msg });
     }
     c.w.settle();
