@@ -67,11 +67,12 @@ impl Context<'_> {
 }
 
 impl PgContext<'_> {
-    /// Whether the primary needs no report. With any less space, an answer could overtake the
-    /// reports, and the primary would go on writing by an old one.
+    /// Whether ample space is both true and the last report. With less, an answer could overtake
+    /// the reports, and the primary would go on writing by an old one. Without any report, it would
+    /// send a recovery target only log entries.
     fn has_ample_space(&mut self) -> bool {
         self.pg.report(self.store.space().report()) == AMPLE
-            && self.pg.interval.reported.is_none_or(|report| report == AMPLE)
+            && self.pg.interval.reported == Some(AMPLE)
     }
 
     /// Acknowledges the PG's log up to `version` on the session that has brought its last write.

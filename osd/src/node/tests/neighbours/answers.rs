@@ -28,7 +28,14 @@ struct Replica {
 }
 
 impl Replica {
+    /// It has reported its space, with the acknowledgement of a write that it had already.
     fn new() -> Self {
+        let mut replica = Self::activated();
+        assert_eq!(replica.write(replica.wire, 0), [Got::Report { version: 0 }]);
+        replica
+    }
+
+    fn activated() -> Self {
         let mut c = Cluster::new(2, 1, true);
         let core = usize::from(c.w.nodes[0].core.place_of(pg_of(1)).0.0);
         let wire = c.dial(core);
@@ -86,6 +93,13 @@ impl Replica {
         };
         received.into_iter().map(got).collect()
     }
+}
+
+#[test]
+fn the_first_acknowledgement_of_an_interval_reports_the_space() {
+    let mut r = Replica::activated();
+    assert_eq!(r.write(r.wire, 1), [Got::Report { version: 1 }]);
+    assert_eq!(r.write(r.wire, 2), [Got::Answer { wire: r.wire, version: 2 }]);
 }
 
 #[test]
