@@ -23,10 +23,10 @@ LONG = SHORT + int(os.environ.get("REQUESTS", "800"))
 # The totals in docs/performance.md.
 COUNTS = {
     "read: client": 17_000,
-    "read: OSD": 29_300,
-    "write: client": 19_500,
-    "write: primary": 87_700,
-    "write: replica": 51_000,
+    "read: OSD": 27_800,
+    "write: client": 19_400,
+    "write: primary": 73_700,
+    "write: replica": 39_700,
 }
 SLACK = 1.05
 UPKEEP_STAGE = "upkeep of a turn"
