@@ -79,13 +79,68 @@ fn a_transaction_that_fills_records_on_credit_needs_no_further_input() {
         };
         world.store.submit((0..10).map(set).collect::<Vec<_>>().into(), 2).unwrap();
 
-        world.turn();
-        while !world.waiting.is_empty() {
-            world.perform(0);
-            world.turn();
-        }
+        world.run_without_sleep();
         assert!(world.events.contains(&StoreEvent::Durable { token: 2 }));
     }
+}
+
+/// Whether a small write, and the end of its record, are each followed by a step of the parts.
+fn is_without_credit(world: &mut World) -> bool {
+    let before = world.store.steps();
+    let write = TxnOp::Write { o: name(2), offset: 0, data: vec![2; 4096].into() };
+    world.store.submit(vec![write].into(), 9).unwrap();
+    world.turn();
+    world.perform(0);
+    world.turn();
+    world.store.steps() - before == 2
+}
+
+#[test]
+fn a_checkpoint_that_waits_only_for_a_record_ends_with_it() {
+    let mut world = World::new(256 << 20, 4 << 20);
+    let write = |number| vec![TxnOp::Touch { o: name(number) }].into();
+    let checkpoints = world.store.counters().checkpoints;
+    world.store.submit(write(1), 1).unwrap();
+    world.turn();
+    let record = std::mem::take(&mut world.waiting);
+    world.store.request_checkpoint();
+    world.run_without_sleep();
+
+    world.store.submit(write(2), 2).unwrap();
+    world.run_without_sleep();
+    assert_eq!(world.store.counters().checkpoints, checkpoints);
+
+    world.waiting = record;
+    world.run_without_sleep();
+    assert_eq!(world.store.counters().checkpoints, checkpoints + 1);
+}
+
+#[test]
+fn there_is_no_credit_while_the_sweep_has_a_batch() {
+    let mut world = World::new(256 << 20, 4 << 20);
+    let write = TxnOp::Write { o: name(1), offset: 0, data: vec![1; 256 << 10].into() };
+    world.submit(vec![write], 1).unwrap();
+    overwrite(&mut world, 2);
+    assert!(!is_without_credit(&mut world));
+
+    while world.waiting.is_empty() {
+        world.tick();
+        world.turn();
+    }
+    let _of_the_sweep = std::mem::take(&mut world.waiting);
+    assert!((0..3).all(|_| is_without_credit(&mut world)));
+}
+
+#[test]
+fn there_is_no_credit_while_the_broker_waits_for_the_shard() {
+    let (disk, superblock) = format(512 << 20, 2);
+    let config = StoreConfig { brokered: true, ..StoreConfig::new(superblock, 0, 1) };
+    let mut world = World::formatted(disk, config);
+    assert!(is_without_credit(&mut world));
+
+    assert!(world.store.take_broker_message().is_some());
+    overwrite(&mut world, 1);
+    assert!(!is_without_credit(&mut world));
 }
 
 #[test]

@@ -330,6 +330,14 @@ impl World {
         }
         panic!("the store never comes to rest");
     }
+    /// Performs requests until none waits. No time passes, so nothing else wakes the store.
+    pub fn run_without_sleep(&mut self) {
+        self.turn();
+        while !self.waiting.is_empty() {
+            self.perform(0);
+            self.turn();
+        }
+    }
     /// Waits until the store tries a failed read again. Returns false if it will not, or a day has passed.
     pub fn sleep(&mut self) -> bool {
         let due = self.store.retry_at().max(self.now);
