@@ -346,7 +346,9 @@ pub async fn for_each<F: Future>(
     limit: usize,
     mut take: impl FnMut(usize, F::Output) -> bool,
 ) {
-    let mut unstarted = futures.into_iter().enumerate().fuse();
+    // `fuse` trusts a `Zip`, whose first part still advances after the end. `from_fn` hides it.
+    let mut futures = futures.into_iter();
+    let mut unstarted = std::iter::from_fn(|| futures.next()).enumerate().fuse();
     let mut running: Vec<(usize, Pin<Box<F>>)> = Vec::new();
     poll_fn(|context| {
         let mut at = 0;
@@ -416,6 +418,18 @@ mod tests {
         });
         (0..=5).for_each(|seconds| run_until(&io, seconds));
         assert_eq!(*ends.borrow(), [5, 1, 3, 4]);
+    }
+
+    #[test]
+    fn a_join_that_is_polled_often_leaves_its_ended_iterator_alone() {
+        let mut numbers = 0u8..;
+        {
+            let futures = numbers.by_ref().zip([()]).map(|_| std::future::pending::<()>());
+            let mut joined = pin!(join(futures, usize::MAX));
+            let context = &mut std::task::Context::from_waker(std::task::Waker::noop());
+            assert!((0..300).all(|_| joined.as_mut().poll(context).is_pending()));
+        }
+        assert_eq!(numbers.start, 2);
     }
 
     #[test]
