@@ -14,12 +14,12 @@ pub(crate) use zones::Zones;
 use crate::event::{IoCompletion, StoreEffect, StoreError};
 use crate::format::{ANCHOR_ZONES, Superblock};
 use crate::segments::ZoneEvent;
-use crate::slots::Slots;
 use crate::tree::pages::PageId;
 use bulk::BulkQueue;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::node::IoError;
+use types::slots::Slots;
 use zones::{QueuedWrite, Step};
 
 /// A read is tried this often before its error counts. A path that was reset or a sector that took long is no reason

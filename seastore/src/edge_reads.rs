@@ -7,12 +7,12 @@ use crate::core::{Core, FetchError, StoredBlock, Waiter};
 use crate::device::{FetchKey, Io};
 use crate::miss::{Miss, MissKind};
 use crate::reads::GAP_BLOCKS_MAX;
-use crate::slots::Slots;
 use bytes::Bytes;
 use std::ops::Range;
 use std::rc::Rc;
 use types::HObject;
 use types::node::{BLOCK_SIZE, IoError};
+use types::slots::Slots;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
 

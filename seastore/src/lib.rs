@@ -58,7 +58,6 @@ mod root;
 mod scan;
 mod segments;
 pub mod sharing;
-mod slots;
 mod store;
 mod sweep;
 mod table_log;

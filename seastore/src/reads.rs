@@ -14,7 +14,6 @@ use crate::device::{FetchKey, Io};
 use crate::event::{Piece, ReadData, ReadError, StoreEvent};
 use crate::format::BLOCK;
 use crate::miss::{MissingValue, ValueId};
-use crate::slots::Slots;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageSet};
 use crate::txn::{ObjectName, TxnOp};
@@ -22,6 +21,7 @@ use bytes::Bytes;
 use plan::{Plan, REQUEST_BLOCKS_MAX};
 use types::HObject;
 use types::node::IoError;
+use types::slots::Slots;
 use value_cache::ValueCache;
 
 /// A read with this many requests is bulk work. One of up to 64 KiB never is, so it does not wait for a scan.

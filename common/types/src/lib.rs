@@ -21,6 +21,7 @@ pub mod object;
 pub mod options;
 pub mod prometheus;
 pub mod shard;
+pub mod slots;
 pub mod text;
 pub mod time;
 pub mod units;

@@ -7,8 +7,8 @@
 use super::{Arrival, FetchError, Waiter};
 use crate::core::Core;
 use crate::device::FetchKey;
-use crate::slots::Slots;
 use crate::tree::pages::{PageId, PageSet, Pages};
+use types::slots::Slots;
 
 /// The most reads of one set in flight, which also bounds the pages that it installs in one turn.
 const READS_MAX: usize = 64;

@@ -3,7 +3,7 @@
 /// Values under numbers that this gives out. Insertion and removal take one access to memory each.
 ///
 /// A number is given out again after 65536 other values have used its slot.
-pub(crate) struct Slots<T> {
+pub struct Slots<T> {
     /// How often the slot was given out, and what is in it.
     slots: Vec<(u16, Option<T>)>,
     free: Vec<u32>,
