@@ -149,7 +149,8 @@ impl Completion {
 pub(crate) struct Device {
     /// `Some` on a zoned device.
     pub zones: Option<Zones>,
-    requests: Slots<Request>,
+    /// Their keys are the IDs of the requests, whose upper 16 bits the caller may use.
+    requests: Slots<Request, 48>,
     /// The reads of several parts, by the ID of the request for the current part.
     gathers: BTreeMap<u64, Gather>,
     bulk: BulkQueue,

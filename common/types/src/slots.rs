@@ -1,94 +1,116 @@
-//! Things that wait for an answer, each under a number.
+//! [`Slots`]: a table of things that wait for a completion, which finds them without a search.
 
-/// Values under numbers that this gives out. Insertion and removal take one access to memory each.
+/// The low bits of a key are its slot's index plus one.
+const INDEX_BITS: u32 = 24;
+const INDEX_MASK: u64 = (1 << INDEX_BITS) - 1;
+
+/// Values in reused slots, under keys of `KEY_BITS` bits that are never 0.
 ///
-/// A number is given out again after 65536 other values have used its slot.
-pub struct Slots<T> {
-    /// How often the slot was given out, and what is in it.
-    slots: Vec<(u16, Option<T>)>,
-    free: Vec<u32>,
+/// The high bits of a key count the uses of its slot, so a late completion finds nothing. With all
+/// 64 bits, a key comes again after 2^40 other values have had the same slot.
+#[derive(Debug)]
+pub struct Slots<T, const KEY_BITS: u32 = 64> {
+    slots: Vec<Slot<T>>,
+    /// The next key of each free slot. The last one is used first, because it is in the cache.
+    free: Vec<u64>,
 }
 
-impl<T> Default for Slots<T> {
+#[derive(Debug)]
+struct Slot<T> {
+    key: u64,
+    value: Option<T>,
+}
+
+impl<T, const KEY_BITS: u32> Default for Slots<T, KEY_BITS> {
     fn default() -> Self {
         Self { slots: Vec::new(), free: Vec::new() }
     }
 }
 
-impl<T> Slots<T> {
-    /// The number that the next [`Slots::insert`] gives. Below 2^48, never 0.
+impl<T, const KEY_BITS: u32> Slots<T, KEY_BITS> {
+    /// The key that the next [`Slots::insert`] returns.
+    #[inline]
     pub fn next(&self) -> u64 {
-        match self.free.last() {
-            Some(index) => number(self.slots[*index as usize].0, *index),
-            None => number(0, self.slots.len() as u32),
-        }
+        self.free.last().copied().unwrap_or(self.slots.len() as u64 + 1)
     }
 
     pub fn is_empty(&self) -> bool {
         self.free.len() == self.slots.len()
     }
 
+    /// # Panics
+    /// If the table holds 2^24 - 1 values already.
+    #[inline]
     pub fn insert(&mut self, value: T) -> u64 {
-        let id = self.next();
-        match self.free.pop() {
-            Some(index) => self.slots[index as usize].1 = Some(value),
-            None => self.slots.push((0, Some(value))),
-        }
-        id
+        let key = self.free.pop().unwrap_or_else(|| self.grow());
+        let slot = &mut self.slots[index_of(key)];
+        slot.key = key;
+        slot.value.get_or_insert(value);
+        key
     }
 
-    pub fn contains(&self, id: u64) -> bool {
-        let slot = index_of(id).and_then(|index| self.slots.get(index));
-        slot.is_some_and(|(used, value)| *used == (id >> 32) as u16 && value.is_some())
+    #[cold]
+    fn grow(&mut self) -> u64 {
+        let key = self.slots.len() as u64 + 1;
+        assert!(key <= INDEX_MASK, "{key} values wait at once");
+        self.slots.push(Slot { key, value: None });
+        key
     }
 
-    /// The numbers of the values for which `is_wanted` holds.
+    #[inline]
+    pub fn get(&self, key: u64) -> Option<&T> {
+        self.slots.get(index_of(key)).filter(|slot| slot.key == key)?.value.as_ref()
+    }
+
+    #[inline]
+    pub fn get_mut(&mut self, key: u64) -> Option<&mut T> {
+        self.slots.get_mut(index_of(key)).filter(|slot| slot.key == key)?.value.as_mut()
+    }
+
+    pub fn contains(&self, key: u64) -> bool {
+        self.get(key).is_some()
+    }
+
+    #[inline]
+    pub fn remove(&mut self, key: u64) -> Option<T> {
+        let slot = self.slots.get_mut(index_of(key));
+        let slot = slot.filter(|slot| slot.key == key && slot.value.is_some())?;
+        self.free.push(key.wrapping_add(1 << INDEX_BITS) & (u64::MAX >> (64 - KEY_BITS)));
+        slot.value.take()
+    }
+
+    /// The keys of the values for which `is_wanted` holds.
     pub fn ids_where(&self, is_wanted: impl Fn(&T) -> bool) -> Vec<u64> {
-        let wanted =
-            (0..).zip(&self.slots).filter(|(_, (_, v))| v.as_ref().is_some_and(&is_wanted));
-        wanted.map(|(index, (used, _))| number(*used, index)).collect()
-    }
-
-    pub fn get_mut(&mut self, id: u64) -> Option<&mut T> {
-        let (used, value) = self.slots.get_mut(index_of(id)?)?;
-        if *used == (id >> 32) as u16 { value.as_mut() } else { None }
-    }
-
-    pub fn remove(&mut self, id: u64) -> Option<T> {
-        let index = index_of(id)?;
-        let (used, value) = self.slots.get_mut(index)?;
-        if *used != (id >> 32) as u16 {
-            return None;
-        }
-        let value = value.take()?;
-        *used = used.wrapping_add(1);
-        self.free.push(index as u32);
-        Some(value)
+        let wanted = self.used().filter(|slot| slot.value.as_ref().is_some_and(&is_wanted));
+        wanted.map(|slot| slot.key).collect()
     }
 
     /// In no order that means anything, but the same in every run.
     pub fn values(&self) -> impl Iterator<Item = &T> {
-        self.slots.iter().filter_map(|(_, value)| value.as_ref())
+        self.used().filter_map(|slot| slot.value.as_ref())
+    }
+
+    /// Removes and returns the values for which `is_wanted` holds.
+    pub fn extract(&mut self, is_wanted: impl Fn(&T) -> bool) -> Vec<T> {
+        self.ids_where(is_wanted).into_iter().filter_map(|key| self.remove(key)).collect()
     }
 
     /// Removes everything.
-    pub fn drain(&mut self) -> impl Iterator<Item = T> + '_ {
-        let free = &mut self.free;
-        self.slots.iter_mut().enumerate().filter_map(|(index, (used, value))| {
-            let value = value.take()?;
-            *used = used.wrapping_add(1);
-            free.push(index as u32);
-            Some(value)
-        })
+    pub fn drain(&mut self) -> impl Iterator<Item = T> + use<T, KEY_BITS> {
+        self.extract(|_| true).into_iter()
+    }
+
+    /// The slots that have a value. It stops at the last of them.
+    fn used(&self) -> impl Iterator<Item = &Slot<T>> {
+        let count = self.slots.len() - self.free.len();
+        self.slots.iter().filter(|slot| slot.value.is_some()).take(count)
     }
 }
 
-fn number(used: u16, index: u32) -> u64 {
-    (used as u64) << 32 | (index as u64 + 1)
-}
-
-fn index_of(id: u64) -> Option<usize> {
-    (id as u32 as usize).checked_sub(1)
+/// The key 0 gives an index that no table has.
+#[inline]
+fn index_of(key: u64) -> usize {
+    ((key & INDEX_MASK) as usize).wrapping_sub(1)
 }
 
 #[cfg(test)]
@@ -96,25 +118,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_names_one_value() {
-        let mut slots = Slots::default();
+    fn a_key_names_one_value() {
+        let mut slots = Slots::<char>::default();
         let expected = slots.next();
         let a = slots.insert('a');
         let b = slots.insert('b');
         assert_eq!(a, expected);
         assert_eq!(slots.remove(a), Some('a'));
         assert_eq!(slots.remove(a), None);
+
         let expected = slots.next();
+        assert_eq!(slots.remove(expected), None, "it has not been given out");
         let c = slots.insert('c');
         assert_eq!(c, expected);
-        assert_ne!(a, c, "the slot is the same, the number is not");
+        assert_ne!(a, c, "the slot is the same, the key is not");
+        assert_eq!(slots.get(a), None);
         assert_eq!(slots.get_mut(a), None);
         assert_eq!(slots.remove(a), None);
+
         *slots.get_mut(b).unwrap() = 'B';
         assert_eq!(slots.values().copied().collect::<String>(), "cB");
-        assert_eq!(slots.drain().collect::<String>(), "cB");
+        assert_eq!(slots.extract(|value| value.is_uppercase()), ['B']);
+        assert_eq!(slots.drain().collect::<String>(), "c");
         assert_eq!((slots.remove(b), slots.remove(0), slots.remove(77)), (None, None, None));
-        assert_eq!(slots.values().count(), 0);
-        assert!(slots.insert('d') < 1 << 48);
+        assert!(slots.is_empty() && slots.values().count() == 0);
+    }
+
+    #[test]
+    fn keys_stay_within_their_bits_and_then_come_again() {
+        let mut slots = Slots::<(), { INDEX_BITS + 2 }>::default();
+        let keys = [(); 5].map(|()| {
+            let key = slots.insert(());
+            slots.remove(key).map(|()| key >> INDEX_BITS)
+        });
+        assert_eq!(keys, [0, 1, 2, 3, 0].map(Some));
     }
 }

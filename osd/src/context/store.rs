@@ -12,7 +12,8 @@ use seastore::{
     StoreEffect, StoreError, StoreEvent, SubmitError, Transaction, TxnOp,
 };
 use std::collections::VecDeque;
-use types::{FixedMap, HObject, PgId};
+use types::slots::Slots;
+use types::{HObject, PgId};
 
 pub type ReadResult = Result<ReadData, ReadError>;
 
@@ -47,7 +48,8 @@ pub struct LocalStore {
     refusal: Option<Refusal>,
     /// For tests: the store is taken to be full for the transaction of a PG with this number, counted down.
     pub refuse_in: u32,
-    reads: FixedMap<u64, ReadTarget>,
+    /// The continuation of each read in flight. Its key is the store's token.
+    reads: Slots<ReadTarget>,
     /// The continuations of transactions that were dropped, such as chunks, which their senders repeat.
     dropped: VecDeque<OnDurable>,
     /// Tasks that the device has failed. They are retried at each tick.
@@ -78,7 +80,7 @@ impl LocalStore {
             delayed: VecDeque::new(),
             refusal: None,
             refuse_in: 0,
-            reads: FixedMap::default(),
+            reads: Slots::default(),
             dropped: VecDeque::new(),
             retries: Vec::new(),
             effects: Vec::new(),
@@ -238,9 +240,9 @@ impl LocalStore {
         let earlier = self.delayed.partition_point(|(_, earlier)| *earlier < token);
         self.delayed.truncate(earlier);
         self.retries.retain(|task| !task.work.changes_pg());
-        self.reads.retain(|_, target| match target {
-            ReadTarget::Task(task) => !task.work.changes_pg(),
-            other => !matches!(other, ReadTarget::OldBlock(_)),
+        self.reads.extract(|target| match target {
+            ReadTarget::Task(task) => task.work.changes_pg(),
+            other => matches!(other, ReadTarget::OldBlock(_)),
         });
         self.store.resume_writes();
     }
@@ -307,6 +309,11 @@ impl LocalStore {
         true
     }
 
+    /// The token of the next read, by which its caller can recognise the completion.
+    pub fn next_read_token(&self) -> u64 {
+        self.reads.next()
+    }
+
     /// Reads object data. Returns `None` if it has to come from the device: then it goes to `target`.
     pub fn read(
         &mut self,
@@ -316,21 +323,8 @@ impl LocalStore {
         target: ReadTarget,
         out: &mut Vec<Out>,
     ) -> Option<ReadResult> {
-        let token = self.take_token();
-        self.read_as(token, object, (offset, len), target, out)
-    }
-
-    /// The same under a token from [`Self::take_token`], by which the caller recognises the completion.
-    pub fn read_as(
-        &mut self,
-        token: u64,
-        object: &HObject,
-        (offset, len): (u64, u64),
-        target: ReadTarget,
-        out: &mut Vec<Out>,
-    ) -> Option<ReadResult> {
-        let started = self.store.read(object, offset, len, token, &mut self.effects);
-        self.on_started(token, started, target, out)
+        let started = self.store.read(object, offset, len, self.reads.next(), &mut self.effects);
+        self.on_started(started, target, out)
     }
 
     /// The same for a client, whose reads are gathered into fewer device reads. With `keep` the data stays cached.
@@ -342,17 +336,17 @@ impl LocalStore {
         target: ReadTarget,
         out: &mut Vec<Out>,
     ) -> Option<ReadResult> {
-        let token = self.take_token();
+        let token = self.reads.next();
         let started = match keep {
             true => self.store.read_and_keep(object, offset, len, token, &mut self.effects),
             false => self.store.read_and_gather(object, offset, len, token, &mut self.effects),
         };
-        self.on_started(token, started, target, out)
+        self.on_started(started, target, out)
     }
 
+    #[inline]
     fn on_started(
         &mut self,
-        token: u64,
         started: Result<ReadStart, ReadError>,
         target: ReadTarget,
         out: &mut Vec<Out>,
@@ -361,7 +355,7 @@ impl LocalStore {
         match started {
             Ok(ReadStart::Ready(data)) => Some(Ok(data)),
             Ok(ReadStart::Pending) => {
-                self.reads.insert(token, target);
+                self.reads.insert(target);
                 None
             }
             Err(error) => Some(Err(error)),
@@ -370,8 +364,7 @@ impl LocalStore {
 
     /// Fetches the metadata that was missed, and then resumes `target`. Returns the token of that read.
     pub fn fetch(&mut self, miss: &Miss, target: ReadTarget, out: &mut Vec<Out>) -> u64 {
-        let token = self.take_token();
-        self.reads.insert(token, target);
+        let token = self.reads.insert(target);
         self.store.fetch(miss, token, &mut self.effects);
         self.flush(out);
         token
@@ -383,7 +376,7 @@ impl LocalStore {
 
     /// Takes the continuation of a read that has completed.
     pub fn take_read(&mut self, token: u64) -> Option<ReadTarget> {
-        self.reads.remove(&token)
+        self.reads.remove(token)
     }
 
     #[cfg(test)]

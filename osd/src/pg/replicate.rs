@@ -27,8 +27,8 @@ pub(super) struct Parked {
     tail_replies: bool,
 }
 
-/// Identifies a request that waits for [`Effect::Reply`]. It is unique within a shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// The key of the slot in which a request waits for [`Effect::Reply`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WriteId(pub u64);
 
 /// A change of one object that is ready to be logged.

@@ -153,9 +153,10 @@ impl Pushes {
             return self.stalled.push(key);
         }
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        while let Some(range) = t.precheck.next_read(t.chunk_bytes) {
-            let (token, target) = (cx.store.take_token(), ReadTarget::Transfer(key.clone()));
-            let Some(result) = cx.store.read_as(token, &key.2, range, target, cx.out) else {
+        while let Some((offset, len)) = t.precheck.next_read(t.chunk_bytes) {
+            let token = cx.store.next_read_token();
+            let target = ReadTarget::Transfer(key.clone());
+            let Some(result) = cx.store.read(&key.2, offset, len, target, cx.out) else {
                 t.token = Some(token);
                 return;
             };
@@ -195,7 +196,7 @@ impl Pushes {
 
     fn read_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        let token = cx.store.take_token();
+        let token = cx.store.next_read_token();
         t.token = Some(token);
         t.overtaken = false;
         if t.is_at_end() {
@@ -204,8 +205,8 @@ impl Pushes {
             return self.end_chunk(cx, key, Chunk::default());
         }
         t.look_for_parts();
-        let (range, target) = ((t.offset, t.chunk_bytes), ReadTarget::Transfer(key.clone()));
-        if let Some(result) = cx.store.read_as(token, &key.2, range, target, cx.out) {
+        let target = ReadTarget::Transfer(key.clone());
+        if let Some(result) = cx.store.read(&key.2, t.offset, t.chunk_bytes, target, cx.out) {
             self.on_read(cx, key, token, result);
         }
     }

@@ -350,7 +350,7 @@ impl Requests {
         };
         self.watchers.apply(cx, &op, versions.user, events);
         let count = if op.is_plain_read() { in_flight } else { 0 };
-        let earlier = EarlierWrites { count, before: self.writes.next_id() };
+        let earlier = EarlierWrites { count, before: self.writes.next_order() };
         self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions }, earlier);
     }
 
@@ -361,9 +361,9 @@ impl Requests {
         backend: &mut dyn Backend,
         id: WriteId,
     ) {
-        if let Some(hash) = self.writes.acknowledge(cx, &mut self.watchers, id) {
-            self.reads.on_acknowledged(cx, hash, id);
-            self.run_next(cx, backend, hash);
+        if let Some(write) = self.writes.acknowledge(cx, &mut self.watchers, id) {
+            self.reads.on_acknowledged(cx, write);
+            self.run_next(cx, backend, write.hash);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Requests that wait for reads: for data or metadata that they need to execute, or for the data of their reply.
 
+use super::write::Acknowledged;
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
 use crate::context::{
@@ -7,17 +8,17 @@ use crate::context::{
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
-use crate::pg::replicate::WriteId;
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::Outcome;
 use seastore::{Miss, ReadData, ReadError};
+use types::slots::Slots;
 use types::{FixedMap, PgId};
 
 #[derive(Debug, Default)]
 pub struct Reads {
-    jobs: FixedMap<u64, Job>,
-    last_job: u64,
+    /// The key of a job is [`ReadId::job`].
+    jobs: Slots<Job>,
     /// Jobs that have met a lost page, and wait for another replica to take their PG over.
     failed_over: Vec<(PgId, u64)>,
     /// The jobs whose reply waits for writes, by their object's PG and hash, in order.
@@ -28,12 +29,13 @@ pub struct Reads {
 #[derive(Debug, Clone, Copy)]
 pub struct EarlierWrites {
     pub count: u32,
-    /// They are the object's writes with lower IDs. A resent write has a later ID, and may end before them.
-    pub before: WriteId,
+    /// They are the object's writes with a lower [order](Acknowledged::order). A resent write has a
+    /// higher one, and may end before them.
+    pub before: u64,
 }
 
 impl EarlierWrites {
-    pub const NONE: Self = Self { count: 0, before: WriteId(0) };
+    pub const NONE: Self = Self { count: 0, before: 0 };
 }
 
 #[derive(Debug)]
@@ -176,11 +178,6 @@ fn put_read(data: &mut Data, read: ReadData, len: u64) {
 }
 
 impl Reads {
-    fn next_id(&mut self) -> u64 {
-        self.last_job += 1;
-        self.last_job
-    }
-
     /// Fetches the metadata that `op` has missed, and then continues with `goal`.
     pub fn await_metadata(
         &mut self,
@@ -189,8 +186,7 @@ impl Reads {
         miss: &Miss,
         goal: Goal,
     ) {
-        let job = self.next_id();
-        self.wait(cx, job, Job { op, pending: 1, parts: vec![None], goal });
+        let job = self.wait(cx, Job { op, pending: 1, parts: vec![None], goal });
         cx.store.fetch(miss, ReadTarget::Request(cx.pg.id(), ReadId { job, part: 0 }), cx.out);
     }
 
@@ -203,7 +199,7 @@ impl Reads {
         goal: Goal,
         earlier: EarlierWrites,
     ) {
-        let id = self.next_id();
+        let id = self.jobs.next();
         let mut parts = Vec::with_capacity(goal.ranges().count());
         for (part, range) in goal.ranges().enumerate() {
             parts.push(backend.read(cx, &op, ReadId { job: id, part }, range));
@@ -216,52 +212,55 @@ impl Reads {
         let job = Job { op, pending, parts, goal };
         match pending {
             0 => self.on_complete(cx, job),
-            _ => self.wait(cx, id, job),
+            _ => assert_eq!(self.wait(cx, job), id, "another job has begun meanwhile"),
         }
     }
 
-    fn wait(&mut self, cx: &PgContext<'_>, id: u64, mut job: Job) {
+    /// Returns the key of the job.
+    #[inline]
+    fn wait(&mut self, cx: &PgContext<'_>, mut job: Job) -> u64 {
         // For a write, these stages describe its transaction.
         if job.op.track.kind == Kind::Read {
             cx.recorder.mark(&mut job.op.track, Stage::Submitted);
         }
-        self.jobs.insert(id, job);
+        self.jobs.insert(job)
     }
 
     pub fn on_read(&mut self, cx: &mut PgContext<'_>, id: ReadId, result: ReadResult) {
         // The job may have ended with its interval.
-        let Some(job) = self.jobs.get_mut(&id.job) else { return };
+        let Some(job) = self.jobs.get_mut(id.job) else { return };
         job.parts[id.part] = Some(result);
-        job.pending -= 1;
         if job.op.track.kind == Kind::Read {
             cx.recorder.mark_again(&mut job.op.track, Stage::Durable);
         }
-        if job.pending == 0 {
-            let job = self.jobs.remove(&id.job).expect("the job was just found");
+        self.count_down(cx, id.job);
+    }
+
+    /// One of the things for which a job waits has ended.
+    #[inline]
+    fn count_down(&mut self, cx: &mut PgContext<'_>, id: u64) {
+        let job = self.jobs.get_mut(id).expect("the job waits");
+        job.pending -= 1;
+        if job.pending == 0
+            && let Some(job) = self.jobs.remove(id)
+        {
             self.on_complete(cx, job);
         }
     }
 
-    /// Sends the replies that have waited only for this write to the object with `hash`.
-    pub fn on_acknowledged(&mut self, cx: &mut PgContext<'_>, hash: u32, write: WriteId) {
-        let key = (cx.pg.id(), hash);
+    /// Sends the replies that have waited only for this write.
+    pub fn on_acknowledged(&mut self, cx: &mut PgContext<'_>, write: Acknowledged) {
+        let key = (cx.pg.id(), write.hash);
         let Some(followers) = self.followers.get_mut(&key) else { return };
         let is_due = |Follower { earlier, .. }: &mut Follower| {
-            earlier.count -= u32::from(write < earlier.before);
+            earlier.count -= u32::from(write.order < earlier.before);
             earlier.count == 0
         };
         let due: Vec<_> = followers.extract_if(.., is_due).collect();
         if followers.is_empty() {
             self.followers.remove(&key);
         }
-        for Follower { job: id, .. } in due {
-            let mut job = self.jobs.remove(&id).expect("a follower ends with its job");
-            job.pending -= 1;
-            match job.pending {
-                0 => self.on_complete(cx, job),
-                _ => drop(self.jobs.insert(id, job)),
-            }
-        }
+        due.into_iter().for_each(|follower| self.count_down(cx, follower.job));
     }
 
     /// A job that has met a lost page stays, until the new interval in which another replica serves it.
@@ -269,10 +268,7 @@ impl Reads {
         if let Some(error) = job.error() {
             cx.store.note_lost_page(error, FailedRead::ForPg(job.op.pg), cx.out);
             if cx.pg.is_primary() && may_fail_over(cx, error) {
-                let id = self.next_id();
-                self.failed_over.push((job.op.pg, id));
-                self.jobs.insert(id, job);
-                return;
+                return self.failed_over.push((job.op.pg, self.jobs.insert(job)));
             }
         }
         job.finish(cx);
@@ -281,13 +277,12 @@ impl Reads {
     /// Ends the jobs that wait for another replica in vain: their page could be read after all, or no replica is left.
     pub fn release_failed(&mut self, cx: &mut Context<'_>) {
         for (pg, id) in std::mem::take(&mut self.failed_over) {
-            let Some((mut cx, mut job)) = cx.resolve(pg).zip(self.jobs.remove(&id)) else {
+            let Some((mut cx, mut job)) = cx.resolve(pg).zip(self.jobs.remove(id)) else {
                 continue;
             };
             let error = job.error().expect("the job was kept for its error");
             if may_fail_over(&cx, error) {
-                self.failed_over.push((pg, id));
-                self.jobs.insert(id, job);
+                self.failed_over.push((pg, self.jobs.insert(job)));
                 continue;
             }
             // A job that only waited for metadata runs again.
@@ -300,8 +295,7 @@ impl Reads {
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
         self.followers.retain(|(of, _), _| *of != pg);
-        origins
-            .extend(self.jobs.extract_if(|_, job| job.op.pg == pg).map(|(_, job)| job.op.origin));
+        origins.extend(self.jobs.extract(|job| job.op.pg == pg).iter().map(|job| job.op.origin));
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {

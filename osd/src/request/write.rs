@@ -16,7 +16,8 @@ use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::{Outcome, flag};
 use seastore::Miss;
-use types::{Decode, EVersion, FixedMap, HObject, Instant, PgId};
+use types::slots::Slots;
+use types::{Decode, EVersion, HObject, Instant, PgId};
 
 /// The most output that a log entry keeps for a resent request. The entry is one value of an omap.
 const LOGGED_OUTCOMES_BYTES_MAX: usize = 64 << 10;
@@ -25,13 +26,25 @@ const _: () = assert!(LOGGED_OUTCOMES_BYTES_MAX * 2 < seastore::VALUE_BYTES_MAX)
 
 #[derive(Debug, Default)]
 pub struct Writes {
-    in_flight: FixedMap<WriteId, InFlight>,
-    last_id: u64,
+    /// The key of a write is its [`WriteId`].
+    in_flight: Slots<InFlight>,
+    /// How many writes have been in flight so far.
+    started: u64,
+}
+
+/// A write that has got its reply.
+#[derive(Debug, Clone, Copy)]
+pub struct Acknowledged {
+    /// The hash of its object.
+    pub hash: u32,
+    /// How many writes of the shard had started before it.
+    pub order: u64,
 }
 
 #[derive(Debug)]
 struct InFlight {
     op: Box<ClientOp>,
+    order: u64,
     reply: Reply,
 }
 
@@ -99,15 +112,20 @@ impl Writes {
         None
     }
 
-    pub fn next_id(&self) -> WriteId {
-        WriteId(self.last_id + 1)
+    fn next_id(&self) -> WriteId {
+        WriteId(self.in_flight.next())
+    }
+
+    /// The [order](Acknowledged::order) of the next write.
+    pub fn next_order(&self) -> u64 {
+        self.started
     }
 
     /// Keeps `op` under [`Self::next_id`]. Reads of its object wait until it is acknowledged.
     fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, reply: Reply) {
         cx.pg.queues().write_started(op.hash);
-        self.in_flight.insert(self.next_id(), InFlight { op, reply });
-        self.last_id += 1;
+        self.in_flight.insert(InFlight { op, order: self.started, reply });
+        self.started += 1;
     }
 
     /// Gives an executed write its version and its log entry, and submits it to its back end.
@@ -205,7 +223,7 @@ impl Writes {
     ) {
         let submitted = recorder.on_durable(token);
         let Some(id) = id else { return recorder.on_subop_durable(since) };
-        if let Some(InFlight { op, .. }) = self.in_flight.get_mut(&id) {
+        if let Some(InFlight { op, .. }) = self.in_flight.get_mut(id.0) {
             if let Some(at) = submitted.filter(|_| recorder.tracking.enabled) {
                 // This replaces the time at which the request submitted a read.
                 op.track.stamps.mark_again(Stage::Submitted, at);
@@ -215,14 +233,14 @@ impl Writes {
         }
     }
 
-    /// Replies to a write that is durable on the whole acting set. Returns the hash of its object.
+    /// Replies to a write that is durable on the whole acting set.
     pub fn acknowledge(
         &mut self,
         cx: &mut PgContext<'_>,
         watchers: &mut Watchers,
         id: WriteId,
-    ) -> Option<u32> {
-        let InFlight { mut op, reply } = self.in_flight.remove(&id)?;
+    ) -> Option<Acknowledged> {
+        let InFlight { mut op, order, reply } = self.in_flight.remove(id.0)?;
         let version = reply.versions.replay;
         assert!(
             version.version <= cx.pg.complete(),
@@ -235,7 +253,7 @@ impl Writes {
         cx.pg.queues().write_done(hash);
         cx.pg.mark_changed();
         reply.send(cx, watchers, op);
-        Some(hash)
+        Some(Acknowledged { hash, order })
     }
 
     /// The data of all writes in flight, in bytes.
@@ -244,12 +262,12 @@ impl Writes {
     }
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
-        let ended = self.in_flight.extract_if(|_, write| write.op.pg == pg);
-        origins.extend(ended.map(|(_, write)| write.op.origin));
+        let ended = self.in_flight.extract(|write| write.op.pg == pg);
+        origins.extend(ended.iter().map(|write| write.op.origin));
     }
 
     pub fn op(&self, id: WriteId) -> Option<&ClientOp> {
-        self.in_flight.get(&id).map(|write| &*write.op)
+        self.in_flight.get(id.0).map(|write| &*write.op)
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
