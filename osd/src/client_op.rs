@@ -123,8 +123,6 @@ pub struct ClientOp {
     pub pg: PgId,
     pub epoch: Epoch,
     pub hash: u32,
-    /// Namespace of the locator, for listings.
-    pub nspace: String,
     pub retry_attempt: i32,
     pub request: OpRequest,
     /// The data that earlier executions of the request needed.
@@ -144,6 +142,8 @@ pub struct ClientOp {
     /// How often it has waited for its edge blocks.
     pub edge_waits: u8,
     pub track: Track,
+    /// It is set when the request ends, or for a write when that gets its version.
+    pub reply: Reply,
 }
 
 /// What a request has learned about damage to its object.
@@ -187,6 +187,41 @@ pub struct ReplyVersions {
     pub user: u64,
 }
 
+/// What a request carries back to its session, where [`ClientOp::take_reply`] completes it.
+#[derive(Debug, Default)]
+pub struct Reply {
+    pub result: i32,
+    /// At least one of its operations ran.
+    pub executed: bool,
+    pub versions: ReplyVersions,
+    /// See [`OsdOpReply::outcomes`].
+    pub outcomes: Vec<Outcome>,
+    /// The OSD's epoch when the request ended.
+    pub epoch: Epoch,
+}
+
+impl Reply {
+    /// No operation has run.
+    pub fn refused(result: i32) -> Self {
+        Self { result, ..Self::default() }
+    }
+
+    #[inline]
+    pub fn executed(result: i32, versions: ReplyVersions, outcomes: Vec<Outcome>) -> Self {
+        Self { result, executed: true, versions, outcomes, epoch: Epoch(0) }
+    }
+
+    /// The request has run, and could not read its object.
+    pub fn io_error() -> Self {
+        Self::executed(types::errno::EIO, ReplyVersions::default(), Vec::new())
+    }
+
+    /// The bytes of all outputs.
+    pub fn bytes(&self) -> u64 {
+        self.outcomes.iter().map(|outcome| outcome.output.len() as u64).sum()
+    }
+}
+
 /// What an internal request needs to trim its object.
 #[derive(Debug, Clone)]
 pub struct Trim {
@@ -199,7 +234,11 @@ pub struct Trim {
 }
 
 impl ClientOp {
-    pub fn new(origin: Origin, client: EntityName, arrival: Arrival, mut op: OsdOp) -> Self {
+    /// The request stays in this box until its reply is framed.
+    #[inline]
+    pub fn new(origin: Origin, client: EntityName, arrival: Arrival, mut op: OsdOp) -> Box<Self> {
+        // Allocated first, so that the fields are written in place.
+        let slot = Box::new_uninit();
         let kind = match (op.may_read(), op.may_write()) {
             // A method of a class may do either.
             _ if op.has_call() => Kind::ReadWrite,
@@ -217,14 +256,13 @@ impl ClientOp {
             op.reqid
         };
         track.id = (reqid.name.num, reqid.tid);
-        Self {
+        let op = Self {
             origin,
             key: arrival.key,
             other_addrs: Vec::new(),
             pg: op.head.pgid.pg,
             epoch: op.head.epoch,
             hash: op.head.hash,
-            nspace: op.locator.nspace,
             retry_attempt: op.retry_attempt,
             request: OpRequest {
                 object,
@@ -248,7 +286,9 @@ impl ClientOp {
             staging_failed: false,
             edge_waits: 0,
             track,
-        }
+            reply: Reply::default(),
+        };
+        Box::write(slot, op)
     }
 
     /// Whether an OSD reads the source of a copy with it. That OSD repeats it until it has a reply.
@@ -275,7 +315,6 @@ impl ClientOp {
             pg,
             epoch: Epoch(0),
             hash: object.hash,
-            nspace: object.nspace.clone(),
             retry_attempt: 0,
             request: OpRequest {
                 object,
@@ -299,6 +338,7 @@ impl ClientOp {
             staging_failed: false,
             edge_waits: 0,
             track: Track::new(now, Kind::Read),
+            reply: Reply::default(),
         }
     }
 
@@ -426,16 +466,11 @@ impl ClientOp {
         (same && more.is_none()).then_some(crc)
     }
 
-    /// The reply. `outcomes` is [`OsdOpReply::outcomes`].
-    /// `executed` is false for requests that were refused before any op ran.
-    pub fn reply(
-        &mut self,
-        epoch: Epoch,
-        result: i32,
-        executed: bool,
-        versions: ReplyVersions,
-        mut outcomes: Vec<Outcome>,
-    ) -> OsdOpReply {
+    /// Makes the message of [`Self::reply`]. It takes the request's name and operations.
+    #[inline]
+    pub fn take_reply(&mut self) -> OsdOpReply {
+        let Reply { result, executed, versions, mut outcomes, epoch } =
+            std::mem::take(&mut self.reply);
         let mut ops = std::mem::take(&mut self.request.ops);
         ops.iter_mut().for_each(|op| op.input = Bytes::new());
         // Logged outcomes are those of the first attempt, and a client may resend with fewer operations.
@@ -524,7 +559,7 @@ pub(crate) mod tests {
     }
 
     /// Its ops share `data` in order, as a frame brings it.
-    fn request(data: &Bytes, lens: &[usize]) -> ClientOp {
+    fn request(data: &Bytes, lens: &[usize]) -> Box<ClientOp> {
         let mut at = 0;
         let inputs = lens.iter().map(|len| {
             at += len;
@@ -568,8 +603,8 @@ pub(crate) mod tests {
         for (logged, expected) in [(0, ""), (1, "one"), (2, "onetwo"), (3, "onetwo")] {
             let outcomes = ["one", "two", "three"].map(outcome)[..logged].to_vec();
             let mut op = request(&data, &[60, 40]);
-            let reply = op.reply(Epoch(1), 0, true, ReplyVersions::default(), outcomes);
-            let message = reply.into_message(1);
+            op.reply = Reply::executed(0, ReplyVersions::default(), outcomes);
+            let message = op.take_reply().into_message(1);
             assert_eq!(message.data.to_bytes(), expected, "{logged} in the log");
             let read = OsdOpReply::from_message(&message).unwrap();
             assert_eq!((read.ops.len(), read.outcomes.len()), (2, 2));

@@ -306,19 +306,17 @@ impl OsdNode {
             self.agenda.note(Inputs::of_out(&out));
             match out {
                 Out::Store(effect) => self.device.submit(now.mono, effect.into_effect(slot), fx),
-                Out::Reply { origin, reply } => {
-                    if let Some(ticket) = origin.ticket {
-                        let bytes = reply.outcomes.iter().map(|o| o.output.len() as u64).sum();
-                        if reply.result < 0 {
-                            let paid = self.scheduler.in_bytes_of(ticket);
-                            self.receipts.add(now.mono, &origin, &reply, paid);
+                Out::Reply(op) => {
+                    if let Some(ticket) = op.origin.ticket {
+                        if op.reply.result < 0 {
+                            self.receipts.add(now.mono, &op, self.scheduler.in_bytes_of(ticket));
                         }
-                        self.scheduler.finish(ticket, Some(bytes));
+                        self.scheduler.finish(ticket, Some(op.reply.bytes()));
                     }
-                    self.reply(now, origin, reply, fx)
+                    self.reply(now, op, fx)
                 }
                 Out::TailReply { reqid, reply } => {
-                    self.clients.reply_by_name(&mut self.core, now, reqid, reply, fx)
+                    self.clients.reply_by_name(&mut self.core, now, reqid, *reply, fx)
                 }
                 Out::Dropped { origin } => {
                     origin
@@ -477,7 +475,7 @@ impl OsdNode {
             _ if self.core.device_failed => {}
 
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
-            OsdHop::Reply { origin, reply } => self.reply(now, origin, *reply, fx),
+            OsdHop::Reply(op) => self.reply(now, op, fx),
             OsdHop::Peer { from, message } => self.on_peer_message(now, from, None, *message, fx),
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
             OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),

@@ -23,15 +23,12 @@ pub const DAMAGE_REPORT: u32 = 0;
 #[derive(Debug)]
 pub enum Out {
     Store(StoreEffect),
-    /// A reply to a client. It releases the request's share of its connection's budget.
-    Reply {
-        origin: Origin,
-        reply: OsdOpReply,
-    },
+    /// A request that has its reply. It releases its share of its connection's budget.
+    Reply(Box<ClientOp>),
     /// A reply to a client whose request went to the primary. It is sent if that client has a session with this core.
     TailReply {
         reqid: ReqId,
-        reply: OsdOpReply,
+        reply: Box<OsdOpReply>,
     },
     /// The request is dropped, and its client resends it to the primary in its next map.
     Dropped {

@@ -18,7 +18,7 @@ mod slot;
 mod store;
 pub mod task;
 
-use crate::client_op::{ClientOp, Origin, ReplyVersions};
+use crate::client_op::{ClientOp, Origin, Reply};
 use crate::gate::Gate;
 use crate::map::View;
 use crate::observe::Recorder;
@@ -31,7 +31,6 @@ pub use continuation::*;
 pub use hints::Hints;
 pub use images::Images;
 pub use lost_pages::{FailedRead, LostPages, acting_without};
-use messenger::messages::Outcome;
 use messenger::messages::peer::{Body, PeerMessage};
 pub use objects::{OBJECTS_AT_HAND, objects_in};
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
@@ -73,22 +72,6 @@ impl Lease {
         let confirmed = |osd: OsdId| self.until.get(&osd).is_some_and(|until| now < *until);
         let alone = acting.len() <= 1;
         !self.ended && (alone || acting.iter().all(|m| m.osd == me || confirmed(m.osd)))
-    }
-}
-
-/// The result of a request as a whole.
-#[derive(Debug, Default)]
-pub struct Status {
-    pub result: i32,
-    /// At least one of its operations ran.
-    pub executed: bool,
-    pub versions: ReplyVersions,
-}
-
-impl Status {
-    /// The request has run, and could not read its object.
-    pub fn io_error() -> Self {
-        Self { result: errno::EIO, executed: true, ..Self::default() }
     }
 }
 
@@ -299,14 +282,19 @@ impl<All, One> Context<'_, All, One> {
 
     /// Replies to a request of which no operation has run.
     pub fn reply(&mut self, op: Box<ClientOp>, result: i32) {
-        self.reply_with(op, Status { result, ..Status::default() }, Vec::new());
+        self.reply_with(op, Reply::refused(result));
     }
 
-    /// Replies with the result and output of each operation, and records where the time went.
-    pub fn reply_with(&mut self, mut op: Box<ClientOp>, status: Status, outcomes: Vec<Outcome>) {
-        let Status { result, executed, versions } = status;
+    #[inline]
+    pub fn reply_with(&mut self, mut op: Box<ClientOp>, reply: Reply) {
+        op.reply = reply;
+        self.send_reply(op);
+    }
+
+    /// Returns a request with its reply to its session, and records where the time went.
+    pub fn send_reply(&mut self, mut op: Box<ClientOp>) {
         if let Some(trim) = &op.trims {
-            let answer = match result {
+            let answer = match op.reply.result {
                 errno::EIO | errno::ENOSPC => Answer::Refused,
                 0 if trim.is_partial => Answer::Partial,
                 _ => Answer::Done,
@@ -314,12 +302,12 @@ impl<All, One> Context<'_, All, One> {
             self.tasks.answer(trim.token, answer);
             self.run_tasks_soon();
         }
-        let out_bytes = outcomes.iter().map(|outcome| outcome.output.len() as u64).sum();
+
         self.images.note(&op);
         let kept = self.recorder.keeps(&op.track).then(|| Box::new(op.kept(None)));
-        let reply = op.reply(self.view.map.epoch, result, executed, versions, outcomes);
-        self.recorder.finish(op.track, out_bytes, kept);
-        self.out.push(Out::Reply { origin: op.origin, reply });
+        self.recorder.finish(op.track, op.reply.bytes(), kept);
+        op.reply.epoch = self.view.map.epoch;
+        self.out.push(Out::Reply(op));
     }
 
     /// Rejects a request that only another OSD can serve. A client that takes this OSD for the primary has an old map,

@@ -39,7 +39,7 @@ impl Inputs {
             | Input::ReadDone { .. }
             | Input::WriteDone { .. }
             | Input::FlushDone { .. }
-            | Input::Hop { msg: OsdHop::ClientOp(_) | OsdHop::Reply { .. }, .. } => Self::Requests,
+            | Input::Hop { msg: OsdHop::ClientOp(_) | OsdHop::Reply(_), .. } => Self::Requests,
             Input::Hop { msg: OsdHop::Peer { message, .. }, .. } => Self::of_kind(message.kind),
             _ => Self::Other,
         }
@@ -58,7 +58,7 @@ impl Inputs {
     pub fn of_out(out: &Out) -> Self {
         match out {
             Out::Store(_)
-            | Out::Reply { .. }
+            | Out::Reply(_)
             | Out::TailReply { .. }
             | Out::Peer { .. }
             | Out::Answer { .. } => Self::Requests,

@@ -3,7 +3,7 @@
 use super::access::Access;
 use super::{Core, Fx, OsdHop, log};
 use crate::client_op::{
-    Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Sender, invalid_reply,
+    Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Reply, Sender, invalid_reply,
 };
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
@@ -145,6 +145,7 @@ impl Clients {
     }
 
     /// Sends a reply on a connection of this core.
+    #[inline]
     pub fn reply(
         &mut self,
         core: &mut Core,
@@ -287,15 +288,15 @@ impl Clients {
         session.first_request.get_or_insert(origin);
         let other_addrs = session.addrs.0.get(1..).unwrap_or_default().to_vec();
         let verdict = self.check(core, conn, &decoded);
-        let mut op = Box::new(ClientOp::new(origin, client, arrival, decoded));
+        let mut op = ClientOp::new(origin, client, arrival, decoded);
         op.other_addrs = other_addrs;
         op.note_input(input_bytes, input_crc);
         match verdict {
             Verdict::Run => return Some(op),
             Verdict::Drop => self.settle(core, origin, fx),
             Verdict::Refuse(result) => {
-                let reply = op.reply(epoch, result, false, Default::default(), Vec::new());
-                self.reply(core, now, origin, reply, fx);
+                op.reply = Reply { epoch, ..Reply::refused(result) };
+                self.reply(core, now, origin, op.take_reply(), fx);
             }
         }
         None

@@ -11,6 +11,7 @@ use crate::map::Answered;
 use crate::observe::{Part, Question};
 use messenger::auth::ClientAuth;
 use messenger::message::Message;
+use messenger::messages::WatchNotify;
 use messenger::messages::config_changes::ConfigChanges;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::image_stats::ImageStats;
@@ -18,7 +19,6 @@ use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::Grant;
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
-use messenger::messages::{OsdOpReply, WatchNotify};
 use seastore::sharing::{ToBroker, ToShard};
 use std::collections::BTreeMap;
 use types::node::{ConnId, CoreId, Effect};
@@ -36,10 +36,7 @@ pub enum OsdHop {
         message: Box<Message>,
     },
     /// To the core of the request's connection, as are the next four.
-    Reply {
-        origin: Origin,
-        reply: Box<OsdOpReply>,
-    },
+    Reply(Box<ClientOp>),
     Dropped {
         origin: Origin,
     },

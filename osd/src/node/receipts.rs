@@ -3,10 +3,8 @@
 //! Such a write expires after a few seconds, and its client submits it again. At the end of a long queue it would expire each
 //! time. The refused attempt has paid for the write, so the next one starts at once.
 
-use crate::client_op::{ClientOp, Origin};
-use messenger::messages::OsdOpReply;
+use crate::client_op::ClientOp;
 use messenger::messages::fence::{Fence, REFUSED};
-use messenger::messages::op::Op;
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::time::Duration;
@@ -26,10 +24,10 @@ type Key = (CoreId, ConnId, u64);
 pub(super) struct Receipts(BTreeMap<Key, (u64, Instant)>);
 
 impl Receipts {
-    pub fn add(&mut self, now: Instant, origin: &Origin, reply: &OsdOpReply, paid: u64) {
-        if reply.result == REFUSED
+    pub fn add(&mut self, now: Instant, op: &ClientOp, paid: u64) {
+        if op.reply.result == REFUSED
             && self.0.len() < RECEIPTS_MAX
-            && let Some(key) = key_of(origin, &reply.name, &reply.ops)
+            && let Some(key) = key_of(op)
         {
             self.0.insert(key, (paid, now + LIFETIME));
         }
@@ -39,9 +37,7 @@ impl Receipts {
     #[inline]
     pub fn redeem(&mut self, op: &ClientOp, bytes: u64) -> bool {
         !self.0.is_empty()
-            && key_of(&op.origin, &op.request.object.name, &op.request.ops)
-                .and_then(|key| self.0.remove(&key))
-                .is_some_and(|(paid, _)| bytes <= paid)
+            && key_of(op).and_then(|key| self.0.remove(&key)).is_some_and(|(paid, _)| bytes <= paid)
     }
 
     pub fn on_tick(&mut self, now: Instant) {
@@ -49,10 +45,11 @@ impl Receipts {
     }
 }
 
-fn key_of(origin: &Origin, name: &str, ops: &[Op]) -> Option<Key> {
+fn key_of(op: &ClientOp) -> Option<Key> {
+    let ops = &op.request.ops;
     Fence::of(ops)?;
     let mut hasher = XxHash64::default();
-    hasher.write(name.as_bytes());
+    hasher.write(op.request.object.name.as_bytes());
     ops[1..].iter().for_each(|op| hasher.write(&op.args));
-    Some((origin.core, origin.conn, hasher.finish()))
+    Some((op.origin.core, op.origin.conn, hasher.finish()))
 }

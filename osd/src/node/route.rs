@@ -209,15 +209,14 @@ impl OsdNode {
         }
     }
 
-    pub(super) fn reply(&mut self, now: Now, origin: Origin, reply: OsdOpReply, fx: &mut Fx) {
-        if self.core.is_core(origin.core) {
-            if origin.conn == INTERNAL {
-                return self.on_fetched(now, origin.tid, reply, fx);
-            }
-            self.clients.reply(&mut self.core, now, origin, reply, fx);
+    /// Takes a request that has its reply back to its session, on this core or another.
+    pub(super) fn reply(&mut self, now: Now, mut op: Box<ClientOp>, fx: &mut Fx) {
+        if !self.core.is_core(op.origin.core) {
+            fx.push(Effect::Hop { to: op.origin.core, msg: OsdHop::Reply(op) });
+        } else if op.origin.conn == INTERNAL {
+            self.on_fetched(now, op.origin.tid, op.take_reply(), fx);
         } else {
-            let reply = Box::new(reply);
-            fx.push(Effect::Hop { to: origin.core, msg: OsdHop::Reply { origin, reply } });
+            self.clients.reply(&mut self.core, now, op.origin, op.take_reply(), fx);
         }
     }
 
@@ -391,7 +390,7 @@ impl OsdNode {
             let origin = Origin::new(self.core.config.core, INTERNAL, tid);
             let arrival =
                 Arrival { received: now.mono, parsed: now.mono, client: None, key: KeyName::NONE };
-            let op = Box::new(ClientOp::new(origin, EntityName::osd(self.core.me), arrival, op));
+            let op = ClientOp::new(origin, EntityName::osd(self.core.me), arrival, op);
             self.run_op(now, op, fx);
         } else {
             self.peers.send(&mut self.core, now, primary, pg, op.into_message(tid), fx);

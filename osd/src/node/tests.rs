@@ -255,8 +255,8 @@ impl World {
                 Effect::Read { .. } | Effect::Write { .. } | Effect::Flush { .. } => {
                     self.ios.push_back((core, effect))
                 }
-                Effect::Hop { to: ELSEWHERE, msg: OsdHop::Reply { origin, reply } } => {
-                    self.replies.push((origin.tid, *reply))
+                Effect::Hop { to: ELSEWHERE, msg: OsdHop::Reply(mut op) } => {
+                    self.replies.push((op.origin.tid, op.take_reply()))
                 }
                 Effect::Hop { to: ELSEWHERE, .. } => {}
                 Effect::Hop { to, msg } => self.hops.push_back((CoreId(core as u16), to, msg)),
@@ -427,7 +427,6 @@ impl World {
             pg,
             epoch: self.map.epoch,
             hash: object.hash,
-            nspace: String::new(),
             retry_attempt: 0,
             request: OpRequest {
                 object,
@@ -450,6 +449,7 @@ impl World {
             layout: None,
             staging_failed: false,
             edge_waits: 0,
+            reply: Default::default(),
             track: Track::new(self.now.mono, Kind::Write),
         };
         let core = self.nodes[0].core.place_of(pg).0;

@@ -1,13 +1,12 @@
 //! Requests that act on a whole PG: listings of its objects and of the findings of its last scrub.
 
-use super::write::bytes_of;
-use crate::client_op::ClientOp;
-use crate::context::{Out, PgContext, Status, objects_in, pg_range};
+use super::write::data_of;
+use crate::client_op::{ClientOp, Reply};
+use crate::context::{Out, PgContext, objects_in, pg_range};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
 use crate::scrub::{Findings, inconsistent};
 use bytes::Bytes;
-use messenger::message::Data;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::Outcome;
 use seastore::{Miss, Store};
@@ -32,7 +31,7 @@ pub fn run(
     for o in &op.request.ops {
         let outcome = match o.code {
             OpCode::SCRUBLS => inconsistent::execute(o, findings, cx.pg.since(), cx.me),
-            _ => match pgls::execute(o, &op.nspace, &lister, &cx.settings.limits) {
+            _ => match pgls::execute(o, &op.request.object.nspace, &lister, &cx.settings.limits) {
                 Ok(outcome) => outcome,
                 Err(miss) => return Err((op, miss)),
             },
@@ -40,11 +39,10 @@ pub fn run(
         if result >= 0 {
             result = outcome.rval;
         }
-        let output = Data::from(bytes_of(outcome.output));
+        let output = data_of(outcome.output);
         outcomes.push(Outcome { result: outcome.rval, output });
     }
-    let status = Status { result, executed: true, ..Status::default() };
-    cx.reply_with(op, status, outcomes);
+    cx.reply_with(op, Reply::executed(result, Default::default(), outcomes));
     Ok(())
 }
 

@@ -2,9 +2,9 @@
 
 use super::write::Acknowledged;
 use crate::backend::Backend;
-use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
+use crate::client_op::{ClientOp, Damage, Origin, Reply, ReplyVersions};
 use crate::context::{
-    Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, Status, acting_without,
+    Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, acting_without,
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
@@ -93,7 +93,7 @@ impl Job {
             Goal::List => cx.pass_on(op, Next::List),
             Goal::Reply { result, ops, versions } => {
                 let outcomes = outcomes_of(cx, ops, &mut datas);
-                cx.reply_with(op, Status { result, executed: true, versions }, outcomes);
+                cx.reply_with(op, Reply::executed(result, versions, outcomes));
             }
         }
     }
@@ -120,7 +120,7 @@ impl Job {
         match goal {
             Goal::Again { .. } => cx.fail_unreadable(op),
             // An executed read holds nothing, and another request may hold the object now.
-            _ => cx.reply_with(op, Status::io_error(), Vec::new()),
+            _ => cx.reply_with(op, Reply::io_error()),
         }
     }
 }
@@ -307,7 +307,7 @@ impl Reads {
 fn outcomes_of(
     cx: &mut PgContext<'_>,
     ops: Vec<OpOutcome>,
-    datas: &mut dyn Iterator<Item = ReadData>,
+    datas: &mut impl Iterator<Item = ReadData>,
 ) -> Vec<Outcome> {
     let outcomes = ops.into_iter().map(|o| {
         let mut output = Data::default();

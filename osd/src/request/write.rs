@@ -2,15 +2,15 @@
 
 use super::{Watchers, fence};
 use crate::backend::Backend;
-use crate::client_op::{ClientOp, Origin, ReplyVersions};
-use crate::context::{Next, PgContext, Status};
+use crate::client_op::{ClientOp, Origin, Reply, ReplyVersions};
+use crate::context::{Next, PgContext};
 use crate::observe::{Recorder, Stage};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::watch::{WatchEvent, connected_again};
-use crate::ops::{Disposition, Execution, Piece, errno};
+use crate::ops::{Disposition, Execution, OpOutcome, Piece, errno};
 use crate::pg::Pg;
 use crate::pg::executed::{Earlier, Record};
-use crate::pg::log::EntryKind;
+use crate::pg::log::{EntryKind, StoredOutcome};
 use crate::pg::replicate::{NewWrite, WriteId};
 use bytes::Bytes;
 use messenger::message::Data;
@@ -41,41 +41,13 @@ pub struct Acknowledged {
     pub order: u64,
 }
 
+/// A write that has its reply, and has to be complete before that is sent.
 #[derive(Debug)]
 struct InFlight {
     op: Box<ClientOp>,
     order: u64,
-    reply: Reply,
-}
-
-/// What a client gets when its write is complete.
-#[derive(Debug)]
-struct Reply {
-    result: i32,
-    versions: ReplyVersions,
-    outcomes: Vec<(i32, Bytes)>,
+    /// What the object's watchers learn then.
     events: Vec<WatchEvent>,
-}
-
-impl Reply {
-    fn logged(cx: &PgContext<'_>, op: &ClientOp, record: Record) -> Self {
-        let Record { version, user_version, result, outcomes, .. } = record;
-        let events = (result >= 0).then(|| connected_again(&op.request, &cx.settings.limits));
-        let versions = versions_of(version, user_version);
-        Self { result, versions, outcomes, events: events.unwrap_or_default() }
-    }
-
-    fn send(self, cx: &mut PgContext<'_>, watchers: &mut Watchers, mut op: Box<ClientOp>) {
-        let Self { result, versions, outcomes, events } = self;
-        if op.failure.is_some() && result < 0 {
-            return cx.reply(op, result);
-        }
-        fence::renew_token(cx, &mut op);
-        watchers.apply(cx, &op, versions.user, events);
-        let outcome = |(result, output)| Outcome { result, output: Data::from(output) };
-        let outcomes = outcomes.into_iter().map(outcome).collect();
-        cx.reply_with(op, Status { result, executed: true, versions }, outcomes);
-    }
 }
 
 impl Writes {
@@ -85,16 +57,16 @@ impl Writes {
         &mut self,
         cx: &mut PgContext<'_>,
         watchers: &mut Watchers,
-        op: Box<ClientOp>,
+        mut op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
         let reqid = op.request.reqid;
         match cx.pg.earlier(&reqid, &op.request.object, op.retry_attempt != 0) {
             Earlier::NotExecuted => return Some(op),
             Earlier::Executed(record) => {
-                let reply = Reply::logged(cx, &op, record);
+                let events = repeat_reply(cx, &mut op, record);
                 match cx.pg.join(&reqid, self.next_id()) {
-                    true => self.add(cx, op, reply),
-                    false => reply.send(cx, watchers, op),
+                    true => self.add(cx, op, events),
+                    false => send_reply(cx, watchers, op, events),
                 }
             }
             // It waits for the store next, and then comes here again.
@@ -122,9 +94,9 @@ impl Writes {
     }
 
     /// Keeps `op` under [`Self::next_id`]. Reads of its object wait until it is acknowledged.
-    fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, reply: Reply) {
+    fn add(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, events: Vec<WatchEvent>) {
         cx.pg.queues().write_started(op.hash);
-        self.in_flight.insert(InFlight { op, order: self.started, reply });
+        self.in_flight.insert(InFlight { op, order: self.started, events });
         self.started += 1;
     }
 
@@ -176,17 +148,10 @@ impl Writes {
             }
             _ => versions_of(version, user_version),
         };
-        let outcomes: Vec<(i32, Bytes)> =
-            execution.ops.into_iter().map(|o| (o.rval, bytes_of(o.output))).collect();
-        let is_logged = op.request.flags & flag::RETURNVEC != 0
-            && outcomes.iter().map(|(_, output)| 8 + output.len()).sum::<usize>()
-                <= LOGGED_OUTCOMES_BYTES_MAX;
-        // The tail knows only the log entry, and finds the client by the name in it, which must be the sender's own.
-        let tail_replies = op.request.flags & flag::TAIL_REPLIES != 0
-            && reqid.name == op.request.caller.name
-            && result == 0
-            && events.is_empty()
-            && outcomes.iter().all(|(result, output)| *result == 0 && output.is_empty());
+        let outcome = |op: OpOutcome| Outcome { result: op.rval, output: data_of(op.output) };
+        let outcomes = execution.ops.into_iter().map(outcome).collect();
+        op.reply = Reply::executed(result, versions, outcomes);
+
         let write = NewWrite {
             kind,
             version,
@@ -197,9 +162,9 @@ impl Writes {
             object: op.request.object.clone(),
             data_crc: op.crc_of(&changes),
             changes,
-            outcomes: if is_logged { outcomes.clone() } else { Vec::new() },
+            outcomes: logged_outcomes(&op),
             write_id: Some(self.next_id()),
-            tail_replies,
+            tail_replies: may_tail_reply(&op) && events.is_empty(),
             totals: None,
         };
         // The request's data is in the transaction now.
@@ -209,7 +174,7 @@ impl Writes {
         cx.pg.counters_mut().write_bytes += bytes;
         cx.pg.inventory.note(&write.object, usage);
         cx.pg.check_target_space(bytes);
-        self.add(cx, op, Reply { result, versions, outcomes, events });
+        self.add(cx, op, events);
         backend.submit(cx, write);
     }
 
@@ -240,8 +205,8 @@ impl Writes {
         watchers: &mut Watchers,
         id: WriteId,
     ) -> Option<Acknowledged> {
-        let InFlight { mut op, order, reply } = self.in_flight.remove(id.0)?;
-        let version = reply.versions.replay;
+        let InFlight { mut op, order, events } = self.in_flight.remove(id.0)?;
+        let version = op.reply.versions.replay;
         assert!(
             version.version <= cx.pg.complete(),
             "pg {}: {version} is not durable everywhere",
@@ -252,7 +217,7 @@ impl Writes {
         cx.recorder.mark(&mut op.track, Stage::Replicated);
         cx.pg.queues().write_done(hash);
         cx.pg.mark_changed();
-        reply.send(cx, watchers, op);
+        send_reply(cx, watchers, op, events);
         Some(Acknowledged { hash, order })
     }
 
@@ -273,6 +238,52 @@ impl Writes {
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
         self.in_flight.values().map(|write| &*write.op)
     }
+}
+
+/// Gives `op` the reply that its first attempt has logged, and returns its events.
+fn repeat_reply(cx: &PgContext<'_>, op: &mut ClientOp, record: Record) -> Vec<WatchEvent> {
+    let Record { version, user_version, result, outcomes, .. } = record;
+    let outcome = |(result, output)| Outcome { result, output: Data::from(output) };
+    let outcomes = outcomes.into_iter().map(outcome).collect();
+    op.reply = Reply::executed(result, versions_of(version, user_version), outcomes);
+
+    let events = (result >= 0).then(|| connected_again(&op.request, &cx.settings.limits));
+    events.unwrap_or_default()
+}
+
+fn send_reply(
+    cx: &mut PgContext<'_>,
+    watchers: &mut Watchers,
+    mut op: Box<ClientOp>,
+    events: Vec<WatchEvent>,
+) {
+    let result = op.reply.result;
+    if op.failure.is_some() && result < 0 {
+        return cx.reply(op, result);
+    }
+    fence::renew_token(cx, &mut op);
+    watchers.apply(cx, &op, op.reply.versions.user, events);
+    cx.send_reply(op);
+}
+
+/// The outcomes that the log entry of `op` keeps for a resent request.
+fn logged_outcomes(op: &ClientOp) -> Vec<StoredOutcome> {
+    let outcomes = &op.reply.outcomes;
+    let is_logged = op.request.flags & flag::RETURNVEC != 0
+        && 8 * outcomes.len() + op.reply.bytes() as usize <= LOGGED_OUTCOMES_BYTES_MAX;
+    if !is_logged {
+        return Vec::new();
+    }
+    outcomes.iter().map(|outcome| (outcome.result, outcome.output.to_bytes())).collect()
+}
+
+/// Whether the tail can reply to `op`. It knows only the log entry, and finds the client by the
+/// name in it, which must be the sender's own.
+fn may_tail_reply(op: &ClientOp) -> bool {
+    op.request.flags & flag::TAIL_REPLIES != 0
+        && op.request.reqid.name == op.request.caller.name
+        && op.reply.result == 0
+        && op.reply.outcomes.iter().all(|outcome| outcome.result == 0 && outcome.output.is_empty())
 }
 
 /// Whether its object proves that `op` has not changed it. A request that has waited for its object, while its client
@@ -303,12 +314,12 @@ pub fn floor_versions(pg: &Pg) -> ReplyVersions {
 }
 
 /// The output of an operation that returns no object data.
-pub fn bytes_of(output: Vec<Piece>) -> Bytes {
+pub fn data_of(output: Vec<Piece>) -> Data {
     let mut data = Data::default();
     for piece in output {
         if let Piece::Bytes(bytes) = piece {
             data.push(bytes);
         }
     }
-    data.into_bytes()
+    data
 }

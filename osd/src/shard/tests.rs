@@ -196,7 +196,7 @@ impl World {
         for o in out {
             match o {
                 Out::Store(effect) => self.due.push_back(effect),
-                Out::Reply { origin, reply } => self.replies.push((origin.tid, reply)),
+                Out::Reply(mut op) => self.replies.push((op.origin.tid, op.take_reply())),
                 Out::Fetch { request, source, ops } => {
                     self.fetches.push_back((request, source, ops))
                 }
@@ -332,7 +332,6 @@ impl World {
             pg,
             epoch: self.view.map.epoch,
             hash: object.hash,
-            nspace: String::new(),
             retry_attempt: 0,
             request: OpRequest {
                 object,
@@ -355,6 +354,7 @@ impl World {
             layout: None,
             staging_failed: false,
             edge_waits: 0,
+            reply: Default::default(),
             track: Track::new(NOW.mono, Kind::Write),
         })
     }

@@ -1,9 +1,9 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
-use crate::client_op::{ClientOp, Damage, tail_reply};
+use crate::client_op::{ClientOp, Damage, Reply, tail_reply};
 use crate::context::{
     Action, Next, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
-    Status, add_meta_ops,
+    add_meta_ops,
 };
 use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
@@ -80,7 +80,7 @@ impl PgContext<'_> {
             return self.pass_on(op, Next::RunHeld);
         }
         let hash = op.hash;
-        self.reply_with(op, Status::io_error(), Vec::new());
+        self.reply_with(op, Reply::io_error());
         self.release(hash);
     }
 
@@ -182,7 +182,7 @@ impl PgContext<'_> {
             Effect::Replicate { to, message } => self.out.push(Out::Peer { to, pg, message }),
             Effect::Persist { txn, token } => self.persist(txn, token, write_id),
             Effect::TailReply(write) => {
-                let reply = tail_reply(pg, self.view.map.epoch, &write);
+                let reply = Box::new(tail_reply(pg, self.view.map.epoch, &write));
                 self.out.push(Out::TailReply { reqid: write.reqid, reply })
             }
             Effect::Alive { epoch } => self.out.push(Out::Alive(epoch)),
