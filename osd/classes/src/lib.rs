@@ -8,7 +8,7 @@
 //! The OSD provides the object as an [`Object`].
 //!
 //! Names, arguments, answers and what is stored are those of Ceph's classes (docs/ceph-protocol.md 7.8):
-//! `osd/tests/classes.py` and `osd/tests/gateway.py` compare them with the real ones.
+//! `classes.py` and `gateway.py` in `tests/scripts/objects/` compare them with the real ones.
 
 mod account;
 mod call;

@@ -1,4 +1,5 @@
-//! Methods on an object in memory. What the real ones answer is in `osd/tests/classes.py`.
+//! Methods on an object in memory. What the real ones answer is in
+//! `tests/scripts/objects/classes.py`.
 
 use crate::ops::errno;
 use crate::ops::gateway_tests;

@@ -3,8 +3,8 @@
 //!
 //! What an op of a message sees of the ops before it is Ceph's rule, not what one would guess:
 //! existence, size, versions and "has omap" are as the earlier ops left them, but data, xattrs and
-//! omap are read as they were *before the message*. `osd/tests/differential.py` shows it on the
-//! real OSD.
+//! omap are read as they were *before the message*. `tests/scripts/objects/differential.py`
+//! shows it on the real OSD.
 
 use super::*;
 use maps::snaps::SnapSet;

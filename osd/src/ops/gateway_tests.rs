@@ -1,4 +1,5 @@
-//! The classes of the S3 gateway against the real OSD's transcript, which `osd/tests/gateway.py` records.
+//! The classes of the S3 gateway against the real OSD's transcript, which
+//! `tests/scripts/objects/gateway.py` records.
 
 use super::op::Op;
 use super::replay::{RecordedCall, message};

@@ -1,5 +1,5 @@
 //! Replays the transcript of the real OSD (`testdata/differential.expected`, written by
-//! `tests/differential.py`) against the engine over objects in memory.
+//! `tests/scripts/objects/differential.py`) against the engine over objects in memory.
 
 use super::copy::Copied;
 use super::op::{Op, OpCode};

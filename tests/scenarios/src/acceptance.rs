@@ -285,7 +285,8 @@ fn weights(c: &Cluster, device_gib: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// osd/tests/differential.py against a cluster of ours, compared with the answers of Ceph's OSD.
+/// Runs `tests/scripts/objects/differential.py` against a cluster of ours, and compares with the
+/// answers of Ceph's OSD.
 pub fn differential() -> anyhow::Result<Outcome> {
     let mut args = vec!["--pool", "bench:3:16", "--osd-size", "4GiB"];
     args.extend(["--cores-per-osd", "2"]);
@@ -298,7 +299,7 @@ pub fn differential() -> anyhow::Result<Outcome> {
     for (table, transcript) in [("ops", "differential"), ("classes", "classes"), ("snaps", "snaps")]
     {
         let script = format!(
-            "CEPH_CONF_A=$CEPH_CONF /usr/bin/python3 {0}/osd/tests/differential.py \
+            "CEPH_CONF_A=$CEPH_CONF /usr/bin/python3 {0}/tests/scripts/objects/differential.py \
              --table {table} --expect {0}/osd/testdata/{transcript}.expected 2>&1",
             here.display()
         );

@@ -16,7 +16,7 @@ const DEPTH: u32 = 4;
 /// Clients that watch an object hear of it while its primary, and one of them, die.
 fn watched(c: &Cluster) -> anyhow::Result<String> {
     let (here, dir) = (std::env::current_dir()?, c.dir.display());
-    let (kermes, script) = (kermes(), here.join("osd/tests/watch.py"));
+    let (kermes, script) = (kermes(), here.join("tests/scripts/objects/watch.py"));
     let text = c.ok(&format!(
         "/usr/bin/python3 {} --pool p1 --kill 'kill -9 $(cat {dir}/pids/osd.$OSD.pid)' \
          --start '{} dev up --dir {dir}' 2>&1",

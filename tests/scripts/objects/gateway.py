@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Records what an OSD's classes for the S3 gateway answer and store.
 
-    CEPH_CONF=real/ceph.conf gateway.py POOL > ../testdata/gateway.expected
+    CEPH_CONF=real/ceph.conf gateway.py POOL > osd/testdata/gateway.expected
 
 The OSD is one of Ceph 20.2. POOL must be empty and have one PG. Each line is one call: its input, result and output, and what it changed in the
 object's omap, attributes and data. `osd/src/ops/gateway_tests.rs` replays the lines.
