@@ -6,7 +6,7 @@ use std::process::Command;
 
 /// A file longer than this has a second subject. Tables of numbers and generated code are exempt.
 const LINES_MAX: usize = 1000;
-const EXEMPT: &[&str] = &["common/crush/src/ln.rs", "messenger/schema/src/generated.rs"];
+const EXEMPT: &[&str] = &["common/crush/src/ln.rs"];
 
 pub fn tidy() -> anyhow::Result<()> {
     let mut findings = Vec::new();
@@ -35,6 +35,9 @@ pub fn tidy() -> anyhow::Result<()> {
 
 fn check_file(file: &Path, findings: &mut Vec<String>) -> anyhow::Result<()> {
     let text = std::fs::read_to_string(file).with_context(|| file.display().to_string())?;
+    if crate::codegen::is_generated(&text) {
+        return Ok(());
+    }
     let name = file.to_string_lossy();
     let lines = text.lines().count();
     if lines > LINES_MAX && !EXEMPT.contains(&name.as_ref()) {
