@@ -56,10 +56,46 @@ fn check_file(file: &Path, findings: &mut Vec<String>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Files that git tracks.
+/// Files that git tracks, or those of an unpacked archive. A pattern has at most one `*`.
 pub fn tracked(pattern: &str) -> anyhow::Result<Vec<PathBuf>> {
+    if !Path::new(".git").exists() {
+        return unpacked(Path::new(""), pattern);
+    }
     let output = Command::new("git").args(["ls-files", "--", pattern]).output()?;
     ensure!(output.status.success(), "git ls-files failed");
     let text = String::from_utf8(output.stdout)?;
     Ok(text.lines().map(PathBuf::from).filter(|p| p.exists()).collect())
+}
+
+/// The matching files below `directory`, except those that builds and the demo leave.
+fn unpacked(directory: &Path, pattern: &str) -> anyhow::Result<Vec<PathBuf>> {
+    let matches = |name: &str| match pattern.split_once('*') {
+        Some((start, end)) => name.starts_with(start) && name.ends_with(end),
+        None => name == pattern,
+    };
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(Path::new(".").join(directory))? {
+        let path = directory.join(entry?.file_name());
+        if path.is_file() && matches(&path.to_string_lossy()) {
+            files.push(path);
+        } else if path.is_dir() && !path.ends_with("target") && path != Path::new("demo") {
+            files.extend(unpacked(&path, pattern)?);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_found_without_git() {
+        let found = |pattern| unpacked(Path::new(""), pattern).unwrap();
+
+        assert_eq!(found("Cargo.toml"), [Path::new("Cargo.toml")]);
+        assert_eq!(found("*.toml"), ["Cargo.toml", "compare/Cargo.toml"].map(Path::new));
+        assert_eq!(found("src/*lint.rs"), [Path::new("src/suite/lint.rs")]);
+    }
 }
