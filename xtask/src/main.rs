@@ -4,9 +4,11 @@
 //! clusters are in programs of their own (tests/, xtask/compare/, deploy/package/), which this one builds and starts.
 
 mod cargo;
+mod changes;
 mod codegen;
 mod cycles;
 mod layers;
+mod lengths;
 mod links;
 mod mutants;
 mod spread;
@@ -44,7 +46,7 @@ enum Xtask {
     RdmaTwoVms(Forwarded),
     /// Build a Debian package or an RPM with the profile `dist`, and print its path.
     Package(Forwarded),
-    /// Check dependency direction, file lengths, leftovers, links and wording.
+    /// Check dependency direction, lengths, leftovers, links and wording.
     Tidy,
     /// Generate the FlatBuffers code of our own messages from messenger/schema.
     Codegen,

@@ -14,6 +14,7 @@ pub fn tidy() -> anyhow::Result<()> {
     for file in tracked("*.rs")? {
         check_file(&file, &mut findings)?;
     }
+    crate::lengths::check(&mut findings)?;
     crate::cycles::check(&tracked("*.rs")?, &mut findings)?;
     crate::spread::check(&tracked("*.rs")?, &mut findings)?;
     crate::codegen::check(&mut findings)?;
