@@ -7,6 +7,7 @@ pub mod upmap;
 mod window;
 
 use crate::budget::Job;
+use crate::compat;
 use crate::config_service::ConfigService;
 use crate::mon_service::MonService;
 use crate::osd_service::OsdService;
@@ -231,8 +232,7 @@ fn is_upgrading(osd: &OsdService, mon: &MonService) -> bool {
     let up = osd.map().osds().filter(|id| osd.map().is_up(*id));
     let of_osds = up.filter_map(|id| osd.metadata(id.0)?["ceph_version"].as_str());
     let of_monitors = mon.map.ranks.iter().map(|name| mon.version_of(name));
-    let mut known = of_osds.chain(of_monitors).filter(|version| version.contains("(kermes "));
-    known.any(|version| version != crate::VERSION)
+    of_osds.chain(of_monitors).any(compat::is_other_release)
 }
 
 /// A PG that has yet to count its objects still reports its log.

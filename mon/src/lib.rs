@@ -15,6 +15,7 @@ pub mod budget;
 pub mod clock_jumps;
 pub mod clocks;
 pub mod commands;
+pub mod compat;
 pub mod config_log;
 pub mod config_service;
 pub mod crashes;

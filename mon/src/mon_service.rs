@@ -1,6 +1,7 @@
 //! The MonMap, who is in the quorum, and who is connected.
 
 use crate::clocks::Clocks;
+use crate::compat::{self, Ability};
 use crate::disk_room::Rooms;
 use crate::kv::{self, KvMap};
 use crate::members::Members;
@@ -11,26 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader, Result as DecodeResult, versioned};
 use types::node::KvChange;
 use types::{DecodeError, EntityAddrVec, EntityKind, UTime};
-
-/// The version of the releases whose monitors do not report theirs.
-const VERSION_UNREPORTED: &str = "ceph version 16.2.15 (kermes 0.1.0) pacific (stable)";
-
-/// Which replicated state a monitor understands. Each reports its level as the version of its `Standing` message.
-pub mod level {
-    pub const FILE_SYSTEMS: u16 = 2;
-    pub const ERASURE_CODING: u16 = 2;
-    pub const DATA_FIRST: u16 = 3;
-    /// Keys of type aes256k, pending keys, and the MonMap's cephx settings.
-    pub const KEY_TYPES: u16 = 4;
-    /// The settings of file systems that Ceph has added since release 16.
-    pub const FS_SETTINGS: u16 = 4;
-    pub const NVMEOF: u16 = 4;
-    pub const LATENCY_TARGETS: u16 = 5;
-    /// It refuses OSDs of earlier releases when the map says so.
-    pub const RELEASE_0_4: u16 = 5;
-    /// It takes long messages of the log in parts.
-    pub const LOG_PARTS: u16 = 6;
-}
 
 /// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty
 /// from daemons before 0.3.0.
@@ -97,7 +78,7 @@ pub struct MonService {
     pub stuck_disks: BTreeMap<String, std::time::Duration>,
     /// Soft state: the version that each other monitor reported last, empty if its release reports none.
     pub versions: BTreeMap<String, String>,
-    /// Soft state: the [`level`] that each other monitor reported last.
+    /// Soft state: the level ([`compat`]) that each other monitor reported last.
     pub levels: BTreeMap<String, u16>,
     /// Soft state: what each monitor, including this one, has reported about its host.
     pub hosts: BTreeMap<String, HostMetadata>,
@@ -192,18 +173,18 @@ impl MonService {
     pub fn version_of(&self, name: &str) -> &str {
         match self.versions.get(name) {
             _ if name == self.name => crate::VERSION,
-            Some(version) if version.is_empty() => VERSION_UNREPORTED,
-            Some(version) => version,
+            Some(version) => compat::monitor_version(version),
             None => "unknown",
         }
     }
 
-    /// The other monitors that are below this [`level`], or have not reported to this one.
-    pub fn monitors_below(&self, level: u16) -> Vec<&str> {
-        let is_below = |name: &&str| {
-            *name != self.name && self.levels.get(*name).is_none_or(|own| *own < level)
+    /// The other monitors that lack an ability, or have not reported to this one.
+    pub fn monitors_without(&self, ability: Ability) -> Vec<&str> {
+        let has_it = |name: &str| {
+            self.levels.get(name).is_some_and(|level| compat::monitor_has(*level, ability))
         };
-        self.map.ranks.iter().map(String::as_str).filter(is_below).collect()
+        let others = self.map.ranks.iter().map(String::as_str).filter(|name| *name != self.name);
+        others.filter(|name| !has_it(name)).collect()
     }
 
     /// Ranks of the monitors in the quorum, ascending.

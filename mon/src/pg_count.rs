@@ -1,7 +1,8 @@
 //! The limits on a pool's number of PGs, for operators and for the autoscaler alike.
 
+use crate::compat::{self, Ability};
 use crate::failure::Failure;
-use crate::osd_service::features;
+use crate::osd_service::cores::store_shards_max;
 use crate::services::Services;
 use maps::pool::PoolOption;
 use maps::{PgPool, pool_flags, pool_options};
@@ -33,7 +34,7 @@ pub fn set_pg_num(
         ));
     }
     let n = n as u32;
-    let least = pool.pg_num_least(features::store_shards_max(&services.osd));
+    let least = pool.pg_num_least(store_shards_max(&services.osd));
     if n < least {
         return Err(Failure::new(
             errno::EOPNOTSUPP,
@@ -41,7 +42,7 @@ pub fn set_pg_num(
         ));
     }
     if n < pool.pg_num
-        && let Some(osd) = features::osds_without(&services.osd, features::MERGES).next()
+        && let Some(osd) = compat::osds_without(&services.osd, Ability::MERGES).next()
     {
         return Err(Failure::new(
             errno::EPERM,
@@ -51,7 +52,7 @@ pub fn set_pg_num(
     if n > pool.pg_num_target {
         check_pg_count(services, Some(id), n as u64, pool.size as u64)?;
     }
-    if let Some(osd) = features::osds_without(&services.osd, features::SPLITS).next() {
+    if let Some(osd) = compat::osds_without(&services.osd, Ability::SPLITS).next() {
         return Err(Failure::new(
             errno::EPERM,
             format!("osd.{osd} cannot split PGs: it has to run this release first"),

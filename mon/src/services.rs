@@ -5,6 +5,7 @@ use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
 use crate::budget::{Budget, Job};
 use crate::clock_jumps::{ClockJumps, Jump};
+use crate::compat::Ability;
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
 use crate::fs_service::{FsConfig, FsService};
@@ -13,10 +14,8 @@ use crate::health_mutes::Mutes;
 use crate::log_service::LogService;
 use crate::manager::orphans::Orphans;
 use crate::mon_service::MonService;
-use crate::mon_service::level;
 use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::merges::Merges;
-use crate::osd_service::release;
 use crate::osd_service::{Drafting, OsdService, OsdStoreError};
 use crate::pg_stats::PgStats;
 use crate::quorum::catch_up::CatchUp;
@@ -102,8 +101,9 @@ impl Services {
     pub fn stage(&mut self, now: UTime) -> (Vec<KvChange>, Option<Drafting>) {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
-        if self.mon.monitors_below(level::RELEASE_0_4).is_empty() {
-            release::require_0_4_when_upgraded(&mut self.osd);
+        // The flag makes no epoch of its own, because an OSD's boot is what completes an upgrade.
+        if self.osd.has_edits() && self.mon.monitors_without(Ability::RELEASE_0_4).is_empty() {
+            self.osd.require_when_upgraded(Ability::RELEASE_0_4);
         }
         self.osd.order_stamps(now);
         if self.osd.has_edits() {

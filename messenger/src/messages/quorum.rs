@@ -284,7 +284,7 @@ pub struct Standing {
 impl TypedMessage for Standing {
     const KIND: u16 = kind::MON_STANDING;
     /// The encoding is that of version 1. The number tells other monitors which replicated state the sender
-    /// understands (`mon_service::level`).
+    /// understands (its level in `mon::compat`).
     const VERSION: u16 = 6;
     const PRIORITY: u16 = priority::HIGH;
     fn encode_front(&self, out: &mut Vec<u8>) {

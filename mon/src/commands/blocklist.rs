@@ -2,7 +2,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::osd_service::features::RANGE_BLOCKLIST;
+use crate::compat::{self, Ability};
 use crate::text;
 use maps::OsdMap;
 use serde_json::{Value, json};
@@ -103,9 +103,7 @@ fn edit(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 /// The caller takes success as proof that the network is fenced, and OSDs of earlier releases ignore ranges.
 fn check_ranges_are_enforced(cx: &Cx<'_>) -> Result<(), Failure> {
-    let osds = &cx.services.osd;
-    let map = osds.view();
-    match map.osds().find(|osd| map.is_up(*osd) && !osds.has_feature(*osd, RANGE_BLOCKLIST)) {
+    match compat::up_osds_without(&cx.services.osd, Ability::RANGE_BLOCKLIST).next() {
         None => Ok(()),
         Some(osd) => Err(Failure::new(
             errno::EOPNOTSUPP,

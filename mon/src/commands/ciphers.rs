@@ -5,8 +5,7 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::mon_service::level;
-use crate::osd_service::release;
+use crate::compat::{self, Ability};
 use maps::ciphers::{AuthSettings, Cipher, UnknownCipher};
 use messenger::auth::AuthName;
 use messenger::auth::crypto::CryptoKey;
@@ -35,8 +34,10 @@ pub fn require_upgraded_monitors(cx: &mut Cx<'_>) -> Result<(), Failure> {
     if mon.view().auth.is_some() {
         return Ok(());
     }
-    if let Some(name) = mon.monitors_below(level::KEY_TYPES).first() {
-        let text = format!("this needs Kermes 0.3.0 on all monitors; mon.{name} is older or down");
+    if let Some(name) = mon.monitors_without(Ability::KEY_TYPES).first() {
+        let since = Ability::KEY_TYPES.since;
+        let text =
+            format!("this needs Kermes {since} on all monitors; mon.{name} is older or down");
         return Err(Failure::new(errno::EOPNOTSUPP, text));
     }
     mon.edit(cx.now.wall).auth = Some(AuthSettings::default());
@@ -44,9 +45,10 @@ pub fn require_upgraded_monitors(cx: &mut Cx<'_>) -> Result<(), Failure> {
 }
 
 fn require_upgraded_osds(cx: &Cx<'_>) -> Result<(), Failure> {
-    release::first_old_osd(&cx.services.osd).map_or(Ok(()), |osd| {
+    compat::osd_that_may_lack(&cx.services.osd, Ability::KEY_TYPES).map_or(Ok(()), |osd| {
+        let since = Ability::KEY_TYPES.since;
         let text =
-            format!("aes256k needs Kermes 0.3.0 on all OSDs; osd.{osd} has not started with it");
+            format!("aes256k needs Kermes {since} on all OSDs; osd.{osd} has not started with it");
         Err(Failure::new(errno::EOPNOTSUPP, text))
     })
 }

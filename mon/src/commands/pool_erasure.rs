@@ -6,9 +6,8 @@
 use super::crush_edit::{failure, replace};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::mon_service::level;
+use crate::compat::{self, Ability};
 use crate::osd_service::erasure::{has_data_first_pools, has_erasure_coded_pools};
-use crate::osd_service::features;
 use crate::services::Services;
 use crush::CrushMap;
 use crush::places::places;
@@ -364,21 +363,21 @@ impl Layout {
 
 /// Whether every daemon knows pools with the data chunks first. During an upgrade a new pool gets the earlier order.
 fn knows_data_first(s: &Services) -> bool {
-    let monitors_know =
-        has_data_first_pools(s.osd.view()) || s.mon.monitors_below(level::DATA_FIRST).is_empty();
-    monitors_know && features::live_osd_without(&s.osd, features::DATA_FIRST).is_none()
+    let monitors_know = has_data_first_pools(s.osd.view())
+        || s.mon.monitors_without(Ability::DATA_FIRST).is_empty();
+    monitors_know && compat::live_osd_without(&s.osd, Ability::DATA_FIRST).is_none()
 }
 
 /// Refuses while a daemon would mishandle an erasure-coded pool.
 fn check_releases(s: &Services) -> Result<(), Failure> {
     let refuse = |text: String| Err(Failure::new(errno::EOPNOTSUPP, text));
-    if let Some(osd) = features::live_osd_without(&s.osd, features::ERASURE_CODING) {
+    if let Some(osd) = compat::live_osd_without(&s.osd, Ability::ERASURE_CODING) {
         return refuse(format!(
             "osd.{osd} runs a release without erasure-coded pools: upgrade or remove it first"
         ));
     }
     // Any monitor may come to lead. They are asked before the first such pool only, so that one may be down later.
-    match s.mon.monitors_below(level::ERASURE_CODING).first() {
+    match s.mon.monitors_without(Ability::ERASURE_CODING).first() {
         Some(name) if !has_erasure_coded_pools(s.osd.view()) => refuse(format!(
             "mon.{name} is down or runs a release without erasure-coded pools: start or upgrade it first"
         )),

@@ -3,8 +3,8 @@
 use super::pool::find;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::compat::{self, Ability};
 use crate::osd_service::OsdService;
-use crate::osd_service::features;
 use crate::osd_service::snaps::SnapRefused;
 use crate::services::Services;
 use messenger::messages::PoolOp;
@@ -73,7 +73,7 @@ fn code_of(refused: SnapRefused) -> i32 {
 /// An OSD of an earlier release refuses writes once there is a snapshot, so there is none while one is up.
 fn check_osds(osd: &OsdService) -> Result<(), Failure> {
     let old: Vec<String> =
-        features::osds_without_snaps(osd).iter().map(|osd| format!("osd.{osd}")).collect();
+        compat::up_osds_without(osd, Ability::SNAPSHOTS).map(|osd| format!("osd.{osd}")).collect();
     if old.is_empty() {
         return Ok(());
     }

@@ -5,9 +5,10 @@ use super::pool::{autoscale, find};
 use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::compat;
 use crate::pg_count::{check_pg_count, set_pg_num};
 use crush::CrushMap;
-use maps::replication::{self, Scheme};
+use maps::replication::Scheme;
 use maps::{PgPool, pool_flags, pool_options};
 use serde_json::{Map, Value};
 use types::PoolId;
@@ -348,7 +349,7 @@ fn set_replication(cx: &Cx<'_>, pool: &mut PgPool, name: &str) -> Result<(), Fai
         return Err(Failure::invalid("an erasure-coded pool has no replication scheme"));
     }
     if scheme != Scheme::PrimaryCopy
-        && let Some(osd) = replication::osd_without_feature(cx.services.osd.view())
+        && let Some(osd) = compat::osd_without_chains(cx.services.osd.view())
     {
         return Err(Failure::new(
             errno::EPERM,

@@ -3,7 +3,7 @@
 use super::listing::{Lists, Section, reply_with_sections};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
-use crate::mon_service::level;
+use crate::compat::Ability;
 use crate::qos::usage::Detail;
 use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
@@ -106,10 +106,11 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     // An earlier monitor would drop the target when it stores the rule again.
     if settings.iter().any(|setting| matches!(setting, (Setting::Latency, Some(_))))
-        && let Some(old) = cx.services.mon.monitors_below(level::LATENCY_TARGETS).first()
+        && let Some(old) = cx.services.mon.monitors_without(Ability::LATENCY_TARGETS).first()
     {
+        let since = Ability::LATENCY_TARGETS.since;
         let text = format!(
-            "latency targets need Kermes 0.4.0 on all monitors, and mon.{old} has not reported that"
+            "latency targets need Kermes {since} on all monitors, and mon.{old} has not reported that"
         );
         return Err(Failure::new(errno::EPERM, text));
     }

@@ -1,8 +1,9 @@
 //! Health checks of file systems: those that follow from the FSMap, and those that daemons report in beacons.
 
 use super::{FsService, ranks};
+use crate::compat::Ability;
 use crate::health_check::{Check, Severity};
-use crate::mon_service::{MonService, level};
+use crate::mon_service::MonService;
 use maps::fs::{FsId, FsMap, MdsMap, Rank};
 use maps::text::joined;
 
@@ -86,7 +87,7 @@ pub fn checks(service: &FsService, mon: &MonService, out: &mut Vec<Check>) {
     out.extend(standbys(map));
     reported(service, out);
     if !map.file_systems.is_empty() {
-        let old = mon.monitors_below(level::FILE_SYSTEMS).into_iter();
+        let old = mon.monitors_without(Ability::FILE_SYSTEMS).into_iter();
         let old = old.filter(|name| mon.levels.contains_key(*name));
         out.extend(check(
             "FS_OLD_MONITOR",

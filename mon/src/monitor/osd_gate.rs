@@ -5,8 +5,9 @@
 
 use super::context::Context;
 use super::stale_store;
+use crate::compat::{self, Ability};
 use crate::quorum::history::{Claim, Verdict};
-use maps::{MapStamp, map_flags};
+use maps::MapStamp;
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, Subscribe, SubscribeItem, TypedMessage, internal, kind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,7 +127,7 @@ impl OsdGate {
 impl Waiting {
     /// An OSD of release 0.3.0 sends no stamp, but its whole map when it is asked. Earlier ones are judged by their epoch.
     fn owes_stamp(&self, cx: &Context) -> bool {
-        let answers = cx.services.osd.map().has_flag(map_flags::REQUIRE_0_3);
+        let answers = compat::cluster_has(cx.services.osd.map(), Ability::MAP_ON_REQUEST);
         self.stamp.is_none() && self.epoch > Epoch(0) && answers
     }
 

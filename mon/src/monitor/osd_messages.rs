@@ -5,11 +5,11 @@ use super::context::Context;
 use super::proposer::Held;
 use super::publisher::Publisher;
 use super::{stale_store, tickets};
+use crate::compat::{self, Ability};
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
 use crate::osd_service::erasure::{has_data_first_pools, has_erasure_coded_pools};
-use crate::osd_service::features::{FEATURES, names};
-use crate::osd_service::{Boot, BootRefused, OsdService, release};
+use crate::osd_service::{Boot, BootRefused, OsdService};
 use crate::pg_stats::OsdStat;
 use crate::services::Order;
 use maps::OsdAddrs;
@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::enc::Decode;
 use types::node::{ConnId, LogLevel};
-use types::{DecodeError, EntityKind, features};
+use types::{DecodeError, EntityKind};
 
 /// Takes a message of an authenticated OSD. One that names another OSD as its sender is dropped.
 pub fn on_message(
@@ -111,14 +111,14 @@ pub fn on_message(
 
 /// Why an OSD with these features cannot serve this cluster.
 fn missing_feature(service: &OsdService, offered: u64) -> Option<&'static str> {
-    let lacks = |feature| !features::has(offered, feature);
-    if let Some(reason) = release::refusal(service.view(), offered) {
+    let lacks = |ability| !compat::booting_osd_has(offered, ability);
+    if let Some(reason) = compat::refusal(service.view(), offered) {
         Some(reason)
-    } else if !service.view().range_blocklist.is_empty() && lacks(internal::FENCES_RANGES) {
+    } else if !service.view().range_blocklist.is_empty() && lacks(Ability::RANGE_BLOCKLIST) {
         Some("its release ignores blocklisted ranges")
-    } else if has_erasure_coded_pools(service.view()) && lacks(internal::ERASURE_CODING) {
+    } else if has_erasure_coded_pools(service.view()) && lacks(Ability::ERASURE_CODING) {
         Some("its release cannot store erasure-coded pools")
-    } else if has_data_first_pools(service.view()) && lacks(internal::DATA_FIRST) {
+    } else if has_data_first_pools(service.view()) && lacks(Ability::DATA_FIRST) {
         Some("its release does not know the order of chunks of an erasure-coded pool")
     } else {
         None
@@ -148,7 +148,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         "bluestore_bdev_size": boot.space.total.to_string(),
         "kermes_store_shards": boot.store_shards.to_string(),
         "kermes_shard_addrs": core_addrs.join(" "),
-        (FEATURES): names(boot.features),
+        (compat::FEATURES_KEY): compat::feature_names(boot.features),
     });
     for (key, value) in host {
         if metadata.get(&key).is_none() {
@@ -183,8 +183,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         },
         epoch: boot.epoch,
         metadata,
-        features: session.peer.features
-            | boot.features & (features::JOINS | maps::replication::FEATURE),
+        features: session.peer.features | boot.features & compat::NOTED_IN_MAP,
         last_clean: Default::default(),
         location,
         weight,

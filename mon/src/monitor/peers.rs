@@ -9,8 +9,8 @@ use super::rejoin::Rejoin;
 use super::state_transfer::StateTransfer;
 use crate::addresses::{self, Addresses};
 use crate::auth_service::pending_keys::UsedKeys;
+use crate::compat::{self, Ability};
 use crate::log_service::priority;
-use crate::mon_service::level;
 use crate::quorum::disks::STUCK;
 use messenger::Message;
 use messenger::auth::{AuthMethod, AuthName, ClientAuth};
@@ -80,8 +80,8 @@ impl Peers {
         let previous = cx.peer(name);
         let refusal = if theirs.fsid != mon.map.fsid {
             Some(format!("it is of another cluster, {}", theirs.fsid))
-        } else if mon.map.auth.is_some() && level < level::KEY_TYPES {
-            Some("the cluster's keys need Kermes 0.3.0 or later".to_owned())
+        } else if mon.map.auth.is_some() && !compat::monitor_has(level, Ability::KEY_TYPES) {
+            Some(format!("the cluster's keys need Kermes {} or later", Ability::KEY_TYPES.since))
         } else if *name == mon.name {
             Some("that is this monitor's name".to_owned())
         } else {
@@ -95,8 +95,9 @@ impl Peers {
         }
         previous.into_iter().for_each(|previous| self.close(cx, previous));
         cx.peer_names.insert(conn, name.clone());
-        self.channels.insert(conn, LogChannel::new(level >= level::LOG_PARTS));
-        if level < level::LOG_PARTS {
+        let takes_parts = compat::monitor_has(level, Ability::LOG_PARTS);
+        self.channels.insert(conn, LogChannel::new(takes_parts));
+        if !takes_parts {
             self.rejoin.on_admitted(cx.now.mono, &cx.log, theirs);
         }
         true

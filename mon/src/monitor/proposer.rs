@@ -8,9 +8,9 @@
 
 use super::callers::{Request, is_remote};
 use super::context::Context;
+use crate::compat::Ability;
 use crate::log::LogError;
 use crate::members::Members;
-use crate::mon_service::level;
 use crate::osd_service::{Drafting, OsdStoreError};
 use messenger::Message;
 use std::collections::VecDeque;
@@ -142,7 +142,7 @@ impl Proposer {
         if changes.is_empty() && members.is_none() {
             return Ok(Staged::Nothing(self.take_in_flight()));
         }
-        cx.log.may_grow = cx.services.mon.monitors_below(level::LOG_PARTS).is_empty();
+        cx.log.may_grow = cx.services.mon.monitors_without(Ability::LOG_PARTS).is_empty();
         Ok(Staged::Proposed(cx.log.propose(cx.now.mono, changes, members, &mut cx.fx)))
     }
 

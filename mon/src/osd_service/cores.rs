@@ -1,12 +1,24 @@
 //! The cores of all OSDs, as reported at boot: which one serves a PG, and how many PGs they need.
 
 use super::OsdService;
+use crate::compat::OsdReports;
 use std::ops::Range;
 use types::PgId;
 use types::shard::{STORE_SHARDS_MAX, core_of, shard_of};
 
 /// With this many primaries on the mean core, one more adds at most a quarter to its load.
 const PRIMARIES_PER_CORE: f64 = 4.0;
+
+/// The store shards of an OSD that does not report their number.
+const STORE_SHARDS: u32 = 8;
+
+/// The largest number of store shards of any OSD.
+pub fn store_shards_max(service: &OsdService) -> u32 {
+    let reported =
+        |osd| service.latest_metadata(osd)?.get("kermes_store_shards")?.as_str()?.parse().ok();
+    let all = service.view().osds().map(|osd| reported(osd).unwrap_or(STORE_SHARDS));
+    all.max().unwrap_or(STORE_SHARDS)
+}
 
 /// The store shards and the cores of one OSD.
 #[derive(Debug, Clone, Copy)]

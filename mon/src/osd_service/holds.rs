@@ -8,7 +8,7 @@
 
 use super::diff::{changed, removed};
 use super::placements::Placements;
-use maps::map_flags::REQUIRE_0_3;
+use crate::compat::{self, Ability};
 use maps::{OSD_NONE, OsdMap, PgPool, PgTemp, pool_flags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -57,7 +57,7 @@ impl Holds {
         placements: &Placements,
     ) {
         // OSDs of earlier releases would take a held set for a part of the acting set.
-        if next.flags & REQUIRE_0_3 == 0 {
+        if !compat::cluster_has(next, Ability::HELD_PGS) {
             return;
         }
         let mut cache = Cache { placements, domains: BTreeMap::new() };
@@ -103,7 +103,9 @@ fn pgs_in(pool: PoolId, seeds: std::ops::Range<u32>) -> impl Iterator<Item = PgI
 
 /// Completes the placements of `last` if `next` changes only reweights. Most of them then serve both maps.
 pub(super) async fn prepare(last: &OsdMap, placements: &Placements, next: &OsdMap) {
-    if next.has_flag(REQUIRE_0_3) && last.crush_raw == next.crush_raw && last.weight != next.weight
+    if compat::cluster_has(next, Ability::HELD_PGS)
+        && last.crush_raw == next.crush_raw
+        && last.weight != next.weight
     {
         while !placements.fill(last, CHOICES_MAX) {
             placements.budget().step(Duration::ZERO).await;
@@ -287,6 +289,7 @@ pub(super) fn hand_over(
 mod tests {
     use super::*;
     use crate::budget::{Budget, finish};
+    use maps::map_flags::REQUIRE_0_3;
     use maps::{WEIGHT_IN, osd_state};
     use types::{Epoch, Fsid, UTime};
 

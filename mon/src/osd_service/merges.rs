@@ -3,9 +3,10 @@
 //! One epoch seals pairs of PGs that are on the same OSDs. When all have peered in the interval that this began, the next epoch
 //! merges them. If anything else happens to them in between, they are unsealed, and the merge is retried.
 
-use super::features::{MERGES, osds_without, store_shards_max};
+use super::cores::store_shards_max;
 use super::pg_num::are_all;
 use super::{OsdService, advance};
+use crate::compat::{self, Ability};
 use crate::pg_stats::{PgStats, pg_state};
 use maps::pool::parent_seed;
 use maps::{OsdMap, PgPool};
@@ -131,8 +132,8 @@ fn next_pg_num(osd: &OsdService, pool: &PgPool) -> Option<u32> {
     let wanted = pool.pg_num_target.max(pool.pg_num_least(store_shards_max(osd)));
     let half = pool.pg_num.next_power_of_two() / 2;
     let next = wanted.max(half).max(pool.pg_num.saturating_sub(PAIRS_MAX));
-    ((pool.pgp_num..pool.pg_num).contains(&next) && osds_without(osd, MERGES).next().is_none())
-        .then_some(next)
+    let all_merge = || compat::osds_without(osd, Ability::MERGES).next().is_none();
+    ((pool.pgp_num..pool.pg_num).contains(&next) && all_merge()).then_some(next)
 }
 
 /// Whether every map since `first` has the pairs where they are now. Then no replica has lost its data.

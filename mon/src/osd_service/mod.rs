@@ -10,7 +10,6 @@ mod diff;
 mod draft;
 pub mod erasure;
 mod failure_reports;
-pub mod features;
 mod group_flags;
 mod history;
 mod holds;
@@ -19,13 +18,13 @@ pub mod liveness;
 pub mod merges;
 pub mod pg_num;
 pub mod placements;
-pub mod release;
 pub mod snaps;
 mod subtree;
 pub mod swap;
 pub mod upmaps;
 
 use crate::budget::{Budget, Job};
+use crate::compat::{self, Ability, OsdReports};
 use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
@@ -125,6 +124,17 @@ impl std::fmt::Display for OsdStoreError {
     }
 }
 impl std::error::Error for OsdStoreError {}
+
+impl OsdReports for OsdService {
+    fn latest_map(&self) -> &OsdMap {
+        self.view()
+    }
+
+    fn latest_metadata(&self, osd: OsdId) -> Option<&Value> {
+        let staged = self.staged_metadata.get(&osd.0);
+        staged.map_or_else(|| self.metadata(osd.0), Option::as_ref)
+    }
+}
 
 impl OsdService {
     pub fn load(store: &KvMap, budget: &Budget) -> Result<Self, OsdStoreError> {
@@ -295,25 +305,21 @@ impl OsdService {
     pub fn metadata(&self, osd: u32) -> Option<&Value> {
         self.metadata.get(&osd).map(Rc::as_ref)
     }
-    /// As [`OsdService::metadata`], with what waits for the log.
-    fn latest_metadata(&self, osd: OsdId) -> Option<&Value> {
-        let staged = self.staged_metadata.get(&osd.0);
-        staged.map_or_else(|| self.metadata(osd.0), Option::as_ref)
-    }
-    /// Whether an OSD has said that it can do this beyond the first release.
-    pub fn has_feature(&self, osd: OsdId, name: &str) -> bool {
-        let said =
-            self.latest_metadata(osd).and_then(|said| said.get(features::FEATURES)?.as_str());
-        said.unwrap_or_default().split(' ').any(|feature| feature == name)
-    }
     /// Keeps what an OSD said of itself; `None` forgets it.
     pub fn set_metadata(&mut self, osd: u32, value: Option<Value>) {
         self.staged_metadata.insert(osd, value);
     }
 
+    /// Sets the flag of a release in the next map, if every OSD has booted with that release.
+    pub fn require_when_upgraded(&mut self, release: Ability) {
+        if let Some(flag) = compat::flag_to_set(self, release) {
+            self.edit().flags |= flag;
+        }
+    }
+
     /// Takes the edits for the next log entry. If the map is among them, the entry also needs [`OsdService::stage_draft`].
     pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Option<Drafting> {
-        release::require_0_3_when_upgraded(self);
+        self.require_when_upgraded(Ability::RELEASE_0_3);
         for (osd, value) in std::mem::take(&mut self.staged_metadata) {
             out.push(match value {
                 Some(value) => kv::put("osdmeta", &osd.to_string(), value.to_string().into_bytes()),

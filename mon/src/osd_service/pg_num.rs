@@ -7,7 +7,8 @@
 //! and [`super::merges`] follows.
 
 use super::OsdService;
-use super::features::{SPLITS, osds_without, store_shards_max};
+use super::cores::store_shards_max;
+use crate::compat::{self, Ability};
 use crate::pg_stats::{PgStats, is_placed_as, pg_state};
 use maps::PgPool;
 use maps::pool::is_merged;
@@ -63,7 +64,7 @@ pub fn follow_pg_targets(service: &mut OsdService, stats: &PgStats) {
         .filter(|(id, next)| match next.pg_num > map.pools[id].pg_num {
             true => {
                 are_all(service, stats, *id, pg_state::ACTIVE)
-                    && osds_without(service, SPLITS).next().is_none()
+                    && compat::osds_without(service, Ability::SPLITS).next().is_none()
             }
             false => are_all(service, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
         })

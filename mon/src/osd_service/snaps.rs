@@ -225,9 +225,9 @@ impl OsdService {
 
 #[cfg(test)]
 mod tests {
-    use super::super::features::{self, FEATURES};
     use super::super::tests::{World, at};
     use super::*;
+    use crate::compat::{self, Ability, FEATURES_KEY};
     use types::{Epoch, OsdId};
 
     const POOL: PoolId = PoolId(1);
@@ -347,13 +347,14 @@ mod tests {
     #[test]
     fn osds_say_at_boot_that_they_take_snapshots() {
         let mut w = World::up(2);
-        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0), OsdId(1)]);
+        let old = |w: &World| Vec::from_iter(compat::up_osds_without(&w.osd, Ability::SNAPSHOTS));
+        assert_eq!(old(&w), [OsdId(0), OsdId(1)]);
         // Before it is committed too: it booted in the same turn.
-        w.osd.set_metadata(1, Some(serde_json::json!({ (FEATURES): "other snapshots" })));
-        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0)]);
+        w.osd.set_metadata(1, Some(serde_json::json!({ (FEATURES_KEY): "other snapshots" })));
+        assert_eq!(old(&w), [OsdId(0)]);
         w.commit(at(2));
-        assert_eq!(features::osds_without_snaps(&w.osd), [OsdId(0)]);
+        assert_eq!(old(&w), [OsdId(0)]);
         w.osd.edit().state[0] = maps::osd_state::EXISTS;
-        assert_eq!(features::osds_without_snaps(&w.osd), []);
+        assert_eq!(old(&w), []);
     }
 }

@@ -4,8 +4,8 @@
 pub mod rules;
 pub mod usage;
 
+use crate::compat::{self, Ability};
 use crate::health_check::{Check, Severity};
-use crate::osd_service::features::{FAIR_SHARES, LATENCY_TARGETS, osds_without};
 use crate::services::Services;
 use messenger::messages::qos::Setting;
 use types::Instant;
@@ -19,14 +19,15 @@ pub fn on_tick(now: Instant, s: &mut Services) {
 
 /// Warns while there are rules, and OSDs that do not obey them.
 pub fn check(s: &Services) -> Option<Check> {
-    let up_without = |feature| osds_without(&s.osd, feature).filter(|osd| s.osd.map().is_up(*osd));
-    up_without(LATENCY_TARGETS).next()?;
+    let up_without =
+        |ability| compat::osds_without(&s.osd, ability).filter(|osd| s.osd.map().is_up(*osd));
+    up_without(Ability::LATENCY_TARGETS).next()?;
     let rules = rules::all(&s.config);
-    let (feature, what) = match rules.values().any(|rule| rule.get(Setting::Latency).is_some()) {
-        true => (LATENCY_TARGETS, "latency targets"),
-        false => (FAIR_SHARES, "weights and limits"),
+    let (ability, what) = match rules.values().any(|rule| rule.get(Setting::Latency).is_some()) {
+        true => (Ability::LATENCY_TARGETS, "latency targets"),
+        false => (Ability::FAIR_SHARES, "weights and limits"),
     };
-    let old: Vec<_> = up_without(feature).collect();
+    let old: Vec<_> = up_without(ability).collect();
     (!old.is_empty() && !rules.is_empty()).then(|| Check {
         code: "OSD_QOS_IGNORED",
         severity: Severity::Warn,

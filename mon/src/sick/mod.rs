@@ -12,11 +12,12 @@ mod tests;
 
 pub use record::{Record, Stage};
 
+use crate::compat::{self, Ability};
 use crate::kv::{self, KvMap};
 use crate::osd_service::{OsdService, Transition, is_forbidden};
 use crate::pg_stats::PgStats;
 use cases::{Case, Domains, Evidence};
-use maps::map_flags::{NOASIDE, REQUIRE_0_4};
+use maps::map_flags::NOASIDE;
 use maps::{AFFINITY_DEFAULT, OsdMap, osd_state};
 use messenger::messages::sickness::{Findings, Symptom};
 use std::collections::{BTreeMap, BTreeSet};
@@ -365,7 +366,7 @@ fn general_obstacle(map: &OsdMap, is_enabled: bool) -> Option<Obstacle> {
     let all = [
         (!is_enabled, Obstacle::Option),
         (map.has_flag(NOASIDE), Obstacle::Flag),
-        (!map.has_flag(REQUIRE_0_4), Obstacle::OldRelease),
+        (!compat::cluster_has(map, Ability::SETTING_ASIDE), Obstacle::OldRelease),
     ];
     all.into_iter().find_map(|(holds, obstacle)| holds.then_some(obstacle))
 }

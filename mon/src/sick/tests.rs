@@ -4,6 +4,7 @@ use super::*;
 use crate::osd_service::tests::{World, at};
 use crate::pg_stats::{OsdStat, PgStat, pg_state, tests::active};
 use maps::PgPool;
+use maps::map_flags::REQUIRE_0_4;
 use messenger::messages::sickness::Finding;
 use types::{PgId, PoolId};
 

@@ -3,9 +3,8 @@
 use super::{find, run, settings, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno, pool_options};
+use crate::compat::{self, Ability};
 use crate::log_service::priority;
-use crate::mon_service::level;
-use crate::osd_service::release;
 use crate::pg_stats::{PgStat, pg_state};
 use maps::fs::{FsId, MdsMap, fs_flags};
 use maps::pool_flags;
@@ -120,7 +119,7 @@ fn check_snapshot_ids_are_free(cx: &Cx<'_>, id: PoolId) -> Result<(), Failure> {
         let text = format!("pool '{name}' has removed snapshots that are not trimmed yet");
         return Err(Failure::new(errno::EBUSY, text));
     }
-    match release::first_old_osd(osd) {
+    match compat::osd_that_may_lack(osd, Ability::REUSED_SNAPSHOT_IDS) {
         Some(old) if osd.view().pools[&id].has_flag(pool_flags::SELFMANAGED_SNAPS) => {
             let text = format!("pool '{name}' has had snapshots: upgrade osd.{old} first");
             Err(Failure::new(errno::EOPNOTSUPP, text))
@@ -178,11 +177,10 @@ fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
             "Creation of multiple filesystems is disabled. To enable it, use 'ceph fs flag set enable_multiple true'",
         ));
     }
-    let monitors = cx.services.mon.monitors_below(level::FILE_SYSTEMS).into_iter();
+    let monitors = cx.services.mon.monitors_without(Ability::FILE_SYSTEMS).into_iter();
     let monitors =
         monitors.filter(|_| map.file_systems.is_empty()).map(|name| format!("mon.{name}"));
-    let osds = crate::osd_service::features::osds_without_snaps(&cx.services.osd)
-        .into_iter()
+    let osds = compat::up_osds_without(&cx.services.osd, Ability::FILE_SYSTEMS)
         .map(|osd| format!("osd.{osd}"));
     let old: Vec<String> = monitors.chain(osds).collect();
     match old.is_empty() {

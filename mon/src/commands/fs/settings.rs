@@ -3,8 +3,8 @@
 use super::{find, parse_bool, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno};
+use crate::compat::Ability;
 use crate::fs_service::ranks::RANKS_MAX;
-use crate::mon_service::level;
 use maps::fs::{CLIENT_FEATURES, MdsMap, fs_flags};
 
 #[rustfmt::skip]
@@ -45,9 +45,11 @@ fn number<T: TryFrom<i64>>(name: &str, text: &str, min: i64) -> Result<T, Failur
 pub fn change(cx: &Cx<'_>, fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
     // A monitor of 0.2.0 would drop or ignore these when it leads.
     if matches!(name, "max_xattr_size" | "bal_rank_mask" | "refuse_standby_for_another_fs")
-        && let Some(old) = cx.services.mon.monitors_below(level::FS_SETTINGS).first()
+        && let Some(old) = cx.services.mon.monitors_without(Ability::FS_SETTINGS).first()
     {
-        let text = format!("{name} needs Kermes 0.3.0 on all monitors; mon.{old} is older or down");
+        let since = Ability::FS_SETTINGS.since;
+        let text =
+            format!("{name} needs Kermes {since} on all monitors; mon.{old} is older or down");
         return Err(Failure::new(errno::EOPNOTSUPP, text));
     }
     match name {

@@ -22,9 +22,8 @@ pub mod namespaces;
 pub mod subsystems;
 
 use super::{Args, Cx, Failure, Outcome, answer, errno, table};
-use crate::mon_service::level;
+use crate::compat::{self, Ability};
 use crate::nvmeof_service::state::{State, Subsystem};
-use crate::osd_service::features;
 use crate::services::Services;
 use crate::text::{self, Align, Table};
 use nvmeof_config::{NQN_BYTES_MAX, Secret};
@@ -46,14 +45,15 @@ pub fn check_release(s: &Services) -> Result<(), Failure> {
     if !state.slots.is_empty() || !state.subsystems.is_empty() {
         return Ok(());
     }
-    let monitor = s.mon.monitors_below(level::NVMEOF).first().map(|name| format!("mon.{name}"));
-    let osd = || features::live_osd_without(&s.osd, features::RELEASE_0_3);
+    let monitor = s.mon.monitors_without(Ability::NVMEOF).first().map(|name| format!("mon.{name}"));
+    let osd = || compat::live_osd_without(&s.osd, Ability::NVMEOF);
+    let since = Ability::NVMEOF.since;
     match monitor.or_else(|| osd().map(|osd| format!("osd.{osd}"))) {
         None => Ok(()),
         Some(daemon) => Err(Failure::new(
             errno::EPERM,
             format!(
-                "NVMe-oF needs Kermes 0.3.0 on all daemons, and {daemon} has not reported that"
+                "NVMe-oF needs Kermes {since} on all daemons, and {daemon} has not reported that"
             ),
         )),
     }
