@@ -1,9 +1,10 @@
 //! The OSDMap as this core sees it, and recent epochs to pass on to those who lag.
 
+use crate::compat;
 use crate::pg::MapView;
 use crate::pg::interval::{Mapping, Member};
 use bytes::Bytes;
-use maps::replication::{self, Scheme};
+use maps::replication::Scheme;
 use maps::{Incremental, OsdMap};
 use messenger::messages::OsdMapUpdate;
 use std::collections::BTreeMap;
@@ -169,8 +170,8 @@ pub struct View {
 }
 impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
-        let all_join = map.all_join();
-        let all_forward = all_join && replication::osd_without_feature(&map).is_none();
+        let all_join = compat::all_serve_degraded(&map);
+        let all_forward = compat::all_forward(&map);
         Self { map, previous: None, booted, all_join, all_forward, answered: answered.into() }
     }
 }

@@ -252,7 +252,7 @@ impl OsdNode {
     /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
     /// It still has those in `kept`.
     pub fn use_previous_features(&mut self, kept: u64) {
-        self.withhold_features(leader::NEW_FEATURES & !kept);
+        self.withhold_features(crate::compat::OPTIONAL_FEATURES & !kept);
     }
     /// For the simulator: boots without these features.
     pub fn withhold_features(&mut self, features: u64) {

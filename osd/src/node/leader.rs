@@ -22,23 +22,12 @@ use boot::Boot;
 use heartbeat::{Heartbeats, Links};
 use messenger::auth::AuthName;
 use messenger::messages::TypedMessage;
-use messenger::messages::internal::{
-    AliveRequest, DATA_FIRST, ERASURE_CODING, FAIR_SHARES, FENCES_RANGES, LATENCY_TARGETS, PgTemp,
-    Space,
-};
+use messenger::messages::internal::{AliveRequest, PgTemp, Space};
 use messenger::mon_client::MonClient;
 use std::collections::BTreeMap;
 use types::EntityKind;
 use types::node::CoreId;
 use types::time::Now;
-
-/// The features that the previous release does not have.
-pub(super) const NEW_FEATURES: u64 = maps::replication::FEATURE
-    | FENCES_RANGES
-    | ERASURE_CODING
-    | DATA_FIRST
-    | FAIR_SHARES
-    | LATENCY_TARGETS;
 
 /// State of the parts that only core 0 has.
 pub(crate) struct Leader {

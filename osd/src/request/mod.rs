@@ -34,7 +34,6 @@ use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
 use detour::Detour;
-use maps::map_flags;
 use read::{EarlierWrites, Goal, Reads};
 use seastore::{Miss, SubmitError};
 use std::collections::VecDeque;
@@ -220,7 +219,7 @@ impl Requests {
         let is_removed = &|snap| snaps::is_removed(cx, &op, snap);
         let reader =
             StoreReader { is_removed, ..op.reader(cx.store, cx.pg.log().last_user_version()) };
-        let packs_clones = cx.view.map.has_flag(map_flags::REQUIRE_0_4);
+        let packs_clones = crate::compat::all_read_packed_clones(&cx.view.map);
         let limits = Limits { packs_clones, ..cx.settings.limits };
         let execution = match execute_paged(&reader, || {
             self.watchers.execute(&cx.view.map, &op, &reader, &limits)

@@ -3,10 +3,10 @@
 //! An OSD stops when its store refuses a logged write. The primary therefore applies the limits that hold for every store,
 //! whatever its segment size and release, before the write gets a version.
 
+use crate::compat;
 use crate::context::PgContext;
 use crate::ops::info::is_client_xattr;
 use crate::ops::{Change, errno};
-use maps::map_flags::REQUIRE_0_3;
 use seastore::{ATTRIBUTE_COST_MAX, Miss, Store, VALUE_BYTES_MAX, attribute_cost};
 use std::collections::BTreeMap;
 use types::HObject;
@@ -30,7 +30,7 @@ pub fn refusal(
         has_large_value |= cost > 0;
         added_cost += cost;
     }
-    if has_large_value && cx.view.map.flags & REQUIRE_0_3 == 0 {
+    if has_large_value && !compat::all_store_large_values(&cx.view.map) {
         return Ok(Some(errno::EFBIG));
     }
     if added_cost == 0 {

@@ -13,9 +13,7 @@ use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-use messenger::messages::internal::{
-    MarkDown, OsdBoot, RELEASE_0_3, RELEASE_0_4, RotatingKeysReply, RotatingKeysRequest,
-};
+use messenger::messages::internal::{MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest};
 use messenger::messages::{SubscribeItem, TypedMessage};
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
@@ -23,7 +21,7 @@ use std::time::Duration;
 use types::bound::Bound;
 use types::node::{Effect, LogLevel};
 use types::time::Now;
-use types::{EntityKind, Epoch, Fsid, Instant, PgId, PoolId, features};
+use types::{EntityKind, Epoch, Fsid, Instant, PgId, PoolId};
 
 const BOOT_AGAIN: Duration = Duration::from_secs(1);
 /// The map is stored so often while it changes; at once when there are more PGs.
@@ -251,14 +249,7 @@ impl Leader {
                 .clone(),
             core_addrs: core.config.core_addrs.clone(),
             epoch,
-            features: features::PACIFIC
-                | features::JOINS
-                | features::SNAPSHOTS
-                | features::SPLITS
-                | super::NEW_FEATURES & !core.withheld_features
-                | features::MERGES
-                | RELEASE_0_3
-                | RELEASE_0_4,
+            features: crate::compat::boot_features(core.withheld_features),
             store_shards: core.config.superblock.shards as u32,
             space,
             hostname: core.config.hostname.clone(),
