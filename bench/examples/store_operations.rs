@@ -3,7 +3,7 @@
 //! A store on a device in memory, filled as one shard of an OSD is: objects of 4 MiB, many small ones,
 //! the logs of some PGs. Then 4 KiB overwrites, each a transaction as an OSD makes it (data, the
 //! object's info, an entry of its PG's log, the log trimmed now and then), and 4 KiB reads at random.
-//! What the store does of them happens in the functions `store_*`; docs/benchmarks.md says
+//! What the store does of them happens in the functions `store_*`; docs/method.md says
 //! how to count.
 
 use bytes::{BufMut, Bytes, BytesMut};

@@ -2,7 +2,7 @@
 """Counts the user instructions of a lone 4 KiB read and write of an image, by stage, in the client and the OSDs.
 
 It fails if a total exceeds its entry in COUNTS by more than SLACK. $KERMES is a release build, with its library beside
-it. With KEEP=DIRECTORY, callgrind's files stay there. docs/benchmarks.md#a-lone-request
+it. With KEEP=DIRECTORY, callgrind's files stay there. docs/method.md#a-lone-request
 
 Each figure is the difference between a long and a short run of fio, so opening the image does not count. The PGs' logs
 are full, so their trimming does. Timers do not, because callgrind makes a request much slower, but their turns do.

@@ -1,5 +1,5 @@
 //! What clients feel of an OSD that goes and comes, and how long the cluster takes to heal:
-//! docs/benchmarks.md.
+//! docs/method.md#failover-and-monitors.
 
 use super::fio;
 use anyhow::{Context, ensure};
