@@ -572,6 +572,7 @@ impl Link {
     }
 
     /// Appends the frame to `out`: its length.
+    #[inline]
     pub fn send_message(
         &mut self,
         seq: u64,

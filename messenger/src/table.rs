@@ -23,6 +23,7 @@ pub use conn::LARGE_BYTES;
 use conn::{Session, Transport, message_bytes};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -63,8 +64,6 @@ pub struct Messenger {
     throttles: [Throttle; 2],
     /// Where large frames are received.
     memory: Rc<dyn ReceiveMemory>,
-    /// Empty between inputs: room for what is sent.
-    out: Vec<Bytes>,
 }
 
 impl Messenger {
@@ -87,7 +86,6 @@ impl Messenger {
             global_seq: 0,
             accepted_count: 0,
             memory: Rc::new(Heap),
-            out: Vec::new(),
         }
     }
 
@@ -180,34 +178,36 @@ impl Messenger {
     }
 
     /// Sends, or queues while the session is not ready. Dropped if the session is gone.
-    pub fn send<H>(&mut self, now: Now, conn: ConnId, mut msg: Message, fx: &mut Vec<Effect<H>>) {
+    #[inline]
+    pub fn send<H>(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        msg: impl Borrow<Message>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
+        self.send_borrowed(now, conn, msg.borrow(), fx);
+    }
+
+    fn send_borrowed<H>(&mut self, now: Now, conn: ConnId, msg: &Message, fx: &mut Vec<Effect<H>>) {
         let Some(s) = self.sessions.get_mut(&conn) else { return };
         let transport = s.transport.and_then(|t| Some((t, self.transports.get_mut(&t)?)));
         let unsent = transport.as_ref().map_or(0, |(_, t)| t.unsent);
-        let bytes = message_bytes(&msg);
+        let bytes = message_bytes(msg);
         if s.queued(unsent) + bytes > 2 * self.config.limits.send_queue_bytes {
-            return self.on_send_queue_overflow(now, conn, &msg, fx);
+            return self.on_send_queue_overflow(now, conn, msg, fx);
         }
         match transport {
             // A ready session has nothing that waits, unless its key is used up.
             Some((transport, t)) if s.ready && s.waiting.is_empty() => {
                 self.counters.messages_out += 1;
-                // Behind what goes there anyhow, as one of several answers costs less than its own effect.
-                if let Some(Effect::Send { conn: last, bufs }) = fx.last_mut()
-                    && *last == transport
-                {
-                    // Where the key is used up, after 2^64 frames, the peer sees a dead connection.
-                    let bytes = s.put(t, &mut msg, bufs).unwrap_or(0);
-                    return count_given(&mut self.counters, t, bytes);
-                }
-                let mut out = std::mem::take(&mut self.out);
-                let _ = s.put(t, &mut msg, &mut out);
-                give(&mut self.counters, transport, t, &mut out, fx);
-                self.out = out;
+                // Where the key is used up, after 2^64 frames, the peer sees a dead connection.
+                let bytes = s.put(t, msg, buffers_for(transport, fx)).unwrap_or(0);
+                count_given(&mut self.counters, t, bytes);
             }
             _ => {
                 s.waiting_bytes += bytes;
-                s.waiting.push_back(msg);
+                s.waiting.push_back(msg.clone());
                 if s.ready {
                     self.flush_waiting(conn, fx);
                 }
@@ -289,8 +289,10 @@ impl Messenger {
             Input::Connected { conn, .. } if self.transports.contains_key(&conn) => {
                 self.on_connected(now, conn, fx)
             }
-            Input::Received { conn, buf } if self.transports.contains_key(&conn) => {
-                self.on_received(now, conn, buf, auth, events, fx)
+            Input::Received { conn, mut buf } if self.transports.contains_key(&conn) => {
+                if let Some(wanted) = self.read_frames(now, conn, &mut buf, auth, events, fx) {
+                    self.receive_next(now, conn, buf, wanted, fx);
+                }
             }
             Input::Sent { conn, bytes } if self.transports.contains_key(&conn) => {
                 let t = self.transports.get_mut(&conn).expect("looked up");
@@ -403,29 +405,23 @@ impl Messenger {
         fx.push(Effect::Recv { conn, buf });
     }
 
-    fn on_received<H>(
+    /// Takes all whole frames out of `buf`. Returns how many bytes it has to hold for the next one,
+    /// unless the connection has ended.
+    #[inline]
+    fn read_frames<H>(
         &mut self,
         now: Now,
         conn: ConnId,
-        mut buf: BytesMut,
+        buf: &mut BytesMut,
         auth: &mut dyn AuthServer,
         events: &mut Vec<Event>,
         fx: &mut Vec<Effect<H>>,
-    ) {
-        let mut arrived = buf.len();
-        let mut out = std::mem::take(&mut self.out);
-        let wanted = loop {
-            let Some(t) = self.transports.get_mut(&conn) else { return };
-            if arrived > 0 {
-                t.heard_at = now.mono;
-                if t.carried == 0 {
-                    t.frame_since = now.mono;
-                }
-                t.note_read(&buf);
-                let fresh = arrived.saturating_sub(t.carried);
-                self.counters.bytes_in += fresh as u64;
-                arrived = 0;
-            }
+    ) -> Option<usize> {
+        let mut t = self.transports.get_mut(&conn)?;
+        self.counters.bytes_in += t.on_read(now.mono, buf) as u64;
+
+        let mut out = Vec::new();
+        loop {
             let mut cx = LinkContext {
                 now,
                 limits: &self.config.limits,
@@ -439,24 +435,39 @@ impl Messenger {
                 refusal: &mut t.refusal,
                 frames_aborted: &mut self.counters.frames_aborted,
             };
-            let step = t.link.next(&mut cx, &mut buf);
+            let step = t.link.next(&mut cx, buf);
             give(&mut self.counters, conn, t, &mut out, fx);
             let outcome = match step {
-                Ok(Next::Wants(wanted)) => break wanted,
+                Ok(Next::Wants(wanted)) => return Some(wanted),
                 Ok(Next::Event(LinkEvent::Message { seq, ack_seq, msg })) => {
                     let since = std::mem::replace(&mut t.frame_since, now.mono);
                     let id = t.session.expect("messages come on ready sessions");
-                    self.on_message(id, since, (seq, ack_seq), msg, events)
+                    match self.on_message(id, since, (seq, ack_seq), msg, events) {
+                        Ok(()) if buf.is_empty() => return Some(1),
+                        outcome => outcome,
+                    }
                 }
                 Ok(Next::Event(event)) => self.on_link_event(now, conn, event, events, fx),
                 Err(why) => Err(why),
             };
             if let Err(why) = outcome {
                 self.fail(now, conn, why, events, fx);
-                return;
+                return None;
             }
-        };
-        self.out = out;
+            t = self.transports.get_mut(&conn)?;
+        }
+    }
+
+    /// Receives behind what is left in `buf`, now or when the connection's budgets allow it.
+    #[inline]
+    fn receive_next<H>(
+        &mut self,
+        now: Now,
+        conn: ConnId,
+        buf: BytesMut,
+        wanted: usize,
+        fx: &mut Vec<Effect<H>>,
+    ) {
         let Some(t) = self.transports.get_mut(&conn) else { return };
         let session = t.session;
         let s = session.and_then(|id| self.sessions.get(&id));
@@ -475,7 +486,7 @@ impl Messenger {
             Some(s) if s.is_full(&self.config.limits) => t.parked = Some(buf),
             _ => fx.push(Effect::Recv { conn, buf }),
         }
-        if let Some(id) = session {
+        if let Some(id) = session.filter(|_| s.is_some_and(|s| s.policy != Policy::Lossy)) {
             self.acknowledge(now, id, fx);
         }
     }
@@ -512,10 +523,10 @@ impl Messenger {
         Ok(())
     }
 
-    /// Acknowledges at once when much is unacknowledged, else soon.
+    /// A lossless session acknowledges at once when much is unacknowledged, else soon.
     fn acknowledge<H>(&mut self, now: Now, id: ConnId, fx: &mut Vec<Effect<H>>) {
         let Some(s) = self.sessions.get_mut(&id) else { return };
-        if s.policy == Policy::Lossy || !s.ready || s.in_seq == s.ack_sent {
+        if !s.ready || s.in_seq == s.ack_sent {
             return;
         }
         if s.in_seq - s.ack_sent >= ACK_MESSAGES_MAX {
@@ -545,10 +556,10 @@ impl Messenger {
         let Some(conn) = s.transport.filter(|_| s.ready) else { return };
         let t = self.transports.get_mut(&conn).expect("sessions lead to transports");
         let mut out = Vec::new();
-        while let Some(mut msg) = s.waiting.pop_front() {
+        while let Some(msg) = s.waiting.pop_front() {
             s.waiting_bytes -= message_bytes(&msg);
             self.counters.messages_out += 1;
-            if s.put(t, &mut msg, &mut out).is_err() {
+            if s.put(t, &msg, &mut out).is_err() {
                 break;
             }
         }
@@ -666,8 +677,8 @@ impl Messenger {
     }
 }
 
-/// Gives `bufs` to the driver, and leaves them empty: with what it was given for `conn` just before,
-/// if that is the last effect, as one of several answers costs less than its own effect.
+/// Gives `bufs` to the driver, and leaves them empty.
+#[inline]
 fn give<H>(
     counters: &mut Counters,
     conn: ConnId,
@@ -675,14 +686,23 @@ fn give<H>(
     bufs: &mut Vec<Bytes>,
     fx: &mut Vec<Effect<H>>,
 ) {
-    if bufs.is_empty() {
-        return;
+    if !bufs.is_empty() {
+        count_given(counters, t, bufs.iter().map(Bytes::len).sum());
+        buffers_for(conn, fx).append(bufs);
     }
-    count_given(counters, t, bufs.iter().map(Bytes::len).sum());
-    match fx.last_mut() {
-        Some(Effect::Send { conn: last, bufs: earlier }) if *last == conn => earlier.append(bufs),
-        _ => fx.push(Effect::Send { conn, bufs: std::mem::take(bufs) }),
+}
+
+/// The buffers of a send to `conn` that is the last effect. Consecutive frames share one effect.
+#[inline]
+fn buffers_for<H>(conn: ConnId, fx: &mut Vec<Effect<H>>) -> &mut Vec<Bytes> {
+    /// The head, the data and the epilogue of one frame.
+    const FRAME_BUFFERS: usize = 3;
+
+    if !matches!(fx.last(), Some(Effect::Send { conn: last, .. }) if *last == conn) {
+        fx.push(Effect::Send { conn, bufs: Vec::with_capacity(FRAME_BUFFERS) });
     }
+    let Some(Effect::Send { bufs, .. }) = fx.last_mut() else { unreachable!("a send is last") };
+    bufs
 }
 
 fn count_given(counters: &mut Counters, t: &mut Transport, bytes: usize) {

@@ -73,8 +73,22 @@ impl Transport {
         }
     }
 
+    /// Notes a read into `buf`, and returns how many of its bytes are new.
+    #[inline]
+    pub fn on_read(&mut self, now: Instant, buf: &BytesMut) -> usize {
+        if buf.is_empty() {
+            return 0;
+        }
+        self.heard_at = now;
+        if self.carried == 0 {
+            self.frame_since = now;
+        }
+        self.note_read(buf);
+        buf.len().saturating_sub(self.carried)
+    }
+
     /// Learns from a read how large the next buffer should be.
-    pub fn note_read(&mut self, buf: &BytesMut) {
+    fn note_read(&mut self, buf: &BytesMut) {
         if buf.len() == buf.capacity() && buf.len() >= self.buffer_size {
             self.buffer_size = (buf.len().next_power_of_two() * 2).min(BUFFER_MAX);
         } else if buf.len() < self.buffer_size / 8 {
@@ -185,12 +199,13 @@ impl Session {
         self.waiting_bytes + self.unacked_bytes.max(unsent)
     }
 
-    /// Frames `msg` for `t`, the session's connection, and takes it away if it may have to be sent again.
+    /// Frames `msg` for `t`, the session's connection, and keeps it if it may be sent again.
     /// Returns the frame's length; fails only where the key is used up.
+    #[inline]
     pub fn put(
         &mut self,
         t: &mut Transport,
-        msg: &mut Message,
+        msg: &Message,
         out: &mut Vec<Bytes>,
     ) -> Result<usize, CloseCause> {
         self.out_seq += 1;
@@ -198,7 +213,7 @@ impl Session {
         self.ack_sent = self.in_seq;
         if self.policy == Policy::LosslessPeer {
             self.unacked_bytes += message_bytes(msg);
-            self.unacked.push_back((self.out_seq, std::mem::take(msg)));
+            self.unacked.push_back((self.out_seq, msg.clone()));
         }
         sent
     }

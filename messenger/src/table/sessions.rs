@@ -67,7 +67,7 @@ impl Messenger {
         fx: &mut Vec<Effect<H>>,
     ) -> Result<(), CloseCause> {
         match event {
-            LinkEvent::Message { .. } => unreachable!("on_received takes messages"),
+            LinkEvent::Message { .. } => unreachable!("read_frames takes messages"),
             LinkEvent::Oversized(header) => self.on_oversized(now, conn, header, events, fx),
             LinkEvent::ClientIdent(ident) => self.on_client_ident(conn, ident, events, fx),
             LinkEvent::LegacyClient(client) => {
