@@ -330,9 +330,9 @@ impl OsdNode {
                     self.clients.reset_on(&mut self.core, (core, conn), fx)
                 }
                 Out::Peer { to, pg, message } => {
-                    self.peers.send(&mut self.core, now, to, pg, message, fx)
+                    self.peers.send(&mut self.core, now, to, pg, &message, fx)
                 }
-                Out::Answer { conn, message } => self.core.messenger.send(now, conn, message, fx),
+                Out::Answer { conn, message } => self.core.messenger.send(now, conn, &*message, fx),
                 Out::ScrubSlot { to, message } => {
                     self.route_scrub_slot(now, self.core.me, to, message, fx)
                 }

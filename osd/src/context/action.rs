@@ -13,6 +13,7 @@ use messenger::messages::peer::{Place, Seen};
 use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::ops::Range;
+use std::rc::Rc;
 use types::node::{ConnId, CoreId};
 use types::{DecodeError, Epoch, HObject, OsdId, PgId, ReqId};
 
@@ -42,12 +43,12 @@ pub enum Out {
     Peer {
         to: OsdId,
         pg: PgId,
-        message: Message,
+        message: Rc<Message>,
     },
     /// A message for the OSD that has dialled this session. It is lost with the session.
     Answer {
         conn: ConnId,
-        message: Message,
+        message: Box<Message>,
     },
     /// A request or release of a scrub slot, also of this OSD. Replies go to `Shard::on_scrub_slot`.
     ScrubSlot {

@@ -263,7 +263,8 @@ impl<All, One> Context<'_, All, One> {
     /// Sends a message about `pg` to another OSD, unless the map shows this one as down.
     pub fn send_as_of(&mut self, epoch: Epoch, pg: PgId, to: OsdId, body: Body) {
         if self.view.booted {
-            self.out.push(Out::Peer { to, pg, message: PeerMessage { pg, epoch, body }.encode() });
+            let message = PeerMessage { pg, epoch, body }.encode().into();
+            self.out.push(Out::Peer { to, pg, message });
         }
     }
 

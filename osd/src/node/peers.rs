@@ -303,19 +303,19 @@ impl Peers {
         now: Now,
         to: OsdId,
         pg: PgId,
-        message: Message,
+        message: &Message,
         fx: &mut Fx,
     ) {
         if !self.reach(core, now, to, fx) {
             return;
         }
         if !self.backlogs.contains_key(&to)
-            && let Some(conn) = self.session_for(core, now, (to, pg), bytes_of(&message), fx)
+            && let Some(conn) = self.session_for(core, now, (to, pg), bytes_of(message), fx)
         {
             return core.messenger.send(now, conn, message, fx);
         }
         let bytes_max = core.config.limits.send_queue_bytes;
-        if !self.backlogs.entry(to).or_default().push(pg, message, bytes_max) {
+        if !self.backlogs.entry(to).or_default().push(pg, message.clone(), bytes_max) {
             self.lose_peer(core, now, to, fx);
         }
     }

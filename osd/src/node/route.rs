@@ -393,7 +393,7 @@ impl OsdNode {
             let op = ClientOp::new(origin, EntityName::osd(self.core.me), arrival, op);
             self.run_op(now, op, fx);
         } else {
-            self.peers.send(&mut self.core, now, primary, pg, op.into_message(tid), fx);
+            self.peers.send(&mut self.core, now, primary, pg, &op.into_message(tid), fx);
         }
     }
 }

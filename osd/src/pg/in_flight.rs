@@ -10,6 +10,7 @@ use super::{Effect, LocalCopy, Targets};
 use messenger::message::Message;
 use messenger::messages::peer::{PgHead, RepOpHead, rep_op_message};
 use std::collections::VecDeque;
+use std::rc::Rc;
 use types::bound::Bound;
 
 use types::{Instant, OsdId};
@@ -23,7 +24,7 @@ struct InFlight {
     write_id: Option<WriteId>,
     /// Later attempts of the same request.
     joined: Vec<WriteId>,
-    message: Option<Message>,
+    message: Option<Rc<Message>>,
     entry_alone: Option<Box<EntryAlone>>,
     /// The replicas that get it from another replica.
     relayed: Replicas,
@@ -39,7 +40,7 @@ const LAG_BYTES_MAX: Bound =
 struct EntryAlone {
     /// As [`InFlight::waiting`].
     targets: u32,
-    message: Message,
+    message: Rc<Message>,
 }
 
 /// Writes that were acknowledged to clients and that recovery targets do not have yet.
@@ -55,7 +56,7 @@ impl InFlight {
         self.message.as_ref().map_or(0, |message| message.data.len())
     }
     /// What the OSD at this index gets.
-    fn message_for(&self, index: usize) -> Option<&Message> {
+    fn message_for(&self, index: usize) -> Option<&Rc<Message>> {
         match &self.entry_alone {
             Some(alone) if alone.targets & (1 << index) != 0 => Some(&alone.message),
             _ => self.message.as_ref(),
@@ -133,7 +134,7 @@ impl Writes {
             if let Some(crc) = write.data_crc {
                 message.data.set_crc(crc);
             }
-            message
+            Rc::new(message)
         });
         let direct = scheme::of(mapping, write.tail_replies).receivers(mapping, local.me);
         if let Some(message) = &message {
@@ -142,7 +143,7 @@ impl Writes {
             }
         }
         let entry_alone = (lacking != 0).then(|| {
-            let message = rep_op_message(head, entry.bytes(), &[]);
+            let message = Rc::new(rep_op_message(head, entry.bytes(), &[]));
             Box::new(EntryAlone { targets: lacking, message })
         });
         let in_flight = InFlight {

@@ -59,6 +59,7 @@ pub use scheme::TailReply;
 use seastore::{ObjectName, TxnOp};
 pub use split::Child;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::Duration;
 pub use targets::Targets;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, SnapId};
@@ -242,7 +243,7 @@ pub enum Effect {
     /// An encoded [`Body::RepOp`], which all replicas share.
     Replicate {
         to: OsdId,
-        message: Message,
+        message: Rc<Message>,
     },
     Persist {
         txn: PgTxn,

@@ -247,7 +247,7 @@ impl Pg {
         for to in scheme::next_hops(&self.local.info.mapping, self.local.me) {
             let pg = PgHead { pg: self.local.id, epoch: self.local.epoch };
             let head = RepOpHead { pg, complete, tail_replies };
-            let message = rep_op_message(head, entry.bytes(), &changes);
+            let message = rep_op_message(head, entry.bytes(), &changes).into();
             fx.push(Effect::Replicate { to, message });
         }
         if tail_replies {

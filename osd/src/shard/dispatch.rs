@@ -301,7 +301,7 @@ impl Parts {
                 Some(_) => return,
             };
             let reply = PeerMessage { pg, epoch: cx.view.map.epoch, body };
-            cx.out.push(Out::Peer { to: from, pg, message: reply.encode() });
+            cx.out.push(Out::Peer { to: from, pg, message: reply.encode().into() });
         }
     }
 

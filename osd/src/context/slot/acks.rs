@@ -80,7 +80,7 @@ impl PgContext<'_> {
         if self.view.booted {
             let (pg, epoch) = (self.pg.id(), self.pg.epoch());
             let message = PeerMessage { pg, epoch, body: Body::Answer { version } }.encode();
-            self.out.push(Out::Answer { conn, message });
+            self.out.push(Out::Answer { conn, message: Box::new(message) });
         }
     }
 

@@ -212,7 +212,7 @@ impl Cluster {
         let front = vec![0; 16 << 10].into();
         let message = Message { kind: kind::REP_OP, tid, front, ..Message::default() };
         let (node, mut fx) = (&mut self.w.nodes[0], Vec::new());
-        node.peers.send(&mut node.core, self.w.now, OsdId(1), pg_of(1), message, &mut fx);
+        node.peers.send(&mut node.core, self.w.now, OsdId(1), pg_of(1), &message, &mut fx);
         self.w.perform(0, fx);
     }
 
