@@ -343,6 +343,12 @@ impl MonClient {
         None
     }
 
+    /// Whether [`Self::on_event`] takes the messages of this session.
+    #[inline]
+    pub fn has_session(&self, conn: ConnId) -> bool {
+        matches!(self.state, State::Open { conn: open } if open == conn)
+    }
+
     fn on_session<H>(
         &mut self,
         now: Now,

@@ -61,7 +61,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use twox_hash::XxHash64;
 use types::node::{
-    CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports, WriteMemory,
+    ConnId, CoreId, Effect, Input, LogLevel, Node, ReceiveMemory, StageProbes, Transports,
+    WriteMemory,
 };
 use types::options::{By, Settings};
 use types::shard::core_of;
@@ -420,21 +421,32 @@ impl OsdNode {
         }
     }
 
-    fn on_event(&mut self, now: Now, event: Event, fx: &mut Fx) {
-        self.agenda.note(Inputs::of_event(&event));
-        let Some(event) = self.leader_event(now, event, fx) else { return };
-        if self.core.device_failed {
-            if let Event::Message { conn, charge, .. } = event {
-                self.core.messenger.release(conn, charge, fx);
+    /// Takes the messenger's events. A message stays where it is until it is decoded.
+    #[inline]
+    fn on_events(&mut self, now: Now, fx: &mut Fx) {
+        let mut events = std::mem::take(&mut self.events);
+        for mut event in events.drain(..) {
+            self.agenda.note(Inputs::of_event(&event));
+            match event {
+                Event::Message { conn, ref mut msg, charge, since } if !self.is_monitor(conn) => {
+                    self.on_message(now, conn, msg, Came { charge, since }, fx)
+                }
+                _ => self.on_event(now, event, fx),
             }
-            return;
         }
-        match event {
-            Event::Ready { conn, peer, .. } => self.on_ready(now, conn, *peer, fx),
-            Event::Message { conn, msg, charge, since } => {
-                self.on_message(now, conn, msg, Came { charge, since }, fx)
-            }
-            Event::Closed { conn, why } => {
+        self.events = events;
+    }
+
+    fn is_monitor(&self, conn: ConnId) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.mon.has_session(conn))
+    }
+
+    /// Takes an event of a session, or a message of the monitor.
+    fn on_event(&mut self, now: Now, event: Event, fx: &mut Fx) {
+        let event = self.leader_event(now, event, fx);
+        match event.filter(|_| !self.core.device_failed) {
+            Some(Event::Ready { conn, peer, .. }) => self.on_ready(now, conn, *peer, fx),
+            Some(Event::Closed { conn, why }) => {
                 self.clients.forget(conn);
                 self.report_exit(now, conn, &why, fx);
                 let refusing = self.peers.on_closed(&mut self.core, now, conn, why, fx);
@@ -447,7 +459,8 @@ impl OsdNode {
                     }
                 }
             }
-            Event::Reset { .. } | Event::AuthFailed { .. } => {}
+            Some(Event::Message { .. }) => unreachable!("the leader takes the monitor's messages"),
+            Some(Event::Reset { .. } | Event::AuthFailed { .. }) | None => {}
         }
     }
 
@@ -476,7 +489,9 @@ impl OsdNode {
 
             OsdHop::ClientOp(op) => self.run_op(now, op, fx),
             OsdHop::Reply(op) => self.reply(now, op, fx),
-            OsdHop::Peer { from, message } => self.on_peer_message(now, from, None, *message, fx),
+            OsdHop::Peer { from, mut message } => {
+                self.on_peer_message(now, from, None, &mut message, fx)
+            }
             OsdHop::Dropped { origin } => self.clients.dropped(&mut self.core, origin, fx),
             OsdHop::Limited { origin } => self.clients.on_limited(&mut self.core, origin, fx),
             OsdHop::Reset { conn } => self.clients.reset(&mut self.core, conn, fx),
@@ -792,9 +807,7 @@ impl Node for OsdNode {
         let input =
             self.core.messenger.handle(now, input, &mut self.core.auth, &mut self.events, fx);
         if !self.events.is_empty() {
-            let mut events = std::mem::take(&mut self.events);
-            events.drain(..).for_each(|event| self.on_event(now, event, fx));
-            self.events = events;
+            self.on_events(now, fx);
         }
         let Some(input) = input else { return };
         let input = match IoCompletion::from_input(input) {

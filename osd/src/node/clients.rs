@@ -8,14 +8,16 @@ use crate::client_op::{
 use crate::config;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::perm;
+use maps::OsdMap;
 use messenger::caps::OsdCaps;
 use messenger::message::Message;
 use messenger::messages::internal::SlowOps;
 use messenger::messages::op::{Op, OpCode};
 use messenger::messages::peer::PeerMessage;
 use messenger::messages::{OsdOp, OsdOpHead, OsdOpReply, TypedMessage, WatchNotify};
-use messenger::table::{LARGE_BYTES, PeerInfo};
+use messenger::table::{LARGE_BYTES, Messenger, PeerInfo};
 use std::collections::{BTreeSet, VecDeque};
+use std::mem::take;
 use types::bound::Bound;
 use types::errno::{EIO, EPERM};
 use types::node::{ConnId, CoreId, Effect, LogLevel};
@@ -76,6 +78,46 @@ impl Session {
     pub(super) fn arrival(&self, came: Came, parsed: Instant) -> Arrival {
         Arrival { received: came.since, parsed, client: self.addr, key: self.key }
     }
+
+    /// Whether the send queue has room for the replies that are promised, and for `promise` more.
+    #[inline]
+    fn has_room(&self, messenger: &Messenger, conn: ConnId, promise: usize) -> bool {
+        let room = messenger.send_room(conn);
+        // However large, one reply alone goes out.
+        let is_idle = self.promised == 0 && room == messenger.config().limits.send_queue_bytes;
+        self.promised + promise <= room || is_idle || messenger.peer(conn).is_none()
+    }
+
+    /// Whether the session's key may send `op`, and its pool takes requests.
+    fn check(&self, map: &OsdMap, op: &OsdOp) -> Verdict {
+        let pool_id = op.head.pgid.pg.pool;
+        let Some(pool) = map.pools.get(&pool_id) else { return Verdict::Drop };
+        let needed = match perm::needed(&op.ops) {
+            Ok(needed) => needed,
+            Err(errno) => return Verdict::Refuse(errno),
+        };
+        let access = Access { caps: &self.caps, ip: self.ip, map };
+        if !self.allow_all && !access.allows(op, &needed) {
+            return Verdict::Refuse(EPERM);
+        }
+        if pool.has_flag(maps::pool_flags::EIO) {
+            return Verdict::Refuse(EIO);
+        }
+        Verdict::Run
+    }
+
+    /// Makes the operation for a request, which holds its promise until it is settled.
+    #[inline]
+    fn begin(&mut self, origin: Origin, arrival: Arrival, request: OsdOp) -> Box<ClientOp> {
+        let is_about_watches = |op: &Op| matches!(op.code, OpCode::WATCH | OpCode::NOTIFY);
+        self.watches |= request.ops.iter().any(is_about_watches);
+        self.promised += origin.promise;
+        self.first_request.get_or_insert(origin);
+
+        let mut op = ClientOp::new(origin, self.name, arrival, request);
+        op.other_addrs.extend(self.addrs.0.iter().skip(1));
+        op
+    }
 }
 
 /// The sessions that this core has accepted, and the messages that cannot be passed to a shard yet.
@@ -110,11 +152,11 @@ impl Clients {
     }
 
     pub fn take_parked(&mut self) -> VecDeque<Parked> {
-        std::mem::take(&mut self.parked)
+        take(&mut self.parked)
     }
 
     pub fn take_closed(&mut self) -> Option<Closed> {
-        (!self.closed.all.is_empty()).then(|| std::mem::take(&mut self.closed))
+        (!self.closed.all.is_empty()).then(|| take(&mut self.closed))
     }
 
     /// Whether connections have stalled or closed.
@@ -124,7 +166,7 @@ impl Clients {
 
     /// Takes the stalled connections. Each that stalls again is noted again.
     pub fn take_stalled(&mut self) -> BTreeSet<ConnId> {
-        std::mem::take(&mut self.stalled)
+        take(&mut self.stalled)
     }
 
     /// Returns the next operation of a stalled connection, if its client has read enough.
@@ -136,8 +178,8 @@ impl Clients {
         fx: &mut Fx,
     ) -> Option<Box<ClientOp>> {
         while !self.stalled.contains(&conn) {
-            let (message, came) = self.sessions.get_mut(&conn)?.stalled.pop_front()?;
-            if let Some(op) = self.take_request(core, now, conn, message, came, fx) {
+            let (mut message, came) = self.sessions.get_mut(&conn)?.stalled.pop_front()?;
+            if let Some(op) = self.take_request(core, now, conn, &mut message, came, fx) {
                 return Some(op);
             }
         }
@@ -208,7 +250,7 @@ impl Clients {
         core: &mut Core,
         now: Now,
         conn: ConnId,
-        message: Message,
+        message: &mut Message,
         came: Came,
         fx: &mut Fx,
     ) -> Option<Box<ClientOp>> {
@@ -217,7 +259,7 @@ impl Clients {
             return None;
         };
         if !session.stalled.is_empty() {
-            session.stalled.push_back((message, came));
+            session.stalled.push_back((take(message), came));
             return None;
         }
         self.take_request(core, now, conn, message, came, fx)
@@ -229,67 +271,61 @@ impl Clients {
         core: &mut Core,
         now: Now,
         conn: ConnId,
-        mut message: Message,
+        message: &mut Message,
         came: Came,
         fx: &mut Fx,
     ) -> Option<Box<ClientOp>> {
-        let charge = came.charge;
-        let session = self.sessions.get(&conn)?;
+        let session = self.sessions.get_mut(&conn)?;
         let client = session.name;
-        let head = match OsdOpHead::peek(&message) {
+        let head = match OsdOpHead::peek(message) {
             Ok(head) => head,
             Err(e) => {
-                self.refuse_unread(core, conn, client, charge, e, fx);
+                self.refuse_unread(core, conn, client, came.charge, e, fx);
                 return None;
             }
         };
+
         // Before anything is dropped: the map that shows us as up may reach the client first (after
         // a start it may be the first one that comes here), and then it has no reason to send again.
         let Some(view) = core.view.as_ref().filter(|view| head.epoch <= view.map.epoch) else {
-            self.park(core, Parked::Client { conn, message, came }, fx);
+            self.park(core, Parked::Client { conn, message: take(message), came }, fx);
             return None;
         };
         let epoch = view.map.epoch;
-        let arrival = session.arrival(came, now.mono);
-        let sent = session.sent_epoch;
         // By a newer map the client learns where to send what is dropped here.
-        if head.epoch < epoch && sent < epoch {
-            self.share_maps(core, now, conn, head.epoch.max(sent), fx);
+        let known = head.epoch.max(session.sent_epoch);
+        if known < epoch
+            && let Some(update) = core.history.share(known)
+        {
+            session.sent_epoch = core.history.epoch();
+            core.messenger.send(now, conn, update.into_message(0), fx);
         }
-        let (input_bytes, input_crc) = (message.data.len(), message.data.known_crc());
-        let decoded = match OsdOp::take_from(&mut message) {
+
+        let origin = Origin::new(core.config.core, conn, message.tid);
+        let origin = Origin { charge: came.charge, ..origin };
+        let input_bytes = message.data.len();
+        let input_crc = message.data.known_crc();
+        let decoded = match OsdOp::take_from(message) {
             Ok(op) => op,
             // It may only have a name that is not UTF-8. After a reset its client would resend it forever.
             Err(e) => {
                 log(fx, LogLevel::Warn, format!("request of {client} is invalid: {e}"));
-                let origin = Origin { charge, ..Origin::new(core.config.core, conn, message.tid) };
                 self.reply(core, now, origin, invalid_reply(head.pgid.pg, epoch), fx);
                 return None;
             }
         };
+
         let promise = reply_bytes_max(&decoded.ops);
-        let limit = core.messenger.config().limits.send_queue_bytes;
-        let room = core.messenger.send_room(conn);
-        let session = self.sessions.get_mut(&conn)?;
-        // However large, one reply alone goes out.
-        let idle = session.promised == 0 && room == limit;
-        let gone = || core.messenger.peer(conn).is_none();
-        if session.promised + promise > room && !idle && !gone() {
-            put_back(&mut message, decoded, input_bytes, input_crc);
-            session.stalled.push_front((message, came));
+        if !session.has_room(&core.messenger, conn, promise) {
+            put_back(message, decoded, input_bytes, input_crc);
+            session.stalled.push_front((take(message), came));
             self.stalled.insert(conn);
             return None;
         }
-        session.promised += promise;
-        let about_watches = |op: &Op| matches!(op.code, OpCode::WATCH | OpCode::NOTIFY);
-        session.watches |= decoded.ops.iter().any(about_watches);
-        let origin = Origin::new(core.config.core, conn, message.tid);
-        let origin = Origin { sender: session.sender, charge, promise, ..origin };
-        session.first_request.get_or_insert(origin);
-        let other_addrs = session.addrs.0.get(1..).unwrap_or_default().to_vec();
-        let verdict = self.check(core, conn, &decoded);
-        let mut op = ClientOp::new(origin, client, arrival, decoded);
-        op.other_addrs = other_addrs;
+
+        let verdict = session.check(&view.map, &decoded);
+        let origin = Origin { sender: session.sender, promise, ..origin };
+        let mut op = session.begin(origin, session.arrival(came, now.mono), decoded);
         op.note_input(input_bytes, input_crc);
         match verdict {
             Verdict::Run => return Some(op),
@@ -315,27 +351,6 @@ impl Clients {
         log(fx, LogLevel::Warn, format!("request of {client} cannot be read: {error}"));
         core.messenger.release(conn, charge, fx);
         self.reset(core, conn, fx);
-    }
-
-    fn check(&self, core: &Core, conn: ConnId, op: &OsdOp) -> Verdict {
-        let (Some(session), Some(view)) = (self.sessions.get(&conn), &core.view) else {
-            return Verdict::Drop;
-        };
-        let map = &view.map;
-        let pool_id = op.head.pgid.pg.pool;
-        let Some(pool) = map.pools.get(&pool_id) else { return Verdict::Drop };
-        let needed = match perm::needed(&op.ops) {
-            Ok(needed) => needed,
-            Err(errno) => return Verdict::Refuse(errno),
-        };
-        let access = Access { caps: &session.caps, ip: session.ip, map };
-        if !session.allow_all && !access.allows(op, &needed) {
-            return Verdict::Refuse(EPERM);
-        }
-        if pool.has_flag(maps::pool_flags::EIO) {
-            return Verdict::Refuse(EIO);
-        }
-        Verdict::Run
     }
 
     /// A client that would wait with more than its share is closed, and sends again.
@@ -397,13 +412,6 @@ impl Clients {
         }
     }
 
-    fn share_maps(&mut self, core: &mut Core, now: Now, conn: ConnId, from: Epoch, fx: &mut Fx) {
-        let Some(update) = core.history.share(from) else { return };
-        if let Some(session) = self.sessions.get_mut(&conn) {
-            session.sent_epoch = core.history.epoch();
-        }
-        core.messenger.send(now, conn, update.into_message(0), fx);
-    }
     pub fn dropped(&mut self, core: &mut Core, origin: Origin, fx: &mut Fx) {
         if core.is_core(origin.core) {
             self.settle(core, origin, fx);

@@ -38,18 +38,22 @@ fn entries_of(body: &Body) -> usize {
 }
 
 impl LogQueue {
-    /// Returns the message unless it has to wait.
+    /// Counts a message for this turn. Returns false if it has to wait instead.
     #[inline]
-    pub fn pass(&mut self, from: OsdId, message: PeerMessage) -> Option<PeerMessage> {
+    pub fn admit(&mut self, message: &PeerMessage) -> bool {
         let entries = entries_of(&message.body);
         let has_room = !ENTRIES_PER_TURN.is_reached_by(self.spent) && self.waiting.is_empty();
-        if has_room || entries == 0 && !self.counts.contains_key(&message.pg) {
+        let is_admitted = has_room || (entries == 0 && !self.counts.contains_key(&message.pg));
+        if is_admitted {
             self.spent += entries;
-            return Some(message);
         }
+        is_admitted
+    }
+
+    /// Keeps a message that was not admitted.
+    pub fn push(&mut self, from: OsdId, message: PeerMessage) {
         *self.counts.entry(message.pg).or_default() += 1;
         self.waiting.push_back((from, message));
-        None
     }
 
     /// Takes the message that has waited longest, if this turn has room for it.
@@ -87,7 +91,11 @@ mod tests {
         let mut queue = LogQueue::default();
         let passes = |queue: &mut LogQueue, seed, body| {
             let message = PeerMessage { pg: PgId { pool: PoolId(1), seed }, epoch: Epoch(1), body };
-            queue.pass(OsdId(1), message).is_some()
+            let is_admitted = queue.admit(&message);
+            if !is_admitted {
+                queue.push(OsdId(1), message);
+            }
+            is_admitted
         };
         assert_eq!(
             [0, 1, 2].map(|seed| passes(&mut queue, seed, Body::GetLog)),

@@ -22,6 +22,7 @@ use messenger::messages::qos::TokenRequest;
 use messenger::messages::scrub::{ScrubSlot, SlotStep};
 use messenger::messages::{OsdOpReply, TypedMessage, kind};
 use messenger::table::{LARGE_BYTES, PeerInfo};
+use std::mem::take;
 use types::node::{ConnId, CoreId, Effect};
 use types::time::Now;
 use types::{EntityKind, EntityName, Instant, OsdId, PgId};
@@ -46,10 +47,13 @@ impl OsdNode {
         &mut self,
         now: Now,
         conn: ConnId,
-        mut message: Message,
+        message: &mut Message,
         came: Came,
         fx: &mut Fx,
     ) {
+        if self.core.device_failed {
+            return self.core.messenger.release(conn, came.charge, fx);
+        }
         if message.kind == kind::OSD_OP {
             self.on_client_message(now, conn, message, came, fx);
             return;
@@ -63,23 +67,23 @@ impl OsdNode {
         }
         self.core.messenger.release(conn, came.charge, fx);
         match message.kind {
-            kind::COMMAND => self.on_command(now, conn, &message, fx),
+            kind::COMMAND => self.on_command(now, conn, message, fx),
             kind::OSD_OP_REPLY if self.peers.osd_of(conn).is_some() => {
-                self.on_fetch_reply(now, &mut message, fx)
+                self.on_fetch_reply(now, message, fx)
             }
             kind::MON_SUBSCRIBE if self.is_osd(conn) => {
-                super::leader::relay::share_maps(&mut self.core, now, conn, &message, fx)
+                super::leader::relay::share_maps(&mut self.core, now, conn, message, fx)
             }
-            kind::OSD_MAP if self.is_osd(conn) => self.on_peer_maps(now, message, fx),
-            internal::HEARTBEAT => self.on_heartbeat(now, conn, &message, fx),
+            kind::OSD_MAP if self.is_osd(conn) => self.on_peer_maps(now, take(message), fx),
+            internal::HEARTBEAT => self.on_heartbeat(now, conn, message, fx),
             internal::OSD_CORES => {
-                if let Some(said) = self.decode_from::<OsdCores>(now, conn, &message, fx) {
+                if let Some(said) = self.decode_from::<OsdCores>(now, conn, message, fx) {
                     self.peers.on_cores(&mut self.core, conn, said, fx);
                 }
             }
             internal::SCRUB_SLOT => {
                 if let Some(from) = self.accepted_osd(conn)
-                    && let Some(message) = self.decode_from(now, conn, &message, fx)
+                    && let Some(message) = self.decode_from(now, conn, message, fx)
                 {
                     self.route_scrub_slot(now, from, self.core.me, message, fx);
                 }
@@ -200,8 +204,8 @@ impl OsdNode {
     pub(super) fn run_parked(&mut self, now: Now, fx: &mut Fx) {
         for parked in self.clients.take_parked() {
             match parked {
-                Parked::Client { conn, message, came } => {
-                    self.on_client_message(now, conn, message, came, fx)
+                Parked::Client { conn, mut message, came } => {
+                    self.on_client_message(now, conn, &mut message, came, fx)
                 }
                 Parked::Op(op) => self.run_op(now, op, fx),
                 Parked::Peer { from, message } => self.run_peer(now, from, *message, fx),
@@ -226,29 +230,28 @@ impl OsdNode {
         now: Now,
         from: OsdId,
         session: Option<ConnId>,
-        message: Message,
+        message: &mut Message,
         fx: &mut Fx,
     ) {
         let sender = EntityName::osd(from);
-        let Some(pg) = self.core.decode_with(PeerMessage::peek_pg, now, sender, &message, fx)
-        else {
+        let Some(pg) = self.core.decode_with(PeerMessage::peek_pg, now, sender, message, fx) else {
             return;
         };
         let (core, _) = self.core.place_of(pg);
         if !self.core.is_core(core) {
             self.hops.peers += 1;
-            let message = Box::new(message);
+            let message = Box::new(take(message));
             fx.push(Effect::Hop { to: core, msg: OsdHop::Peer { from, message } });
             return;
         }
         let decode = |message: &Message| PeerMessage::decode_from(message, session);
-        if let Some(message) = self.core.decode_with(decode, now, sender, &message, fx) {
+        if let Some(message) = self.core.decode_with(decode, now, sender, message, fx) {
             self.run_peer(now, from, message, fx);
         }
     }
 
     pub(super) fn run_peer(&mut self, now: Now, from: OsdId, message: PeerMessage, fx: &mut Fx) {
-        let Some(view) = self.core.view.clone() else { return };
+        let Some(view) = &self.core.view else { return };
         if message.epoch > view.map.epoch {
             self.clients.park(
                 &mut self.core,
@@ -268,15 +271,12 @@ impl OsdNode {
             return;
         }
         // Messages about chunks keep their order across the PGs of a split.
-        let message = match view.map.pool(message.pg.pool).is_some_and(|pool| pool.is_replicated())
-        {
-            true => self.log_queue.pass(from, message),
-            false => Some(message),
-        };
-        if let Some(message) = message {
-            self.shards[slot].on_peer(now, &view, from, message, &mut self.outs);
-            self.perform(now, slot, fx);
+        let is_replicated = view.map.pool(message.pg.pool).is_some_and(|pool| pool.is_replicated());
+        if is_replicated && !self.log_queue.admit(&message) {
+            return self.log_queue.push(from, message);
         }
+        self.shards[slot].on_peer(now, view, from, message, &mut self.outs);
+        self.perform(now, slot, fx);
     }
 
     /// Continues with the messages that earlier turns had no room for.
@@ -342,7 +342,7 @@ impl OsdNode {
         &mut self,
         now: Now,
         conn: ConnId,
-        message: Message,
+        message: &mut Message,
         came: Came,
         fx: &mut Fx,
     ) {

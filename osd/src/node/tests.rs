@@ -673,7 +673,7 @@ fn write_on(w: &mut World, (core, conn): (usize, ConnId), epoch: Epoch, tid: u64
     };
     let mut fx = Vec::new();
     let came = Came { charge: 0, since: w.now.mono };
-    w.nodes[core].on_client_message(w.now, conn, op.into_message(tid), came, &mut fx);
+    w.nodes[core].on_client_message(w.now, conn, &mut op.into_message(tid), came, &mut fx);
     w.perform(core, fx);
 }
 

@@ -266,20 +266,19 @@ impl Parts {
 
     /// Routes a message from another OSD, whose epoch is not newer than this one's.
     pub fn on_peer(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
-        if let Some(message) = self.held.pass(cx, from, message) {
-            self.route_message(cx, from, message);
+        match self.held.must_wait(cx, &message) {
+            true => self.held.hold(from, message),
+            false => self.route_message(cx, from, message),
         }
     }
 
     /// Routes the messages that have waited for a fetch. If that has failed, the store meets the error again.
     fn on_held_messages(&mut self, cx: &mut Context<'_>, pg: PgId, has_failed: bool) {
         for (index, (from, message)) in self.held.take(pg).into_iter().enumerate() {
-            let passed = match index == 0 && has_failed {
-                true => Some(message),
-                false => self.held.pass_again(cx, from, message),
-            };
-            if let Some(message) = passed {
-                self.route_message(cx, from, message);
+            let is_hopeless = index == 0 && has_failed;
+            match !is_hopeless && self.held.must_wait_again(cx, &message) {
+                true => self.held.hold(from, message),
+                false => self.route_message(cx, from, message),
             }
             self.settle(cx);
         }

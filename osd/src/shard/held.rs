@@ -20,41 +20,35 @@ pub struct HeldMessages {
 }
 
 impl HeldMessages {
-    /// Returns a message that has arrived, unless it has to wait.
-    pub fn pass(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: OsdId,
-        message: PeerMessage,
-    ) -> Option<PeerMessage> {
-        let edge = prefetch_edges(cx, &message);
-        self.pass_with(cx, from, message, edge)
+    /// Whether a message that has arrived has to wait. The caller then [holds](Self::hold) it.
+    #[inline]
+    pub fn must_wait(&self, cx: &mut Context<'_>, message: &PeerMessage) -> bool {
+        let edge = prefetch_edges(cx, message);
+        self.must_wait_for(cx, message, edge)
     }
 
     /// The same for a message that has been taken. It does not wait for its edge blocks again, whose reads began when
     /// it arrived.
-    pub fn pass_again(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: OsdId,
-        message: PeerMessage,
-    ) -> Option<PeerMessage> {
-        self.pass_with(cx, from, message, None)
+    pub fn must_wait_again(&self, cx: &mut Context<'_>, message: &PeerMessage) -> bool {
+        self.must_wait_for(cx, message, None)
     }
 
-    fn pass_with(
-        &mut self,
+    #[inline]
+    fn must_wait_for(
+        &self,
         cx: &mut Context<'_>,
-        from: OsdId,
-        message: PeerMessage,
+        message: &PeerMessage,
         edge: Option<Miss>,
-    ) -> Option<PeerMessage> {
+    ) -> bool {
         if !self.by_pg.contains_key(&message.pg) {
-            let Some(miss) = miss_of(cx, &message).or(edge) else { return Some(message) };
+            let Some(miss) = miss_of(cx, message).or(edge) else { return false };
             cx.store.fetch(&miss, ReadTarget::HeldMessages(message.pg), cx.out);
         }
+        true
+    }
+
+    pub fn hold(&mut self, from: OsdId, message: PeerMessage) {
         self.by_pg.entry(message.pg).or_default().push((from, message));
-        None
     }
 
     /// Takes the messages of a PG whose fetch has ended.
