@@ -25,7 +25,7 @@ use types::errno::ECONNREFUSED;
 use types::node::{CloseReason, ConnId, LogLevel};
 use types::shard::CoreAddrs;
 use types::time::Now;
-use types::{EntityAddrVec, EntityKind, FixedMap, Instant, OsdId, PgId};
+use types::{EntityAddrVec, EntityKind, Epoch, FixedMap, Instant, OsdId, PgId};
 
 /// After a session was lost that had not been ready, or soon after another one; else at once: who is gone
 /// refuses then, and is reported.
@@ -65,6 +65,8 @@ enum Line {
 struct Peer {
     /// In the map.
     addrs: EntityAddrVec,
+    /// The last epoch that is known to show the peer as up or set aside, and at that address.
+    resolved_in: Option<Epoch>,
     /// The session at that address. Core 0 keeps it for messages about the OSD.
     map: Option<ConnId>,
     cores: BTreeMap<u16, CoreConn>,
@@ -155,8 +157,19 @@ impl Peers {
         let way = Way::Asked { until: Instant::NEVER };
         let (map, cores, redial_at) = (Some(conn), BTreeMap::new(), Instant::ZERO);
         let (heartbeats, used_at) = (HeartbeatConn::DUE, now.mono);
-        let peer =
-            Peer { addrs, map, cores, heartbeats, way, redial_at, lost_at, used_at, lost, avoided };
+        let peer = Peer {
+            addrs,
+            resolved_in: None,
+            map,
+            cores,
+            heartbeats,
+            way,
+            redial_at,
+            lost_at,
+            used_at,
+            lost,
+            avoided,
+        };
         self.by_osd.insert(osd, peer);
     }
 
@@ -411,7 +424,26 @@ impl Peers {
     }
 
     /// Whether there are sessions with an OSD that is up or set aside, the first one dialled if need be.
+    #[inline]
     fn reach(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
+        let epoch = core.view.as_ref().map(|view| view.map.epoch);
+        let is_resolved = |peer: &&mut Peer| {
+            epoch.is_some() && peer.resolved_in == epoch && !matches!(peer.way, Way::Closed)
+        };
+        if let Some(peer) = self.by_osd.get_mut(&osd).filter(is_resolved) {
+            peer.used_at = now.mono;
+            return true;
+        }
+
+        let is_reached = self.resolve(core, now, osd, fx);
+        if let Some(peer) = self.by_osd.get_mut(&osd).filter(|_| is_reached) {
+            peer.resolved_in = epoch;
+        }
+        is_reached
+    }
+
+    /// The same by a look at the map, which each epoch and each lost session needs once.
+    fn resolve(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) -> bool {
         let view = core.view.as_ref().filter(|view| view.map.is_up(osd) || view.map.is_aside(osd));
         let addrs = view.and_then(|view| view.map.addrs_of(osd)).map(|addrs| &addrs.cluster);
         let Some(addrs) = addrs else { return false };
