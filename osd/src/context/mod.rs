@@ -103,15 +103,17 @@ struct Pending {
     actions: Vec<Action>,
     /// Actions from this index on were deferred since the last one was taken, and are still in the order of deferral.
     fresh_from: usize,
-    /// PGs that may owe their primary an acknowledgement at the end of the turn.
-    touched: Vec<PgId>,
+    /// PGs that owe their primary an acknowledgement at the end of the turn.
+    owing: Vec<PgId>,
+    /// A PG has had an input, and may have used space.
+    has_pg_input: bool,
     pg_effects: Vec<PgEffect>,
 }
 
 impl Shared {
-    /// Whether a PG may have an acknowledgement to send.
-    pub fn has_touched_pgs(&self) -> bool {
-        !self.pending.touched.is_empty()
+    /// Whether a PG has an acknowledgement to send.
+    pub fn owes_acks(&self) -> bool {
+        !self.pending.owing.is_empty()
     }
 
     pub fn new(me: OsdId, config: StoreConfig) -> Self {

@@ -51,6 +51,10 @@ impl Acks {
         }
     }
 
+    pub fn is_due(&self) -> bool {
+        self.due != Due::No
+    }
+
     /// Takes the acknowledgement that is due, if any.
     pub fn take(&mut self, primary: Option<OsdId>, version: u64) -> Option<Ack> {
         let session = match std::mem::take(&mut self.due) {

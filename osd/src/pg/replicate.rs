@@ -308,6 +308,10 @@ impl Pg {
         }
     }
 
+    pub fn owes_ack(&self) -> bool {
+        self.acks.is_due()
+    }
+
     /// Takes the acknowledgement that is due at the end of the turn.
     pub fn take_ack(&mut self) -> Option<Ack> {
         let durable = self.local.durable;

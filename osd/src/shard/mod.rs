@@ -374,7 +374,7 @@ impl Shard {
 
     /// Whether another end of a turn would step the store or send acknowledgements.
     pub fn has_work_left(&self) -> bool {
-        self.shared.store.needs_step() || self.shared.has_touched_pgs()
+        self.shared.store.needs_step() || self.shared.owes_acks()
     }
 
     pub fn end_of_turn(&mut self, now: Now, view: Option<&View>, out: &mut Vec<Out>) {

@@ -9,17 +9,22 @@ use types::{HObject, OsdId};
 
 impl Context<'_> {
     /// Sends one acknowledgement for each PG that has made writes durable in this turn.
+    #[inline]
     pub fn send_acks(&mut self) {
-        if self.pending.touched.is_empty() {
-            return;
-        }
-        if self.store.needs_step() {
+        let has_pg_input = std::mem::take(&mut self.pending.has_pg_input);
+        if (has_pg_input || !self.pending.owing.is_empty()) && self.store.needs_step() {
             self.report_space(false);
         }
-        let mut touched = std::mem::take(&mut self.pending.touched);
-        touched.sort_unstable();
-        touched.dedup();
-        for id in touched.drain(..) {
+        if !self.pending.owing.is_empty() {
+            self.send_owed_acks();
+        }
+    }
+
+    fn send_owed_acks(&mut self) {
+        let mut owing = std::mem::take(&mut self.pending.owing);
+        owing.sort_unstable();
+        owing.dedup();
+        for id in owing.drain(..) {
             if let Some(cx) = &mut self.resolve(id)
                 && let Some(ack) = cx.pg.take_ack()
             {
@@ -29,14 +34,14 @@ impl Context<'_> {
                 }
             }
         }
-        self.pending.touched = touched;
+        self.pending.owing = owing;
     }
 
     /// Acknowledges once more for the PGs of a primary whose session was lost. No later write may come to repeat it.
     pub fn ack_again(&mut self, primary: OsdId) {
         for (id, slot) in self.pgs.iter_mut() {
             if slot.mapping().primary == Some(primary) && slot.ack_again() {
-                self.pending.touched.push(*id);
+                self.pending.owing.push(*id);
             }
         }
     }
@@ -60,7 +65,7 @@ impl Context<'_> {
         self.store.space_reported = (state, report);
         for (id, slot) in self.pgs.iter_mut() {
             if slot.interval.reported.unwrap_or(AMPLE) != slot.report(report) && slot.ack_again() {
-                self.pending.touched.push(*id);
+                self.pending.owing.push(*id);
             }
         }
     }
@@ -123,7 +128,7 @@ impl PgContext<'_> {
         }
         match primary {
             Some(primary) if primary == self.me => self.report_soon(),
-            _ if self.pg.ack_again() => self.pending.touched.push(id),
+            _ if self.pg.ack_again() => self.pending.owing.push(id),
             Some(primary) => self.send_ack(primary, 0),
             None => {}
         }

@@ -109,7 +109,11 @@ impl PgContext<'_> {
             self.report_soon();
         }
         self.perform(fx, None);
-        self.pending.touched.push(self.pg.id());
+
+        self.pending.has_pg_input = true;
+        if self.pg.owes_ack() {
+            self.pending.owing.push(self.pg.id());
+        }
     }
 
     /// Logs, stores and replicates a write of an active primary. The PG's usage has been adjusted for it.
