@@ -54,8 +54,8 @@ pub(crate) trait Backend {
         &mut self,
         _: &mut PgContext<'_>,
         op: Box<ClientOp>,
-        execution: Execution,
-    ) -> Option<(Box<ClientOp>, Execution)> {
+        execution: Box<Execution>,
+    ) -> Option<(Box<ClientOp>, Box<Execution>)> {
         Some((op, execution))
     }
 

@@ -355,16 +355,8 @@ fn snap_context_is_valid(context: &SnapContext) -> bool {
         && context.snaps.last().is_none_or(|last| *last != 0)
 }
 
-fn refused(request: &OpRequest, result: i32) -> Execution {
-    Execution {
-        result,
-        ops: vec![OpOutcome::default(); request.ops.len()],
-        disposition: Disposition::Refused,
-        user_version: 0,
-        usage: Default::default(),
-        events: Vec::new(),
-        clones: Vec::new(),
-    }
+fn refused(request: &OpRequest, result: i32) -> Box<Execution> {
+    Execution::new(result, vec![OpOutcome::default(); request.ops.len()], Disposition::Refused)
 }
 
 pub(super) fn run(
@@ -372,7 +364,7 @@ pub(super) fn run(
     object: &dyn ObjectReader,
     limits: &Limits,
     hint: Option<&watch::Hint>,
-) -> Result<Execution, Need> {
+) -> Result<Box<Execution>, Need> {
     if let Err(errno) = check_request(request, limits) {
         return Ok(refused(request, errno));
     }
@@ -423,39 +415,24 @@ pub(super) fn run(
         Err(Fail::Need(need)) => return Err(need),
         Err(Fail::Refuse(errno)) => return Ok(refused(request, errno)),
     };
+
     let user_version = context.before.as_ref().map_or(0, |info| info.user_version);
-    // What failed has no effect.
-    if result < 0 {
-        context.events.clear();
-    }
-    if !is_write {
-        let events = context.events;
-        let user_version = if result < 0 { 0 } else { user_version };
-        return Ok(Execution {
-            result,
-            ops,
-            disposition: Disposition::Read,
-            user_version,
-            usage: Default::default(),
-            events,
-            clones: Vec::new(),
-        });
-    }
     // An object that the message made and deleted again never was.
     let never_was = context.before.is_none() && !context.exists;
-    if result < 0 || !context.touched || never_was {
-        let events = context.events;
-        return Ok(Execution {
-            result,
-            ops,
-            disposition: Disposition::LogOnly,
-            user_version,
-            usage: Default::default(),
-            events,
-            clones: Vec::new(),
-        });
+    if is_write && result >= 0 && context.touched && !never_was {
+        return finish_write(context, stored, result, ops, user_version);
     }
-    finish_write(context, stored, result, ops, user_version)
+
+    let disposition = if is_write { Disposition::LogOnly } else { Disposition::Read };
+    let mut execution = Execution::new(result, ops, disposition);
+    // What failed has no effect.
+    if result >= 0 {
+        execution.events = context.events;
+    }
+    if result >= 0 || is_write {
+        execution.user_version = user_version;
+    }
+    Ok(execution)
 }
 
 /// Applies the RETURNVEC rules and turns the context into a [`Mutation`].
@@ -465,7 +442,7 @@ fn finish_write(
     mut result: i32,
     mut ops: Vec<OpOutcome>,
     user_version: u64,
-) -> Result<Execution, Need> {
+) -> Result<Box<Execution>, Need> {
     if context.request.flags & RETURN_VEC == 0 {
         result = 0;
         ops.iter_mut().for_each(|op| op.output.clear());
@@ -479,15 +456,7 @@ fn finish_write(
         }
         if result < 0 {
             // Ceph applies and logs nothing here.
-            return Ok(Execution {
-                result,
-                ops,
-                disposition: Disposition::Read,
-                user_version: 0,
-                usage: Default::default(),
-                events: Vec::new(),
-                clones: Vec::new(),
-            });
+            return Ok(Execution::new(result, ops, Disposition::Read));
         }
         // The data may be overwritten by the time that the reply goes out.
         for piece in ops.iter_mut().flat_map(|op| &mut op.output) {
@@ -527,5 +496,6 @@ fn finish_write(
         },
     };
     let disposition = Disposition::Write(mutation);
-    Ok(Execution { result, ops, disposition, user_version, usage, events: context.events, clones })
+    let events = context.events;
+    Ok(Box::new(Execution { result, ops, disposition, user_version, usage, events, clones }))
 }

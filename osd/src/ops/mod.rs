@@ -475,17 +475,23 @@ pub struct Execution {
 }
 
 impl Execution {
-    /// That of a write which has failed before any of its operations has run.
-    pub fn failed(result: i32) -> Self {
-        Self {
+    /// One that changes nothing. It is boxed, because every stage of a request passes it on.
+    #[inline]
+    fn new(result: i32, ops: Vec<OpOutcome>, disposition: Disposition) -> Box<Self> {
+        Box::new(Self {
             result,
-            ops: Vec::new(),
-            disposition: Disposition::LogOnly,
+            ops,
+            disposition,
             user_version: 0,
             usage: usage::UsageChange::default(),
             events: Vec::new(),
             clones: Vec::new(),
-        }
+        })
+    }
+
+    /// That of a write which has failed before any of its operations has run.
+    pub fn failed(result: i32) -> Box<Self> {
+        Self::new(result, Vec::new(), Disposition::LogOnly)
     }
 }
 
@@ -496,6 +502,6 @@ pub fn execute(
     request: &OpRequest,
     object: &dyn ObjectReader,
     limits: &Limits,
-) -> Result<Execution, Need> {
+) -> Result<Box<Execution>, Need> {
     engine::run(request, object, limits, None)
 }

@@ -15,8 +15,8 @@ const FEW_KEYS: usize = 32;
 /// Runs `execute`, which reads through `reader`. A write also misses the omaps that it changes.
 pub fn execute_paged(
     reader: &StoreReader<'_>,
-    execute: impl FnOnce() -> Result<Execution, Need>,
-) -> Result<Execution, Need> {
+    execute: impl FnOnce() -> Result<Box<Execution>, Need>,
+) -> Result<Box<Execution>, Need> {
     let (store, object) = (reader.store, reader.object);
     let execution = execute()?;
     if let Disposition::Write(mutation) = &execution.disposition {

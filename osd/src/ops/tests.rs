@@ -35,7 +35,7 @@ impl Object {
             let finished = mutation.finish(at, 0, ReqId::default(), UTime::default());
             self.memory.apply(finished.changes);
         }
-        done
+        *done
     }
     pub fn run(&mut self, ops: Vec<Op>) -> Execution {
         self.execute(&message(&target(), ops))

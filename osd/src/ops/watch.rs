@@ -114,7 +114,7 @@ pub fn execute(
     object: &dyn ObjectReader,
     limits: &Limits,
     hint: Option<&Hint>,
-) -> Result<Execution, Need> {
+) -> Result<Box<Execution>, Need> {
     engine::run(request, object, limits, hint)
 }
 

@@ -329,9 +329,9 @@ impl Requests {
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
-        execution: Execution,
+        execution: Box<Execution>,
     ) {
-        let Execution { result, ops, events, user_version, .. } = execution;
+        let Execution { result, ops, events, user_version, .. } = *execution;
         if matches!(op.damage, Damage::Repaired(Some(seen)) if seen != user_version) {
             // The reply would show a later write of the same client.
             return cx.reply(op, errno::EIO);
@@ -372,7 +372,7 @@ impl Requests {
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
-        execution: Execution,
+        execution: Box<Execution>,
     ) {
         if let Some(op) = self.admission.admit_executed(cx, &self.writes, op, &execution)
             && let Some(op) = degraded::pass_executed(cx, op, &execution)
@@ -388,7 +388,7 @@ impl Requests {
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
-        execution: Execution,
+        execution: Box<Execution>,
     ) {
         let (hash, reqid) = (op.hash, op.request.reqid);
         match pass_gate(cx, op) {

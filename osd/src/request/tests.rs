@@ -39,7 +39,7 @@ fn a_prepared_write_whose_pg_is_gone_goes_back_to_its_client() {
     w.with(NOW, |_, cx| {
         let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
         cx.pgs.remove(&PG);
-        cx.pass_on(op, Next::Commit(Box::new(execution.unwrap())));
+        cx.pass_on(op, Next::Commit(execution.unwrap()));
     });
     w.settle();
     assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[1][..], 1));
@@ -392,7 +392,7 @@ fn a_write_whose_client_is_fenced_while_it_waits_is_refused() {
         w.fence();
         w.with(NOW, |_, cx| {
             let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
-            let commit = Next::Commit(Box::new(execution.unwrap()));
+            let commit = Next::Commit(execution.unwrap());
             cx.pass_on(op, if is_prepared { commit } else { Next::RunHeld });
         });
         assert_refused(&mut w);

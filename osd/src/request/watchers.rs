@@ -42,7 +42,7 @@ impl Watchers {
         op: &ClientOp,
         reader: &dyn ObjectReader,
         limits: &Limits,
-    ) -> Result<Execution, Need> {
+    ) -> Result<Box<Execution>, Need> {
         let run = |hint: Option<Hint>| watch::execute(&op.request, reader, limits, hint.as_ref());
         if op.request.ops.iter().all(|op| op.code != OpCode::LIST_WATCHERS) {
             return run(self.hint(op));
@@ -188,7 +188,7 @@ mod tests {
                 &cx.settings.limits,
             )
         });
-        let Execution { result, events, .. } = done.unwrap();
+        let Execution { result, events, .. } = *done.unwrap();
         let read = |event| if let WatchEvent::Known(_, all) = event { all.len() } else { 0 };
         (result, events.into_iter().map(read).sum())
     }

@@ -106,7 +106,7 @@ impl Writes {
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         mut op: Box<ClientOp>,
-        execution: Execution,
+        execution: Box<Execution>,
     ) {
         let earlier = cx.pg.earlier(&op.request.reqid, &op.request.object, false);
         assert!(
@@ -130,7 +130,7 @@ impl Writes {
                 NewWrite::internal(clone.kind, object, (clone.prior, version), changes),
             );
         }
-        let Execution { result, events, usage, .. } = execution;
+        let Execution { result, events, usage, .. } = *execution;
         let (version, reqid) = (cx.pg.next_version(), op.request.reqid);
         let (kind, prior, user_version, changes) = match execution.disposition {
             Disposition::Write(mutation) => {

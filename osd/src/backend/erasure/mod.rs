@@ -200,8 +200,8 @@ impl Backend for Erasure {
         &mut self,
         cx: &mut PgContext<'_>,
         op: Box<ClientOp>,
-        execution: Execution,
-    ) -> Option<(Box<ClientOp>, Execution)> {
+        execution: Box<Execution>,
+    ) -> Option<(Box<ClientOp>, Box<Execution>)> {
         let Some(primary) = self.primary(cx) else {
             cx.drop_all(vec![op.origin]);
             return None;

@@ -35,7 +35,7 @@ pub struct Staged(BTreeMap<u32, StagedWrite>);
 struct StagedWrite {
     reqid: ReqId,
     /// `None` once the write has been submitted to the log.
-    request: Option<(Box<ClientOp>, Execution)>,
+    request: Option<(Box<ClientOp>, Box<Execution>)>,
     /// They end only when the log has the write: until then no layout names the stripes.
     pins: Vec<Pin>,
 }
@@ -130,8 +130,8 @@ pub fn prepare(
     cx: &mut PgContext<'_>,
     (primary, parked): (&Rc<Primary>, &mut Parked),
     mut op: Box<ClientOp>,
-    mut execution: Execution,
-) -> Option<(Box<ClientOp>, Execution)> {
+    mut execution: Box<Execution>,
+) -> Option<(Box<ClientOp>, Box<Execution>)> {
     if !primary.is_writable() {
         parked.add(cx, primary, op);
         return None;
@@ -287,7 +287,7 @@ impl Direct {
     }
 }
 
-fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Execution, plan: Plan) {
+fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Box<Execution>, plan: Plan) {
     let Plan { direct, released, .. } = plan;
     garbage::suspect(primary, released);
     let (hash, reqid) = (op.hash, op.request.reqid);
@@ -331,5 +331,5 @@ fn commit(
         *mutation.changes_mut() = changes;
     }
     result.account(cx, primary, &op, &mut execution);
-    cx.pass_on(op, Next::Commit(Box::new(execution)));
+    cx.pass_on(op, Next::Commit(execution));
 }
