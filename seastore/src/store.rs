@@ -92,6 +92,30 @@ impl Phase {
     }
 }
 
+/// Whether the parts need a step after a completion.
+enum NextStep {
+    Needed,
+    /// A caller's read has ended in a shard that was at rest.
+    IfReadsAreAwaited,
+    /// A write of a journal record has ended in a shard that was at rest.
+    IfCreditEnds,
+}
+
+impl NextStep {
+    /// Classifies a request that has ended, before its completion is handled.
+    fn after(io: Io, core: &Core) -> Self {
+        match io {
+            _ if core.has_changed => Self::Needed,
+            // The end of a read can free only a segment without live blocks.
+            Io::Read { .. } if !core.is_turn_expected() && !core.segments.has_empty() => {
+                Self::IfReadsAreAwaited
+            }
+            Io::Record { .. } => Self::IfCreditEnds,
+            _ => Self::Needed,
+        }
+    }
+}
+
 /// One shard of a device.
 pub struct Store {
     phase: Phase,
@@ -537,7 +561,7 @@ impl Store {
         events: &mut Vec<StoreEvent>,
         fx: &mut Vec<StoreEffect>,
     ) {
-        let (mut is_quiet_read, mut is_quiet_record) = (false, false);
+        let mut next_step = NextStep::Needed;
         let has_ended = match &mut self.phase {
             Phase::Mounting(mount) => {
                 let has_ended = mount.on_io(done);
@@ -546,13 +570,9 @@ impl Store {
             }
             Phase::Running(core) => {
                 let done = core.complete(done);
-                // The end of a read can free only a segment without live blocks.
-                is_quiet_read = matches!(done, Some(Completion { io: Io::Read { .. }, .. }))
-                    && !core.has_changed
-                    && !core.is_turn_expected()
-                    && !core.segments.has_empty();
-                is_quiet_record = matches!(done, Some(Completion { io: Io::Record { .. }, .. }))
-                    && !core.has_changed;
+                if let Some(done) = &done {
+                    next_step = NextStep::after(done.io, core);
+                }
                 done.map(|done| self.dispatch(done)).is_some()
             }
         };
@@ -565,15 +585,17 @@ impl Store {
         if has_ended {
             self.take_events(events);
         }
-        if is_quiet_read {
-            let has_work = !self.queue.is_empty()
-                || self.relocator.depends_on_reads()
-                || self.core().meta.pager.is_over_budget();
-            self.phase.core_mut().has_changed = has_work;
-        } else if is_quiet_record {
-            let core = self.phase.core_unmarked();
-            core.has_changed = !core.credit.lasts(core);
-        }
+
+        let core = self.phase.core_unmarked();
+        core.has_changed = match next_step {
+            NextStep::Needed => true,
+            NextStep::IfReadsAreAwaited => {
+                !self.queue.is_empty()
+                    || self.relocator.depends_on_reads()
+                    || core.meta.pager.is_over_budget()
+            }
+            NextStep::IfCreditEnds => !core.credit.lasts(core),
+        };
     }
 
     /// Passes a completion to the part that made the request.
