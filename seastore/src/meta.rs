@@ -51,10 +51,9 @@ const REMOVE_BLOCKS_MAX: Bound =
 pub(crate) const REMOVE_KEYS_MAX: Bound =
     Bound { name: "seastore.removed_keys", value: 256, least: 2 };
 
-/// The object that changes are being applied to, decoded.
+/// The object that changes are being applied to. [`Meta::onode`] has its contents.
 struct Current {
     name: ObjectName,
-    onode: Onode,
     /// Where the tree holds it. No onode moves while there is a current object.
     stored: Option<Handle>,
     dirty: bool,
@@ -81,8 +80,8 @@ pub(crate) struct Meta {
     /// Whether the store's format allows addresses to have versions.
     pub has_versions: bool,
     current: Option<Current>,
-    /// Memory of the object that was current last.
-    spare: Onode,
+    /// The current object, decoded. The next one reuses its memory.
+    onode: Onode,
     scratch: Vec<u8>,
     /// Where keys are put together.
     key: Cell<Vec<u8>>,
@@ -115,7 +114,7 @@ impl Meta {
             keeps_homes: false,
             has_versions: false,
             current: None,
-            spare: Default::default(),
+            onode: Onode::default(),
             scratch: Vec::new(),
             key: Cell::default(),
             onode_spots: Spots::default(),
@@ -174,14 +173,9 @@ impl Meta {
         }
         self.close();
         self.steps += 1;
-        let mut onode = std::mem::take(&mut self.spare);
-        let Some(stored) = self.touched_onode(o) else {
-            self.spare = onode;
-            return false;
-        };
-        onode.load(OnodeRef::stored(stored.value));
-        let stored = Some(stored.handle);
-        self.current = Some(Current { name: o.clone(), onode, stored, dirty: false });
+        let Some(Item { handle, value }) = self.touched_onode(&self.pager, o) else { return false };
+        self.onode.load(OnodeRef::stored(value));
+        self.current = Some(Current { name: o.clone(), stored: Some(handle), dirty: false });
         true
     }
 
@@ -190,8 +184,8 @@ impl Meta {
         if self.open(o) {
             return;
         }
-        let onode = Onode::default();
-        self.current = Some(Current { name: o.clone(), onode, stored: None, dirty: true });
+        self.onode = Onode::default();
+        self.current = Some(Current { name: o.clone(), stored: None, dirty: true });
         self.objects += 1;
     }
 
@@ -201,29 +195,28 @@ impl Meta {
         if current.dirty {
             let mut value = std::mem::take(&mut self.scratch);
             value.clear();
-            current.onode.encode_into(&mut value);
+            self.onode.encode_into(&mut value);
             self.put_onode(&current.name, current.stored, &value);
             self.scratch = value;
         }
-        self.spare = current.onode;
     }
 
-    fn now(&mut self) -> &mut Current {
-        self.current.as_mut().expect("an object is open")
+    fn now(&self) -> &Onode {
+        assert!(self.current.is_some(), "no object is open");
+        &self.onode
     }
     fn changing(&mut self) -> &mut Onode {
-        let current = self.now();
-        current.dirty = true;
-        &mut current.onode
+        self.current.as_mut().expect("an object is open").dirty = true;
+        &mut self.onode
     }
 
     /// The current object, created if it was missing, for the write path to look at.
     pub fn ensured(&mut self, o: &ObjectName) -> &Onode {
         self.ensure(o);
-        &self.now().onode
+        self.now()
     }
     pub fn opened(&mut self, o: &ObjectName) -> Option<&Onode> {
-        self.open(o).then(|| &self.current.as_ref().expect("opened").onode)
+        self.open(o).then(|| self.now())
     }
 
     // -- data of the current object -------------------------------------------------------------
@@ -232,7 +225,7 @@ impl Meta {
     /// they were, the old ones die; else the object gives up its share of what it had.
     pub fn put_run(&mut self, run: &WrittenRun, crcs: &[u32], segments: &mut Segments) {
         self.set_blocks(run.laddr, run.place, crcs, segments);
-        let (new, map) = (run.run(), self.now().onode.map.view());
+        let (new, map) = (run.run(), self.now().map.view());
         let (had, left) = map.piece_at(new.block);
         if had == Some(new.laddr) && left >= new.blocks {
             return;
@@ -250,7 +243,7 @@ impl Meta {
         if version_of(run.laddr) != 0 {
             end = end.next_multiple_of(CHUNK.into());
         } else if let Some(laddr) = run.window()
-            && !has_addresses(self.now().onode.map.view(), run.block)
+            && !has_addresses(self.now().map.view(), run.block)
         {
             run = Run { block: run.block / CHUNK * CHUNK, blocks: CHUNK, laddr };
             end = laddr + u64::from(CHUNK);
@@ -261,13 +254,13 @@ impl Meta {
 
     /// The logical addresses for a write to the current object, for the first of `blocks` blocks from `block` on.
     pub fn addresses_for(&self, block: u32, blocks: u32) -> Run {
-        let onode = &self.current.as_ref().expect("an object is open").onode;
+        let onode = self.now();
         Allocator { meta: self, map: onode.map.view(), is_shared: onode.shared }
             .choose(block, blocks)
     }
 
     pub fn grow(&mut self, end: u64) {
-        if self.now().onode.size < end {
+        if self.now().size < end {
             self.changing().size = end;
         }
     }
@@ -276,15 +269,15 @@ impl Meta {
     /// later; another one must not, since they may still be another object's.
     fn punch(&mut self, block: u32, blocks: u32, segments: &mut Segments) {
         let end = block.saturating_add(blocks);
-        let runs: Vec<Run> = self.now().onode.overlaps(block, end).collect();
+        let runs: Vec<Run> = self.now().overlaps(block, end).collect();
         self.drop_blocks(&runs, false, segments);
-        if self.now().onode.shared {
+        if self.now().shared {
             self.changing().map.remove(block..end);
         }
     }
 
     fn set_size(&mut self, size: u64, segments: &mut Segments) {
-        let old = self.now().onode.size;
+        let old = self.now().size;
         if size < old {
             let first = size.div_ceil(BLOCK) as u32;
             self.punch(first, BLOCKS_MAX - first, segments);
@@ -299,8 +292,8 @@ impl Meta {
             return;
         }
         let current = self.current.take().expect("opened");
-        self.drop_omap(current.onode.omap_id, current.onode.omap_count);
-        let runs = current.onode.runs();
+        self.drop_omap(self.onode.omap_id, self.onode.omap_count);
+        let runs = self.onode.runs();
         if REMOVE_BLOCKS_MAX.is_exceeded_by(runs.iter().map(|run| run.blocks as usize).sum()) {
             self.garbage.extend(runs.into_iter().map(garbage_of));
         } else {
@@ -377,12 +370,12 @@ impl Meta {
     // -- omap of the current object -------------------------------------------------------------
 
     fn omap_id(&mut self) -> u64 {
-        if self.now().onode.omap_id == 0 {
+        if self.now().omap_id == 0 {
             let id = self.next_omap;
             self.next_omap += 1;
             self.changing().omap_id = id;
         }
-        self.now().onode.omap_id
+        self.now().omap_id
     }
 
     /// Sets pairs in the omap of `o`, which is created if it is missing.
@@ -393,7 +386,7 @@ impl Meta {
         // One object has several names, but one hash.
         let may_be_current = self.current.as_ref().is_some_and(|c| c.name.hash == o.hash);
         if !may_be_current
-            && let Some(Item { handle, value }) = self.touched_onode(o)
+            && let Some(Item { handle, value }) = self.touched_onode(&self.pager, o)
             && let id @ 1.. = OnodeRef::stored(value).omap_id()
         {
             self.steps += 1;
@@ -423,14 +416,14 @@ impl Meta {
     }
     pub fn omap_remove(&mut self, key: &[u8]) {
         self.steps += 1;
-        let id = self.now().onode.omap_id;
+        let id = self.now().omap_id;
         let spot = self.omap_spots.of(id);
         if id != 0 && self.omap.remove(&mut self.pager, spot, &key::omap_key(id, key)) {
             self.changing().omap_count -= 1;
         }
     }
     pub fn omap_remove_range(&mut self, first: &[u8], last: &[u8]) {
-        let id = self.now().onode.omap_id;
+        let id = self.now().omap_id;
         if id == 0 || first >= last {
             return;
         }
@@ -441,7 +434,7 @@ impl Meta {
         }
     }
     pub fn omap_clear(&mut self) {
-        let onode = &self.now().onode;
+        let onode = self.now();
         let (id, count) = (onode.omap_id, onode.omap_count);
         if id != 0 {
             self.drop_omap(id, count);
@@ -450,7 +443,7 @@ impl Meta {
         }
     }
     pub fn omap_set_header(&mut self, header: &[u8]) {
-        if header.is_empty() && self.now().onode.omap_header_bytes == 0 {
+        if header.is_empty() && self.now().omap_header_bytes == 0 {
             return;
         }
         let id = self.omap_id();

@@ -9,6 +9,7 @@
 use super::onode::OnodeRef;
 use super::{Meta, RESIDENT, key};
 use crate::tree::TreeError;
+use crate::tree::pager::Pager;
 use crate::tree::spot::{Handle, Item, Way};
 use types::HObject;
 
@@ -19,7 +20,9 @@ impl Meta {
     pub fn onode_ref(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, TreeError> {
         // Who looks at an object often changes it next, and then needs a verified path.
         match self.touch_onode(o) {
-            Err(TreeError::Corrupt { .. }) => Ok(self.find(o, Way::Any)?.map(onode_of)),
+            Err(TreeError::Corrupt { .. }) => {
+                Ok(self.find(&self.pager, o, Way::Any)?.map(onode_of))
+            }
             found => found,
         }
     }
@@ -28,7 +31,7 @@ impl Meta {
     #[inline]
     pub fn touch_onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, TreeError> {
         debug_assert!(self.current.is_none());
-        Ok(self.find(o, Way::Sound)?.map(onode_of))
+        Ok(self.find(&self.pager, o, Way::Sound)?.map(onode_of))
     }
 
     /// The same, before it is removed.
@@ -38,9 +41,10 @@ impl Meta {
     }
 
     /// The onode of an object that has been touched. That of the current object may be outdated.
+    /// It borrows only the pages, so that the caller can decode it into another field.
     #[inline]
-    pub(super) fn touched_onode(&self, o: &HObject) -> Option<Item<'_>> {
-        self.find(o, Way::Any).expect(RESIDENT)
+    pub(super) fn touched_onode<'a>(&self, pager: &'a Pager, o: &HObject) -> Option<Item<'a>> {
+        self.find(pager, o, Way::Any).expect(RESIDENT)
     }
 
     /// Stores the encoded onode of the object that was current.
@@ -61,11 +65,16 @@ impl Meta {
         self.onodes.remove(&mut self.pager, spot, &key::encode_name(o));
     }
 
-    fn find(&self, o: &HObject, way: Way) -> Result<Option<Item<'_>>, TreeError> {
+    fn find<'a>(
+        &self,
+        pager: &'a Pager,
+        o: &HObject,
+        way: Way,
+    ) -> Result<Option<Item<'a>>, TreeError> {
         let spot = self.onode_spots.of(number_of(o));
-        match self.onodes.recall(&self.pager, spot, way, |key| key::is_plain_key_of(o, key)) {
+        match self.onodes.recall(pager, spot, way, |key| key::is_plain_key_of(o, key)) {
             Some(item) => Ok(Some(item)),
-            None => self.with_key(o, |key| self.onodes.find(&self.pager, spot, key, way)),
+            None => self.with_key(o, |key| self.onodes.find(pager, spot, key, way)),
         }
     }
 
