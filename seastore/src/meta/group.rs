@@ -90,7 +90,7 @@ impl<'a> GroupRef<'a> {
     }
 
     /// Finds the parts, and does not check their contents.
-    #[inline]
+    #[inline(always)]
     pub fn parse(bytes: &'a [u8]) -> Result<Self> {
         Ok(Self { stored: Stored::parse(bytes)?, may_redraw: false, may_prune: false })
     }

@@ -115,7 +115,7 @@ impl Meta {
         self.data_blocks += born;
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn group_ref(&self, number: u64) -> Result<Option<GroupRef<'_>>, TreeError> {
         let spot = self.lba_spots.of(number);
         Ok(self.lba.get(&self.pager, spot, &key::lba_key(number))?.map(group_of))
@@ -296,7 +296,7 @@ pub(crate) fn has_old_groups(page: &Page) -> bool {
 pub(crate) fn is_group(value: &[u8]) -> bool {
     GroupRef::new(value).is_ok()
 }
-#[inline]
+#[inline(always)]
 pub(crate) fn group_of(value: &[u8]) -> GroupRef<'_> {
     GroupRef::parse(value).expect("a page's values are checked when it is read")
 }

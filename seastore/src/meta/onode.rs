@@ -84,7 +84,7 @@ impl<'a> OnodeRef<'a> {
     ///
     /// # Panics
     /// If the bytes end before what the counts say.
-    #[inline]
+    #[inline(always)]
     pub fn stored(bytes: &'a [u8]) -> Self {
         let (head, rest) = bytes.split_at(HEAD_BYTES);
         let flags = head[1];

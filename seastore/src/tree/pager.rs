@@ -238,9 +238,11 @@ impl Pager {
             page.memory_bytes() as isize - slot.bytes as isize
         })
     }
+    /// Enters that growth in the accounts. Most changes leave the size of a page as it is.
+    #[inline]
     fn settle(&mut self) {
         let growth = self.growth();
-        if let Some(id) = self.unsettled.take() {
+        if let Some(id) = self.unsettled.take().filter(|_| growth != 0) {
             let slot = &mut self.slots[id.0 as usize];
             self.fresh_bytes -= slot.fresh();
             self.dirty_bytes -= slot.weight();
@@ -667,6 +669,7 @@ impl Pager {
 }
 
 impl Pages for Pager {
+    #[inline]
     fn get(&self, id: PageId) -> Result<&Page, MissingPage> {
         self.lookups.set(self.lookups.get() + 1);
         if self.is_recording.get() {

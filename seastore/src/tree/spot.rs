@@ -180,6 +180,7 @@ impl Tree {
     }
 
     /// Where `key` belongs, beginning at a spot, which becomes this place. `None`: the tree is empty.
+    #[inline]
     pub(super) fn seek<'a>(
         &self,
         pages: &'a impl Pages,
@@ -194,7 +195,7 @@ impl Tree {
     }
 
     /// Where `key` belongs, if the spot's page tells.
-    #[inline]
+    #[inline(always)]
     fn at<'a>(
         &self,
         pages: &'a impl Pages,
@@ -231,6 +232,7 @@ impl Tree {
     }
 
     /// From the root down.
+    #[inline(never)]
     fn descend<'a>(
         &self,
         pages: &'a impl Pages,

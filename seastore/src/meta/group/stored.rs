@@ -77,7 +77,7 @@ impl<const N: usize> Column<N> {
 
 impl<'a> Stored<&'a [u8]> {
     /// Finds the parts, and does not check their contents.
-    #[inline]
+    #[inline(always)]
     pub fn parse(bytes: &'a [u8]) -> Result<Self> {
         let Some((&flags, rest)) = bytes.split_last().filter(|_| !is_old(bytes)) else {
             return Self::parse_old(bytes);
