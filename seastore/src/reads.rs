@@ -65,7 +65,7 @@ enum State {
     /// It waits for a metadata page. Transactions on its object wait for it.
     Planning,
     Reading {
-        plan: Plan,
+        plan: Box<Plan>,
         in_flight: usize,
         error: Option<ReadError>,
     },
@@ -82,7 +82,8 @@ pub(crate) struct Reads {
     pending: Slots<PendingRead>,
     /// How many of them are [`State::Planning`].
     planning: usize,
-    spare_plans: Vec<Plan>,
+    #[expect(clippy::vec_box, reason = "a plan stays in its box from one read to the next")]
+    spare_plans: Vec<Box<Plan>>,
     values: ValueCache,
 }
 
@@ -247,7 +248,7 @@ impl Reads {
         self.deliver(core, request.token, request.purpose, result);
     }
 
-    fn recycle(&mut self, mut plan: Plan) {
+    fn recycle(&mut self, mut plan: Box<Plan>) {
         if plan.is_small() && self.spare_plans.len() < PLANS_KEPT {
             plan.clear();
             self.spare_plans.push(plan);

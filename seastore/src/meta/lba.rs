@@ -42,7 +42,7 @@ impl Meta {
         &self,
         laddr: u64,
         blocks: u64,
-        visit: &mut dyn FnMut(Option<(u32, u32)>),
+        visit: &mut impl FnMut(Option<(u32, u32)>),
     ) -> Result<(), TreeError> {
         for span in address::spans(laddr, blocks) {
             let group = self.group_ref(span.group)?;

@@ -218,8 +218,8 @@ impl Plan {
                 candidate: quarantine::candidate(stored, expected).map(Box::new),
             })
         };
-        let mut out =
-            Trimmed { skip: read.offset % BLOCK, left: self.end - read.offset, pieces: vec![] };
+        let pieces = Vec::with_capacity(self.spans.len());
+        let mut out = Trimmed { skip: read.offset % BLOCK, left: self.end - read.offset, pieces };
         let mut joined = JoinedCrc::default();
         for span in &self.spans {
             match *span {
