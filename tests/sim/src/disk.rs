@@ -1,6 +1,7 @@
 //! A disk that loses, keeps or tears what was not made durable before a crash.
 
 mod defects;
+mod journal;
 mod zones;
 
 use crate::chance::Chance;
