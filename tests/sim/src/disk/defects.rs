@@ -100,6 +100,8 @@ pub struct Defects {
     pages: BTreeMap<[u8; 4], u64>,
     /// The first blocks of the pages and roots of which a defect has hit a copy.
     hit_copies: BTreeSet<Bytes>,
+    /// The entries of `unreadable` that a read has met where the journal would continue.
+    at_journal_end: BTreeSet<(u64, Instant)>,
     harms: Vec<Harm>,
     /// Describes the defects that have hit one copy and left the other, so that they must do no harm.
     harmless: Vec<String>,
@@ -166,8 +168,22 @@ impl Disk {
         traps.retain_mut(|trap| !self.spring(now, trap, range.clone(), chance));
         self.defects.traps = traps;
 
-        now < self.defects.all_unreadable_until
-            || self.defects.unreadable.range(range).any(|(_, until)| now < *until)
+        let unreadable = self.defects.unreadable.range(range).filter(|(_, until)| now < **until);
+        let unreadable = Vec::from_iter(unreadable.map(|(offset, until)| (*offset, *until)));
+        for (offset, until) in &unreadable {
+            self.note_harm_to_mount(*offset, *until);
+        }
+        now < self.defects.all_unreadable_until || !unreadable.is_empty()
+    }
+
+    /// An unreadable block stops a mount if the journal would continue there, whatever it held when
+    /// it went bad. The store cannot tell that it has not written and acknowledged a record there.
+    fn note_harm_to_mount(&mut self, offset: u64, until: Instant) {
+        if self.may_continue_journal(offset) && self.defects.at_journal_end.insert((offset, until))
+        {
+            let description = format!("its journal would continue in the bad block at {offset:#x}");
+            self.defects.harms.push(Harm { block: None, until, description });
+        }
     }
 
     fn spring(

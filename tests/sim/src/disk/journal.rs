@@ -1,11 +1,14 @@
 //! What a disk's blocks say about the journal of its store. docs/formats.md#record
 
 use super::{Disk, Kind};
+use seastore::Superblock;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::node::BLOCK_SIZE;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
+/// The most that the journal leaves unused at the end of a segment of up to 2 MiB.
+const SKIPPED_MAX: u64 = 64 * BLOCK;
 
 impl Disk {
     /// Where the records are that no later one confirms. Wrong bytes in them cannot be told from a power cut.
@@ -19,7 +22,28 @@ impl Disk {
         }
 
         let unconfirmed = records.into_iter().filter(|r| r.sequence > confirmed[&r.shard]);
-        unconfirmed.map(|record| record.extent).collect()
+        let extent = |r: Record| if r.fills_holes { 0..u64::MAX } else { r.extent };
+        unconfirmed.map(extent).collect()
+    }
+
+    /// Whether a mount has to look here for the header of a record that none confirms. The store
+    /// must have one shard. On a zoned disk the write pointers answer that without a read.
+    pub(super) fn may_continue_journal(&self, offset: u64) -> bool {
+        let Some(superblock) = self.superblock().ok().filter(|_| self.zones.is_none()) else {
+            return false;
+        };
+        assert_eq!(superblock.shards, 1, "the segments of several shards are not modelled");
+
+        let stable = self.stable.iter().map(|(offset, block)| (*offset, &block[..]));
+        let completed = self.pending.iter().filter(|write| write.done);
+        let completed = completed
+            .flat_map(|w| (w.offset..).step_by(BLOCK_SIZE).zip(w.data.chunks_exact(BLOCK_SIZE)));
+        let records = stable.chain(completed).filter_map(|(at, block)| Record::at(at, block));
+        let records = Vec::from_iter(records);
+
+        let confirmed = records.iter().map(|record| record.confirms).max().unwrap_or(0);
+        let mut last = records.iter().filter(|record| record.sequence >= confirmed);
+        last.any(|record| record.may_be_followed_at(offset, &superblock))
     }
 }
 
@@ -31,8 +55,11 @@ pub(super) struct Record {
     confirms: u64,
     /// The blocks of its header and its changes.
     pub header_blocks: u64,
-    /// The whole device, if it has data in holes.
     extent: Range<u64>,
+    /// It has more data elsewhere.
+    fills_holes: bool,
+    /// The segment in which the journal continues after this record's.
+    next_segment: u64,
 }
 
 impl Record {
@@ -50,16 +77,90 @@ impl Record {
         }
 
         let header_blocks = field(84, 4);
-        let extent = match flags & Self::FILLS_HOLES {
-            0 => offset..offset + (header_blocks + field(72, 4)) * BLOCK,
-            _ => 0..u64::MAX,
-        };
         Some(Self {
             shard: field(40, 2),
             sequence: field(8, 8),
             confirms: field(48, 8),
             header_blocks,
-            extent,
+            extent: offset..offset + (header_blocks + field(72, 4)) * BLOCK,
+            fills_holes: flags & Self::FILLS_HOLES != 0,
+            next_segment: field(80, 4),
         })
+    }
+
+    fn may_be_followed_at(&self, offset: u64, superblock: &Superblock) -> bool {
+        // Two anchors precede the segments.
+        let first = superblock.region_offset(0) + 2 * BLOCK;
+        let segment_bytes = u64::from(superblock.segment_bytes);
+        let used = self.extent.end - first;
+        let left = used.next_multiple_of(segment_bytes) - used;
+
+        left > 0 && offset == self.extent.end
+            || left <= SKIPPED_MAX && offset == first + self.next_segment * segment_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Defect;
+    use super::*;
+    use crate::chance::Chance;
+    use types::{Fsid, Instant, OsdId};
+
+    /// The offset of a block in a segment of [`formatted`].
+    fn at(segment: u64, block: u64) -> u64 {
+        (64 << 10) + (segment << 20) + block * BLOCK
+    }
+
+    fn formatted() -> Disk {
+        let mut disk = Disk::new(26 << 20);
+        let params = seastore::MkfsParams {
+            cluster: Fsid([1; 16]),
+            osd: OsdId(0),
+            osd_uuid: Fsid([2; 16]),
+            store_uuid: Fsid([3; 16]),
+            device_bytes: disk.size(),
+            shards: 1,
+            zones: None,
+        };
+        for (offset, blocks) in seastore::mkfs_plan(&params).unwrap() {
+            disk.write_now(offset, &blocks);
+        }
+        disk
+    }
+
+    /// Whether a read of a bad copy of a page at `bad` is a harm. The journal has three records of
+    /// one block, of which the last is at `last`, and each names segment 5 as the next.
+    fn is_harm(last: u64, bad: u64) -> bool {
+        let mut disk = formatted();
+        for (sequence, offset) in [(1u64, at(7, 254)), (2, last - BLOCK), (3, last)] {
+            let mut header = vec![0; BLOCK_SIZE];
+            header[..4].copy_from_slice(b"KSr2");
+            for (field, value) in
+                [(8, sequence), (32, offset), (48, sequence - 1), (80, 5), (84, 1)]
+            {
+                header[field..field + 8].copy_from_slice(&value.to_le_bytes());
+            }
+            disk.write_now(offset, &header);
+        }
+        disk.write_now(bad, &b"KSpg".repeat(BLOCK_SIZE / 4));
+
+        let chance = &mut Chance::new(1);
+        assert!(disk.damage(Instant::ZERO, bad, Defect::Unreadable, chance));
+        assert!(disk.take_harms().is_empty());
+        assert!(disk.fails_read(Instant::ZERO, bad..bad + BLOCK, chance));
+        !disk.take_harms().is_empty()
+    }
+
+    #[test]
+    fn a_bad_copy_of_a_page_is_a_harm_only_where_the_journal_would_continue() {
+        assert!(is_harm(at(2, 10), at(2, 11)));
+        assert!(!is_harm(at(2, 10), at(2, 12)));
+        assert!(!is_harm(at(2, 10), at(7, 255)), "its record has a confirmed successor");
+
+        assert!(!is_harm(at(2, 190), at(5, 0)), "any record fits in the rest of the segment");
+        assert!(is_harm(at(2, 191), at(5, 0)));
+        assert!(!is_harm(at(2, 191), at(5, 1)));
+        assert!(!is_harm(at(2, 255), at(3, 0)), "that is another segment");
     }
 }
