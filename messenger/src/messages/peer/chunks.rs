@@ -157,7 +157,7 @@ pub enum Reply {
 
 /// Pairs a reply with its request. The epoch tells the requests of a restarted OSD from those of its
 /// previous process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequestId {
     pub epoch: Epoch,
     pub number: u64,
@@ -170,6 +170,9 @@ pub enum ChunkMessage {
     /// To the primary: the sender has chunks of the PG and no position in it, or has a position and
     /// has lost chunks.
     Notice,
+    /// To the primary: the sender has lost its session, and perhaps its replies to the PG's
+    /// requests up to this one. Releases up to 0.5.0 take it for a failure of this one alone.
+    RepliesLost(RequestId),
 }
 
 impl fmt::Display for ChunkId {
@@ -266,6 +269,8 @@ mod code {
     pub const FULL: u8 = 131;
     pub const FAILED: u8 = 132;
     pub const RECALLED: u8 = 133;
+    /// These bytes after `FAILED` extend it to the earlier requests.
+    pub const AND_EARLIER: &[u8] = &[0, 1];
 }
 
 /// Space for the front of every message without a list.
@@ -283,7 +288,7 @@ impl ChunkMessage {
         head.pg.seed.encode(&mut out);
         head.epoch.encode(&mut out);
         let id = match self {
-            Self::Request(id, _) | Self::Reply(id, _) => *id,
+            Self::Request(id, _) | Self::Reply(id, _) | Self::RepliesLost(id) => *id,
             Self::Notice => RequestId { epoch: Epoch(0), number: 0 },
         };
         id.epoch.encode(&mut out);
@@ -292,6 +297,7 @@ impl ChunkMessage {
             Self::Request(_, request) => request.encode(&mut out, data),
             Self::Reply(_, reply) => reply.encode(&mut out, data),
             Self::Notice => out.push(code::NOTICE),
+            Self::RepliesLost(_) => out.extend([code::FAILED].iter().chain(code::AND_EARLIER)),
         }
         out
     }
@@ -302,6 +308,7 @@ impl ChunkMessage {
         let id = RequestId { epoch: r.get()?, number: r.u64()? };
         let message = match r.u8()? {
             code::NOTICE => Self::Notice,
+            code::FAILED if r.rest().starts_with(code::AND_EARLIER) => Self::RepliesLost(id),
             code @ code::DONE.. => Self::Reply(id, Reply::decode(code, r, data)?),
             code => Self::Request(id, Request::decode(code, r, data)?),
         };
@@ -544,6 +551,19 @@ mod tests {
             Reply::Data { chunks: old.into(), unreadable: 0b10100 }
         );
         assert_eq!(as_old_release(Reply::Unreadable), Reply::Failed);
+    }
+
+    #[test]
+    fn without_its_last_fields_a_loss_of_replies_fails_one_request() {
+        let id = RequestId { epoch: Epoch(11), number: 12 };
+        let body = Body::Chunks(ChunkMessage::RepliesLost(id));
+        let sent = PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body };
+        let mut wire = sent.encode();
+        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
+
+        wire.front.truncate(wire.front.len() - code::AND_EARLIER.len());
+        let failed = Body::Chunks(ChunkMessage::Reply(id, Reply::Failed));
+        assert_eq!(PeerMessage::decode(&wire).unwrap().body, failed);
     }
 
     /// Release 0.3.0 ignores what follows the fields that it knows, and does not reply to an unknown code.

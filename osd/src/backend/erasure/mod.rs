@@ -356,6 +356,7 @@ impl Erasure {
                     cx.tasks.on_reply(from, id, reply);
                 }
             }
+            ChunkMessage::RepliesLost(_) => {}
             ChunkMessage::Notice => {
                 let Some(primary) = cx.resolve(pg).and_then(|cx| self.primary(&cx)) else { return };
                 let is_stray = cx.view.map.is_up(from)
