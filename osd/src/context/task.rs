@@ -29,7 +29,7 @@ type Job = Box<dyn FnOnce(&mut Context<'_>)>;
 pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Any other request counts as failed after this long.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause of a task that waits until the store has accepted all delayed transactions.
 const DELAYED_PAUSE: Duration = Duration::from_millis(50);
@@ -55,9 +55,32 @@ pub enum Call {
 
 /// A request that has no reply yet.
 struct Sent {
+    pg: PgId,
     to: OsdId,
     epoch: Epoch,
     deadline: Instant,
+}
+
+/// Why requests will get no reply.
+#[derive(Debug, Clone, Copy)]
+pub enum Loss {
+    /// Their time is up.
+    Timeout,
+    /// This core has lost its session with the OSD.
+    Session(OsdId),
+    /// `from` has lost its own session, which carried its replies to a PG's requests up to `last`.
+    Replies { from: OsdId, pg: PgId, last: RequestId },
+}
+
+impl Loss {
+    /// Whether it hits a request, whatever its deadline.
+    pub fn hits(self, to: OsdId, of_pg: PgId, id: RequestId) -> bool {
+        match self {
+            Self::Timeout => false,
+            Self::Session(osd) => osd == to,
+            Self::Replies { from, pg, last } => from == to && pg == of_pg && id <= last,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -239,12 +262,13 @@ impl Io {
         self.0.state.borrow_mut().calls.push_back(Call::Send { pg, to, message });
     }
 
-    /// Returns [`Reply::Failed`] if no reply comes in time or the session is lost.
+    /// Returns [`Reply::Failed`] if no reply comes in time or either OSD loses its session.
     pub async fn request(&self, pg: PgId, to: OsdId, request: Request) -> Reply {
         let pending = self.pending();
         let timeout = if matches!(request, Request::Get { .. }) { READ_TIMEOUT } else { TIMEOUT };
-        let sent = Sent { to, epoch: self.0.state.borrow().epoch, deadline: self.now() + timeout };
-        let id = RequestId { epoch: sent.epoch, number: pending.token() };
+        let epoch = self.0.state.borrow().epoch;
+        let sent = Sent { pg, to, epoch, deadline: self.now() + timeout };
+        let id = RequestId { epoch, number: pending.token() };
         self.0.state.borrow_mut().requests.insert(pending.token(), sent);
         self.send(pg, to, ChunkMessage::Request(id, request));
         match pending.await {
@@ -268,11 +292,14 @@ impl Io {
         }
     }
 
-    /// Fails the requests whose time is up, and those to `lost`, whose session has ended.
-    pub fn fail_requests(&self, now: Instant, lost: Option<OsdId>) {
-        let has_failed = |sent: &Sent| sent.deadline <= now || Some(sent.to) == lost;
+    /// Fails the requests whose time is up, and those that `loss` hits.
+    pub fn fail_requests(&self, now: Instant, loss: Loss) {
+        let has_failed = |(token, sent): &(&Token, &Sent)| {
+            let id = RequestId { epoch: sent.epoch, number: **token };
+            sent.deadline <= now || loss.hits(sent.to, sent.pg, id)
+        };
         let state = self.0.state.borrow();
-        let failed = state.requests.iter().filter(|(_, sent)| has_failed(sent));
+        let failed = state.requests.iter().filter(has_failed);
         let tokens: Vec<Token> = failed.map(|(token, _)| *token).collect();
         drop(state);
         tokens.into_iter().for_each(|token| self.answer(token, Answer::Reply(Reply::Failed)));
@@ -430,6 +457,16 @@ mod tests {
             assert!((0..300).all(|_| joined.as_mut().poll(context).is_pending()));
         }
         assert_eq!(numbers.start, 2);
+    }
+
+    #[test]
+    fn lost_replies_spare_later_requests_and_those_of_other_pgs_and_osds() {
+        let id = |epoch, number| RequestId { epoch: Epoch(epoch), number };
+        let loss = Loss::Replies { from: OsdId(2), pg: PG, last: id(5, 7) };
+        let ids = [id(4, 9), id(5, 7), id(5, 8), id(6, 0)];
+        assert_eq!(ids.map(|id| loss.hits(OsdId(2), PG, id)), [true, true, false, false]);
+        assert!(!loss.hits(OsdId(3), PG, id(5, 7)));
+        assert!(!loss.hits(OsdId(2), PgId { seed: 1, ..PG }, id(5, 7)));
     }
 
     #[test]

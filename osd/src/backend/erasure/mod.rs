@@ -8,11 +8,13 @@
 //!
 //! The OSD uses this directory only through `Backend`. The public names are the stored format, for tools and tests.
 //!
-//! Reading order: `stripe`, `manifest` and `holder` (chunks), `primary` (what its tasks share), `blocks` and `gather`, `read`,
+//! Reading order: `stripe`, `manifest`, `holder` and `askers` (chunks), `primary` (what its tasks
+//! share), `blocks` and `gather`, `read`,
 //! `hedge`, `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
 //! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild`, `repair` and `lost`, `moves`, `census`.
 //! They run as tasks of the shard (`context::task`).
 
+mod askers;
 mod backlog;
 mod blocks;
 mod census;
@@ -47,6 +49,7 @@ mod write;
 use super::replicated::Replicated;
 use super::{Backend, Event};
 use crate::client_op::{ClientOp, Origin};
+use crate::context::task::Loss;
 use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult};
 use crate::map::View;
 use crate::observe::PgReport;
@@ -56,6 +59,7 @@ use crate::ops::{DataRange, Execution, OpOutcome};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use crate::pg::{Pg, Verdict};
+use askers::Askers;
 use census::Census;
 use health::Health;
 use hedge::Hedges;
@@ -121,6 +125,7 @@ pub(super) struct Erasure {
     fold_reservations: Reservations,
     rebuild_reservations: Reservations,
     holder: Holder,
+    askers: Askers,
     census: Rc<Census>,
     /// The store has been searched for chunks since it was mounted.
     has_counted: bool,
@@ -294,7 +299,7 @@ impl Erasure {
             Event::Message(pg, from, message) => self.receive(cx, (pg, from), message),
             Event::Tick => self.on_tick(cx),
             Event::Wake => self.shortcuts.hand_over_late_reads(cx),
-            Event::PeerReset(osd) => self.fail_requests(cx, Some(osd)),
+            Event::PeerReset(osd) => self.on_peer_reset(cx, osd),
             Event::Map => self.on_map(cx),
         }
     }
@@ -349,6 +354,7 @@ impl Erasure {
                 if matches!(request, Request::Put { .. }) && id.epoch < cx.view.map.epoch {
                     self.census.request(cx.tasks);
                 }
+                self.askers.on_request(cx.now.mono, from, pg, id);
                 self.holder.serve(cx, cx.tasks, (pg, from), id, request);
             }
             ChunkMessage::Reply(id, reply) => {
@@ -356,7 +362,9 @@ impl Erasure {
                     cx.tasks.on_reply(from, id, reply);
                 }
             }
-            ChunkMessage::RepliesLost(_) => {}
+            ChunkMessage::RepliesLost(last) => {
+                self.fail_requests(cx, Loss::Replies { from, pg, last })
+            }
             ChunkMessage::Notice => {
                 let Some(primary) = cx.resolve(pg).and_then(|cx| self.primary(&cx)) else { return };
                 let is_stray = cx.view.map.is_up(from)
@@ -400,7 +408,8 @@ impl Erasure {
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_>) {
-        self.fail_requests(cx, None);
+        self.fail_requests(cx, Loss::Timeout);
+        self.askers.on_tick(cx.now.mono);
         self.hedges.add_credit();
         if self.is_in_use {
             self.holder.receipts.on_tick(cx);
@@ -411,10 +420,18 @@ impl Erasure {
         cx.run_tasks_soon();
     }
 
-    /// Fails the requests that will get no reply: those whose time is up, and those to `lost`, whose session has ended.
-    fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
-        cx.tasks.fail_requests(cx.now.mono, lost);
-        self.shortcuts.fail_requests(cx, lost);
+    /// The session with `osd` is lost. It carried this shard's requests and its replies.
+    fn on_peer_reset(&mut self, cx: &mut Context<'_>, osd: OsdId) {
+        self.fail_requests(cx, Loss::Session(osd));
+        for (pg, last) in self.askers.last_requests_of(osd) {
+            send(cx, pg, osd, ChunkMessage::RepliesLost(last));
+        }
+    }
+
+    /// Fails the requests whose time is up, and those that `loss` hits.
+    fn fail_requests(&mut self, cx: &Context<'_>, loss: Loss) {
+        cx.tasks.fail_requests(cx.now.mono, loss);
+        self.shortcuts.fail_requests(cx, loss);
         let limit = STRIPES_IN_FLIGHT.saturating_mul(cx.settings.backfills.max(1));
         self.rebuild_reservations.set_limit(cx.tasks, limit);
     }

@@ -9,7 +9,7 @@ use super::manifest::{BLOCK_BYTES, Check, Checked, is_zeros};
 use super::primary::Primary;
 use super::read::{Read, Sent};
 use super::stripe::bit;
-use crate::context::task::{Answer, Io, READ_TIMEOUT, Token};
+use crate::context::task::{Answer, Io, Loss, READ_TIMEOUT, Token};
 use crate::context::{Action, Context, PgContext, Progress, ReadId, ReadResult, ReadTarget};
 use messenger::messages::peer::chunks::{
     ChunkData, ChunkId, ChunkMessage, Reply, Request, RequestId, Zeros,
@@ -232,7 +232,7 @@ impl Shortcuts {
     /// Continues the late reads in tasks, which may hedge. Their requests stay in flight.
     pub fn hand_over_late_reads(&mut self, cx: &mut Context<'_>) {
         let now = cx.now.mono;
-        for token in self.tokens(|sent| sent.late_at().is_some_and(|at| at <= now)) {
+        for token in self.tokens(|_, sent| sent.late_at().is_some_and(|at| at <= now)) {
             if let Some(sent) = self.in_flight.get_mut(&token) {
                 sent.hand_over(cx.tasks);
             }
@@ -242,11 +242,13 @@ impl Shortcuts {
         super::run_if_ready(cx);
     }
 
-    /// Fails the requests whose time is up, and those to `lost`, whose session has ended.
-    pub fn fail_requests(&mut self, cx: &Context<'_>, lost: Option<OsdId>) {
-        let now = cx.now.mono;
-        for token in self.tokens(|sent| sent.since + READ_TIMEOUT <= now || Some(sent.osd) == lost)
-        {
+    /// Fails the requests whose time is up, and those that `loss` hits.
+    pub fn fail_requests(&mut self, cx: &Context<'_>, loss: Loss) {
+        let has_failed = |number, sent: &InFlight| {
+            let id = RequestId { epoch: sent.epoch, number };
+            sent.since + READ_TIMEOUT <= cx.now.mono || loss.hits(sent.osd, sent.pg, id)
+        };
+        for token in self.tokens(has_failed) {
             if let Some(sent) = self.in_flight.remove(&token) {
                 sent.pass_to_task(cx.tasks, Reply::Failed);
             }
@@ -258,8 +260,8 @@ impl Shortcuts {
     }
 
     /// The selected requests, in the order in which they were made.
-    fn tokens(&self, is_selected: impl Fn(&InFlight) -> bool) -> Vec<Token> {
-        let selected = self.in_flight.iter().filter(|(_, sent)| is_selected(sent));
+    fn tokens(&self, is_selected: impl Fn(Token, &InFlight) -> bool) -> Vec<Token> {
+        let selected = self.in_flight.iter().filter(|(token, sent)| is_selected(**token, sent));
         let mut tokens: Vec<Token> = selected.map(|(token, _)| *token).collect();
         tokens.sort_unstable();
         tokens

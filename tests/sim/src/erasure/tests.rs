@@ -8,6 +8,7 @@ mod pressure;
 mod reads;
 mod receipts;
 mod scripted;
+mod sessions;
 mod space;
 
 use super::*;

@@ -131,6 +131,15 @@ impl World {
         }
     }
 
+    /// Resets the connections that `from` has dialled to `to`, and leaves those of the other way.
+    pub fn break_dialled_links(&mut self, from: ProcessId, to: ProcessId) {
+        let is_meant = |link: &Link| link.ends.map(|end| end.process) == [from, to];
+        let links = self.links.iter().filter(|(_, link)| is_meant(link));
+        for number in Vec::from_iter(links.map(|(number, _)| *number)) {
+            self.break_link(number, None);
+        }
+    }
+
     /// Delays all that `from` sends to `to` for this long, as a partition does that TCP outlasts.
     pub fn hold(&mut self, from: ProcessId, to: ProcessId, duration: Duration) {
         let until = self.held.entry((from, to)).or_default();
