@@ -127,6 +127,9 @@ impl Oracle {
     /// Finds the OSDs that keep exiting, and those whose mount does not end.
     fn watch_starts(&mut self, cluster: &mut Cluster) {
         let now = cluster.world.now();
+        // No OSD comes up before the only monitor has stored the map that says so.
+        let monitor_hung_until = cluster.world.host(cluster.mons[0].host).disk_hung_until;
+        let excused_until = monitor_hung_until.max(self.ledger.passing_until());
         for (osd, seen) in cluster.osds.iter().zip(&mut self.osds) {
             let id = OsdId(osd.id);
             let is_up = map_of(cluster).is_none_or(|map| map.is_up(id) || map.is_aside(id));
@@ -134,7 +137,7 @@ impl Oracle {
             let host = cluster.world.host(osd.host);
             seen.exits += u32::from(host.exit.take().is_some_and(|code| code != 0));
 
-            let is_excused = now < host.disk_hung_until.max(self.ledger.passing_until());
+            let is_excused = now < host.disk_hung_until.max(excused_until);
             if is_up || !is_running || is_excused || seen.life != host.life {
                 seen.fine_at = now;
             }
