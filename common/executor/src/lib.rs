@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
@@ -24,24 +25,55 @@ pub struct Executor<K = ()> {
     ready: Arc<ReadyQueue>,
 }
 
-type Task<K> = (K, Pin<Box<dyn Future<Output = ()>>>);
+struct Task<K> {
+    key: K,
+    future: Pin<Box<dyn Future<Output = ()>>>,
+    waker: Waker,
+}
 
 #[derive(Default)]
 struct Slots<K> {
-    /// The tasks of a slot share its waker. A task is taken out while it is polled, so that it can spawn others.
-    all: Vec<(Waker, Option<Task<K>>)>,
-    free: Vec<usize>,
+    /// A task is taken out while it is polled, so that it can spawn others.
+    all: Vec<Option<Task<K>>>,
+    free: Vec<Vacant>,
     /// Slots that the ready queue may still name. Reusing one now would let its new task run out of order.
-    ended: Vec<usize>,
+    ended: Vec<Vacant>,
+}
+
+/// A slot without a task. The tasks of a slot share its waker.
+struct Vacant {
+    slot: usize,
+    waker: Waker,
 }
 
 /// The lock is never contended, but a waker must be `Sync`.
 #[derive(Default)]
-struct ReadyQueue(Mutex<VecDeque<usize>>);
+struct ReadyQueue {
+    slots: Mutex<VecDeque<usize>>,
+    /// Written under the lock. Most looks at the queue find nothing, and take no lock.
+    has_slots: AtomicBool,
+}
 
 impl ReadyQueue {
-    fn slots(&self) -> MutexGuard<'_, VecDeque<usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, VecDeque<usize>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[inline]
+    fn is_empty(&self) -> bool {
+        !self.has_slots.load(Ordering::Acquire)
+    }
+
+    fn push(&self, slot: usize) {
+        let mut slots = self.lock();
+        slots.push_back(slot);
+        self.has_slots.store(true, Ordering::Release);
+    }
+
+    fn pop(&self) -> Option<usize> {
+        let mut slots = self.lock();
+        self.has_slots.store(slots.len() > 1, Ordering::Release);
+        slots.pop_front()
     }
 }
 
@@ -49,15 +81,20 @@ struct SlotWaker(usize, Arc<ReadyQueue>);
 
 impl Wake for SlotWaker {
     fn wake(self: Arc<Self>) {
-        self.1.slots().push_back(self.0);
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.1.push(self.0);
     }
 }
 
 impl<K: Ord> Executor<K> {
     /// Adds a task behind those that are ready.
     pub fn spawn(&self, key: K, future: impl Future<Output = ()> + 'static) {
-        let slot = self.insert((key, Box::pin(future)));
-        self.ready.slots().push_back(slot);
+        let Vacant { slot, waker } = self.vacant();
+        self.slots.borrow_mut().all[slot] = Some(Task { key, future: Box::pin(future), waker });
+        self.ready.push(slot);
     }
 
     /// As [`Executor::spawn`]. The returned cell gets the output.
@@ -74,32 +111,34 @@ impl<K: Ord> Executor<K> {
 
     /// Adds a task and polls it once now, ahead of those that are ready.
     pub fn start(&self, key: K, future: impl Future<Output = ()> + 'static) {
-        self.poll(self.insert((key, Box::pin(future))));
+        let Vacant { slot, waker } = self.vacant();
+        self.poll(slot, Task { key, future: Box::pin(future), waker });
     }
 
+    /// Whether [`Executor::run`] would poll a task.
+    #[inline]
     pub fn has_ready_tasks(&self) -> bool {
-        !self.ready.slots().is_empty()
+        !self.ready.is_empty()
     }
 
     /// Polls tasks until none is ready. Returns whether there was one.
+    #[inline]
     pub fn run(&self) -> bool {
-        let mut has_run = false;
-        while self.run_one() {
-            has_run = true;
+        let has_ready_tasks = self.has_ready_tasks();
+        while self.has_ready_tasks() {
+            self.run_one();
         }
-        has_run
+        has_ready_tasks
     }
 
     /// Polls the first task that is ready. Returns whether there was one.
     pub fn run_one(&self) -> bool {
-        let Some(slot) = self.ready.slots().pop_front() else {
-            let slots = &mut *self.slots.borrow_mut();
-            if !slots.ended.is_empty() {
-                slots.free.append(&mut slots.ended);
-            }
-            return false;
-        };
-        self.poll(slot);
+        let Some(slot) = self.ready.pop() else { return false };
+        let task = self.slots.borrow_mut().all[slot].take();
+        if let Some(task) = task {
+            self.poll(slot, task);
+        }
+        self.free_ended();
         true
     }
 
@@ -109,36 +148,45 @@ impl<K: Ord> Executor<K> {
         let mut cancelled = Vec::new();
         {
             let Slots { all, ended, .. } = &mut *self.slots.borrow_mut();
-            for (slot, (_, task)) in all.iter_mut().enumerate() {
-                if let Some(task) = task.take_if(|(key, _)| matches(key)) {
-                    cancelled.push(task);
-                    ended.push(slot);
+            for (slot, task) in all.iter_mut().enumerate() {
+                if let Some(Task { key, future, waker }) = task.take_if(|task| matches(&task.key)) {
+                    cancelled.push((key, future));
+                    ended.push(Vacant { slot, waker });
                 }
             }
         }
         cancelled.sort_by(|a, b| a.0.cmp(&b.0));
     }
 
-    fn insert(&self, task: Task<K>) -> usize {
-        let Slots { all, free, .. } = &mut *self.slots.borrow_mut();
-        let slot = free.pop().unwrap_or(all.len());
-        if slot == all.len() {
-            all.push((Arc::new(SlotWaker(slot, self.ready.clone())).into(), None));
+    /// Makes the slots of ended tasks available again, if the ready queue cannot name them.
+    #[inline]
+    fn free_ended(&self) {
+        if self.ready.is_empty() {
+            let Slots { free, ended, .. } = &mut *self.slots.borrow_mut();
+            while let Some(vacant) = ended.pop() {
+                free.push(vacant);
+            }
         }
-        all[slot].1 = Some(task);
-        slot
     }
 
-    fn poll(&self, slot: usize) {
-        let (waker, mut task) = {
-            let (waker, task) = &mut self.slots.borrow_mut().all[slot];
-            let Some(task) = task.take() else { return };
-            (waker.clone(), task)
-        };
-        if task.1.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
-            self.slots.borrow_mut().ended.push(slot);
+    fn vacant(&self) -> Vacant {
+        self.free_ended();
+        let Slots { all, free, .. } = &mut *self.slots.borrow_mut();
+        free.pop().unwrap_or_else(|| {
+            let slot = all.len();
+            all.push(None);
+            Vacant { slot, waker: Arc::new(SlotWaker(slot, self.ready.clone())).into() }
+        })
+    }
+
+    #[inline]
+    fn poll(&self, slot: usize, mut task: Task<K>) {
+        if task.future.as_mut().poll(&mut Context::from_waker(&task.waker)).is_ready() {
+            // Dropping the future may wake this slot, or spawn a task.
+            drop(task.future);
+            self.slots.borrow_mut().ended.push(Vacant { slot, waker: task.waker });
         } else {
-            self.slots.borrow_mut().all[slot].1 = Some(task);
+            self.slots.borrow_mut().all[slot] = Some(task);
         }
     }
 }
@@ -174,6 +222,18 @@ mod tests {
         [2, 0, 1].into_iter().for_each(|index| calls.reply(tokens[index], ()));
         executor.run();
         assert_eq!(*log.borrow(), [2, 0, 1]);
+    }
+
+    #[test]
+    fn slots_are_reused_although_a_task_is_always_ready_at_a_spawn() {
+        let (executor, calls, log) = Default::default();
+        let mut token = spawn(&executor, &calls, &log, 0);
+        for number in 1..100 {
+            executor.run();
+            calls.reply(token, ());
+            token = spawn(&executor, &calls, &log, number);
+        }
+        assert_eq!(executor.slots.borrow().all.len(), 2);
     }
 
     #[test]
