@@ -9,11 +9,11 @@ mod in_place;
 use crate::engine::Log;
 use futures_util::FutureExt;
 use in_place::InPlace;
-use objecter::cluster::{Cluster, ReadBuffer, op_result};
+use objecter::cluster::{Cluster, ReadBuffer};
 use objecter::waits::Waits;
 use objecter::{
-    ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
-    SharedAddress, WatchId,
+    ClientConfig, ClientNode, Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request,
+    RequestId, SharedAddress, WatchId,
 };
 use runtime::clock::Clock;
 use runtime::network::Network;
@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -86,15 +86,6 @@ impl LocalCluster {
         state.node.use_receive_memory(state.network.receive_memory());
         state.handle(state.clock.now(), Input::Start);
         Ok(Self(Rc::new(RefCell::new(state))))
-    }
-
-    fn start(&self, request: Request, buffer: Option<Box<dyn ReadBuffer>>) -> Pending<'_> {
-        let state = &mut *self.0.borrow_mut();
-        let (id, has_buffer) = (state.submit(request), buffer.is_some());
-        if let Some(buffer) = buffer {
-            state.in_place.offer(id, buffer);
-        }
-        Pending { cluster: self, id, has_buffer, is_done: false }
     }
 
     /// Reads the client's state: its map, or the options that the monitors have set.
@@ -164,8 +155,10 @@ impl LocalCluster {
         let state = &mut *self.0.borrow_mut();
         let now = state.clock.now();
         state.network.note(events, now.mono);
-        for input in state.in_place.receive(&mut state.node, state.network.tcp_mut()) {
-            state.handle(now, input);
+        if state.in_place.has_transfers() {
+            for input in state.in_place.receive(&mut state.node, state.network.tcp_mut()) {
+                state.handle(now, input);
+            }
         }
         state.take_inputs(now);
         if state.node.next_deadline() <= now.mono {
@@ -251,6 +244,9 @@ impl State {
     }
 
     fn perform(&mut self) {
+        if self.effects.is_empty() {
+            return;
+        }
         for effect in self.effects.drain(..) {
             match &effect {
                 Effect::Recv { conn, buf }
@@ -262,7 +258,8 @@ impl State {
 
     /// Reads each connection at most once, so that one large reply does not delay the others.
     fn take_inputs(&mut self, now: Now) {
-        self.network.tcp_mut().expect_payloads(2 * self.in_place.offers() > self.waits.requests());
+        let expects_payloads = 2 * self.in_place.offers() > self.node.pending_ops();
+        self.network.tcp_mut().expect_payloads(expects_payloads);
         for _ in 0..self.network.pending() {
             if let Some(input) = self.network.next_input(now.mono) {
                 self.handle(now, input);
@@ -283,6 +280,16 @@ impl State {
         id
     }
 
+    fn start_op(&mut self, mut op: ObjectOp, buffer: Option<Box<dyn ReadBuffer>>) -> RequestId {
+        op.timeout = op.timeout.or(self.op_timeout);
+        let id = self.node.start_op(self.clock.now(), op, &mut self.effects);
+        if let Some(buffer) = buffer {
+            self.in_place.offer(id, buffer);
+        }
+        self.wake_driver();
+        id
+    }
+
     fn wake_driver(&mut self) {
         if let Some(driver) = self.driver.take() {
             driver.wake();
@@ -298,17 +305,23 @@ struct Pending<'a> {
     is_done: bool,
 }
 
-impl Future for Pending<'_> {
-    type Output = Completion;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Completion> {
-        let reply = self.cluster.0.borrow_mut().waits.poll_reply(self.id, context);
-        self.is_done = reply.is_ready();
-        reply
+impl Pending<'_> {
+    /// Waits until `poll` returns the request's result.
+    fn wait<T>(
+        mut self,
+        poll: impl Fn(&mut State, RequestId, &Context<'_>) -> Poll<T>,
+    ) -> impl Future<Output = T> {
+        poll_fn(move |context| {
+            let this = &mut self;
+            let result = poll(&mut this.cluster.0.borrow_mut(), this.id, context);
+            this.is_done = result.is_ready();
+            result
+        })
     }
 }
 
 impl Drop for Pending<'_> {
+    #[inline]
     fn drop(&mut self) {
         let state = &mut *self.cluster.0.borrow_mut();
         if !self.is_done {
@@ -331,15 +344,18 @@ impl<F: FnMut(&mut State)> Drop for Cleanup<'_, F> {
 
 impl Cluster for LocalCluster {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
-        match self.start(request, None).await {
+        let id = self.0.borrow_mut().submit(request);
+        let pending = Pending { cluster: self, id, has_buffer: false, is_done: false };
+        match pending.wait(|state, id, context| state.waits.poll_reply(id, context)).await {
             Completion::Failed(failure) => Err(failure),
             completion => Ok(completion),
         }
     }
 
-    // These two start the request when they are called. A future that held it would be copied with all its callers.
+    // These three start the operation when they are called. A future that held it would be copied
+    // with all its callers.
     fn op(&self, spec: OpSpec) -> impl Future<Output = Result<OpReply, Failure>> {
-        self.op_into(spec, None)
+        self.object_op(spec.into(), None)
     }
 
     fn op_into(
@@ -347,7 +363,18 @@ impl Cluster for LocalCluster {
         spec: OpSpec,
         buffer: Option<Box<dyn ReadBuffer>>,
     ) -> impl Future<Output = Result<OpReply, Failure>> {
-        self.start(Request::Op(spec), buffer).map(op_result)
+        self.object_op(spec.into(), buffer)
+    }
+
+    fn object_op(
+        &self,
+        op: ObjectOp,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> impl Future<Output = Result<OpReply, Failure>> {
+        let has_buffer = buffer.is_some();
+        let id = self.0.borrow_mut().start_op(op, buffer);
+        let pending = Pending { cluster: self, id, has_buffer, is_done: false };
+        pending.wait(|state, id, context| state.node.poll_op(id, context))
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {

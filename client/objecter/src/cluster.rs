@@ -1,6 +1,6 @@
 //! What asynchronous code over a client needs, so that it runs on any: images are written over it.
 
-use crate::{Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId};
+use crate::{Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request, WatchId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{Epoch, Instant, UTime};
@@ -11,8 +11,7 @@ pub trait ReadBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {}
 /// The outcome of [`Request::Op`], in which the OSD's error is a failure too.
 pub fn op_result(completion: Completion) -> Result<OpReply, Failure> {
     match completion {
-        Completion::Op(reply) if reply.result < 0 => Err(Failure::Errno(reply.result)),
-        Completion::Op(reply) => Ok(reply),
+        Completion::Op(reply) => reply.checked(),
         Completion::Failed(failure) => Err(failure),
         _ => Err(Failure::BadReply),
     }
@@ -64,5 +63,15 @@ pub trait Cluster: Clone + 'static {
         _buffer: Option<Box<dyn ReadBuffer>>,
     ) -> Result<OpReply, Failure> {
         self.op(spec).await
+    }
+
+    /// As [`Cluster::op_into`], for a caller that keeps the [`ObjectId`](crate::ObjectId)s of the
+    /// objects that it uses often.
+    async fn object_op(
+        &self,
+        op: ObjectOp,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> Result<OpReply, Failure> {
+        self.op_into(op.into(), buffer).await
     }
 }

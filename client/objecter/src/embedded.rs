@@ -1,10 +1,10 @@
 //! A client inside another [`Node`], for the asynchronous code which that node runs.
 
-use crate::cluster::{Cluster, ReadBuffer, op_result};
+use crate::cluster::{Cluster, ReadBuffer};
 use crate::waits::{Timer, Waits};
 use crate::{
-    ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, RequestId,
-    WatchId,
+    ClientConfig, ClientNode, Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request,
+    RequestId, WatchId,
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -99,12 +99,6 @@ impl EmbeddedClient {
         let state = self.0.borrow();
         state.node.next_deadline().min(state.waits.next_deadline())
     }
-
-    fn start(&self, request: Request) -> Pending<'_> {
-        let state = &mut *self.0.borrow_mut();
-        let id = state.waits.submit(state.now, &mut state.node, request, &mut state.effects);
-        Pending { client: self, id, is_done: false }
-    }
 }
 
 /// A request in flight. Dropping it gives the request up.
@@ -115,10 +109,17 @@ struct Pending<'a> {
 }
 
 impl Pending<'_> {
-    fn poll(&mut self, context: &Context<'_>) -> Poll<Completion> {
-        let reply = self.client.0.borrow_mut().waits.poll_reply(self.id, context);
-        self.is_done = reply.is_ready();
-        reply
+    /// Waits until `poll` returns the request's result.
+    fn wait<T>(
+        mut self,
+        poll: impl Fn(&mut State, RequestId, &Context<'_>) -> Poll<T>,
+    ) -> impl Future<Output = T> {
+        poll_fn(move |context| {
+            let this = &mut self;
+            let result = poll(&mut this.client.0.borrow_mut(), this.id, context);
+            this.is_done = result.is_ready();
+            result
+        })
     }
 }
 
@@ -142,25 +143,39 @@ impl Drop for Sleeping<'_> {
 
 impl Cluster for EmbeddedClient {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
-        let mut pending = self.start(request);
-        match poll_fn(|context| pending.poll(context)).await {
+        let id = {
+            let state = &mut *self.0.borrow_mut();
+            state.waits.submit(state.now, &mut state.node, request, &mut state.effects)
+        };
+        let pending = Pending { client: self, id, is_done: false };
+        match pending.wait(|state, id, context| state.waits.poll_reply(id, context)).await {
             Completion::Failed(failure) => Err(failure),
             completion => Ok(completion),
         }
     }
 
-    // These two start the request when they are called, so that their futures do not hold it.
+    // These three start the operation when they are called, so that their futures do not hold it.
     fn op(&self, spec: OpSpec) -> impl Future<Output = Result<OpReply, Failure>> {
-        let mut pending = self.start(Request::Op(spec));
-        poll_fn(move |context| pending.poll(context).map(op_result))
+        self.object_op(spec.into(), None)
     }
 
     fn op_into(
         &self,
         spec: OpSpec,
+        buffer: Option<Box<dyn ReadBuffer>>,
+    ) -> impl Future<Output = Result<OpReply, Failure>> {
+        self.object_op(spec.into(), buffer)
+    }
+
+    fn object_op(
+        &self,
+        op: ObjectOp,
         _buffer: Option<Box<dyn ReadBuffer>>,
     ) -> impl Future<Output = Result<OpReply, Failure>> {
-        self.op(spec)
+        let state = &mut *self.0.borrow_mut();
+        let id = state.node.start_op(state.now, op, &mut state.effects);
+        let pending = Pending { client: self, id, is_done: false };
+        pending.wait(|state, id, context| state.node.poll_op(id, context))
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {

@@ -22,5 +22,5 @@ pub use node::{
 };
 pub use notice::{Heard, Notified, WatchId, Watcher, WatcherId, Watchers};
 pub use objecter::{Objecter, ObjecterEvent, Tid};
-pub use op::{OpFailure, OpReply, OpSpec};
+pub use op::{ObjectId, ObjectOp, OpFailure, OpReply, OpSpec, Wanted};
 pub use sockets::SocketBudget;

@@ -1,8 +1,8 @@
 //! One client: requests in, completions out.
 
 use crate::notice::{Heard, Notified, WatchId};
-use crate::objecter::{Objecter, ObjecterEvent, Tid};
-use crate::op::{OpFailure, OpReply, OpSpec};
+use crate::objecter::{Objecter, ObjecterEvent, Owner, Tid};
+use crate::op::{ObjectOp, OpReply, OpSpec};
 use crate::sockets::SocketBudget;
 use bytes::Bytes;
 use maps::OsdMap;
@@ -19,6 +19,7 @@ use messenger::table::{CloseCause, Event, Limits, Messenger, MessengerConfig};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use types::errno::{EMFILE, ENFILE, ENOTCONN};
 use types::node::{CloseReason, ConnId, Effect, Input, Node, ReceiveMemory};
@@ -399,6 +400,12 @@ impl ClientNode {
         self.notices.drain(..)
     }
 
+    /// Whether there is a completion or a notice to take.
+    #[inline]
+    pub(crate) fn has_output(&self) -> bool {
+        !self.completions.is_empty() || !self.notices.is_empty()
+    }
+
     /// The request whose reply has begun in `buf`. See [`Messenger::partial`].
     pub fn partial_reply(&self, conn: ConnId, buf: &[u8]) -> Option<(RequestId, Partial)> {
         let partial = self.messenger.partial(conn, buf)?;
@@ -478,6 +485,38 @@ impl ClientNode {
         id
     }
 
+    /// Starts an operation whose result [`ClientNode::poll_op`] returns. It makes no completion.
+    /// The caller has to take that result, or [`cancel`](ClientNode::cancel) the operation.
+    #[inline]
+    pub fn start_op<H>(&mut self, now: Now, op: ObjectOp, fx: &mut Fx<H>) -> RequestId {
+        let tid = self.objecter.next_tid();
+        let owner = Owner::Task(Waker::noop().clone());
+        let out = &mut self.objecter_events;
+        self.objecter.submit_as(now, (tid, owner), op, &mut self.messenger, out, fx);
+        if let Some(failure) = self.dead {
+            // Such a client has no map, so nothing was sent.
+            self.objecter.fail_all(failure);
+        }
+        self.drain(now, fx);
+        RequestId(tid.0)
+    }
+
+    /// Takes the result of [`ClientNode::start_op`], or has the task of `context` woken when there
+    /// is one. An OSD's error is a [`Failure::Errno`].
+    #[inline]
+    pub fn poll_op(
+        &mut self,
+        id: RequestId,
+        context: &Context<'_>,
+    ) -> Poll<Result<OpReply, Failure>> {
+        self.objecter.poll(id.tid(), context)
+    }
+
+    /// The number of operations on objects that are not done yet.
+    pub fn pending_ops(&self) -> usize {
+        self.objecter.pending()
+    }
+
     /// Gives a request up: nothing more is heard of it. What was sent may still be executed, whole or not at all.
     ///
     /// False for watches and notifications, which complete all the same. A watch that then stands is to be ended with
@@ -508,10 +547,10 @@ impl ClientNode {
             {
                 self.objecter.on_out_of_descriptors();
             }
-            let (m, out) = (&mut self.messenger, &mut self.mon_events);
-            if let Some(event) = self.mon.on_event(now, m, event, out, fx) {
-                let out = &mut self.objecter_events;
-                self.objecter.on_event(now, event, m, out, fx);
+            let m = &mut self.messenger;
+            let out = &mut self.objecter_events;
+            if let Some(event) = self.objecter.on_event(now, event, m, out, fx) {
+                self.mon.on_event(now, m, event, &mut self.mon_events, fx);
             }
             self.drain(now, fx);
         }
@@ -535,8 +574,9 @@ impl ClientNode {
     }
 
     fn submit_op<H>(&mut self, now: Now, id: RequestId, spec: OpSpec, fx: &mut Fx<H>) {
+        let m = &mut self.messenger;
         let out = &mut self.objecter_events;
-        self.objecter.submit_as(now, (id.tid(), None), spec, &mut self.messenger, out, fx);
+        self.objecter.submit_as(now, (id.tid(), Owner::Caller), spec.into(), m, out, fx);
     }
 
     /// `None`: the watch was lost before.
@@ -606,17 +646,23 @@ impl ClientNode {
         self.submit_op(now, id, spec, fx);
     }
 
-    /// Handles what the parts have to say to each other until they are silent.
+    /// Passes the events of the monitor client and the objecter on, until there are no more.
+    #[inline]
     fn drain<H>(&mut self, now: Now, fx: &mut Fx<H>) {
         while !self.mon_events.is_empty() || !self.objecter_events.is_empty() {
-            let mon = std::mem::take(&mut self.mon_events);
-            let mut objecter = std::mem::take(&mut self.objecter_events);
-            mon.into_iter().for_each(|e| self.on_mon_event(now, e, fx));
-            objecter.drain(..).for_each(|e| self.on_objecter_event(now, e, fx));
-            // Every reply passes through this list, so its memory is kept.
-            if self.objecter_events.is_empty() {
-                self.objecter_events = objecter;
-            }
+            self.pass_events(now, fx);
+        }
+    }
+
+    #[inline(never)]
+    fn pass_events<H>(&mut self, now: Now, fx: &mut Fx<H>) {
+        let mon = std::mem::take(&mut self.mon_events);
+        let mut objecter = std::mem::take(&mut self.objecter_events);
+        mon.into_iter().for_each(|e| self.on_mon_event(now, e, fx));
+        objecter.drain(..).for_each(|e| self.on_objecter_event(now, e, fx));
+        // Every reply to a `Request::Op` passes through this list, so its memory is kept.
+        if self.objecter_events.is_empty() {
+            self.objecter_events = objecter;
         }
     }
 
@@ -726,7 +772,7 @@ impl ClientNode {
     fn fail_all(&mut self, failure: Failure) {
         self.dead = Some(failure);
         let mut ids: Vec<RequestId> = std::mem::take(&mut self.waiting).into_keys().collect();
-        for tid in self.objecter.cancel_all() {
+        for tid in self.objecter.fail_all(failure) {
             self.listings.remove(&RequestId(tid.0));
             ids.push(RequestId(tid.0));
         }
@@ -749,8 +795,7 @@ impl ClientNode {
                 let completion = match result {
                     Ok(reply) if is_listing => list_page(&reply),
                     Ok(reply) => Completion::Op(reply),
-                    Err(OpFailure::NoSuchPool) => Completion::Failed(Failure::NoSuchPool),
-                    Err(OpFailure::TimedOut) => Completion::Failed(Failure::TimedOut),
+                    Err(failure) => Completion::Failed(failure.into()),
                 };
                 self.complete(id, completion);
             }

@@ -6,7 +6,8 @@
 //! * Operations of one object leave in the order of submission, resends included, and by one session:
 //!   the one with the core that serves their PG (`cores.rs`), or with the OSD at the map's address.
 //!   Plain reads may go to a replica instead (`replicas.rs`).
-//! * An operation has one record, its `OpState`, with the target of the current map (`targets.rs`).
+//! * An operation has one record (`state.rs`) in one slot (`slots.rs`), with the target of the
+//!   current map (`targets.rs`).
 //! * That record names the session on which it was sent. Otherwise it is *homeless*: it has no map, pool, primary,
 //!   ticket or room, it is paused, or the OSD holds it back.
 
@@ -15,12 +16,15 @@ mod in_flight;
 mod location;
 mod replicas;
 mod sessions;
+mod slots;
+mod state;
 mod targets;
 mod tokens;
 mod watches;
 
+use crate::Failure;
 use crate::notice::{Heard, Notified, WatchId};
-use crate::op::{OpFailure, OpReply, OpSpec};
+use crate::op::{ObjectOp, OpFailure, OpReply, OpSpec, Wanted};
 use crate::sockets::SocketBudget;
 use cores::CoreBook;
 use in_flight::InFlight;
@@ -28,22 +32,24 @@ use maps::{Incremental, OsdMap};
 use messenger::Message;
 use messenger::auth::ClientAuth;
 use messenger::messages::osd_op::flag;
-use messenger::messages::{
-    Backoff, OsdMapUpdate, OsdOpHead, OsdOpRef, OsdOpReplyRef, Outcome, TypedMessage, WatchNotify,
-    kind,
-};
+use messenger::messages::{Backoff, OsdMapUpdate, OsdOpReplyRef, TypedMessage, WatchNotify, kind};
 use messenger::table::Messenger;
 use replicas::{Replica, Replicas};
-use sessions::{Door, Session};
+use sessions::{Door, Session, Way};
+use slots::Slots;
+use state::OpState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::task::{Context, Poll};
 use targets::{Target, Targets};
 use tokens::Tokens;
 use types::errno::EAGAIN;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{EntityName, Epoch, FixedMap, HObject, Instant, OsdId, PgId, PoolId, ReqId, features};
+use types::{Epoch, FixedMap, Instant, OsdId, PgId, PoolId};
 use watches::Standing;
+
+pub(crate) use state::Owner;
 
 /// An operation under way; also its transaction id on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,125 +93,20 @@ pub enum ObjecterEvent {
 }
 
 #[derive(Debug)]
-struct OpState {
-    spec: OpSpec,
-    /// The watch or notification that has submitted it; `None` for an operation of the caller.
-    standing: Option<WatchId>,
-    flags: u32,
-    /// The hash of its object.
-    hash: u32,
-    /// `None` before the first map, and while the map has no such pool.
-    target: Option<Rc<Target>>,
-    /// The session it was sent on, if it counts as sent.
-    sent: Option<ConnId>,
-    /// Where it was last to go in.
-    waits_at: Option<Door>,
-    attempts: i32,
-    /// The name under which it was first sent. A client whose tickets have expired gets another.
-    first_name: Option<EntityName>,
-    deadline: Instant,
-    bytes: usize,
-    /// Newest epoch that is known to exist: without the pool in that map, the pool does not exist.
-    pool_bound: Option<Epoch>,
-    /// It is a read for this replica, until this time.
-    replica: Option<(Replica, Instant)>,
-}
-
-impl OpState {
-    /// The ID to send on a session with this name. It is empty if the OSD derives the right one from the session.
-    fn reqid(&mut self, tid: Tid, session: EntityName) -> ReqId {
-        let name = *self.first_name.get_or_insert(session);
-        if name == session { ReqId::default() } else { ReqId { name, tid: tid.0, inc: 0 } }
-    }
-
-    /// Where it is to go: its replica, or the primary.
-    fn osd(&self) -> Option<OsdId> {
-        match self.replica {
-            Some((replica, _)) => replica.osd(&self.target.as_ref()?.mapping),
-            None => self.primary(),
-        }
-    }
-
-    fn primary(&self) -> Option<OsdId> {
-        self.target.as_ref()?.mapping.primary()
-    }
-
-    fn pg(&self) -> Option<PgId> {
-        self.target.as_deref().map(Target::pg)
-    }
-
-    fn is_paused(&self) -> bool {
-        self.target.as_ref().is_some_and(|target| target.pauses(self.flags))
-    }
-
-    fn object(&self) -> HObject {
-        let OpSpec { locator, name, snap, .. } = &self.spec;
-        HObject {
-            pool: locator.pool,
-            hash: self.hash,
-            nspace: locator.nspace.clone(),
-            key: if locator.key == *name { String::new() } else { locator.key.clone() },
-            name: name.clone(),
-            snap: *snap,
-            max: false,
-        }
-    }
-
-    fn is_held_back_by(&self, backoff: &Backoff) -> bool {
-        let Backoff { pgid, begin, end, .. } = backoff;
-        if Some(pgid.pg) != self.pg() {
-            return false;
-        }
-        let object = self.object();
-        if begin == end { object == *begin } else { *begin <= object && object < *end }
-    }
-
-    /// Counts an attempt, and returns its message for a session with this name.
-    fn next_attempt(&mut self, tid: Tid, now: Now, epoch: Epoch, session: EntityName) -> Message {
-        let pgid = self.target.as_ref().expect("only operations with a target are sent").pgid;
-        let retry_attempt = self.attempts;
-        let retry = if retry_attempt > 0 { flag::RETRY } else { 0 };
-        self.attempts = retry_attempt.saturating_add(1);
-
-        let request = OsdOpRef {
-            head: OsdOpHead { pgid, hash: self.hash, epoch, flags: self.flags | retry },
-            reqid: self.reqid(tid, session),
-            client_inc: 0,
-            mtime: *self.spec.mtime.get_or_insert(now.wall),
-            locator: &self.spec.locator,
-            name: &self.spec.name,
-            ops: &self.spec.ops,
-            snap: self.spec.snap,
-            snapc: &self.spec.snapc,
-            retry_attempt,
-            features: features::PACIFIC,
-        };
-        request.to_message(tid.0)
-    }
-
-    /// Takes the target of a new map. Returns whether an OSD that was sent the operation may have dropped it.
-    fn retarget(&mut self, target: Option<Rc<Target>>) -> bool {
-        let was_paused = self.is_paused();
-        let earlier = std::mem::replace(&mut self.target, target);
-        let (Some(earlier), Some(target)) = (earlier, &self.target) else { return true };
-        // An OSD drops what comes while the map pauses it.
-        !target.continues(&earlier) || (was_paused && !self.is_paused())
-    }
-}
-
-#[derive(Debug)]
 pub struct Objecter {
     map: Option<OsdMap>,
     reply_epoch: Epoch,
     targets: Targets,
     /// It has no order. Operations are sent again in that of their tids.
-    ops: FixedMap<Tid, Box<OpState>>,
+    ops: Slots,
     /// Of the homeless, those that wait for room. They leave in order.
     throttled: BTreeSet<Tid>,
     /// Where the cores of OSDs listen; `None`: everything goes to the addresses in the map.
     cores: Option<CoreBook>,
     sessions: BTreeMap<Door, Session>,
     conns: FixedMap<ConnId, Door>,
+    /// The ranges that OSDs hold back, by connection.
+    backoffs: FixedMap<ConnId, Vec<Backoff>>,
     /// Limits the sessions with single cores; `None`: only the kernel does.
     socket_budget: Option<&'static SocketBudget>,
     /// A session could not be opened for lack of sockets, so the next tick closes others.
@@ -216,7 +117,6 @@ pub struct Objecter {
     standing: BTreeMap<WatchId, Standing>,
     tokens: Tokens,
     auth: Option<ClientAuth>,
-    tid_next: u64,
     replicas: Replicas,
     /// Whether it uses the tokens of limits, and reads and replies of replicas.
     has_extensions: bool,
@@ -236,18 +136,18 @@ impl Objecter {
             map: None,
             reply_epoch: Epoch(0),
             targets: Targets::default(),
-            ops: FixedMap::default(),
+            ops: Slots::default(),
             is_dialling: false,
             throttled: BTreeSet::new(),
             sessions: BTreeMap::new(),
             conns: FixedMap::default(),
+            backoffs: FixedMap::default(),
             socket_budget: None,
             lacks_sockets: false,
             deadlines: BTreeSet::new(),
             standing: BTreeMap::new(),
             tokens: Tokens::default(),
             auth: None,
-            tid_next: 1,
             replicas: Replicas::default(),
             has_extensions: true,
             in_flight: InFlight::default(),
@@ -299,99 +199,126 @@ impl Objecter {
         fx: &mut Vec<Effect<H>>,
     ) -> Tid {
         let tid = self.next_tid();
-        self.submit_as(now, (tid, None), spec, m, out, fx);
+        self.submit_as(now, (tid, Owner::Caller), spec.into(), m, out, fx);
         tid
     }
 
     /// Draws a number that no other request, operation or watch of this client has. Later ones are greater.
+    #[inline]
     pub(crate) fn next_tid(&mut self) -> Tid {
-        self.tid_next += 1;
-        Tid(self.tid_next - 1)
+        self.ops.next_tid()
     }
 
-    /// As [`Objecter::submit`], with a number from [`Objecter::next_tid`], and the watch that gets the reply, if any.
+    /// As [`Objecter::submit`], with a number from [`Objecter::next_tid`] and the result's owner.
     pub(crate) fn submit_as<H>(
         &mut self,
         now: Now,
-        (tid, standing): (Tid, Option<WatchId>),
-        mut spec: OpSpec,
+        (tid, owner): (Tid, Owner),
+        mut spec: ObjectOp,
         m: &mut Messenger,
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        let hash = spec.locator.hash_of(&spec.name);
-        let pool = spec.locator.pool;
+        let pool = spec.object.locator().pool;
+        let hash = spec.object.hash();
         let target = self.map.as_ref().and_then(|map| self.targets.find(map, pool, hash));
         match self.has_extensions {
-            true => self.tokens.attach(now.mono, target.as_deref().map(Target::pg), &mut spec),
+            true => self.tokens.attach(now.mono, target.as_deref().map(Target::pg), &mut spec.ops),
             false => spec.flags &= !(flag::BALANCE_READS | flag::LOCALIZE_READS),
         }
-        let deadline = spec.timeout.map_or(Instant::NEVER, |t| now.mono + t);
-        if deadline != Instant::NEVER {
-            self.deadlines.insert((deadline, tid));
-        }
-        let mut op = Box::new(OpState {
-            flags: spec.wire_flags(),
-            bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
-            spec,
-            standing,
-            hash,
-            target,
-            sent: None,
-            waits_at: None,
-            attempts: 0,
-            first_name: None,
-            deadline,
-            pool_bound: None,
-            replica: None,
-        });
 
+        let mut op = OpState::new(now.mono, spec, owner, target);
+        if op.deadline != Instant::NEVER {
+            self.deadlines.insert((op.deadline, tid));
+        }
         let has_recalled = self.has_extensions && self.choose_replica(now.mono, tid, &mut op);
         self.ops.insert(tid, op);
+
         match has_recalled {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
     }
 
+    /// The result of an operation whose owner is a task. An OSD's error is a failure too.
+    #[inline]
+    pub(crate) fn poll(
+        &mut self,
+        tid: Tid,
+        context: &Context<'_>,
+    ) -> Poll<Result<OpReply, Failure>> {
+        self.ops.poll(tid, context)
+    }
+
     /// Gives an operation up. An OSD may still execute it.
     pub fn cancel(&mut self, tid: Tid) {
-        self.remove(tid);
+        self.withdraw(tid);
+        self.ops.remove(tid);
     }
 
-    /// Gives up all operations of the caller, and returns them in the order of their submission.
-    pub(crate) fn cancel_all(&mut self) -> Vec<Tid> {
-        let mut tids: Vec<Tid> = self.ops.keys().copied().filter(|tid| self.has(*tid)).collect();
+    /// Fails the operations of tasks. Gives up those of the caller, and returns them in the order
+    /// of their submission.
+    pub(crate) fn fail_all(&mut self, failure: Failure) -> Vec<Tid> {
+        let mut tids: Vec<Tid> = self.ops.iter().map(|(tid, _)| *tid).collect();
         tids.sort_unstable();
-        tids.iter().for_each(|tid| self.cancel(*tid));
-        tids
-    }
 
-    /// Whether this is an operation of the caller that is not done yet.
-    pub(crate) fn has(&self, tid: Tid) -> bool {
-        self.ops.get(&tid).is_some_and(|op| op.standing.is_none())
-    }
-
-    fn remove(&mut self, tid: Tid) -> Option<Box<OpState>> {
-        let op = self.ops.remove(&tid)?;
-        self.throttled.remove(&tid);
-        self.deadlines.remove(&(op.deadline, tid));
-        if op.sent.is_some() {
-            self.in_flight.remove(op.bytes);
+        let mut cancelled = Vec::new();
+        for tid in tids {
+            match self.ops[&tid].owner {
+                Owner::Caller => {
+                    self.cancel(tid);
+                    cancelled.push(tid);
+                }
+                Owner::Task(_) => {
+                    self.withdraw(tid);
+                    self.ops.complete(tid, Err(failure));
+                }
+                Owner::Standing(_) => {}
+            }
         }
-        Some(op)
+        cancelled
     }
 
+    /// Whether this is an operation of the caller or of a task that is not done yet.
+    pub(crate) fn has(&self, tid: Tid) -> bool {
+        self.ops.get(&tid).is_some_and(|op| !matches!(op.owner, Owner::Standing(_)))
+    }
+
+    /// Takes an operation off its session and out of all queues.
+    fn withdraw(&mut self, tid: Tid) {
+        let Some(op) = self.ops.get_mut(&tid) else { return };
+        if op.deadline != Instant::NEVER {
+            self.deadlines.remove(&(op.deadline, tid));
+        }
+        match op.sent.take() {
+            Some(_) => self.in_flight.remove(op.bytes),
+            None => _ = self.throttled.remove(&tid),
+        }
+    }
+
+    /// Ends an operation, and hands the result to its owner.
     fn finish(
         &mut self,
         tid: Tid,
         result: Result<OpReply, OpFailure>,
         out: &mut Vec<ObjecterEvent>,
     ) {
-        let Some(op) = self.remove(tid) else { return };
-        match op.standing {
-            Some(id) => self.standing_answered(id, &op, &result, out),
-            None => out.push(ObjecterEvent::Done { tid, result }),
+        let op = &self.ops[&tid];
+        match op.owner {
+            Owner::Task(_) => {
+                self.withdraw(tid);
+                self.ops.complete(tid, result.map_err(Failure::from).and_then(OpReply::checked));
+            }
+            Owner::Caller => {
+                self.cancel(tid);
+                out.push(ObjecterEvent::Done { tid, result });
+            }
+            Owner::Standing(id) => {
+                // An OSD may answer a resend from its log, and know nothing of this session.
+                let known = op.sent.filter(|_| op.attempts == 1).zip(op.target.clone());
+                self.cancel(tid);
+                self.standing_answered(id, known, &result, out);
+            }
         }
     }
 
@@ -428,24 +355,24 @@ impl Objecter {
             self.connect_ahead(now, door, m, fx);
         }
 
-        let Some(door) = self.door(now, osd, &target, out) else { return };
-        let session = self.session(now, door, m, fx);
+        let way = self.way(now, osd, &target, m, out, fx);
         let others_wait = self.homeless_count() > 1;
         let op = self.ops.get_mut(&tid).expect("looked up above");
-        op.waits_at = Some(door);
-        let Some((conn, is_new)) = session else { return };
-        if alone && is_new && others_wait {
+        op.waits_at = way.door();
+        let route = match way {
+            Way::Unknown | Way::Closed(_) => return,
             // Others may have waited for the same session, and nothing else would send them.
-            return self.place_homeless(now, m, out, fx);
-        }
-        let session = &self.sessions[&door];
-        if session.backoffs.iter().any(|backoff| op.is_held_back_by(backoff)) {
+            Way::Opened(_) if alone && others_wait => return self.place_homeless(now, m, out, fx),
+            Way::Opened(route) | Way::Open(route) => route,
+        };
+        let backoffs = self.backoffs.get(&route.conn).map_or(&[][..], Vec::as_slice);
+        if backoffs.iter().any(|backoff| op.is_held_back_by(backoff)) {
             return;
         }
 
         let epoch = self.map.as_ref().expect("it has a target").epoch;
-        m.send(now, conn, op.next_attempt(tid, now, epoch, session.name), fx);
-        op.sent = Some(conn);
+        m.send(now, route.conn, op.next_attempt(tid, now, epoch, route.name), fx);
+        op.sent = Some(route.conn);
         self.in_flight.add(op.bytes);
         #[cfg(test)]
         self.sends.push(tid);
@@ -454,7 +381,7 @@ impl Objecter {
     /// In no order. The search ends with the last of them, so it costs nothing while all operations are sent.
     fn homeless(&self) -> impl Iterator<Item = (Tid, &OpState)> {
         let unsent = self.ops.iter().filter(|(_, op)| op.sent.is_none());
-        unsent.take(self.homeless_count()).map(|(tid, op)| (*tid, &**op))
+        unsent.take(self.homeless_count()).map(|(tid, op)| (*tid, op))
     }
 
     fn homeless_count(&self) -> usize {
@@ -508,7 +435,7 @@ impl Objecter {
             }
             Some(_) => {}
             None if self.asked_newest_before.is_none() => {
-                self.asked_newest_before = Some(Tid(self.tid_next));
+                self.asked_newest_before = Some(self.ops.tid_bound());
                 out.push(ObjecterEvent::AskNewestEpoch);
             }
             None => {}
@@ -525,7 +452,7 @@ impl Objecter {
         fx: &mut Vec<Effect<H>>,
     ) {
         let Some(first_later) = self.asked_newest_before.take() else { return };
-        for (tid, op) in &mut self.ops {
+        for (tid, op) in self.ops.iter_mut() {
             if *tid < first_later && op.target.is_none() && op.pool_bound.is_none() {
                 op.pool_bound = Some(newest);
             }
@@ -611,8 +538,9 @@ impl Objecter {
         self.standing_moved(false);
         let map = self.map.as_ref().expect("called after a map came");
         let mut changed = Vec::new();
-        for (tid, op) in &mut self.ops {
-            if op.retarget(self.targets.find(map, op.spec.locator.pool, op.hash)) {
+        for (tid, op) in self.ops.iter_mut() {
+            let object = &op.spec.object;
+            if op.retarget(self.targets.find(map, object.locator().pool, object.hash())) {
                 changed.push(*tid);
             }
         }
@@ -632,11 +560,7 @@ impl Objecter {
     ) -> Result<(), types::DecodeError> {
         match msg.kind {
             kind::OSD_OP_REPLY => {
-                let data = std::mem::take(&mut msg.data);
-                let reply = OsdOpReplyRef::of(msg)?;
-                let outcomes = reply.outcomes(data)?;
-                self.tokens.learn(now.mono, &reply);
-                if self.on_reply(conn, Tid(msg.tid), &reply, outcomes, out) {
+                if self.on_reply(now, conn, msg, out)? {
                     self.place(now, Tid(msg.tid), true, m, out, fx);
                 }
                 self.use_room(now, m, out, fx);
@@ -660,28 +584,36 @@ impl Objecter {
     /// True if the operation is to be sent again.
     fn on_reply(
         &mut self,
+        now: Now,
         conn: ConnId,
-        tid: Tid,
-        reply: &OsdOpReplyRef<'_>,
-        mut outcomes: Vec<Outcome>,
+        msg: &mut Message,
         out: &mut Vec<ObjecterEvent>,
-    ) -> bool {
-        let Some(op) = self.ops.get_mut(&tid) else { return false };
+    ) -> Result<bool, types::DecodeError> {
+        let tid = Tid(msg.tid);
+        let data = std::mem::take(&mut msg.data);
+        let reply = OsdOpReplyRef::of(msg)?;
+        self.tokens.learn(now.mono, &reply);
+
+        let Some(op) = self.ops.get_mut(&tid) else { return Ok(false) };
         let is_of_tail =
-            op.flags & reply.flags as u32 & flag::TAIL_REPLIES != 0 && outcomes.is_empty();
-        if is_of_tail {
-            outcomes.resize_with(op.spec.ops.len(), Default::default);
-        } else if op.sent != Some(conn)
-            || reply.retry_attempt >= 0 && reply.retry_attempt != op.attempts - 1
-        {
-            // A reply to an earlier attempt: the answer to the last one is on its way.
-            return false;
+            op.flags & reply.flags as u32 & flag::TAIL_REPLIES != 0 && reply.ops().count() == 0;
+        let is_of_last_attempt = op.sent == Some(conn)
+            && (reply.retry_attempt < 0 || reply.retry_attempt == op.attempts - 1);
+        if !is_of_tail && !is_of_last_attempt {
+            // The reply to the last attempt is on its way.
+            return Ok(false);
         }
         if reply.result == EAGAIN && op.replica.is_some() {
             op.set_replica(None);
             self.recall(tid);
-            return true;
+            return Ok(true);
         }
+
+        let outcomes = match op.spec.wanted {
+            Wanted::Status => Vec::new(),
+            Wanted::Outcomes if is_of_tail => vec![Default::default(); op.spec.ops.len()],
+            Wanted::Outcomes => reply.outcomes(data)?,
+        };
         self.reply_epoch = self.reply_epoch.max(reply.epoch);
         let reply = OpReply {
             result: reply.result,
@@ -690,7 +622,7 @@ impl Objecter {
             outcomes,
         };
         self.finish(tid, Ok(reply), out);
-        false
+        Ok(false)
     }
 
     fn on_backoff<H>(
@@ -702,8 +634,6 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
-        let door = self.conns[&conn];
-        let session = self.sessions.get_mut(&door).expect("a connection has a session");
         match backoff.op {
             Backoff::BLOCK => {
                 let ack = Backoff { op: Backoff::ACK_BLOCK, ..backoff.clone() };
@@ -715,11 +645,11 @@ impl Objecter {
                     .filter(|(_, op)| op.sent == Some(conn) && op.is_held_back_by(&backoff))
                     .map(|(tid, _)| *tid)
                     .collect();
-                session.backoffs.push(backoff);
+                self.backoffs.entry(conn).or_default().push(backoff);
                 held.into_iter().for_each(|tid| self.recall(tid));
             }
             Backoff::UNBLOCK => {
-                session.backoffs.retain(|b| b.id != backoff.id);
+                self.backoffs.entry(conn).or_default().retain(|b| b.id != backoff.id);
                 self.place_homeless(now, m, out, fx);
             }
             _ => {}

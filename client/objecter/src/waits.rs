@@ -1,4 +1,5 @@
-//! The futures that wait for a [`ClientNode`] on its own thread: for replies, for notifications and for timers.
+//! The futures that wait for a [`ClientNode`] on its own thread: for completions, notifications and
+//! timers. Operations on objects need no entry here: see [`ClientNode::start_op`].
 
 use crate::{ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
 use std::collections::{BTreeMap, VecDeque};
@@ -56,7 +57,14 @@ impl Waits {
     }
 
     /// Takes the node's completions and notifications, and wakes the futures that wait for them.
+    #[inline]
     pub fn deliver(&mut self, now: Now, node: &mut ClientNode, effects: &mut Effects) {
+        if node.has_output() {
+            self.take_output(now, node, effects);
+        }
+    }
+
+    fn take_output(&mut self, now: Now, node: &mut ClientNode, effects: &mut Effects) {
         let mut unwanted = Vec::new();
         for (id, completion) in node.take_completions() {
             let reply = self.replies.get_mut(&id);

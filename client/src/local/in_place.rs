@@ -83,6 +83,10 @@ impl InPlace {
         true
     }
 
+    pub fn has_transfers(&self) -> bool {
+        !self.transfers.is_empty()
+    }
+
     /// Whether [`InPlace::receive`] would get bytes.
     pub fn is_ready(&self, sockets: &Sockets) -> bool {
         self.transfers.iter().any(|transfer| sockets.is_readable(transfer.conn))

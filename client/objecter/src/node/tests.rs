@@ -39,6 +39,24 @@ fn a_client_that_gives_up_fails_each_open_request_once() {
 }
 
 #[test]
+fn a_client_that_gives_up_fails_the_operations_of_tasks_and_later_ones() {
+    let mut node = client();
+    let start = |node: &mut ClientNode| {
+        let spec = OpSpec::new(PoolId(1), "", "object", vec![Op::stat()]);
+        node.start_op(Now::default(), spec.into(), &mut Fx::<()>::new())
+    };
+    let context = Context::from_waker(Waker::noop());
+    let before = start(&mut node);
+    assert!(node.poll_op(before, &context).is_pending());
+
+    node.fail_all(Failure::NoMonitor);
+    for id in [before, start(&mut node)] {
+        assert_eq!(node.poll_op(id, &context), Poll::Ready(Err(Failure::NoMonitor)));
+    }
+    assert_eq!((node.take_completions().count(), node.pending_ops()), (0, 0));
+}
+
+#[test]
 fn only_the_reply_of_a_listing_is_read_as_a_page() {
     let mut node = client();
     let cursor = HObject::min();

@@ -138,6 +138,13 @@ impl CoreBook {
         Some(Some(core))
     }
 
+    /// Whether [`CoreBook::core`] keeps this answer for as long as its connection lasts. The map's
+    /// address is a stopgap unless the OSD has no other.
+    pub fn is_final(&self, osd: OsdId, core: Option<u16>) -> bool {
+        let is_plain = |known: &Known| matches!(known.state, State::Plain);
+        core.is_some() || self.by_osd.get(&osd).is_some_and(is_plain)
+    }
+
     pub fn addrs_of(&self, osd: OsdId, core: u16) -> Option<&EntityAddrVec> {
         match &self.by_osd.get(&osd)?.state {
             State::Cores(cores) => cores.addrs_of(core),

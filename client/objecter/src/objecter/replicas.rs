@@ -9,9 +9,9 @@
 //! replica takes part only while nothing but plain reads of that object is in flight.
 
 use super::location::Location;
-use super::{Objecter, OpSpec, OpState, Tid};
+use super::{Objecter, OpState, Tid};
 use maps::{Mapping, OsdMap, PgPool};
-use messenger::messages::op::OpCode;
+use messenger::messages::op::{Op, OpCode};
 use messenger::messages::osd_op::flag;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl Replicas {
 
     /// The replica for a plain read, or `None` for the primary.
     fn choose(&mut self, map: &OsdMap, tid: Tid, op: &OpState) -> Option<Replica> {
-        let pool = map.pool(op.spec.locator.pool)?;
+        let pool = map.pool(op.spec.object.locator().pool)?;
         let target = op.target.as_ref()?;
         let mapping = &target.mapping;
         let is_avoided = |osd: &OsdId| self.avoided.contains_key(osd);
@@ -73,7 +73,7 @@ impl Replicas {
             return (Some(osd) != mapping.primary()).then_some(Replica::Osd(osd));
         }
         let replica = match target.has_data_first {
-            true => Replica::Position(position_of(pool, &op.spec, self.stripe_bytes)?),
+            true => Replica::Position(position_of(pool, &op.spec.ops, self.stripe_bytes)?),
             false => target.has_tail.then_some(Replica::Tail)?,
         };
         let is_usable = self.avoided.is_empty() || !is_avoided(&replica.osd(mapping)?);
@@ -110,9 +110,9 @@ impl Replica {
     }
 }
 
-/// The log position, other than the first, whose chunk has all that `spec` reads if its stripe is a whole one.
-fn position_of(pool: &PgPool, spec: &OpSpec, stripe_bytes: u64) -> Option<usize> {
-    let ([read], (k, m)) = (&spec.ops[..], pool.erasure_shape()?) else { return None };
+/// The log position, other than the first, whose chunk has all that `ops` read if its stripe is a whole one.
+fn position_of(pool: &PgPool, ops: &[Op], stripe_bytes: u64) -> Option<usize> {
+    let ([read], (k, m)) = (ops, pool.erasure_shape()?) else { return None };
     let extent = read.code.uses_extent().then(|| read.extent())?;
     let span = stripe_bytes.div_ceil(k as u64).next_multiple_of(BLOCK_SIZE as u64);
     let start = extent.offset % stripe_bytes;
@@ -122,10 +122,6 @@ fn position_of(pool: &PgPool, spec: &OpSpec, stripe_bytes: u64) -> Option<usize>
 }
 
 impl OpState {
-    fn is_on_object_of(&self, spec: &OpSpec) -> bool {
-        self.spec.name == spec.name && self.spec.locator == spec.locator
-    }
-
     /// Whether a replica can serve it: it reads an object's data, or is any read whose caller has asked for a replica.
     fn is_plain_read(&self) -> bool {
         let Self { spec, flags, .. } = self;
@@ -164,7 +160,7 @@ impl Objecter {
             return false;
         }
 
-        let mut earlier = self.ops.iter().filter(|(_, other)| other.is_on_object_of(&op.spec));
+        let mut earlier = self.ops.iter().filter(|(_, other)| other.spec.object == op.spec.object);
         if op.is_plain_read() {
             let is_free = earlier.all(|(_, other)| other.is_plain_read());
             let map = self.map.as_ref().filter(|_| is_free);
@@ -183,7 +179,7 @@ impl Objecter {
         op.set_replica(None);
         op.flags |= if tail_replies { flag::TAIL_REPLIES } else { 0 };
         for read in &reads {
-            self.ops.entry(*read).and_modify(|op| op.set_replica(None));
+            self.ops.get_mut(read).expect("just listed").set_replica(None);
             self.recall(*read);
         }
         !reads.is_empty()
@@ -196,7 +192,7 @@ impl Objecter {
         }
         let (avoided, mut late, mut next) =
             (&mut self.replicas.avoided, Vec::new(), Instant::NEVER);
-        for (tid, op) in &mut self.ops {
+        for (tid, op) in self.ops.iter_mut() {
             let Some((_, late_at)) = op.replica else { continue };
             if now < late_at {
                 next = next.min(late_at);
@@ -223,8 +219,6 @@ impl Objecter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use messenger::messages::Op;
-    use types::PoolId;
 
     #[test]
     fn a_read_goes_to_the_log_position_whose_chunk_has_all_of_it() {
@@ -239,8 +233,8 @@ mod tests {
             (256, 0, None),
             (768, 4, None),
         ] {
-            let spec = OpSpec::new(PoolId(1), "", "o", vec![Op::read(offset * KIB, len * KIB)]);
-            assert_eq!(position_of(&pool, &spec, STRIPE_BYTES), expected, "{offset} {len}");
+            let ops = [Op::read(offset * KIB, len * KIB)];
+            assert_eq!(position_of(&pool, &ops, STRIPE_BYTES), expected, "{offset} {len}");
         }
     }
 }

@@ -5,7 +5,6 @@ use super::{Objecter, ObjecterEvent, OpState, Target, Tid, log};
 use crate::sockets::{SocketBudget, SocketClaim};
 use maps::OsdMap;
 use messenger::auth::ClientAuth;
-use messenger::messages::Backoff;
 use messenger::table::{Event, Messenger, Policy};
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -28,6 +27,36 @@ pub(super) struct Door {
     pub core: Option<u16>,
 }
 
+/// An open connection on which the operations of a PG go to one of its OSDs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Route {
+    pub door: Door,
+    pub conn: ConnId,
+    /// Our name on that connection.
+    pub name: EntityName,
+}
+
+/// How far an operation gets towards an OSD.
+pub(super) enum Way {
+    /// The monitor is being asked where the OSD's cores listen.
+    Unknown,
+    /// The session cannot be opened yet.
+    Closed(Door),
+    /// The session was opened for this operation.
+    Opened(Route),
+    Open(Route),
+}
+
+impl Way {
+    pub fn door(&self) -> Option<Door> {
+        match self {
+            Self::Unknown => None,
+            Self::Closed(door) => Some(*door),
+            Self::Opened(route) | Self::Open(route) => Some(route.door),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Session {
     pub conn: Option<ConnId>,
@@ -36,7 +65,6 @@ pub(super) struct Session {
     /// Of the boot of the OSD to which it belongs: what the map shows.
     addrs: EntityAddrVec,
     up_from: Epoch,
-    pub backoffs: Vec<Backoff>,
     redial: Duration,
     pub redial_at: Instant,
     /// A core is to be ready by then.
@@ -55,7 +83,6 @@ impl Session {
             name: EntityName::default(),
             addrs,
             up_from,
-            backoffs: Vec::new(),
             redial: REDIAL_MIN,
             redial_at: Instant::ZERO,
             ready_by: Instant::NEVER,
@@ -76,6 +103,33 @@ pub(super) fn up_from(map: &OsdMap, osd: OsdId) -> Option<Epoch> {
 }
 
 impl Objecter {
+    /// The way of the operations of `target` to one of its OSDs. It opens the session if need be.
+    #[inline]
+    pub(super) fn way<H>(
+        &mut self,
+        now: Now,
+        osd: OsdId,
+        target: &Target,
+        m: &mut Messenger,
+        out: &mut Vec<ObjecterEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) -> Way {
+        let is_usable = |route: &Route| {
+            route.door.osd == osd && self.auth.is_some() && self.conns.contains_key(&route.conn)
+        };
+        if let Some(route) = target.route.get().filter(is_usable) {
+            return Way::Open(route);
+        }
+
+        let Some(door) = self.door(now, osd, target, out) else { return Way::Unknown };
+        let Some((conn, is_new)) = self.session(now, door, m, fx) else { return Way::Closed(door) };
+        let route = Route { door, conn, name: self.sessions[&door].name };
+        if self.cores.as_ref().is_none_or(|book| book.is_final(osd, door.core)) {
+            target.route.set(Some(route));
+        }
+        if is_new { Way::Opened(route) } else { Way::Open(route) }
+    }
+
     /// Where the operations of `target` enter one of its OSDs. `None` while the monitor is asked.
     pub(super) fn door(
         &mut self,
@@ -100,7 +154,7 @@ impl Objecter {
     }
 
     /// The session at `door`, opened if need be, and whether it was. `None` while it cannot be.
-    pub(super) fn session<H>(
+    fn session<H>(
         &mut self,
         now: Now,
         door: Door,
@@ -231,6 +285,7 @@ impl Objecter {
     }
 
     fn recall_all_on(&mut self, conn: ConnId) {
+        self.backoffs.remove(&conn);
         self.standing_lost(conn);
         let sent: Vec<Tid> =
             self.ops.iter().filter(|(_, op)| op.sent == Some(conn)).map(|(tid, _)| *tid).collect();
@@ -241,7 +296,6 @@ impl Objecter {
     fn lost(&mut self, now: Now, door: Door) -> bool {
         let session = self.sessions.get_mut(&door).expect("a connection has a session");
         session.conn = None;
-        session.backoffs.clear();
         session.redial_at = now.mono + session.redial;
         session.redial = (session.redial * 2).min(REDIAL_MAX);
         let is_core_silent = !session.is_ready && !session.is_refused;

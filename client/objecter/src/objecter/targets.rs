@@ -3,9 +3,11 @@
 //! CRUSH and a pool's options are too expensive to consult for each operation, so a target is derived once and shared
 //! until the next map. Objects find theirs by their hash, which costs no more than a lookup by name would.
 
+use super::sessions::Route;
 use maps::replication::Scheme;
 use maps::{Mapping, OsdMap, PgPool, map_flags, pool_flags};
 use messenger::messages::osd_op::flag;
+use std::cell::Cell;
 use std::rc::Rc;
 use types::{Epoch, FixedMap, PgId, PoolId, ShardedPgId};
 
@@ -19,6 +21,8 @@ pub(super) struct Target {
     /// The pool has chain or splay replication.
     pub has_tail: bool,
     pub has_data_first: bool,
+    /// The route of its last operation, if that stays the same while its connection is open.
+    pub route: Cell<Option<Route>>,
     pool: PoolInterval,
     pauses_reads: bool,
     pauses_writes: bool,
@@ -48,6 +52,7 @@ impl Target {
             shard_root: map.shard_root_of(pg),
             has_tail: Scheme::of(pool) != Scheme::PrimaryCopy,
             has_data_first: pool.has_data_first(),
+            route: Cell::new(None),
             pool: PoolInterval {
                 pg_num: pool.pg_num,
                 size: pool.size,

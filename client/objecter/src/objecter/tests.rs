@@ -6,9 +6,10 @@ use messenger::messages::{Op, OsdOpReply};
 use messenger::table::{CloseCause, Event, MessengerConfig};
 use std::convert::Infallible;
 use std::time::Duration;
-use types::{EVersion, EntityAddrVec, EntityKind, EntityName};
+use types::{EVersion, EntityAddrVec, EntityKind, EntityName, HObject, ReqId};
 
 mod replicas;
+mod slots;
 mod targets;
 mod to_cores;
 mod watches;

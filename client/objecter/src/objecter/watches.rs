@@ -135,17 +135,18 @@ impl Objecter {
     pub fn unwatch(&mut self, id: WatchId) -> Option<OpSpec> {
         let standing = self.standing.remove(&id)?;
         if let Some(tid) = standing.asked {
-            self.remove(tid);
+            self.cancel(tid);
         }
         let ops = vec![Op::watch(id.0, watch_op::UNWATCH, 0, 0)];
         Some(OpSpec { ops, ..standing.spec })
     }
 
-    /// The operation of a watch or a notification is done.
+    /// The operation of a watch or a notification is done. `known` is the session and the interval
+    /// in which the OSD has executed it, if that is certain.
     pub(super) fn standing_answered(
         &mut self,
         id: WatchId,
-        op: &OpState,
+        known: Option<(ConnId, Rc<Target>)>,
         result: &Result<OpReply, OpFailure>,
         out: &mut Vec<ObjecterEvent>,
     ) {
@@ -157,17 +158,16 @@ impl Objecter {
             Err(OpFailure::TimedOut) => ETIMEDOUT,
         };
         let stands = matches!(standing.purpose, Purpose::Watch { early: None, .. });
-        match op.sent {
+        match known {
             // The watch is stored, but the OSD has no session for it.
             _ if errno == ETIMEDOUT && stands => drop(standing.forget()),
             _ if errno < 0 => self.end(id, errno, out),
-            // An OSD that has executed it before may answer from its log, and know nothing of this session.
-            Some(conn) if op.attempts == 1 => {
-                standing.known = op.target.clone().map(|target| (conn, target));
+            Some(_) => {
+                standing.known = known;
                 let said = result.as_ref().map(|reply| reply.output(0).to_bytes());
                 self.known(id, &said.unwrap_or_default(), out);
             }
-            _ => drop(standing.forget()),
+            None => drop(standing.forget()),
         }
     }
 
@@ -195,7 +195,7 @@ impl Objecter {
     fn end(&mut self, id: WatchId, errno: i32, out: &mut Vec<ObjecterEvent>) {
         let standing = self.standing.remove(&id).expect("it ends once");
         if let Some(tid) = standing.asked {
-            self.remove(tid);
+            self.cancel(tid);
         }
         out.push(match standing.purpose {
             Purpose::Watch { early: Some(_), .. } => {
@@ -256,7 +256,7 @@ impl Objecter {
         let on_it = |s: &&mut Standing| s.known.as_ref().is_some_and(|(at, _)| *at == conn);
         let pings = self.standing.values_mut().filter(on_it).filter_map(Standing::forget);
         // By another session a ping would say that all is well.
-        pings.collect::<Vec<_>>().into_iter().for_each(|tid| drop(self.remove(tid)));
+        pings.collect::<Vec<_>>().into_iter().for_each(|tid| self.cancel(tid));
     }
 
     /// After each new map: an interval that has ended takes along what its primary knew. `all`: maps were
@@ -272,7 +272,7 @@ impl Objecter {
                 pings.extend(standing.forget());
             }
         }
-        pings.into_iter().for_each(|tid| drop(self.remove(tid)));
+        pings.into_iter().for_each(|tid| self.cancel(tid));
     }
 
     pub(super) fn standing_deadline(&self) -> Instant {
@@ -296,7 +296,7 @@ impl Objecter {
                 Purpose::Notify { .. } => Instant::NEVER,
             };
             let spec = OpSpec { ops: vec![standing.next_op(id)], ..standing.spec.clone() };
-            self.submit_as(now, (tid, Some(id)), spec, m, out, fx);
+            self.submit_as(now, (tid, Owner::Standing(id)), spec.into(), m, out, fx);
         }
     }
 }

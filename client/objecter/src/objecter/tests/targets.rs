@@ -77,7 +77,7 @@ fn a_split_and_a_merge_send_a_write_again_to_the_pg_of_its_object() {
     let tid = w.write();
 
     w.change_pool(|pool| pool.pg_num = 1 << 16);
-    let child = PgId { pool: w.pool, seed: w.o.ops[&tid].hash % (1 << 16) };
+    let child = PgId { pool: w.pool, seed: w.o.ops[&tid].spec.object.hash() % (1 << 16) };
     assert_ne!(child, target.pg());
     assert_eq!((w.o.ops[&tid].pg(), w.sent(tid).1), (Some(child), 2));
 

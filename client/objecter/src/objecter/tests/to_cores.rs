@@ -112,7 +112,7 @@ impl World {
             caps: Default::default(),
             addrs: EntityAddrVec::default(),
             socket: "127.0.0.1:1".parse().unwrap(),
-            features: features::PACIFIC,
+            features: types::features::PACIFIC,
             method: messenger::auth::AuthMethod::None,
             mode: messenger::auth::Mode::Crc,
             challenge: 0,

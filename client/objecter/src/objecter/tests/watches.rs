@@ -27,7 +27,7 @@ impl World {
     /// The only operation under way.
     fn only(&self) -> (Tid, &OpState) {
         assert_eq!(self.o.ops.len(), 1);
-        self.o.ops.iter().next().map(|(tid, op)| (*tid, &**op)).unwrap()
+        self.o.ops.iter().next().map(|(tid, op)| (*tid, op)).unwrap()
     }
     /// What the only operation does with a watch.
     fn asks(&self) -> u8 {
