@@ -78,7 +78,7 @@ impl<C: Cluster> Borrowed<C> {
             return Ok(false);
         };
         let ops = write_ops(image, &[run], data);
-        submit(image, (object, &image.context), ops, None).await?;
+        submit(&layers, (object, &image.context), ops, None).await?;
         Ok(true)
     }
 

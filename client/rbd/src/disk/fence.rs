@@ -4,12 +4,13 @@
 //! An OSD refuses such a write if newer data may have overtaken it. The write is then submitted again, but only with the
 //! gateway's [`Permit`].
 
+use crate::Cluster;
+use crate::header::Layers;
 use crate::lock::lease::TRANSIT;
-use crate::{Cluster, Image};
 use messenger::messages::Op;
 use messenger::messages::fence::REFUSED;
 use messenger::messages::osd_op::flag;
-use objecter::{Failure, OpSpec};
+use objecter::{Failure, ObjectOp, Wanted};
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 use types::{Instant, SnapContext};
@@ -36,26 +37,29 @@ pub struct Fence<'a> {
 /// Changes a data object. The error [`REFUSED`] means that the change has to wait for its permit or its lease, and begin again.
 /// A fenced change fails if there is no space for it, because its host would not wait.
 pub async fn submit<C: Cluster>(
-    image: &Image<C>,
+    layers: &Layers<C>,
     (object, snapshots): (u64, &SnapContext),
     ops: Vec<Op>,
     fence: Option<Fence<'_>>,
 ) -> Result<(), Failure> {
-    let spec =
-        |flags, ops| OpSpec { snapc: snapshots.clone(), ..image.data_spec(object, flags, ops) };
+    let run = move |flags, ops| {
+        let op = ObjectOp::new(layers.object_id(0, object), ops);
+        let op = ObjectOp { flags, snapc: snapshots.clone(), wanted: Wanted::Status, ..op };
+        layers[0].data.cluster.object_op(op, None)
+    };
     let Some(Fence { permit, until }) = fence else {
-        return image.data.cluster.op(spec(flag::WRITE, ops)).await.map(drop);
+        return run(flag::WRITE, ops).await.map(drop);
     };
     loop {
         // Nothing may be awaited from here to the submission, or the objecter could learn a token that is newer than the permit.
         let verdict = poll_fn(|context| Poll::Ready(permit.poll_permit(context))).await;
-        let now = image.data.cluster.monotonic();
+        let now = layers[0].data.cluster.monotonic();
         if verdict != Poll::Ready(true) || until < now + TRANSIT {
             return Err(Failure::Errno(REFUSED));
         }
         let valid_for = until.min(permit.expires_at()).since(now);
         let fenced = std::iter::once(Op::fence(valid_for)).chain(ops.iter().cloned()).collect();
-        match image.data.cluster.op(spec(flag::WRITE | flag::FULL_TRY, fenced)).await {
+        match run(flag::WRITE | flag::FULL_TRY, fenced).await {
             Err(Failure::Errno(REFUSED)) => {}
             result => return result.map(drop),
         }

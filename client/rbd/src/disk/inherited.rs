@@ -178,7 +178,9 @@ impl<C: Cluster> Inherited<'_, C> {
             // flatten, which copies only the objects that are missing then.
             self.announce().await?;
             map.mark_in_snapshots(image, self.object, State::Pending).await?;
-            match submit(image, (self.object, &SnapContext::default()), copy, self.fence).await {
+            match submit(self.layers, (self.object, &SnapContext::default()), copy, self.fence)
+                .await
+            {
                 Err(Failure::Errno(EEXIST)) => {}
                 result => result?,
             }
@@ -207,7 +209,6 @@ impl<C: Cluster> Inherited<'_, C> {
     }
 
     async fn write(&self, ops: Vec<Op>) -> Result<(), Failure> {
-        let image = &self.layers[0];
-        submit(image, (self.object, &image.context), ops, self.fence).await
+        submit(self.layers, (self.object, &self.layers[0].context), ops, self.fence).await
     }
 }

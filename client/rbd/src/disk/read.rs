@@ -4,14 +4,14 @@ use super::{Disk, Parts, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
-use crate::{Cluster, Image, IoError, found};
+use crate::{Cluster, IoError, found};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
-use objecter::{OpReply, OpSpec};
+use objecter::{ObjectOp, OpReply};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -89,15 +89,15 @@ impl<C: Cluster> Disk<C> {
         run: Run,
         buffer: Buffer,
     ) -> Result<(Bytes, Option<u64>), IoError> {
-        let (image, mut reply) = (&layers[0], None);
+        let mut reply = None;
         if !self.0.map.is_absent(object) && !layers.is_absent(0, object) {
-            let spec = read_spec(image, object, &[run], self.0.header.read_flags());
-            reply = found(image.data.cluster.op_into(spec, buffer).await)?;
+            let ops = vec![Op::read(run.at, run.len)];
+            let op = read_op(layers, 0, object, ops, self.0.header.read_flags());
+            reply = found(layers[0].data.cluster.object_op(op, buffer).await)?;
             layers.confirm(0).await?;
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
-        let outcome = reply.and_then(|reply| reply.outcomes.into_iter().next());
-        Ok((padded(outcome.unwrap_or_default().output.into_bytes(), run.len as usize), version))
+        Ok((padded(reply.map(data_of).unwrap_or_default(), run.len as usize), version))
     }
 
     /// Reads what the image shows, at `depth` 0, or what it inherits, at 1.
@@ -117,6 +117,7 @@ impl<C: Cluster> Disk<C> {
 }
 
 /// Appends zeros for the bytes beyond the end of an object.
+#[inline]
 fn padded(data: Bytes, len: usize) -> Bytes {
     if data.len() == len {
         return data;
@@ -127,9 +128,22 @@ fn padded(data: Bytes, len: usize) -> Bytes {
     all.freeze()
 }
 
-fn read_spec<C: Cluster>(image: &Image<C>, object: u64, runs: &[Run], flags: u32) -> OpSpec {
-    let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
-    OpSpec { snap: image.at, ..image.data_spec(object, flag::READ | flags, ops) }
+#[inline]
+fn read_op<C: Cluster>(
+    layers: &Layers<C>,
+    depth: usize,
+    object: u64,
+    ops: Vec<Op>,
+    flags: u32,
+) -> ObjectOp {
+    let op = ObjectOp::new(layers.object_id(depth, object), ops);
+    ObjectOp { flags: flag::READ | flags, snap: layers[depth].at, ..op }
+}
+
+/// The output of a request with one operation.
+#[inline]
+fn data_of(mut reply: OpReply) -> Bytes {
+    reply.outcomes.pop().map(|outcome| outcome.output.into_bytes()).unwrap_or_default()
 }
 
 /// Reads from a layer, and falls back to its ancestors for objects that do not exist.
@@ -155,13 +169,7 @@ impl<'a, C: Cluster> Reader<'a, C> {
             if !self.skips(depth, object)
                 && let Some(reply) = self.ask(depth, object, &[run]).await?
             {
-                return Ok(reply
-                    .outcomes
-                    .into_iter()
-                    .next()
-                    .unwrap_or_default()
-                    .output
-                    .into_bytes());
+                return Ok(data_of(reply));
             }
             len = len.min(self.layers.overlap(depth).saturating_sub(offset));
             depth += 1;
@@ -218,7 +226,9 @@ impl<'a, C: Cluster> Reader<'a, C> {
     ) -> Result<Option<OpReply>, IoError> {
         let image = &self.layers[depth];
         let flags = if depth == 0 { self.disk.0.header.read_flags() } else { 0 };
-        let reply = found(image.data.cluster.op(read_spec(image, object, runs, flags)).await)?;
+        let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
+        let op = read_op(self.layers, depth, object, ops, flags);
+        let reply = found(image.data.cluster.object_op(op, None).await)?;
         self.layers.confirm(depth).await?;
         if reply.is_none() && depth == 0 && image.parent.is_some() {
             self.disk.0.lock.on_read_missed();

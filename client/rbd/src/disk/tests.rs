@@ -3,6 +3,7 @@
 
 mod clones;
 mod denials;
+mod object_ids;
 mod operations;
 mod thin;
 

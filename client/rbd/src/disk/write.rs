@@ -211,7 +211,7 @@ impl<C: Cluster> Disk<C> {
             && object >= image.inherited_object_count()
         {
             self.0.claims.take_exclusive(object).await;
-            Box::pin(self.remove_object(image, object, fence)).await
+            Box::pin(self.remove_object(layers, object, fence)).await
         } else {
             self.0.claims.share(object).await;
             self.write_object(layers, object, (runs, is_entire), change, fence).await
@@ -222,15 +222,16 @@ impl<C: Cluster> Disk<C> {
 
     async fn remove_object(
         &self,
-        image: &Image<C>,
+        layers: &Layers<C>,
         object: u64,
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
+        let image = &layers[0];
         if self.0.map.is_absent(object) {
             return Ok(());
         }
         self.mark(image, object, State::Pending).await?;
-        found(submit(image, (object, &image.context), vec![Op::delete()], fence).await)?;
+        found(submit(layers, (object, &image.context), vec![Op::delete()], fence).await)?;
         self.mark(image, object, State::Absent).await
     }
 
@@ -269,7 +270,7 @@ impl<C: Cluster> Disk<C> {
         };
         if !inherits {
             self.mark(image, object, State::Exists).await?;
-            return Ok(submit(image, (object, &image.context), ops, fence).await?);
+            return Ok(submit(layers, (object, &image.context), ops, fence).await?);
         }
         let if_absent = match change {
             Change::CompareAndWrite { .. } => IfAbsent::CopyUp,
@@ -291,9 +292,13 @@ fn inherits<C: Cluster>(layers: &Layers<C>, object: u64) -> bool {
 /// The operations that write these runs of `data` to one object.
 pub(super) fn write_ops<C: Cluster>(image: &Image<C>, runs: &[Run], data: &Bytes) -> Vec<Op> {
     let part = |run: &Run| data.slice(run.offset as usize..(run.offset + run.len) as usize);
-    let writes = runs.iter().map(|run| Op::write(run.at, part(run)));
     let bytes = image.object_bytes();
-    std::iter::once(Op::set_alloc_hint(bytes, bytes)).chain(writes).collect()
+    let mut ops = Vec::with_capacity(1 + runs.len());
+    ops.push(Op::set_alloc_hint(bytes, bytes));
+    for run in runs {
+        ops.push(Op::write(run.at, part(run)));
+    }
+    ops
 }
 
 fn zero(run: Run, object_bytes: u64) -> Op {

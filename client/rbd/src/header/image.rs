@@ -91,7 +91,7 @@ impl<C: Cluster> Image<C> {
         header_object(&self.id)
     }
     pub fn data_object(&self, index: u64) -> String {
-        // Every request has one, and `format!` takes several times as long.
+        // Random requests to a large image each need one, and `format!` takes several times as long.
         let digits: [u8; 16] =
             std::array::from_fn(|at| b"0123456789abcdef"[(index >> (60 - 4 * at)) as usize & 15]);
         let mut name = String::with_capacity(self.object_prefix.len() + 1 + digits.len());
@@ -99,10 +99,6 @@ impl<C: Cluster> Image<C> {
         name.push('.');
         name.push_str(str::from_utf8(&digits).expect("digits are ASCII"));
         name
-    }
-    /// The request for `ops` on a data object, with these flags.
-    pub(crate) fn data_spec(&self, object: u64, flags: u32, ops: Vec<Op>) -> OpSpec {
-        OpSpec { name: self.data_object(object), flags, ..self.data.spec("", ops) }
     }
     pub fn object_bytes(&self) -> u64 {
         1 << self.order
@@ -131,8 +127,8 @@ impl<C: Cluster> Image<C> {
     }
     /// Asks for the versions of a data object. Returns `None` if neither the image nor a snapshot has it.
     pub(crate) async fn list_versions(&self, object: u64) -> Result<Option<OpReply>, Failure> {
-        let spec = self.data_spec(object, flag::READ, vec![Op::new(OpCode::LIST_SNAPS)]);
-        found(self.data.cluster.op(OpSpec { snap: SnapId::DIR, ..spec }).await)
+        let spec = self.data.spec(&self.data_object(object), vec![Op::new(OpCode::LIST_SNAPS)]);
+        found(self.data.cluster.op(OpSpec { flags: flag::READ, snap: SnapId::DIR, ..spec }).await)
     }
     pub(crate) fn layout(&self) -> Layout {
         Layout { order: self.order, stripe: self.stripe }

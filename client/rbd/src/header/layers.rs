@@ -6,11 +6,13 @@
 //! Any snapshot may be removed while it is open, so [`Layers::confirm`] follows each request for its objects.
 
 use super::image::{self, At, Image, ImageRef, Parent};
+use super::object_ids::ObjectIds;
 use super::presence::Presence;
 use super::stripe::Run;
 use super::support;
 use crate::calls::object_map::{Map, State};
 use crate::{Cluster, IoError, Pool};
+use objecter::ObjectId;
 use std::ops::{Deref, Range};
 use std::rc::Rc;
 use types::{Epoch, SnapId};
@@ -20,6 +22,7 @@ pub struct Layers<C> {
     images: Vec<Rc<Image<C>>>,
     maps: Vec<Option<Rc<Map>>>,
     presences: Vec<Rc<Presence>>,
+    ids: Vec<Rc<ObjectIds>>,
 }
 
 impl<C> Deref for Layers<C> {
@@ -36,12 +39,14 @@ impl<C: Cluster> Layers<C> {
         let parent_of = |image: &Image<C>| image.parent.clone().map(|parent| parent.image);
         let known = known.filter(|known| parent_of(&known[0]) == parent_of(&image));
         let cluster = image.pool.cluster.clone();
-        let mut layers = Self { images: Vec::new(), maps: Vec::new(), presences: Vec::new() };
+        let mut layers =
+            Self { images: Vec::new(), maps: Vec::new(), presences: Vec::new(), ids: Vec::new() };
         layers.push(image, known.and_then(|known| known.maps[0].clone()), None).await?;
         if let Some(known) = known {
             layers.images.extend_from_slice(&known.images[1..]);
             layers.maps.extend_from_slice(&known.maps[1..]);
             layers.presences.clone_from(&known.presences);
+            layers.ids.extend_from_slice(&known.ids[1..]);
             return Ok(layers);
         }
         while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
@@ -75,6 +80,7 @@ impl<C: Cluster> Layers<C> {
         self.maps.push(map.filter(|map| map.count() >= image.object_count(image.size)));
         self.images.push(Rc::new(image));
         self.presences.push(Rc::new(Presence::new(epoch)));
+        self.ids.push(Rc::default());
         Ok(())
     }
 
@@ -84,6 +90,12 @@ impl<C: Cluster> Layers<C> {
             self.presences[depth].confirm(&self[depth]).await?;
         }
         Ok(())
+    }
+
+    /// The ID of a data object of a layer.
+    #[inline]
+    pub fn object_id(&self, depth: usize, object: u64) -> ObjectId {
+        self.ids[depth].get(&self[depth], object)
     }
 
     /// The object map of a layer, if that is a snapshot with a valid one.

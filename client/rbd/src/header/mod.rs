@@ -5,6 +5,7 @@
 pub mod image;
 mod layers;
 pub mod limits;
+mod object_ids;
 mod presence;
 pub mod settings;
 pub mod stripe;
@@ -12,12 +13,14 @@ pub mod support;
 
 use crate::shared::{OnDrop, Shared, Waiters};
 use crate::{Cluster, IoError, OpenError};
+use futures_util::future::Either;
 use image::Image;
 pub use layers::Layers;
 use limits::{Direction, Limits};
 use objecter::Failure;
 use settings::Settings;
 use std::cell::{Cell, RefCell};
+use std::future::ready;
 use std::rc::Rc;
 use std::time::Duration;
 use types::errno::{EACCES, EPERM};
@@ -61,10 +64,11 @@ impl<C: Cluster> Header<C> {
     }
 
     /// The current headers. Concurrent callers share one refresh.
-    pub async fn layers(&self) -> Result<Rc<Layers<C>>, IoError> {
+    #[inline]
+    pub fn layers(&self) -> impl Future<Output = Result<Rc<Layers<C>>, IoError>> {
         match self.current() {
-            Some(layers) => Ok(layers),
-            None => Box::pin(self.refresh()).await,
+            Some(layers) => Either::Left(ready(Ok(layers))),
+            None => Either::Right(Box::pin(self.refresh())),
         }
     }
 
