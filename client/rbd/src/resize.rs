@@ -1,6 +1,6 @@
 //! Growing and shrinking an image.
 
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::notify::messages::Operation;
 use crate::operations::{perform, resize::check};
 use crate::{Cluster, Error, Image, Progress};
@@ -18,7 +18,7 @@ pub async fn resize<C: Cluster>(
 
 /// As [`resize`], on an open image.
 pub async fn resize_on<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     size: u64,
     may_shrink: bool,
 ) -> Result<(), Error> {

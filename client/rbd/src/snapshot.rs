@@ -4,7 +4,7 @@
 
 use crate::calls::features;
 use crate::calls::snapshots::{self as calls, Kind, Protection};
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::Snapshot, support};
 use crate::notify::{self, messages::Operation};
@@ -43,7 +43,7 @@ pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, 
 }
 
 /// As [`create`], on an open image.
-pub async fn create_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+pub async fn create_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
     disk.perform(&creation(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
 }
 
@@ -53,7 +53,7 @@ pub async fn remove<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Erro
 }
 
 /// As [`remove`], on an open image.
-pub async fn remove_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+pub async fn remove_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
     disk.perform(&removal(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
 }
 
@@ -68,7 +68,7 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
         return Ok(());
     }
     support::check_maintenance(image)?;
-    let remove_all = async |disk: &Disk<C>| {
+    let remove_all = async |disk: &OpenDisk<C>| {
         for (done, snapshot) in (1..).zip(&all) {
             if done == all.len() as u64 {
                 disk.0.lock.release_after_maintenance();
@@ -78,7 +78,7 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
         }
         Ok::<_, Error>(())
     };
-    attend_and_close(Disk::open_known(image.clone()).await?, remove_all).await?;
+    attend_and_close(OpenDisk::open_known(image.clone()).await?, remove_all).await?;
     Ok(image.refresh().await?)
 }
 
@@ -139,17 +139,17 @@ pub async fn rollback<C: Cluster>(
     progress: Progress<'_>,
 ) -> Result<(), Error> {
     let id = named(image, name)?.info.id;
-    for_one_operation(image, async |disk: &Disk<C>| roll_back(disk, id, progress).await).await
+    for_one_operation(image, async |disk: &OpenDisk<C>| roll_back(disk, id, progress).await).await
 }
 
 /// As [`rollback`], on an open image.
-pub async fn rollback_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+pub async fn rollback_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
     let id = named(&*disk.image().await?, name)?.info.id;
     roll_back(disk, id, &|_, _| ()).await
 }
 
 async fn roll_back<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     id: SnapId,
     progress: Progress<'_>,
 ) -> Result<(), Error> {

@@ -10,8 +10,8 @@ mod versions;
 pub use status::Status;
 
 use crate::calls::features;
-use crate::disk::Disk;
 use crate::header::stripe::Run;
+use crate::io::Disk;
 use crate::operations::trim::CONCURRENT;
 use crate::{At, Cluster, Image, ImageRef, IoError, Progress, object_map};
 use bytes::Bytes;

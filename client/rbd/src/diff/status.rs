@@ -4,7 +4,7 @@ use super::maps::Maps;
 use super::{Change, Diff, Kind};
 use crate::calls::header::get_flags;
 use crate::calls::object_map::Map;
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::header::Layers;
 use crate::object_map::select;
 use crate::operations::trim::CONCURRENT;
@@ -28,7 +28,7 @@ impl Status {
     /// The changes within `range`, in order and cut to it. None is of [`Kind::Parent`].
     pub async fn of<C: Cluster>(
         self,
-        disk: &Disk<C>,
+        disk: &OpenDisk<C>,
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
         let image = disk.image().await?;
@@ -49,7 +49,7 @@ impl Status {
 
     async fn of_layers<C: Cluster>(
         self,
-        disk: &Disk<C>,
+        disk: &OpenDisk<C>,
         layers: &Layers<C>,
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
@@ -77,7 +77,7 @@ impl Status {
 
     async fn of_layer<C: Cluster>(
         self,
-        disk: &Disk<C>,
+        disk: &OpenDisk<C>,
         layers: &Layers<C>,
         depth: usize,
         range: Range<u64>,

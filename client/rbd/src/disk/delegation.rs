@@ -1,4 +1,4 @@
-//! Delegation of writes: other threads overwrite an image while its lock and object map stay with one [`Disk`], the *owner*.
+//! Delegation of writes: other threads overwrite an image while its lock and object map stay with one [`OpenDisk`], the *owner*.
 //!
 //! A [`Loan`] counts as one change in flight that lasts until the loan is returned. So anything that waits for the owner's
 //! changes, such as a snapshot or the release of the lock, also waits for those of the borrowers.
@@ -8,7 +8,7 @@
 
 use super::fence::submit;
 use super::write::write_ops;
-use super::{Disk, check_range};
+use super::{OpenDisk, check_range};
 use crate::header::Layers;
 use crate::{Cluster, IoError};
 use bytes::Bytes;
@@ -18,13 +18,13 @@ use types::FixedMap;
 
 /// The owner's side of a loan. Drop it only after every [`Borrowed`] of it has been dropped.
 pub struct Loan<C: Cluster> {
-    owner: Disk<C>,
+    owner: OpenDisk<C>,
     layers: Rc<Layers<C>>,
 }
 
 impl<C: Cluster> Loan<C> {
     /// Waits until the owner may change the image and needs it for nothing else. This does not acquire the lock.
-    pub async fn begin(owner: &Disk<C>) -> Self {
+    pub async fn begin(owner: &OpenDisk<C>) -> Self {
         let begin = || (!owner.is_limited()).then(|| owner.0.lock.try_begin()).flatten();
         Self { layers: owner.0.claims.lend(begin).await, owner: owner.clone() }
     }
@@ -47,14 +47,14 @@ impl<C: Cluster> Drop for Loan<C> {
 
 /// A borrower's side of a loan. Its client must have the owner's address, or breaking the lock would not fence it.
 pub struct Borrowed<C> {
-    disk: Disk<C>,
+    disk: OpenDisk<C>,
     /// A bit for each object that the owner has written during this loan, in words of 64.
     written: RefCell<FixedMap<u64, u64>>,
 }
 
 impl<C: Cluster> Borrowed<C> {
     /// `disk` is the borrower's own handle of the image, open for reading. Call this after the loan has begun.
-    pub fn new(disk: &Disk<C>) -> Self {
+    pub fn new(disk: &OpenDisk<C>) -> Self {
         disk.forget_header();
         Self { disk: disk.clone(), written: RefCell::default() }
     }

@@ -3,7 +3,7 @@
 //! All clients take an object that exists to have all of its data. So the request that creates it also carries the parent's
 //! data, the *copy-up*, and every other request first asserts that the object exists.
 
-use super::Disk;
+use super::OpenDisk;
 use super::copy_ups::Plan;
 use super::fence::{Fence, submit};
 use super::read::ParentData;
@@ -28,7 +28,7 @@ pub enum IfAbsent {
 
 /// One such object, which the caller has claimed.
 pub struct Inherited<'a, C> {
-    pub disk: &'a Disk<C>,
+    pub disk: &'a OpenDisk<C>,
     pub layers: &'a Layers<C>,
     pub object: u64,
     pub fence: Option<Fence<'a>>,

@@ -1,4 +1,4 @@
-//! An open image as a block device. [`Disk`] joins the header, the exclusive lock and the object map.
+//! An open image as a block device. [`OpenDisk`] joins the header, the exclusive lock and the object map.
 //!
 //! Invariants:
 //! * A write completes when the OSDs have it on stable media. There is no cache.
@@ -41,9 +41,9 @@ use types::errno::{EACCES, EPERM};
 const RETRY: Duration = Duration::from_secs(1);
 
 /// An open image. Clones are handles to the same one.
-pub struct Disk<C>(pub(crate) Rc<Parts<C>>, Option<Rc<dyn Permit>>);
+pub struct OpenDisk<C>(pub(crate) Rc<Parts<C>>, Option<Rc<dyn Permit>>);
 
-impl<C> Clone for Disk<C> {
+impl<C> Clone for OpenDisk<C> {
     fn clone(&self) -> Self {
         Self(self.0.clone(), self.1.clone())
     }
@@ -59,13 +59,13 @@ pub(crate) struct Parts<C> {
     pub forwarder: Forwarder<C>,
 }
 
-impl<C: Cluster> Disk<C> {
-    /// Opens an image for reading and writing. [`Disk::attend`] has to run for as long as it is open.
+impl<C: Cluster> OpenDisk<C> {
+    /// Opens an image for reading and writing. [`OpenDisk::attend`] has to run for as long as it is open.
     pub async fn open(pool: &Pool<C>, image: ImageRef<'_>) -> Result<Self, IoError> {
         Self::open_known(image::open(pool, image, At::Head).await?).await
     }
 
-    /// As [`Disk::open`], with a header that was read earlier, at any snapshot.
+    /// As [`OpenDisk::open`], with a header that was read earlier, at any snapshot.
     pub(crate) async fn open_known(mut image: Image<C>) -> Result<Self, IoError> {
         image.at = types::SnapId::HEAD;
         support::check_write(&image)?;
@@ -73,8 +73,8 @@ impl<C: Cluster> Disk<C> {
         Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image).await
     }
 
-    /// Opens a snapshot, whose header stays current while [`Disk::attend`] runs. A client that may only read cannot watch,
-    /// and gets [`Disk::open_read_only`]. With both, reads fail once the snapshot is removed.
+    /// Opens a snapshot, whose header stays current while [`OpenDisk::attend`] runs. A client that may only read cannot watch,
+    /// and gets [`OpenDisk::open_read_only`]. With both, reads fail once the snapshot is removed.
     pub async fn open_snapshot(
         pool: &Pool<C>,
         image: ImageRef<'_>,
@@ -133,7 +133,7 @@ impl<C: Cluster> Disk<C> {
     /// newer data that was written once `permit` had ended. They then fail with [`IoError::Abandoned`].
     ///
     /// The cluster must submit an operation before it handles any further reply, as one on the caller's thread does.
-    pub fn fenced(&self, permit: Rc<dyn Permit>) -> Disk<C> {
+    pub fn fenced(&self, permit: Rc<dyn Permit>) -> OpenDisk<C> {
         Self(self.0.clone(), Some(permit))
     }
 
@@ -186,7 +186,7 @@ impl<C: Cluster> Disk<C> {
         self.0.header.layers().await.map(|_| self.is_limited())
     }
 
-    /// As [`Disk::has_limits`], by the header that was last read.
+    /// As [`OpenDisk::has_limits`], by the header that was last read.
     pub fn is_limited(&self) -> bool {
         self.0.header.has_limits()
     }

@@ -1,6 +1,6 @@
 //! Reads: from the image's data objects, and from its ancestors where an object does not exist.
 
-use super::{Disk, Parts, check_range};
+use super::{OpenDisk, Parts, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::Run;
@@ -23,12 +23,12 @@ const SPARSE_BYTES: usize = 4096;
 
 type Buffer = Option<Box<dyn ReadBuffer>>;
 
-impl<C: Cluster> Disk<C> {
+impl<C: Cluster> OpenDisk<C> {
     pub async fn read(&self, offset: u64, len: u64) -> Result<Bytes, IoError> {
         self.read_into(offset, len, None).await
     }
 
-    /// As [`Disk::read`]. The result may be `buffer`, of `len` bytes, in which case the data was never copied.
+    /// As [`OpenDisk::read`]. The result may be `buffer`, of `len` bytes, in which case the data was never copied.
     pub async fn read_into(&self, offset: u64, len: u64, buffer: Buffer) -> Result<Bytes, IoError> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
@@ -40,7 +40,7 @@ impl<C: Cluster> Disk<C> {
         })
     }
 
-    /// As [`Disk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for`
+    /// As [`OpenDisk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for`
     /// supplies the buffer for each range of the result, and `take` gets each part with its offset in the result.
     ///
     /// The bytes of one object are all from one version of it, as with a single request: if its parts disagree, it is read
@@ -148,7 +148,7 @@ fn data_of(mut reply: OpReply) -> Bytes {
 
 /// Reads from a layer, and falls back to its ancestors for objects that do not exist.
 struct Reader<'a, C> {
-    disk: &'a Disk<C>,
+    disk: &'a OpenDisk<C>,
     layers: &'a Layers<C>,
 }
 
@@ -246,7 +246,7 @@ pub(super) struct ParentData {
 
 impl ParentData {
     pub async fn read<C: Cluster>(
-        disk: &Disk<C>,
+        disk: &OpenDisk<C>,
         layers: &Layers<C>,
         object: u64,
     ) -> Result<Self, IoError> {

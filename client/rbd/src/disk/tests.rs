@@ -376,14 +376,14 @@ struct World<T> {
 }
 
 impl<T: 'static> World<T> {
-    /// `work` runs beside [`Disk::attend`].
+    /// `work` runs beside [`OpenDisk::attend`].
     fn new<F: Future<Output = T> + 'static>(
         store: Store,
-        work: impl FnOnce(Disk<Port>) -> F + 'static,
+        work: impl FnOnce(OpenDisk<Port>) -> F + 'static,
     ) -> Self {
         let begin = |port: Port| async move {
             let disk =
-                Disk::open(&Pool::new(port, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
+                OpenDisk::open(&Pool::new(port, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
             let attended = disk.clone();
             let attend = pin!(async move {
                 attended.attend().await;

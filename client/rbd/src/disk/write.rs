@@ -4,7 +4,7 @@
 
 use super::fence::{Fence, Permit, submit};
 use super::inherited::{IfAbsent, Inherited};
-use super::{Disk, check_range};
+use super::{OpenDisk, check_range};
 use crate::calls::object_map::State;
 use crate::error::CompareError;
 use crate::header::Layers;
@@ -34,7 +34,7 @@ enum Change<'a> {
 }
 
 /// A change has to be awaited to its end. One that is dropped keeps the exclusive lock permanently.
-impl<C: Cluster> Disk<C> {
+impl<C: Cluster> OpenDisk<C> {
     pub async fn write(&self, offset: u64, data: Bytes) -> Result<(), IoError> {
         self.change(offset, data.len() as u64, Change::Write(&data)).await
     }
@@ -65,7 +65,7 @@ impl<C: Cluster> Disk<C> {
         self.change(offset, len, Change::Discard).await
     }
 
-    /// As [`Disk::discard`], but bytes that a clone could zero only with a copy-up keep the parent's data.
+    /// As [`OpenDisk::discard`], but bytes that a clone could zero only with a copy-up keep the parent's data.
     pub async fn trim(&self, offset: u64, len: u64) -> Result<(), IoError> {
         self.change(offset, len, Change::Trim).await
     }
@@ -85,7 +85,7 @@ impl<C: Cluster> Disk<C> {
         self.with_object(object, async |_| self.copy_up_unclaimed(object).await).await
     }
 
-    /// As [`Disk::copy_up`], for a caller that has claimed the object or paused all other changes.
+    /// As [`OpenDisk::copy_up`], for a caller that has claimed the object or paused all other changes.
     pub(crate) async fn copy_up_unclaimed(&self, object: u64) -> Result<(), IoError> {
         let layers = self.0.header.cached();
         // A map may list an object whose copy-up librbd has not completed.

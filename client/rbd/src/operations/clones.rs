@@ -3,7 +3,7 @@
 use super::trim;
 use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
 use crate::calls::features::{self, operation};
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::header::image::{Snapshot, header_object};
 use crate::object_map::select;
 use crate::{Cluster, Error, Image, Pool, Progress, found};
@@ -105,7 +105,7 @@ pub async fn unregister<C: Cluster>(
 /// Returns the parent if its snapshot may be unused now. That snapshot must not be removed earlier, because no client can open
 /// an image whose header names a missing one.
 pub async fn flatten<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     progress: Progress<'_>,
 ) -> Result<Option<ParentImage>, Error> {
     let layers = disk.0.header.layers().await?;

@@ -15,7 +15,7 @@ pub mod trim;
 use crate::calls::clones::ParentImage;
 use crate::calls::directory::{DIRECTORY, Source, TRASH, get_trash, name_of_id};
 use crate::calls::header;
-use crate::disk::{Disk, upkeep::Upkeep};
+use crate::disk::{OpenDisk, upkeep::Upkeep};
 use crate::header::{image::Snapshot, support};
 use crate::lock::forward::{Outcome, Run};
 use crate::lock::watcher;
@@ -31,32 +31,32 @@ pub async fn perform<C: Cluster>(
     progress: Progress<'_>,
 ) -> Outcome {
     support::check_maintenance(image)?;
-    let work = async |disk: &Disk<C>| disk.perform(&operation, progress).await;
+    let work = async |disk: &OpenDisk<C>| disk.perform(&operation, progress).await;
     for_one_operation(image, work).await
 }
 
 /// As [`with_disk`], for work that ends with its only maintenance operation.
 pub async fn for_one_operation<C: Cluster, T>(
     image: &Image<C>,
-    work: impl AsyncFnOnce(&Disk<C>) -> Result<T, Error>,
+    work: impl AsyncFnOnce(&OpenDisk<C>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let disk = Disk::open_known(image.clone()).await?;
+    let disk = OpenDisk::open_known(image.clone()).await?;
     disk.0.lock.release_after_maintenance();
     attend_and_close(disk, work).await
 }
 
-/// Opens an image for writing, runs `work` beside [`Disk::attend`], and closes the image.
+/// Opens an image for writing, runs `work` beside [`OpenDisk::attend`], and closes the image.
 pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
     pool: &Pool<C>,
     image: ImageRef<'_>,
-    work: impl AsyncFnOnce(&Disk<C>) -> Result<T, E>,
+    work: impl AsyncFnOnce(&OpenDisk<C>) -> Result<T, E>,
 ) -> Result<T, E> {
-    attend_and_close(Disk::open(pool, image).await?, work).await
+    attend_and_close(OpenDisk::open(pool, image).await?, work).await
 }
 
 pub async fn attend_and_close<C: Cluster, T>(
-    disk: Disk<C>,
-    work: impl AsyncFnOnce(&Disk<C>) -> T,
+    disk: OpenDisk<C>,
+    work: impl AsyncFnOnce(&OpenDisk<C>) -> T,
 ) -> T {
     // Closing notifies all watchers, and this client is one of them.
     let work = async {
@@ -71,7 +71,7 @@ pub async fn attend_and_close<C: Cluster, T>(
     }
 }
 
-impl<C: Cluster> Disk<C> {
+impl<C: Cluster> OpenDisk<C> {
     /// As [`perform`], on an image that is open already.
     pub(crate) async fn perform(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
         support::check_maintenance(&self.0.header.cached()[0])?;
@@ -91,7 +91,7 @@ impl<C: Cluster> Disk<C> {
     }
 }
 
-impl<C: Cluster> Run for Disk<C> {
+impl<C: Cluster> Run for OpenDisk<C> {
     async fn run(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
         match operation {
             Operation::Flatten => {
@@ -112,7 +112,7 @@ impl<C: Cluster> Run for Disk<C> {
 
 /// Runs one of the operations during which no write may be in flight.
 async fn run_paused<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     image: &Image<C>,
     operation: &Operation,
     progress: Progress<'_>,

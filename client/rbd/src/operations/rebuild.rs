@@ -6,11 +6,11 @@
 use super::trim::for_each;
 use crate::calls::features::{self, flag};
 use crate::calls::header;
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::{Cluster, Error, Image, Progress, object_map};
 use types::SnapId;
 
-pub async fn run<C: Cluster>(disk: &Disk<C>, progress: Progress<'_>) -> Result<(), Error> {
+pub async fn run<C: Cluster>(disk: &OpenDisk<C>, progress: Progress<'_>) -> Result<(), Error> {
     let count = disk.0.lock.paused(begin).await?;
     for_each(0..count, count, progress, |object| disk.look_up(object)).await?;
     disk.0.lock.paused(finish).await

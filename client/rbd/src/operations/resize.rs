@@ -3,7 +3,7 @@
 use super::trim;
 use crate::calls::object_map::{self, State};
 use crate::calls::{features, header};
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::object_map::{OBJECTS_MAX, invalidate, select};
 use crate::{Cluster, Error, Image, Progress};
 use objecter::Failure;
@@ -22,7 +22,7 @@ pub fn check<C: Cluster>(image: &Image<C>, size: u64, may_shrink: bool) -> Resul
 
 /// All other changes must be paused.
 pub async fn run<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     image: &Image<C>,
     size: u64,
     progress: Progress<'_>,
@@ -43,7 +43,7 @@ pub async fn run<C: Cluster>(
 /// Copies up the objects of a clone that lose parent data when it shrinks to `size`. The overlap never grows again, so
 /// a later write, flatten or rollback would not find the data that the snapshots show there.
 async fn copy_up_for_snapshots<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     image: &Image<C>,
     size: u64,
 ) -> Result<(), Error> {
@@ -61,7 +61,7 @@ async fn copy_up_for_snapshots<C: Cluster>(
 
 /// Makes the objects beyond `size` pending. After an interruption, diffs would take a removed object that is clean for unchanged.
 async fn announce_removals<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     image: &Image<C>,
     size: u64,
 ) -> Result<(), Failure> {

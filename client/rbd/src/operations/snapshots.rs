@@ -7,7 +7,7 @@ use crate::calls::clones::ParentImage;
 use crate::calls::object_map::{self, Map, State};
 use crate::calls::snapshots::{self as calls, Kind};
 use crate::calls::{features, header};
-use crate::disk::Disk;
+use crate::disk::OpenDisk;
 use crate::error::means;
 use crate::header::image::Snapshot;
 use crate::object_map::{invalidate, select};
@@ -125,7 +125,7 @@ async fn remove_map<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Result
 /// A clone that has shrunk or was flattened since the snapshot needs nothing of its parent for this, because both
 /// operations copy the parent's data up for the snapshots.
 pub async fn rollback<C: Cluster>(
-    disk: &Disk<C>,
+    disk: &OpenDisk<C>,
     image: &Image<C>,
     id: SnapId,
     progress: Progress<'_>,

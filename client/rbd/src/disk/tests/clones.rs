@@ -17,7 +17,7 @@ fn requests<T>(world: &World<T>, prefix: &str) -> usize {
 }
 
 /// Writes ones to the first `count` bytes, with a request for each.
-async fn write_together(disk: &Disk<Port>, count: u64) -> Vec<Result<(), IoError>> {
+async fn write_together(disk: &OpenDisk<Port>, count: u64) -> Vec<Result<(), IoError>> {
     join_all((0..count).map(|at| disk.write(at, vec![1].into()))).await
 }
 

@@ -19,7 +19,7 @@ fn sleeps(question: &Question) -> bool {
     matches!(question, Question::Sleep(_))
 }
 
-async fn write_each(disk: &Disk<Port>, objects: impl IntoIterator<Item = u64>) {
+async fn write_each(disk: &OpenDisk<Port>, objects: impl IntoIterator<Item = u64>) {
     for object in objects {
         disk.write(object * disk.object_bytes(), "x".into()).await.unwrap();
     }
