@@ -5,8 +5,7 @@ pub use crate::notify::{changed, watchers};
 
 use crate::calls::features;
 use crate::calls::lock::{self, Kind, NAME};
-use crate::io::Disk;
-use crate::operations::with_disk;
+use crate::io::{Disk, with_disk};
 use crate::{Cluster, Error, Image, ImageRef, support};
 use messenger::messages::Op;
 

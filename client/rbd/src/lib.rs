@@ -25,13 +25,16 @@
 //! ```
 //!
 //! The crate has layers, and each uses only those before it: [`calls`] and [`Pool`] (requests to objects), `header`,
-//! `notify`, `object_map`, `lock`, `disk` (I/O), `operations`, and the public modules, which have the commands.
+//! `notify`, `object_map`, `lock`, `disk` (I/O), `operations`, `compiled`, and the public modules,
+//! which have the commands.
 
 pub mod calls;
+mod compiled;
 pub mod copy;
 pub mod create;
 pub mod diff;
 mod disk;
+mod erased;
 mod error;
 pub mod features;
 pub mod guard;

@@ -5,20 +5,19 @@
 //! than Mimic, it is listed in the object `rbd_children` of its own pool, and the snapshot has to be protected.
 
 pub use crate::header::settings::Format;
-pub use crate::operations::detach_child;
 
-use crate::calls::clones::{self as calls, CHILDREN, Child};
+use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
 use crate::calls::directory::{self, DIRECTORY};
 use crate::calls::features::{self, operation};
 use crate::calls::header;
 use crate::calls::snapshots::{self, Protection};
 use crate::create::{Options, create};
+use crate::erased::AnyCluster;
 use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::header_object, support};
 use crate::notify::{self, messages::Operation};
 use crate::operations::clones::{as_parent, attached_parent, old_children};
-use crate::operations::perform;
-use crate::{Cluster, Error, Image, Pool, Progress, found, trash};
+use crate::{Cluster, Error, Image, Pool, Progress, compiled, found, trash};
 use messenger::Data;
 use objecter::{Completion, Failure, Request};
 use std::collections::BTreeMap;
@@ -115,6 +114,12 @@ async fn attach<C: Cluster>(
     }
 }
 
+/// Takes a clone off the list of its parent's snapshot. A hidden snapshot is removed with its last
+/// clone, and so is an image that librbd has moved to the trash only because it had clones.
+pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) -> Result<(), Error> {
+    compiled::detach_child(&AnyCluster::image(image), parent).await
+}
+
 /// The keys and values that users and clients store with an image.
 pub async fn metadata<C: Cluster>(image: &Image<C>) -> Result<Vec<(String, String)>, Failure> {
     image.metadata_after("").await
@@ -148,5 +153,5 @@ pub async fn name_of<C: Cluster>(pool: &Pool<C>, id: &str) -> Result<(String, bo
 pub async fn flatten<C: Cluster>(image: &Image<C>, progress: Progress<'_>) -> Result<(), Error> {
     support::check_maintenance(image)?;
     attached_parent(image).await?.ok_or(Error::NoParent)?;
-    perform(image, Operation::Flatten, progress).await.map(drop)
+    compiled::perform(&AnyCluster::image(image), Operation::Flatten, progress).await.map(drop)
 }

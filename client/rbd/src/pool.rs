@@ -24,6 +24,11 @@ impl<C: Cluster> Pool<C> {
         Self { cluster, id, namespace: namespace.to_owned() }
     }
 
+    /// The same pool and namespace, reached through another client.
+    pub(crate) fn with_cluster<D>(&self, cluster: D) -> Pool<D> {
+        Pool { cluster, id: self.id, namespace: self.namespace.clone() }
+    }
+
     pub(crate) fn default_namespace(&self) -> Self {
         Self::new(self.cluster.clone(), self.id, "")
     }

@@ -1,9 +1,10 @@
 //! Growing and shrinking an image.
 
-use crate::disk::OpenDisk;
+use crate::erased::AnyCluster;
+use crate::io::Disk;
 use crate::notify::messages::Operation;
-use crate::operations::{perform, resize::check};
-use crate::{Cluster, Error, Image, Progress};
+use crate::operations::resize::check;
+use crate::{Cluster, Error, Image, Progress, compiled};
 
 /// Sets the size of an image. Shrinking removes data, and is refused without `may_shrink`.
 pub async fn resize<C: Cluster>(
@@ -13,15 +14,17 @@ pub async fn resize<C: Cluster>(
     progress: Progress<'_>,
 ) -> Result<(), Error> {
     check(image, size, may_shrink)?;
-    perform(image, Operation::Resize { size, may_shrink }, progress).await.map(drop)
+    compiled::perform(&AnyCluster::image(image), Operation::Resize { size, may_shrink }, progress)
+        .await
+        .map(drop)
 }
 
 /// As [`resize`], on an open image.
 pub async fn resize_on<C: Cluster>(
-    disk: &OpenDisk<C>,
+    disk: &Disk<C>,
     size: u64,
     may_shrink: bool,
 ) -> Result<(), Error> {
     check(&*disk.image().await?, size, may_shrink)?;
-    disk.perform(&Operation::Resize { size, may_shrink }, &|_, _| ()).await.map(drop)
+    compiled::perform_on(&disk.open, &Operation::Resize { size, may_shrink }).await.map(drop)
 }

@@ -3,14 +3,15 @@
 //! The monitors allocate a snapshot's ID, under which the OSDs keep its data. The header records its name and size.
 
 use crate::calls::features;
-use crate::calls::snapshots::{self as calls, Kind, Protection};
-use crate::disk::OpenDisk;
+use crate::calls::snapshots::{self as calls, Info, Kind, Protection};
+use crate::erased::AnyCluster;
 use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::Snapshot, support};
+use crate::io::Disk;
 use crate::notify::{self, messages::Operation};
 use crate::operations::directory::check_name;
-use crate::operations::{attend_and_close, clones, for_one_operation, perform, snapshots};
-use crate::{Cluster, Error, Image, OpenError, Progress};
+use crate::operations::{clones, snapshot_removal};
+use crate::{Cluster, Error, Image, OpenError, Progress, compiled};
 use types::SnapId;
 
 fn named<'a, C: Cluster>(image: &'a Image<C>, name: &str) -> Result<&'a Snapshot, Error> {
@@ -25,15 +26,10 @@ fn creation<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error
     Ok(Operation::CreateSnapshot { name: name.to_owned() })
 }
 
-fn removal<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error> {
-    if named(image, name)?.protection != Protection::None {
-        return Err(Error::Protected);
-    }
-    Ok(Operation::RemoveSnapshot { name: name.to_owned(), kind: Kind::User })
-}
-
 pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
-    if let Some(id) = perform(image, creation(image, name)?, &|_, _| ()).await? {
+    if let Some(id) =
+        compiled::perform(&AnyCluster::image(image), creation(image, name)?, &|_, _| ()).await?
+    {
         return Ok(id);
     }
     // The lock's owner has created it, and does not report its ID.
@@ -43,18 +39,22 @@ pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, 
 }
 
 /// As [`create`], on an open image.
-pub async fn create_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
-    disk.perform(&creation(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
+pub async fn create_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+    compiled::perform_on(&disk.open, &creation(&*disk.image().await?, name)?).await.map(drop)
 }
 
 /// Removes a snapshot, or hides it until its last clone is gone.
 pub async fn remove<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Error> {
-    perform(image, removal(image, name)?, &|_, _| ()).await.map(drop)
+    compiled::perform(&AnyCluster::image(image), snapshot_removal(image, name)?, &|_, _| ())
+        .await
+        .map(drop)
 }
 
 /// As [`remove`], on an open image.
-pub async fn remove_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
-    disk.perform(&removal(&*disk.image().await?, name)?, &|_, _| ()).await.map(drop)
+pub async fn remove_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
+    compiled::perform_on(&disk.open, &snapshot_removal(&*disk.image().await?, name)?)
+        .await
+        .map(drop)
 }
 
 /// Removes all user snapshots, the newest first. If one is protected, none is removed.
@@ -68,17 +68,8 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
         return Ok(());
     }
     support::check_maintenance(image)?;
-    let remove_all = async |disk: &OpenDisk<C>| {
-        for (done, snapshot) in (1..).zip(&all) {
-            if done == all.len() as u64 {
-                disk.0.lock.release_after_maintenance();
-            }
-            remove_on(disk, &snapshot.info.name).await?;
-            progress(done, all.len() as u64);
-        }
-        Ok::<_, Error>(())
-    };
-    attend_and_close(OpenDisk::open_known(image.clone()).await?, remove_all).await?;
+    let infos: Vec<Info> = all.into_iter().map(|snapshot| snapshot.info).collect();
+    compiled::purge(&AnyCluster::image(image), &infos, progress).await?;
     Ok(image.refresh().await?)
 }
 
@@ -139,20 +130,11 @@ pub async fn rollback<C: Cluster>(
     progress: Progress<'_>,
 ) -> Result<(), Error> {
     let id = named(image, name)?.info.id;
-    for_one_operation(image, async |disk: &OpenDisk<C>| roll_back(disk, id, progress).await).await
+    compiled::roll_back(&AnyCluster::image(image), id, progress).await
 }
 
 /// As [`rollback`], on an open image.
-pub async fn rollback_on<C: Cluster>(disk: &OpenDisk<C>, name: &str) -> Result<(), Error> {
+pub async fn rollback_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), Error> {
     let id = named(&*disk.image().await?, name)?.info.id;
-    roll_back(disk, id, &|_, _| ()).await
-}
-
-async fn roll_back<C: Cluster>(
-    disk: &OpenDisk<C>,
-    id: SnapId,
-    progress: Progress<'_>,
-) -> Result<(), Error> {
-    let work = async |image: &Image<C>| snapshots::rollback(disk, image, id, progress).await;
-    disk.0.lock.paused_unless_owned(work).await
+    compiled::roll_back_on(&disk.open, id).await
 }

@@ -1,15 +1,15 @@
 //! The commands that remove images. Every removal goes through the trash, so that an interrupted one can be repeated.
 
 pub use crate::operations::directory::{list_trash as list, rename};
-pub use crate::operations::remove_from_trash as remove;
 
 use crate::calls::directory::{self, DIRECTORY, Removed, Source, TRASH, trash_state};
 use crate::calls::features;
+use crate::erased::AnyCluster;
 use crate::error::means;
 use crate::header::{image::find, support};
 use crate::operations::directory::{check_name, get_trash, listed_name, open_if_present};
 use crate::operations::removal::{check_removable, check_unused};
-use crate::{Cluster, Error, IoError, OpenError, Pool, Progress, found};
+use crate::{Cluster, Error, IoError, OpenError, Pool, Progress, compiled, found};
 use messenger::messages::Op;
 use objecter::Failure;
 use std::time::Duration;
@@ -140,6 +140,17 @@ pub async fn restore<C: Cluster>(
         other => other?,
     }
     Ok(found(pool.write(TRASH, vec![directory::remove_trash(id)]).await).map(drop)?)
+}
+
+/// Permanently removes an image that is in the trash. With `force`, it does so before the image has
+/// expired.
+pub async fn remove<C: Cluster>(
+    pool: &Pool<C>,
+    id: &str,
+    force: bool,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    compiled::remove_from_trash(&AnyCluster::pool(pool), id, force, progress).await
 }
 
 /// Removes an image at once, or finishes a removal that was interrupted.

@@ -93,8 +93,7 @@ impl Io for Read {
             to.fill_at(0, &image.disk.read_into(self.offset, len, buffer_for(0..len)).await?);
         } else {
             let take = |at: u64, data: Bytes| to.fill_at(at as usize, &data);
-            // The box keeps this rare future out of that of every small read.
-            Box::pin(image.disk.read_in_parts((self.offset, len), buffer_for, take)).await?;
+            image.disk.read_in_parts((self.offset, len), buffer_for, take).await?;
         }
         Ok(len as usize)
     }

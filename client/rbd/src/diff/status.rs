@@ -6,9 +6,10 @@ use crate::calls::header::get_flags;
 use crate::calls::object_map::Map;
 use crate::disk::OpenDisk;
 use crate::header::Layers;
+use crate::io::Disk;
 use crate::object_map::select;
 use crate::operations::trim::CONCURRENT;
-use crate::{Cluster, IoError};
+use crate::{Cluster, IoError, compiled};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::ops::Range;
 use types::SnapId;
@@ -28,15 +29,23 @@ impl Status {
     /// The changes within `range`, in order and cut to it. None is of [`Kind::Parent`].
     pub async fn of<C: Cluster>(
         self,
+        disk: &Disk<C>,
+        range: Range<u64>,
+    ) -> Result<Vec<Change>, IoError> {
+        compiled::status(&disk.open, self, range).await
+    }
+
+    pub(crate) async fn of_open<C: Cluster>(
+        self,
         disk: &OpenDisk<C>,
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
-        let image = disk.image().await?;
+        let image = disk.0.header.layers().await?[0].clone();
         // Without a watch, this client would not hear that the object map has been flagged as invalid.
-        if disk.is_read_only()
+        if disk.0.lock.is_read_only()
             && image.pool.ask(&image.header(), get_flags(image.at)).await? != image.flags
         {
-            disk.forget_header();
+            disk.0.header.expire();
         }
         let layers = disk.0.header.layers().await?;
         let read = async |layers: &Layers<C>| self.of_layers(disk, layers, range.clone()).await;

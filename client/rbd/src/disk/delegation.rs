@@ -16,20 +16,18 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use types::FixedMap;
 
-/// The owner's side of a loan. Drop it only after every [`Borrowed`] of it has been dropped.
+/// The owner's side of a loan.
 pub struct Loan<C: Cluster> {
     owner: OpenDisk<C>,
     layers: Rc<Layers<C>>,
 }
 
 impl<C: Cluster> Loan<C> {
-    /// Waits until the owner may change the image and needs it for nothing else. This does not acquire the lock.
     pub async fn begin(owner: &OpenDisk<C>) -> Self {
-        let begin = || (!owner.is_limited()).then(|| owner.0.lock.try_begin()).flatten();
+        let begin = || (!owner.0.header.has_limits()).then(|| owner.0.lock.try_begin()).flatten();
         Self { layers: owner.0.claims.lend(begin).await, owner: owner.clone() }
     }
 
-    /// Waits until the owner needs the loan back.
     pub async fn recalled(&self) {
         let owner = &self.owner.0;
         let is_current =
@@ -45,7 +43,7 @@ impl<C: Cluster> Drop for Loan<C> {
     }
 }
 
-/// A borrower's side of a loan. Its client must have the owner's address, or breaking the lock would not fence it.
+/// A borrower's side of a loan.
 pub struct Borrowed<C> {
     disk: OpenDisk<C>,
     /// A bit for each object that the owner has written during this loan, in words of 64.
@@ -53,13 +51,11 @@ pub struct Borrowed<C> {
 }
 
 impl<C: Cluster> Borrowed<C> {
-    /// `disk` is the borrower's own handle of the image, open for reading. Call this after the loan has begun.
     pub fn new(disk: &OpenDisk<C>) -> Self {
-        disk.forget_header();
+        disk.0.header.expire();
         Self { disk: disk.clone(), written: RefCell::default() }
     }
 
-    /// Records a write that was given to the owner after this value was made, and has succeeded.
     pub fn on_owner_wrote(&self, offset: u64, len: u64) {
         let layout = self.disk.0.header.cached()[0].layout();
         let mut written = self.written.borrow_mut();
@@ -68,7 +64,6 @@ impl<C: Cluster> Borrowed<C> {
         }
     }
 
-    /// Returns false, without writing, if the owner has to do this write.
     pub async fn write(&self, offset: u64, data: &Bytes) -> Result<bool, IoError> {
         let (layers, len) = (self.disk.0.header.layers().await?, data.len() as u64);
         check_range(&layers, offset, len)?;

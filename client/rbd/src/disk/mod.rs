@@ -19,7 +19,6 @@ pub(crate) mod upkeep;
 pub mod write;
 
 use crate::header::image::{self, At, Image, ImageRef};
-use crate::header::settings::Settings;
 use crate::header::{Header, Layers, support};
 use crate::lock::ExclusiveLock;
 use crate::lock::forward::Forwarder;
@@ -40,7 +39,7 @@ use types::errno::{EACCES, EPERM};
 /// The delay before a header that could not be read is read again.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// An open image. Clones are handles to the same one.
+/// What a [`Disk`](crate::io::Disk) has inside, which documents the methods that both have.
 pub struct OpenDisk<C>(pub(crate) Rc<Parts<C>>, Option<Rc<dyn Permit>>);
 
 impl<C> Clone for OpenDisk<C> {
@@ -60,7 +59,6 @@ pub(crate) struct Parts<C> {
 }
 
 impl<C: Cluster> OpenDisk<C> {
-    /// Opens an image for reading and writing. [`OpenDisk::attend`] has to run for as long as it is open.
     pub async fn open(pool: &Pool<C>, image: ImageRef<'_>) -> Result<Self, IoError> {
         Self::open_known(image::open(pool, image, At::Head).await?).await
     }
@@ -73,8 +71,6 @@ impl<C: Cluster> OpenDisk<C> {
         Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image).await
     }
 
-    /// Opens a snapshot, whose header stays current while [`OpenDisk::attend`] runs. A client that may only read cannot watch,
-    /// and gets [`OpenDisk::open_read_only`]. With both, reads fail once the snapshot is removed.
     pub async fn open_snapshot(
         pool: &Pool<C>,
         image: ImageRef<'_>,
@@ -87,7 +83,6 @@ impl<C: Cluster> OpenDisk<C> {
         }
     }
 
-    /// Opens an image or a snapshot for reading. The disk takes no lock, and is not notified of changes.
     pub async fn open_read_only(
         pool: &Pool<C>,
         image: ImageRef<'_>,
@@ -129,20 +124,10 @@ impl<C: Cluster> OpenDisk<C> {
         ))
     }
 
-    /// A handle to the same open image whose writes, discards and compare-and-writes are fenced: none takes effect after
-    /// newer data that was written once `permit` had ended. They then fail with [`IoError::Abandoned`].
-    ///
-    /// The cluster must submit an operation before it handles any further reply, as one on the caller's thread does.
     pub fn fenced(&self, permit: Rc<dyn Permit>) -> OpenDisk<C> {
         Self(self.0.clone(), Some(permit))
     }
 
-    /// The current size in bytes.
-    pub async fn size(&self) -> Result<u64, IoError> {
-        Ok(self.0.header.layers().await?[0].size)
-    }
-
-    /// Waits until the size differs from `known`, and returns it. A read-only disk is not notified of changes.
     pub async fn resized(&self, known: u64) -> Result<u64, IoError> {
         loop {
             let layers = self.0.header.layers().await?;
@@ -153,12 +138,6 @@ impl<C: Cluster> OpenDisk<C> {
         }
     }
 
-    /// The current header.
-    pub async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
-        Ok(self.0.header.layers().await?[0].clone())
-    }
-
-    /// Keeps the header current, and calls `on_change` whenever it may have changed.
     pub async fn follow_header(&self, on_change: impl Fn()) -> Infallible {
         loop {
             let Ok(known) = self.0.header.layers().await else {
@@ -171,40 +150,6 @@ impl<C: Cluster> OpenDisk<C> {
         }
     }
 
-    /// Makes the next request read the header again.
-    pub fn forget_header(&self) {
-        self.0.header.expire();
-    }
-
-    /// librbd's settings for this image, from all levels, as they were when the header was last read.
-    pub fn settings(&self) -> Rc<Settings> {
-        self.0.header.settings()
-    }
-
-    /// Whether the image has rate limits, which each open disk enforces for itself.
-    pub async fn has_limits(&self) -> Result<bool, IoError> {
-        self.0.header.layers().await.map(|_| self.is_limited())
-    }
-
-    /// As [`OpenDisk::has_limits`], by the header that was last read.
-    pub fn is_limited(&self) -> bool {
-        self.0.header.has_limits()
-    }
-
-    /// Whether this client owns the exclusive lock.
-    pub fn has_lock(&self) -> bool {
-        self.0.lock.is_owned()
-    }
-
-    /// The size of a data object.
-    pub fn object_bytes(&self) -> u64 {
-        self.0.header.cached()[0].object_bytes()
-    }
-
-    pub fn is_read_only(&self) -> bool {
-        self.0.lock.is_read_only()
-    }
-
     /// Runs `work` with the current header, while this client owns the lock.
     pub async fn locked<T, E: From<IoError>>(
         &self,
@@ -215,12 +160,6 @@ impl<C: Cluster> OpenDisk<C> {
         result
     }
 
-    /// Completed writes are durable already, so this only fails if the image was lost.
-    pub async fn flush(&self) -> Result<(), IoError> {
-        self.0.lock.check()
-    }
-
-    /// Releases the lock after the changes in flight. The disk cannot be used afterwards.
     pub async fn close(&self) {
         self.0.lease.drain().await;
         self.0.lock.close().await;

@@ -21,14 +21,9 @@ pub const PART_BYTES: u64 = 512 << 10;
 /// A copy-up leaves out blocks of this size that contain only zeros.
 const SPARSE_BYTES: usize = 4096;
 
-type Buffer = Option<Box<dyn ReadBuffer>>;
+pub type Buffer = Option<Box<dyn ReadBuffer>>;
 
 impl<C: Cluster> OpenDisk<C> {
-    pub async fn read(&self, offset: u64, len: u64) -> Result<Bytes, IoError> {
-        self.read_into(offset, len, None).await
-    }
-
-    /// As [`OpenDisk::read`]. The result may be `buffer`, of `len` bytes, in which case the data was never copied.
     pub async fn read_into(&self, offset: u64, len: u64, buffer: Buffer) -> Result<Bytes, IoError> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
@@ -40,11 +35,6 @@ impl<C: Cluster> OpenDisk<C> {
         })
     }
 
-    /// As [`OpenDisk::read_into`], with requests of at most [`PART_BYTES`] that are all in flight together. `buffer_for`
-    /// supplies the buffer for each range of the result, and `take` gets each part with its offset in the result.
-    ///
-    /// The bytes of one object are all from one version of it, as with a single request: if its parts disagree, it is read
-    /// again in one request, and `take` gets those bytes once more. A clone or a striped image is not read in parts.
     pub async fn read_in_parts(
         &self,
         (offset, len): (u64, u64),
@@ -54,7 +44,7 @@ impl<C: Cluster> OpenDisk<C> {
         let layers = self.0.header.layers().await?;
         let image = &layers[0];
         if image.parent.is_some() || image.stripe.unit != image.object_bytes() {
-            return self.read(offset, len).await.map(|data| take(0, data));
+            return self.read_into(offset, len, None).await.map(|data| take(0, data));
         }
         check_range(&layers, offset, len)?;
         self.0.header.throttle(Direction::Read, len).await;

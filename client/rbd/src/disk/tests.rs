@@ -10,6 +10,7 @@ mod thin;
 use super::read::PART_BYTES;
 use super::*;
 use crate::calls::features;
+use crate::io::Disk;
 use crate::notify::messages::{self, ClientId, Message};
 use crate::procedure::Port;
 use crate::{Answer, Asked, Procedure, Question};
@@ -376,14 +377,14 @@ struct World<T> {
 }
 
 impl<T: 'static> World<T> {
-    /// `work` runs beside [`OpenDisk::attend`].
+    /// `work` runs beside [`Disk::attend`].
     fn new<F: Future<Output = T> + 'static>(
         store: Store,
-        work: impl FnOnce(OpenDisk<Port>) -> F + 'static,
+        work: impl FnOnce(Disk<Port>) -> F + 'static,
     ) -> Self {
         let begin = |port: Port| async move {
             let disk =
-                OpenDisk::open(&Pool::new(port, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
+                Disk::open(&Pool::new(port, PoolId(1), ""), ImageRef::Id("id")).await.unwrap();
             let attended = disk.clone();
             let attend = pin!(async move {
                 attended.attend().await;
@@ -811,7 +812,7 @@ fn an_interrupted_change_of_a_clone_does_not_claim_that_the_object_exists() {
             match operation {
                 None => drop(disk.write(0, "one".into()).await),
                 Some(Operation::Flatten) => drop(disk.copy_up(0).await),
-                Some(other) => drop(disk.run(&other, &|_, _| ()).await),
+                Some(other) => drop(disk.open.run(&other, &|_, _| ()).await),
             }
         });
         world.holds = match is_flatten {

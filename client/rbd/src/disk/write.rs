@@ -39,8 +39,6 @@ impl<C: Cluster> OpenDisk<C> {
         self.change(offset, data.len() as u64, Change::Write(&data)).await
     }
 
-    /// Writes `data` only if the image has the bytes `expected` at `offset`. Both steps are one RADOS operation, which is
-    /// atomic also with respect to other clients, so the range must lie within one stripe unit.
     pub async fn compare_and_write(
         &self,
         offset: u64,
@@ -60,17 +58,14 @@ impl<C: Cluster> OpenDisk<C> {
         })
     }
 
-    /// Zeroes a range, and frees the objects that lie entirely within it.
     pub async fn discard(&self, offset: u64, len: u64) -> Result<(), IoError> {
         self.change(offset, len, Change::Discard).await
     }
 
-    /// As [`OpenDisk::discard`], but bytes that a clone could zero only with a copy-up keep the parent's data.
     pub async fn trim(&self, offset: u64, len: u64) -> Result<(), IoError> {
         self.change(offset, len, Change::Trim).await
     }
 
-    /// Writes zeros that take space.
     pub async fn write_zeros(&self, offset: u64, len: u64) -> Result<(), IoError> {
         let zeros = Bytes::from(vec![0; len.min(ZEROS_BYTES_MAX) as usize]);
         let end = offset.saturating_add(len);
@@ -80,7 +75,6 @@ impl<C: Cluster> OpenDisk<C> {
         Ok(())
     }
 
-    /// Copies an object from the parent, unless the image has it already. The image's snapshots get it too.
     pub async fn copy_up(&self, object: u64) -> Result<(), IoError> {
         self.with_object(object, async |_| self.copy_up_unclaimed(object).await).await
     }
@@ -127,7 +121,7 @@ impl<C: Cluster> OpenDisk<C> {
             let bytes = if matches!(change, Change::Discard | Change::Trim) { 0 } else { len };
             self.0.header.throttle(Direction::Write, bytes).await;
             if let Some(permit) = &self.1 {
-                return self.change_fenced(&**permit, (offset, len), change).await;
+                return Box::pin(self.change_fenced(&**permit, (offset, len), change)).await;
             }
             let layers = lock.begin().await?;
             let layout = layers[0].layout();

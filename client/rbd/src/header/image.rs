@@ -100,6 +100,26 @@ impl<C: Cluster> Image<C> {
         name.push_str(str::from_utf8(&digits).expect("digits are ASCII"));
         name
     }
+    /// A copy of the header whose pools are reached through another client.
+    pub(crate) fn with_pools<D>(&self, convert: impl Fn(&Pool<C>) -> Pool<D>) -> Image<D> {
+        Image {
+            pool: convert(&self.pool),
+            data: convert(&self.data),
+            name: self.name.clone(),
+            id: self.id.clone(),
+            at: self.at,
+            size: self.size,
+            order: self.order,
+            stripe: self.stripe,
+            features: self.features,
+            operations: self.operations,
+            flags: self.flags,
+            object_prefix: self.object_prefix.clone(),
+            context: self.context.clone(),
+            snapshots: self.snapshots.clone(),
+            parent: self.parent.clone(),
+        }
+    }
     pub fn object_bytes(&self) -> u64 {
         1 << self.order
     }

@@ -15,14 +15,16 @@ pub mod trim;
 use crate::calls::clones::ParentImage;
 use crate::calls::directory::{DIRECTORY, Source, TRASH, get_trash, name_of_id};
 use crate::calls::header;
+use crate::calls::snapshots::{Info, Kind, Protection};
 use crate::disk::{OpenDisk, upkeep::Upkeep};
 use crate::header::{image::Snapshot, support};
 use crate::lock::forward::{Outcome, Run};
 use crate::lock::watcher;
 use crate::notify::{self, messages::Operation};
-use crate::{Cluster, Error, Image, ImageRef, IoError, OpenError, Pool, Progress, found};
+use crate::{Cluster, Error, Image, IoError, OpenError, Pool, Progress, found};
 use futures_util::future::{Either, select};
 use std::pin::pin;
+use types::SnapId;
 
 /// Runs `operation`, or forwards it to the lock's owner, so that a running virtual machine keeps its lock.
 pub async fn perform<C: Cluster>(
@@ -35,40 +37,70 @@ pub async fn perform<C: Cluster>(
     for_one_operation(image, work).await
 }
 
-/// As [`with_disk`], for work that ends with its only maintenance operation.
-pub async fn for_one_operation<C: Cluster, T>(
+/// Opens an image for `work`, which ends with its only maintenance operation.
+async fn for_one_operation<C: Cluster, T>(
     image: &Image<C>,
     work: impl AsyncFnOnce(&OpenDisk<C>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let disk = OpenDisk::open_known(image.clone()).await?;
     disk.0.lock.release_after_maintenance();
-    attend_and_close(disk, work).await
+    attend_and_close(disk.attend(), work(&disk), disk.close()).await
 }
 
-/// Opens an image for writing, runs `work` beside [`OpenDisk::attend`], and closes the image.
-pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
-    pool: &Pool<C>,
-    image: ImageRef<'_>,
-    work: impl AsyncFnOnce(&OpenDisk<C>) -> Result<T, E>,
-) -> Result<T, E> {
-    attend_and_close(OpenDisk::open(pool, image).await?, work).await
-}
-
-pub async fn attend_and_close<C: Cluster, T>(
-    disk: OpenDisk<C>,
-    work: impl AsyncFnOnce(&OpenDisk<C>) -> T,
+/// Runs `work` and then `close`, both beside `attend`. All three are futures of the same disk.
+pub async fn attend_and_close<T>(
+    attend: impl Future<Output = ()>,
+    work: impl Future<Output = T>,
+    close: impl Future<Output = ()>,
 ) -> T {
     // Closing notifies all watchers, and this client is one of them.
     let work = async {
-        let result = work(&disk).await;
-        disk.close().await;
+        let result = work.await;
+        close.await;
         result
     };
-    match select(pin!(disk.attend()), pin!(work)).await {
+    match select(pin!(attend), pin!(work)).await {
         // The image was lost, so the work fails.
         Either::Left(((), work)) => work.await,
         Either::Right((result, _)) => result,
     }
+}
+
+/// Removes these user snapshots in order, under one acquisition of the lock.
+pub async fn purge<C: Cluster>(
+    image: &Image<C>,
+    all: &[Info],
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    let disk = OpenDisk::open_known(image.clone()).await?;
+    let remove_all = async {
+        for (done, snapshot) in (1..).zip(all) {
+            if done == all.len() as u64 {
+                disk.0.lock.release_after_maintenance();
+            }
+            let removal = snapshot_removal(&disk.0.header.layers().await?[0], &snapshot.name)?;
+            disk.perform(&removal, &|_, _| ()).await?;
+            progress(done, all.len() as u64);
+        }
+        Ok(())
+    };
+    attend_and_close(disk.attend(), remove_all, disk.close()).await
+}
+
+/// The operation that removes a user's snapshot, unless that is missing or protected.
+pub fn snapshot_removal<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error> {
+    if image.snapshot_named(name).ok_or(OpenError::NoSuchSnapshot)?.protection != Protection::None {
+        return Err(Error::Protected);
+    }
+    Ok(Operation::RemoveSnapshot { name: name.to_owned(), kind: Kind::User })
+}
+
+pub async fn roll_back<C: Cluster>(
+    image: &Image<C>,
+    id: SnapId,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    for_one_operation(image, async |disk: &OpenDisk<C>| disk.roll_back(id, progress).await).await
 }
 
 impl<C: Cluster> OpenDisk<C> {
@@ -76,15 +108,19 @@ impl<C: Cluster> OpenDisk<C> {
     pub(crate) async fn perform(&self, operation: &Operation, progress: Progress<'_>) -> Outcome {
         support::check_maintenance(&self.0.header.cached()[0])?;
         let outcome = self.0.forwarder.perform(operation, progress, self).await;
-        if !self.has_lock() {
+        if !self.0.lock.is_owned() {
             // The owner's result may arrive before its notification of the new header.
-            self.forget_header();
+            self.0.header.expire();
         }
         outcome
     }
 
-    /// Serves other clients: it runs their operations, and releases the lock when they request it. It has to run beside
-    /// all use of the disk, and ends when the disk is closed or lost.
+    /// A rollback is not forwarded, because the owner's guest would not know of the change.
+    pub async fn roll_back(&self, id: SnapId, progress: Progress<'_>) -> Result<(), Error> {
+        let work = async |image: &Image<C>| snapshots::rollback(self, image, id, progress).await;
+        self.0.lock.paused_unless_owned(work).await
+    }
+
     pub async fn attend(&self) {
         watcher::serve(&self.0.lock, &self.0.lease, &self.0.forwarder, self, Upkeep(&self.0).run())
             .await;
@@ -146,8 +182,6 @@ async fn run_paused<C: Cluster>(
     Ok(None)
 }
 
-/// Takes a clone off the list of its parent's snapshot. A hidden snapshot is removed with its last clone, and so is an
-/// image that librbd has moved to the trash only because it had clones.
 pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) -> Result<(), Error> {
     if clones::unregister(image, parent).await? {
         release_parent(&image.pool.cluster, parent).await?;
@@ -183,7 +217,6 @@ async fn remove_hidden<C: Cluster>(image: &Image<C>, snapshot: &Snapshot) -> Res
     }
 }
 
-/// Permanently removes an image that is in the trash. With `force`, it does so before the image has expired.
 pub async fn remove_from_trash<C: Cluster>(
     pool: &Pool<C>,
     id: &str,

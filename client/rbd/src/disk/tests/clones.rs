@@ -17,7 +17,7 @@ fn requests<T>(world: &World<T>, prefix: &str) -> usize {
 }
 
 /// Writes ones to the first `count` bytes, with a request for each.
-async fn write_together(disk: &OpenDisk<Port>, count: u64) -> Vec<Result<(), IoError>> {
+async fn write_together(disk: &Disk<Port>, count: u64) -> Vec<Result<(), IoError>> {
     join_all((0..count).map(|at| disk.write(at, vec![1].into()))).await
 }
 
@@ -167,7 +167,7 @@ fn a_fenced_change_that_loses_its_permit_reads_the_parent_once() {
     let permit = Rc::new(Impatient { store: store.clone(), reads: 0.into() });
     let mut world = World::new(Store::new(), |disk| async move {
         disk.fenced(permit).write(0, vec![1].into()).await?;
-        assert!(disk.0.copy_ups.kept(0).is_none());
+        assert!(disk.open.0.copy_ups.kept(0).is_none());
         disk.read(0, 2).await
     });
     world.store = store;
@@ -177,9 +177,10 @@ fn a_fenced_change_that_loses_its_permit_reads_the_parent_once() {
 #[test]
 fn the_data_kept_for_fenced_changes_is_bounded() {
     let mut world = World::new(clone(), |disk| async move {
-        let data = read::ParentData::read(&disk, &disk.0.header.cached(), 0).await.unwrap();
-        (0..3).for_each(|object| disk.0.copy_ups.keep(object, 32 << 20, &data));
-        [0, 1, 2].map(|object| disk.0.copy_ups.kept(object).is_some())
+        let data =
+            read::ParentData::read(&disk.open, &disk.open.0.header.cached(), 0).await.unwrap();
+        (0..3).for_each(|object| disk.open.0.copy_ups.keep(object, 32 << 20, &data));
+        [0, 1, 2].map(|object| disk.open.0.copy_ups.kept(object).is_some())
     });
     assert_eq!(world.run().result, Some([true, true, false]));
 }

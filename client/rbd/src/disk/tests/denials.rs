@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn a_disk_works_again_after_a_denial() {
     let mut world = World::new(Store::new(), |disk| async move {
-        let (cluster, mut results) = (disk.0.header.cached()[0].pool.cluster.clone(), Vec::new());
+        let (cluster, mut results) =
+            (disk.open.0.header.cached()[0].pool.cluster.clone(), Vec::new());
         for _ in 0..20 {
             results.push(disk.write(0, "x".into()).await);
             cluster.sleep(RETRY).await;

@@ -19,7 +19,7 @@ fn sleeps(question: &Question) -> bool {
     matches!(question, Question::Sleep(_))
 }
 
-async fn write_each(disk: &OpenDisk<Port>, objects: impl IntoIterator<Item = u64>) {
+async fn write_each(disk: &Disk<Port>, objects: impl IntoIterator<Item = u64>) {
     for object in objects {
         disk.write(object * disk.object_bytes(), "x".into()).await.unwrap();
     }
@@ -82,7 +82,7 @@ fn the_map_is_exact_after_a_burst_and_for_the_next_owner() {
 fn a_maintenance_operation_finds_an_exact_map() {
     let mut world = World::new(thin(200), |disk| async move {
         write_each(&disk, 0..150).await;
-        disk.0.lock.paused(async |_| pending::<Result<(), _>>().await).await
+        disk.open.0.lock.paused(async |_| pending::<Result<(), _>>().await).await
     });
     world.holds = sleeps;
     assert!(is_exact(&world.run().store.borrow()));
@@ -95,7 +95,7 @@ fn neither_a_discard_nor_a_flush_hides_a_later_write() {
         disk.discard(0, 150 << ORDER).await.unwrap();
         write_each(&disk, [0, 149]).await;
         let image = disk.image().await.unwrap();
-        futures_util::future::join(disk.0.map.flush(&image), write_each(&disk, [1, 2])).await;
+        futures_util::future::join(disk.open.0.map.flush(&image), write_each(&disk, [1, 2])).await;
     });
     world.holds = sleeps;
     assert!(world.run().result.is_some());
