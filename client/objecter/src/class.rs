@@ -1,4 +1,4 @@
-//! Calls of object classes, with the types of what they answer.
+//! Calls of object class methods, with the types of their outputs.
 
 pub mod lock;
 
@@ -6,9 +6,10 @@ use crate::{Failure, OpReply};
 use messenger::messages::Op;
 use types::{Decode, Reader, enc};
 
-/// A question to a class, answered with `T`.
+/// A call of a class method whose output decodes as `T`.
 #[derive(Debug, Clone)]
 pub struct Call<T> {
+    /// The operation to send, alone or with others on the same object.
     pub op: Op,
     decode: Decoder<T>,
 }
@@ -16,17 +17,19 @@ pub struct Call<T> {
 type Decoder<T> = fn(&mut Reader<'_>) -> enc::Result<T>;
 
 impl<T: Decode> Call<T> {
+    /// Calls `method` of `class` with its encoded `input`.
     pub fn new(class: &str, method: &str, input: &[u8]) -> Self {
         Self { op: Op::call(class, method, input), decode: T::decode }
     }
 
-    /// The same call, for an answer that is not in the usual encoding of `T`.
+    /// The same call, for an output that is not in the usual encoding of `T`.
     #[must_use]
     pub fn decoded_by(self, decode: Decoder<T>) -> Self {
         Self { decode, ..self }
     }
 
-    /// From a reply in which this call was operation `index`.
+    /// Decodes the output from a reply in which this call was operation `index`. Trailing bytes are
+    /// ignored, and too few are a [`Failure::BadReply`].
     pub fn answer(&self, reply: &OpReply, index: usize) -> Result<T, Failure> {
         // Newer clusters may say more than is known here.
         let output = reply.output(index).to_bytes();

@@ -1,4 +1,4 @@
-//! What asynchronous code over a client needs, so that it runs on any: images are written over it.
+//! The interface between asynchronous code, such as `kermes-rbd`, and any client.
 
 use crate::{Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request, WatchId};
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use types::{Epoch, Instant, UTime};
 /// Memory of the caller that the data of a read may be received into.
 pub trait ReadBuffer: AsRef<[u8]> + AsMut<[u8]> + Send {}
 
-/// The outcome of [`Request::Op`], in which the OSD's error is a failure too.
+/// Converts the completion of a [`Request::Op`]. An OSD's error becomes a [`Failure::Errno`].
 pub fn op_result(completion: Completion) -> Result<OpReply, Failure> {
     match completion {
         Completion::Op(reply) => reply.checked(),
@@ -17,18 +17,20 @@ pub fn op_result(completion: Completion) -> Result<OpReply, Failure> {
     }
 }
 
-/// A client, and what such code needs of the machine. Clones are handles to the same client.
+/// A client, with the clocks, timers and random numbers that asynchronous code needs. Clones are
+/// handles to the same client.
 #[allow(async_fn_in_trait, reason = "all runs on the thread that has the client")]
 pub trait Cluster: Clone + 'static {
-    /// The answer to a request. An OSD's error is within [`Completion::Op`].
+    /// Sends a request, and waits for its completion. An OSD's error is within [`Completion::Op`].
     async fn request(&self, request: Request) -> Result<Completion, Failure>;
 
-    /// What a watch hears next. It is asked for by one future, which waits until there is something.
+    /// Waits for the next event of a watch. Only one task may wait for each watch.
     async fn heard(&self, watch: WatchId) -> Heard;
 
+    /// Completes after `time` has passed on the client's clock.
     async fn sleep(&self, time: Duration);
 
-    /// The time of day: for stamps in images.
+    /// The wall-clock time, for timestamps in images.
     fn now(&self) -> UTime;
 
     /// The clock of leases. A client that makes fenced writes has to supply one that never goes back.
@@ -42,7 +44,7 @@ pub trait Cluster: Clone + 'static {
         None
     }
 
-    /// A number that no other client draws: for ids and cookies.
+    /// A random number, for IDs and cookies that must differ between clients.
     fn random(&self) -> u64;
 
     /// The options of this client by name: those of the monitors' configuration database, overridden by its own.
@@ -50,7 +52,7 @@ pub trait Cluster: Clone + 'static {
         Ok(BTreeMap::new())
     }
 
-    /// Operations on one object, all or none.
+    /// Runs operations on one object, atomically. An OSD's error is a [`Failure::Errno`].
     async fn op(&self, spec: OpSpec) -> Result<OpReply, Failure> {
         op_result(self.request(Request::Op(spec)).await?)
     }

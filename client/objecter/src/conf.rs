@@ -1,5 +1,6 @@
-//! ceph.conf: sections, metavariables, monitors and keyrings
-//! (Ceph doc/rados/configuration/ceph-conf.rst). Pure: the caller reads the files and asks for names.
+//! The parser of ceph.conf: sections, metavariables, monitors and keyrings (Ceph's
+//! doc/rados/configuration/ceph-conf.rst). It does no I/O: the caller reads the files and resolves
+//! host names.
 
 mod entity;
 mod monitors;
@@ -19,28 +20,35 @@ use types::text::{self, UNREADABLE};
 /// What is wrong with a configuration. Lines are counted from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfError {
+    /// A line is neither a section, a setting nor a comment.
     Syntax(Fault),
-    /// A value that is asked for and is not in the file's encoding.
+    /// The value of a requested option is not valid UTF-8.
     Unreadable {
+        /// The line of the setting.
         line: usize,
+        /// The option's name, in the form `mon_host`.
         option: String,
     },
-    /// Metavariables that lead back to the option, or to very many others.
+    /// An option's metavariables refer back to it, or need more than 100 expansions.
     Loop {
+        /// The option whose value was requested.
         option: String,
     },
-    /// No `mon host`.
+    /// Neither `mon host` nor a `mon addr` names a monitor.
     NoMonitors,
-    /// A part of `mon host` that is no address and no name.
+    /// An entry of `mon host` is neither an address nor a host name.
     Address {
+        /// The entry, as it is written.
         text: String,
     },
-    /// A name for which the caller knows no address.
+    /// The caller has supplied no address for a monitor's host name.
     Unresolved {
+        /// The host name.
         name: String,
     },
     /// Never returned, because a monitor's legacy address is accepted. It remains for programs that match on it.
     OldProtocol {
+        /// The legacy address.
         addr: String,
     },
 }
@@ -67,12 +75,12 @@ struct Value {
     text: String,
 }
 
-/// Settings by section, with names of options in the form `mon_host`.
+/// A parsed configuration. Option names are normalised to the form `mon_host`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conf {
-    /// `$cluster`.
+    /// The value of the metavariable `$cluster`.
     pub cluster: String,
-    /// What the environment and the command line say, which wins over the file.
+    /// Options from the environment and the command line, which override the file.
     pub given: BTreeMap<String, String>,
     sections: BTreeMap<String, BTreeMap<String, Value>>,
 }
@@ -92,11 +100,13 @@ fn section_name(name: &str) -> String {
 }
 
 impl Conf {
-    /// Reads a file's content, in whatever encoding [`text::decode`] knows.
+    /// Parses a file's bytes, in any encoding that [`text::decode`] detects.
     pub fn read(bytes: &[u8]) -> Result<Self, ConfError> {
         Self::parse(&text::decode(bytes))
     }
 
+    /// Parses the text of a file, and fails at its first syntax error. A later setting of an option
+    /// replaces an earlier one in the same section.
     pub fn parse(text: &str) -> Result<Self, ConfError> {
         let mut conf = Self::default();
         for section in ini::parse(text) {
@@ -112,7 +122,7 @@ impl Conf {
         Ok(conf)
     }
 
-    /// Adds a file that was read later. What it sets for `entity` wins, from whichever section.
+    /// Adds a file that was read later. Its settings for `entity` override those of all sections.
     pub fn overlay(&mut self, later: Self, entity: &Entity) {
         for options in self.sections.values_mut() {
             options.retain(|name, _| later.of_file(entity, name).is_none());
@@ -152,7 +162,7 @@ impl Conf {
         }
     }
 
-    /// The same. A value that cannot be read is as good as none: see [`Conf::remarks`].
+    /// As [`Conf::lookup`], but an invalid value counts as unset. [`Conf::remarks`] reports those.
     pub fn get(&self, entity: &Entity, name: &str) -> Option<String> {
         self.lookup(entity, name).ok().flatten()
     }
@@ -176,8 +186,7 @@ impl Conf {
         names
     }
 
-    /// All settings that apply to `entity`, but for its secret key: daemons tell their settings to
-    /// others.
+    /// All settings that apply to `entity`, except its secret key, because daemons publish these.
     pub fn options(&self, entity: &Entity) -> BTreeMap<String, String> {
         let names = self.names(entity).into_iter().filter(|name| *name != "key");
         names.filter_map(|name| Some((name.to_owned(), self.get(entity, name)?))).collect()

@@ -33,6 +33,8 @@ struct State {
 }
 
 impl EmbeddedClient {
+    /// Creates a client that connects at [`Input::Start`]. All its random numbers derive from
+    /// `seed`.
     pub fn new(config: ClientConfig, seed: [u8; 32]) -> Self {
         let mut random = ChaCha20Rng::from_seed(seed);
         let mut node_seed = [0; 32];
@@ -46,6 +48,7 @@ impl EmbeddedClient {
         })))
     }
 
+    /// Takes the buffers for large frames from the driver: see [`Node::use_receive_memory`].
     pub fn use_receive_memory(&self, memory: Rc<dyn ReceiveMemory>) {
         self.0.borrow_mut().node.use_receive_memory(memory);
     }
@@ -84,6 +87,7 @@ impl EmbeddedClient {
         state.waits.deliver(now, &mut state.node, &mut state.effects);
     }
 
+    /// Appends the connects, sends, receives and log lines that the owner has to perform.
     pub fn take_effects<H>(&self, effects: &mut Vec<Effect<H>>) {
         effects.extend(self.0.borrow_mut().effects.drain(..).map(|effect| match effect {
             Effect::Connect { conn, addr } => Effect::Connect { conn, addr },
@@ -95,6 +99,7 @@ impl EmbeddedClient {
         }));
     }
 
+    /// When the owner has to pass [`Input::Tick`] and call [`EmbeddedClient::deliver`].
     pub fn next_deadline(&self) -> Instant {
         let state = self.0.borrow();
         state.node.next_deadline().min(state.waits.next_deadline())

@@ -1,10 +1,13 @@
-//! Asynchronous object operations on a cluster.
+//! A RADOS client as a state machine, without I/O.
 //!
-//! [`ClientNode`] is a whole client as a state machine: requests go in with
-//! [`ClientNode::submit`], completions come out of [`ClientNode::take_completions`], what watches hear of
-//! [`ClientNode::take_notices`]. It is made of a
-//! [`messenger::mon_client::MonClient`] and an [`Objecter`]. [`conf`] reads ceph.conf, [`class`] calls object classes,
-//! and [`cluster`] is what asynchronous code is written over.
+//! [`ClientNode`] is the whole client: [`ClientNode::submit`] starts a request,
+//! [`ClientNode::take_completions`] returns the results, and [`ClientNode::take_notices`] the
+//! events of watches. It consists of a [`messenger::mon_client::MonClient`] and an [`Objecter`].
+//!
+//! [`conf`] parses ceph.conf, [`class`] calls object classes, and [`cluster`] has the trait through
+//! which asynchronous code uses a client.
+
+#![deny(missing_docs)]
 
 pub mod class;
 pub mod cluster;

@@ -28,19 +28,24 @@ use types::{
     Decode, EntityAddrVec, EntityKind, EntityName, Epoch, HObject, Instant, OsdId, PoolId, SnapId,
 };
 
+/// Who a client is, and how it reaches its cluster.
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
+    /// The name under which it authenticates, such as `client.admin`.
     pub name: AuthName,
-    /// `None`: the cluster runs without authentication.
+    /// Its cephx key. Without one, it can join only a cluster that needs no authentication.
     pub key: Option<CryptoKey>,
-    /// What we demand of the cluster; methods beside none only with a key.
+    /// The authentication methods and connection modes that it accepts. Cephx needs a `key`.
     pub required: Required,
+    /// The addresses of each monitor that it tries first.
     pub monitors: Vec<EntityAddrVec>,
+    /// The name of its host, which it reports to the monitors.
     pub hostname: String,
     /// How long the first session with a monitor and the first map may take.
     pub connect_timeout: Duration,
-    /// Connect to each core of an OSD that tells where its cores listen, and send operations to the
-    /// one that serves them; else all go to the OSD's address in the map, as Ceph's clients do it.
+    /// Whether it connects to each core of an OSD that publishes their ports, and sends an
+    /// operation to the core of its PG. Otherwise it uses the OSD's address in the map, as Ceph's
+    /// clients do.
     pub to_cores: bool,
 }
 
@@ -59,98 +64,135 @@ impl RequestId {
     }
 }
 
+/// What a client can be asked to do. Each request ends with one [`Completion`], which is
+/// [`Completion::Failed`] if there is no reply.
 #[derive(Debug, Clone)]
 pub enum Request {
-    /// Wait for the first OSDMap.
+    /// Waits for the first OSDMap. Completes with [`Completion::Connected`].
     Connect,
-    /// Wait for the newest map that monitors have now, for example with a client that was just locked out: OSDs that
-    /// get a request later know of it. Completes as [`Request::Connect`].
+    /// Waits for the monitors' newest OSDMap, and completes with [`Completion::Connected`]. Later
+    /// operations carry its epoch, so OSDs apply it first, for example a new blocklist entry.
     NewestMap,
+    /// Runs operations on one object. Completes with [`Completion::Op`].
     Op(OpSpec),
-    /// One page of a pool's objects from `cursor` on ([`HObject::min`] first). `nspace` may be
-    /// [`messenger::messages::op::ALL_NSPACES`].
+    /// Lists one page of a pool's objects. Completes with [`Completion::List`].
     List {
+        /// The pool to list.
         pool: PoolId,
+        /// One namespace, or [`messenger::messages::op::ALL_NSPACES`].
         nspace: String,
+        /// [`HObject::min`] for the first page, and then [`Page::next`].
         cursor: HObject,
+        /// The most entries that the page may have.
         count: u64,
     },
-    /// The pool of this name, looked for in the newest map.
+    /// Looks up a pool's ID, in the newest map if the current one lacks it. Completes with
+    /// [`Completion::Pool`].
     FindPool {
+        /// The pool's name.
         name: String,
     },
-    /// Names of all pools in the map at hand.
+    /// Lists the pools of the current map. Completes with [`Completion::Pools`].
     Pools,
-    /// A monitor command, one JSON object.
+    /// Sends a command to a monitor. Completes with [`Completion::Command`].
     Command {
+        /// One JSON object, such as `{"prefix": "osd tree"}`.
         cmd: String,
+        /// The data that `ceph -i` would supply.
         input: Data,
     },
+    /// Asks for the capacity and the usage. Completes with [`Completion::Statfs`].
     Statfs {
+        /// One pool, or `None` for the whole cluster.
         pool: Option<PoolId>,
     },
+    /// Asks for the statistics of pools. Completes with [`Completion::PoolStats`].
     PoolStats {
+        /// The pools' names.
         pools: Vec<String>,
     },
-    /// A new id for a snapshot of some of a pool's objects. It is in the map at hand when this completes.
+    /// Allocates the ID of a self-managed snapshot. Completes with [`Completion::SnapId`] once the
+    /// client's map has it.
     CreateSnapId {
+        /// The pool of the objects that the snapshot is for.
         pool: PoolId,
     },
-    /// The objects of a snapshot may go. Complete when the map at hand says so.
+    /// Removes a self-managed snapshot, so that OSDs trim its data. Completes with
+    /// [`Completion::SnapId`] once the client's map has the removal.
     RemoveSnapId {
+        /// The pool in which the ID was allocated.
         pool: PoolId,
+        /// The ID from [`Request::CreateSnapId`].
         snap: SnapId,
     },
-    /// Hear of notifications about an object. Complete when the watch stands; what it hears comes out of
-    /// [`ClientNode::take_notices`].
+    /// Registers a watch on an object. Completes with [`Completion::Watching`], after which
+    /// [`ClientNode::take_notices`] returns its events.
     Watch {
+        /// The object's pool.
         pool: PoolId,
+        /// Its namespace, which is empty for the default one.
         nspace: String,
+        /// Its name. The object has to exist.
         object: String,
-        /// Time without a word from the client after which an OSD gives it up, whole seconds; `None`: 30 s.
+        /// How long the OSD keeps the watch of a silent client, in whole seconds. `None` is 30 s.
         timeout: Option<Duration>,
     },
-    /// Completes as an operation.
+    /// Ends a watch. Completes with [`Completion::Op`], or fails with ENOTCONN if the watch was
+    /// lost.
     Unwatch(WatchId),
-    /// Answers a notification. Completes as an operation.
+    /// Acknowledges a notification. Completes as [`Request::Unwatch`] does.
     NotifyAck {
+        /// The watch that has received it.
         watch: WatchId,
+        /// The `id` of its [`Heard::Notify`].
         notify: u64,
+        /// The bytes that the notifier gets in [`Notified::replies`].
         reply: Bytes,
     },
-    /// Tells those who watch an object, and waits for their answers, no longer than `timeout` (whole seconds).
+    /// Notifies the watchers of an object, and waits for their acknowledgements. Completes with
+    /// [`Completion::Notified`].
     Notify {
+        /// The object's pool.
         pool: PoolId,
+        /// Its namespace, which is empty for the default one.
         nspace: String,
+        /// Its name.
         object: String,
+        /// The bytes that each watcher receives.
         payload: Bytes,
+        /// How long the OSD waits for the watchers, in whole seconds.
         timeout: Duration,
     },
 }
 
-/// Objects and where the next page starts; `None` at the end.
+/// One page of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
+    /// Its objects. A page may be empty although more follow.
     pub entries: Vec<ListEntry>,
+    /// The cursor of the next page, or `None` at the end of the pool.
     pub next: Option<HObject>,
 }
 
-/// Why a request ended without an answer.
+/// Why a request has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
-    /// A monitor refused us (negative errno, -13 for a wrong key).
+    /// The monitors have refused to authenticate the client.
     Refused {
+        /// Negative. It is -13 (EACCES) for a wrong key.
         errno: i32,
     },
-    /// No monitor answered in time.
+    /// No map has arrived within [`ClientConfig::connect_timeout`].
     NoMonitor,
+    /// The monitors' newest map has no such pool.
     NoSuchPool,
+    /// The operation's time limit has passed. An OSD may still execute it.
     TimedOut,
-    /// The OSD answered with an error (negative errno).
+    /// An OSD or a monitor has replied with this negative errno.
     Errno(i32),
-    /// An answer that cannot be read.
+    /// The reply cannot be decoded.
     BadReply,
-    /// The client is gone, with all that it had under way.
+    /// The client has stopped, and has dropped its requests.
     Stopped,
 }
 impl Failure {
@@ -181,28 +223,44 @@ impl std::fmt::Display for Failure {
 }
 impl std::error::Error for Failure {}
 
+/// The result of a [`Request`].
 #[derive(Debug)]
 pub enum Completion {
+    /// The client has the map that was waited for.
     Connected {
+        /// The number that the monitors have assigned to this client, as in `client.4123`.
         global_id: u64,
+        /// The epoch of the client's map.
         epoch: Epoch,
     },
-    /// `result` within is the OSD's; read it.
+    /// An OSD has replied. The operations may have failed, so check [`OpReply::result`].
     Op(OpReply),
+    /// The page that [`Request::List`] asked for.
     List(Page),
+    /// The ID of the pool that [`Request::FindPool`] named.
     Pool(PoolId),
+    /// The name of each pool.
     Pools(BTreeMap<PoolId, String>),
+    /// A monitor has run or rejected a command.
     Command {
+        /// 0 or more on success, and otherwise a negative errno.
         result: i32,
+        /// The message that `ceph` prints to standard error.
         status: String,
+        /// The data that `ceph` prints to standard output.
         output: Data,
     },
+    /// The capacity and the usage of the cluster or of one pool.
     Statfs(StatfsReply),
+    /// The statistics of the pools that were named.
     PoolStats(PoolStatsReply),
-    /// The id that was made or removed.
+    /// The ID that was allocated or removed.
     SnapId(SnapId),
+    /// The OSD has registered the watch.
     Watching(WatchId),
+    /// All watchers have acknowledged the notification, or its time limit has passed.
     Notified(Notified),
+    /// Any request may end this way.
     Failed(Failure),
 }
 
@@ -230,7 +288,7 @@ enum Waiting {
     },
 }
 
-/// A client as a node.
+/// A whole client as a [`Node`]: its sessions with monitors and OSDs, its map and its requests.
 pub struct ClientNode {
     messenger: Messenger,
     mon: MonClient,
@@ -282,6 +340,8 @@ impl MonUse {
 type Fx<H> = Vec<Effect<H>>;
 
 impl ClientNode {
+    /// Creates a client that connects at [`Input::Start`]. `seed` must be random, because its
+    /// nonces and session keys derive from it.
     pub fn new(config: ClientConfig, seed: [u8; 32]) -> Self {
         Self::with_limits(config, Limits::default(), seed)
     }
@@ -330,6 +390,7 @@ impl ClientNode {
         }
     }
 
+    /// The client's OSDMap, or `None` before the first has arrived.
     pub fn map(&self) -> Option<&OsdMap> {
         self.objecter.map()
     }
@@ -389,13 +450,13 @@ impl ClientNode {
         self.objecter.assume_stripe_bytes(bytes);
     }
 
-    /// What has been answered since the last call.
+    /// Takes the results of the requests that have ended since the last call.
     pub fn take_completions(&mut self) -> impl Iterator<Item = (RequestId, Completion)> + '_ {
         self.completions.drain(..)
     }
 
-    /// What watches have heard since the last call. A watch that has just begun to stand is among the completions
-    /// of the same turn, which are to be taken first.
+    /// Takes the events of watches since the last call. Take the completions first, because they
+    /// may have the [`Completion::Watching`] of a watch that already has events.
     pub fn take_notices(&mut self) -> impl Iterator<Item = (WatchId, Heard)> + '_ {
         self.notices.drain(..)
     }
@@ -419,7 +480,7 @@ impl ClientNode {
         self.messenger.supply(conn, data);
     }
 
-    /// Starts a request. Exactly one completion will name it.
+    /// Starts a request. Exactly one completion will have the returned ID.
     pub fn submit<H>(&mut self, now: Now, request: Request, fx: &mut Fx<H>) -> RequestId {
         let id = RequestId(self.objecter.next_tid().0);
         if let Some(failure) = self.dead {
@@ -517,10 +578,11 @@ impl ClientNode {
         self.objecter.pending()
     }
 
-    /// Gives a request up: nothing more is heard of it. What was sent may still be executed, whole or not at all.
+    /// Cancels a request, which then has no completion. An OSD may still execute an operation that
+    /// was sent, atomically.
     ///
-    /// False for watches and notifications, which complete all the same. A watch that then stands is to be ended with
-    /// [`Request::Unwatch`].
+    /// Returns false for a watch or a notification, which completes regardless. End such a watch
+    /// with [`Request::Unwatch`].
     pub fn cancel(&mut self, id: RequestId) -> bool {
         if self.standing.values().any(|of| *of == id) {
             return false;
@@ -536,8 +598,7 @@ impl ClientNode {
         true
     }
 
-    /// What [`Node::handle`] does, for a node that is more than a client and whose cores say other things to each
-    /// other. Hops are not looked at.
+    /// As [`Node::handle`], for a client inside a node with another type of hop. Hops are ignored.
     pub fn on_input<H>(&mut self, now: Now, input: Input<H>, fx: &mut Fx<H>) {
         let mut events = std::mem::take(&mut self.events);
         let left = self.messenger.handle(now, input, &mut NoServer, &mut events, fx);

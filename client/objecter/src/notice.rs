@@ -5,36 +5,51 @@ use std::collections::BTreeMap;
 use types::enc::{self, Reader};
 use types::{Decode, EntityAddr, EntityName};
 
-/// A watch of this client; on the wire its cookie.
+/// Identifies a watch of this client. It is the watch's cookie on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatchId(pub u64);
 
-/// What a watch hears. The same notification may be heard again after a session was lost.
+/// An event of a watch. A notification may be delivered again after a session was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
-    /// To be answered with [`crate::Request::NotifyAck`]: the notifier waits for it. `notifier` is the global id
-    /// of its client.
-    Notify { id: u64, notifier: u64, payload: Bytes },
-    /// The watch has ended, and notifications were perhaps missed. `errno` is negative: -107 when the OSD had
-    /// given this client up, -2 when there is no object any more, -108 when this client is blocklisted.
-    Lost { errno: i32 },
+    /// A notification. Its sender waits until [`crate::Request::NotifyAck`] acknowledges it.
+    Notify {
+        /// Identifies it in the acknowledgement.
+        id: u64,
+        /// The global ID of the sender.
+        notifier: u64,
+        /// The bytes that the sender has passed.
+        payload: Bytes,
+    },
+    /// The watch has ended, and notifications may have been missed.
+    Lost {
+        /// Negative: -107 (ENOTCONN) if the OSD has dropped the watch, -2 (ENOENT) if the object
+        /// was removed, and -108 if this client is blocklisted.
+        errno: i32,
+    },
 }
 
-/// A client's watch, as other clients see it: global id and cookie.
+/// Identifies a watch of any client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatcherId {
+    /// The client's global ID.
     pub client: u64,
+    /// The number of the [`WatchId`] in that client.
     pub cookie: u64,
 }
 
-/// Who watches an object, as [`messenger::messages::Op::list_watchers`] answers it
-/// (`obj_list_watch_response_t`).
+/// The decoded output of [`messenger::messages::Op::list_watchers`] (Ceph's
+/// `obj_list_watch_response_t`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watchers(pub Vec<Watcher>);
+/// One watch on an object, as its OSD lists it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watcher {
+    /// The client's name with its global ID, such as `client.4123`.
     pub client: EntityName,
+    /// The number of the [`WatchId`] in that client.
     pub cookie: u64,
+    /// The client's address.
     pub addr: EntityAddr,
 }
 impl Decode for Watchers {
@@ -54,8 +69,9 @@ impl Decode for Watchers {
 /// How a notification ended.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Notified {
+    /// The payload of each acknowledgement.
     pub replies: BTreeMap<WatcherId, Bytes>,
-    /// Those who did not answer in time.
+    /// The watchers that have not acknowledged it in time.
     pub missed: Vec<WatcherId>,
 }
 

@@ -51,47 +51,63 @@ use watches::Standing;
 
 pub(crate) use state::Owner;
 
-/// An operation under way; also its transaction id on the wire.
+/// The transaction ID of an operation. Later ones are greater, but need not be consecutive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tid(pub u64);
 
+/// What an [`Objecter`] reports to its owner, or needs from the monitors.
 #[derive(Debug)]
 pub enum ObjecterEvent {
+    /// An operation of [`Objecter::submit`] has ended.
     Done {
+        /// The ID that its submission has returned.
         tid: Tid,
+        /// The OSD's reply, which may be an error, or why there is none.
         result: Result<OpReply, OpFailure>,
     },
-    /// The map has reached this epoch: tell the mon client ("osdmap").
+    /// The map has reached this epoch. Pass it on to the monitor client's subscription to "osdmap".
     Map(Epoch),
-    /// There is a hole before the maps that came: subscribe to "osdmap" again from `have` + 1.
+    /// Epochs are missing before the maps that have arrived. Subscribe to "osdmap" again.
     MapGap {
+        /// The epoch of the current map. The subscription starts at the next one.
         have: Epoch,
     },
     /// A pool is unknown: ask for the newest epoch and call [`Objecter::on_newest_epoch`].
     AskNewestEpoch,
-    /// Ask for the metadata of an OSD that has been up from this epoch, and call
-    /// [`Objecter::on_metadata`]. Once for each boot of an OSD that operations go to.
+    /// Ask the monitors for an OSD's metadata, and call [`Objecter::on_metadata`]. It occurs when
+    /// an OSD is first used after a boot, and again if the reply was of another boot.
     AskMetadata {
+        /// The argument of `osd metadata`.
         osd: OsdId,
+        /// The epoch of that boot, to be passed back with the reply.
         up_from: Epoch,
     },
-    /// A watch stands, or its OSD refuses it (negative errno).
+    /// An OSD has registered a watch, or refused it.
     Watching {
+        /// The ID that [`Objecter::watch`] has returned.
         id: WatchId,
+        /// A refusal is a negative errno.
         result: Result<(), i32>,
     },
-    /// Only after [`ObjecterEvent::Watching`]; nothing after [`Heard::Lost`].
+    /// An event of a watch. None precedes [`ObjecterEvent::Watching`] or follows [`Heard::Lost`].
     Heard {
+        /// The watch that has received it.
         id: WatchId,
+        /// A notification, or the end of the watch.
         heard: Heard,
     },
-    /// All watchers have answered a notification, or its time is over.
+    /// All watchers have acknowledged a notification, or its time limit has passed.
     Notified {
+        /// The ID that [`Objecter::notify`] has returned.
         id: WatchId,
+        /// The acknowledgements, or a negative errno.
         result: Result<Notified, i32>,
     },
 }
 
+/// Sends each operation to the OSD that serves it, and again when the map or a session changes.
+///
+/// Its methods send through the messenger `m`, and append events to `out` and effects to `fx`.
 #[derive(Debug)]
 pub struct Objecter {
     map: Option<OsdMap>,
@@ -129,7 +145,8 @@ pub struct Objecter {
 }
 
 impl Objecter {
-    /// `to_cores`: operations go to the cores that serve them, where OSDs tell where these listen.
+    /// Creates an objecter without a map or tickets. For `to_cores`, see
+    /// [`ClientConfig::to_cores`](crate::ClientConfig::to_cores).
     pub fn new(to_cores: bool) -> Self {
         Self {
             cores: to_cores.then(CoreBook::default),
@@ -162,9 +179,12 @@ impl Objecter {
         Self { has_extensions: false, ..Self::new(false) }
     }
 
+    /// The current OSDMap, or `None` before the first has arrived.
     pub fn map(&self) -> Option<&OsdMap> {
         self.map.as_ref()
     }
+
+    /// The epoch of the current map, or 0 before the first.
     pub fn epoch(&self) -> Epoch {
         self.map.as_ref().map_or(Epoch(0), |m| m.epoch)
     }
@@ -172,12 +192,13 @@ impl Objecter {
     pub fn reply_epoch(&self) -> Epoch {
         self.reply_epoch
     }
-    /// Operations that are not done yet.
+
+    /// The number of operations that have not ended, including those of watches.
     pub fn pending(&self) -> usize {
         self.ops.len()
     }
 
-    /// What to show to OSDs from now on.
+    /// Sets the credentials for new sessions with OSDs. Nothing is sent while they are `None`.
     pub fn set_auth<H>(
         &mut self,
         now: Now,
@@ -190,6 +211,8 @@ impl Objecter {
         self.place_homeless(now, m, out, fx);
     }
 
+    /// Starts an operation, which ends with [`ObjecterEvent::Done`]. It waits here while its map,
+    /// pool or primary is missing, or while too much is in flight.
     pub fn submit<H>(
         &mut self,
         now: Now,
@@ -250,7 +273,7 @@ impl Objecter {
         self.ops.poll(tid, context)
     }
 
-    /// Gives an operation up. An OSD may still execute it.
+    /// Cancels an operation, without an event. An OSD may still execute it.
     pub fn cancel(&mut self, tid: Tid) {
         self.withdraw(tid);
         self.ops.remove(tid);
@@ -442,7 +465,7 @@ impl Objecter {
         }
     }
 
-    /// Answer to [`ObjecterEvent::AskNewestEpoch`].
+    /// Takes the monitors' reply to [`ObjecterEvent::AskNewestEpoch`].
     pub fn on_newest_epoch<H>(
         &mut self,
         now: Now,
@@ -470,6 +493,8 @@ impl Objecter {
 
     // Maps.
 
+    /// Applies full and incremental maps, and resends the operations that their OSDs may have
+    /// dropped.
     pub fn on_map<H>(
         &mut self,
         now: Now,
@@ -658,6 +683,7 @@ impl Objecter {
 
     // Time.
 
+    /// When [`Objecter::on_tick`] is due.
     pub fn next_deadline(&self) -> Instant {
         // A cancellation frees room too, and cannot send.
         if self.next_with_room().is_some() {
@@ -669,6 +695,7 @@ impl Objecter {
             .min(self.standing_deadline())
     }
 
+    /// Times operations out, dials lost sessions again, and pings watches.
     pub fn on_tick<H>(
         &mut self,
         now: Now,
@@ -690,7 +717,7 @@ impl Objecter {
         self.standing_tick(now, m, out, fx);
     }
 
-    /// The PG in which `cursor` lies, for listings.
+    /// The PG of the objects with this hash, or `None` if the map has no such pool.
     pub fn pg_of(&self, pool: PoolId, hash: u32) -> Option<PgId> {
         let found = self.map.as_ref()?.pool(pool)?;
         Some(PgId { pool, seed: found.seed_of_hash(hash) })

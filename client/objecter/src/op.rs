@@ -1,4 +1,4 @@
-//! What a caller asks of one object, and what it hears.
+//! A request to one object, and its reply.
 
 use crate::Failure;
 use messenger::Data;
@@ -8,24 +8,29 @@ use std::rc::Rc;
 use std::time::Duration;
 use types::{EVersion, ObjectLocator, PoolId, SnapContext, SnapId, UTime};
 
-/// Operations on one object, executed in order, all or none.
+/// Operations on one object, which its OSD executes in order and atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpSpec {
+    /// The object's pool and namespace, and any key or hash that overrides its placement.
     pub locator: ObjectLocator,
-    /// Empty for operations on a PG.
+    /// The object's name. It is empty for operations on a PG.
     pub name: String,
+    /// The operations, with their input data.
     pub ops: Vec<Op>,
     /// Flags beyond those that the operations' codes imply, for example FULL_TRY or RETURNVEC.
     pub flags: u32,
+    /// The snapshot to read, or [`SnapId::HEAD`].
     pub snap: SnapId,
+    /// The self-managed snapshots whose data a write has to preserve.
     pub snapc: SnapContext,
-    /// `None`: when it is first sent.
+    /// The modification time that a write records. `None` is the time when it is first sent.
     pub mtime: Option<UTime>,
-    /// `None`: waits as long as it takes.
+    /// After this time it fails with [`OpFailure::TimedOut`]. With `None` it waits indefinitely.
     pub timeout: Option<Duration>,
 }
 
 impl OpSpec {
+    /// Operations on the object's head, with no flags, snapshot context or time limit.
     pub fn new(pool: PoolId, nspace: &str, name: &str, ops: Vec<Op>) -> Self {
         Self {
             locator: ObjectLocator::new(pool, nspace),
@@ -179,14 +184,16 @@ impl From<ObjectOp> for OpSpec {
     }
 }
 
-/// What the OSD answered.
+/// An OSD's reply to an [`OpSpec`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpReply {
     /// 0 or more on success, otherwise a negative errno.
     pub result: i32,
+    /// The object's version as librados reports it, and as `assert_version` compares it.
     pub user_version: u64,
+    /// The epoch and the number of the write's entry in the PG log.
     pub version: EVersion,
-    /// Of each operation, in order.
+    /// The result and the output of each operation, in order.
     pub outcomes: Vec<Outcome>,
 }
 impl OpReply {
@@ -195,17 +202,18 @@ impl OpReply {
         if self.result < 0 { Err(Failure::Errno(self.result)) } else { Ok(self) }
     }
 
-    /// Output of operation `index`, empty if there is none.
+    /// The output of operation `index`, which is empty if there is none.
     pub fn output(&self, index: usize) -> Data {
         self.outcomes.get(index).map(|outcome| outcome.output.clone()).unwrap_or_default()
     }
 }
 
-/// Why there is no answer.
+/// Why an operation has no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpFailure {
     /// The newest map has no such pool.
     NoSuchPool,
+    /// [`OpSpec::timeout`] has passed. An OSD may still execute it.
     TimedOut,
 }
 

@@ -14,6 +14,7 @@ pub struct SocketBudget {
 }
 
 impl SocketBudget {
+    /// A budget of this many sessions. Sessions at an OSD's address in the map do not count.
     pub const fn new(sockets: u64) -> Self {
         Self { left: AtomicU64::new(sockets), is_revoked: AtomicBool::new(false) }
     }

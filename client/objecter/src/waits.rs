@@ -12,6 +12,7 @@ use types::{FixedMap, Instant};
 
 type Effects = Vec<Effect<Infallible>>;
 
+/// The wakers and the undelivered results of the tasks that use one [`ClientNode`].
 #[derive(Default)]
 pub struct Waits {
     replies: FixedMap<RequestId, Reply>,
@@ -94,6 +95,8 @@ impl Waits {
         self.replies.len()
     }
 
+    /// Takes the completion of a request, or has the task woken when it arrives. An unknown `id`
+    /// completes with [`Failure::Stopped`].
     pub fn poll_reply(&mut self, id: RequestId, context: &Context<'_>) -> Poll<Completion> {
         if let Some(Reply::Awaited(waker)) = self.replies.get_mut(&id) {
             waker.clone_from(context.waker());
@@ -105,12 +108,14 @@ impl Waits {
         }
     }
 
-    /// Gives up a request whose future was dropped.
+    /// Cancels a request whose future was dropped.
     pub fn cancel(&mut self, node: &mut ClientNode, id: RequestId) {
         self.replies.remove(&id);
         node.cancel(id);
     }
 
+    /// Takes the next event of a watch, or has the task woken when there is one. A watch that has
+    /// ended yields [`Heard::Lost`].
     pub fn poll_heard(&mut self, watch: WatchId, context: &Context<'_>) -> Poll<Heard> {
         let Some(notices) = self.watches.get_mut(&watch) else {
             return Poll::Ready(Heard::Lost { errno: ENOTCONN });
@@ -125,11 +130,13 @@ impl Waits {
         Poll::Ready(heard)
     }
 
+    /// Returns a timer that expires at `at`. It takes effect when it is first polled.
     pub fn new_timer(&mut self, at: Instant) -> Timer {
         self.timer_count += 1;
         Timer(at, self.timer_count)
     }
 
+    /// Is ready if the timer has expired, and otherwise has the task woken when it does.
     pub fn poll_timer(&mut self, timer: Timer, now: Instant, context: &Context<'_>) -> Poll<()> {
         if timer.0 <= now {
             return Poll::Ready(());
@@ -138,16 +145,19 @@ impl Waits {
         Poll::Pending
     }
 
+    /// Forgets the waker of a timer whose future has ended or was dropped.
     pub fn cancel_timer(&mut self, timer: Timer) {
         self.timers.remove(&timer);
     }
 
+    /// Wakes the tasks whose timers have expired.
     pub fn wake_sleepers(&mut self, now: Instant) {
         while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
             timer.remove().wake();
         }
     }
 
+    /// When [`Waits::wake_sleepers`] is due.
     pub fn next_deadline(&self) -> Instant {
         self.timers.first_key_value().map_or(Instant::NEVER, |(timer, _)| timer.0)
     }

@@ -3,17 +3,22 @@
 use messenger::auth::AuthName;
 use types::{EntityKind, options};
 
+/// The daemon or client for which a configuration is read. It selects the sections, and supplies
+/// the metavariables.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entity {
+    /// Its type and ID, such as `client.admin`: `$name`, `$type` and `$id`.
     pub name: AuthName,
-    /// The machine's name up to the first dot.
+    /// The host name up to the first dot: `$host`.
     pub host: String,
+    /// The process ID: `$pid`.
     pub pid: u32,
-    /// `$HOME`.
+    /// The home directory: `$home`, and `~` in the path of a keyring.
     pub home: String,
 }
 
 impl Entity {
+    /// The entity `client.ID`, with no host name, process ID or home directory.
     pub fn client(id: &str) -> Self {
         let name = AuthName::new(EntityKind::Client, id);
         Self { name, host: String::new(), pid: 0, home: String::new() }

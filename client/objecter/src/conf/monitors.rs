@@ -29,7 +29,7 @@ struct MonAddr {
 pub struct MonHost(Vec<MonAddr>);
 
 impl MonHost {
-    /// Names whose addresses [`addresses`] has to be told.
+    /// The host names that the caller has to resolve for [`addresses`].
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|addr| match &addr.host {
             Host::Ip(_) => None,
@@ -51,8 +51,8 @@ impl Conf {
         parse_mon_host(&texts.join(","))
     }
 
-    /// The service whose SRV records name the monitors where the file does not, and the domain where it
-    /// is looked for instead of the machine's: `ceph-mon`, `ceph-mon_example.org`.
+    /// The DNS service whose SRV records list the monitors if the file does not, and its domain if
+    /// `mon_dns_srv_name` has one, as in `ceph-mon_example.org`.
     pub fn mon_service(&self, entity: &Entity) -> Result<(String, Option<String>), ConfError> {
         let text = self.value(entity, "mon_dns_srv_name")?;
         Ok(match text.split_once('_') {
@@ -62,7 +62,7 @@ impl Conf {
     }
 }
 
-/// A monitor as an SRV record names it.
+/// The monitor at the target and port of an SRV record.
 pub fn service_host(target: &str, port: u16) -> MonHost {
     let host = Host::Name(target.trim_end_matches('.').to_owned());
     MonHost(vec![address(host, AddrKind::Any, port, 0)])
@@ -95,7 +95,8 @@ fn msgr2_candidates(legacy: EntityAddr) -> impl Iterator<Item = EntityAddrVec> {
     })
 }
 
-/// The addresses of all monitors, each with one for msgr2. `found`: addresses by name; each is a monitor.
+/// The addresses of all monitors, each with one for msgr2. `found` has the IP addresses of each
+/// host name, and each of those counts as a monitor.
 pub fn addresses(
     hosts: &[MonHost],
     found: &BTreeMap<String, Vec<IpAddr>>,

@@ -3,7 +3,8 @@
 use super::{Conf, ConfError, Entity};
 use std::path::Path;
 
-/// Where ceph.conf is looked for, in order: what `$CEPH_CONF` lists, else the usual places.
+/// The paths at which ceph.conf is looked for, in order: those in `listed`, which is the value of
+/// `$CEPH_CONF`, or else the default ones.
 pub fn search_paths(listed: Option<&str>, home: Option<&str>, cluster: &str) -> Vec<String> {
     if let Some(paths) = listed {
         return paths.split(',').map(|p| p.trim().to_owned()).collect();
@@ -15,7 +16,7 @@ pub fn search_paths(listed: Option<&str>, home: Option<&str>, cluster: &str) -> 
     paths
 }
 
-/// The cluster's name that a configuration given with `-c` stands for: NAME.conf.
+/// The cluster name that a path given with `-c` implies: NAME for NAME.conf, and otherwise `ceph`.
 pub fn cluster_of(path: &Path) -> String {
     let is_conf = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("conf"));
     let name = path.file_stem().filter(|_| is_conf).and_then(|name| name.to_str());
@@ -40,8 +41,8 @@ impl Conf {
         Ok(paths.into_iter().map(at_home).collect())
     }
 
-    /// Where the admin socket of a daemon is: `admin_socket`, or `$run_dir/$cluster-$name.asok` where
-    /// daemons of Ceph have it. `None` if it is set to nothing.
+    /// The path of a daemon's admin socket: `admin_socket`, which defaults to
+    /// `$run_dir/$cluster-$name.asok`. Returns `None` if it is set to nothing.
     pub fn admin_socket(&self, entity: &Entity) -> Option<String> {
         self.value(entity, "admin_socket").ok().filter(|path| !path.is_empty())
     }

@@ -4,8 +4,8 @@ use super::{Conf, Entity};
 use types::options::{self, By};
 
 impl Conf {
-    /// One sentence for each setting that is wrong, one for those that no daemon of Kermes follows, and one
-    /// for those that are unknown. A ceph.conf with any of them serves all the same.
+    /// Warnings for the log: one for each invalid setting, one that lists the options that Kermes
+    /// ignores, and one that lists unknown options. None of them makes the file unusable.
     pub fn remarks(&self, entity: &Entity) -> Vec<String> {
         let (mut wrong, mut idle, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
         for name in self.names(entity) {

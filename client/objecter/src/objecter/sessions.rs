@@ -309,7 +309,7 @@ impl Objecter {
         }
     }
 
-    /// Takes an event of the messenger; returns it if no OSD session is concerned.
+    /// Handles an event of the messenger. Returns it if it does not concern a session with an OSD.
     pub fn on_event<H>(
         &mut self,
         now: Now,
@@ -354,7 +354,8 @@ impl Objecter {
         None
     }
 
-    /// Answer to [`ObjecterEvent::AskMetadata`]: what the monitor said in JSON, `None` if it refused.
+    /// Takes the reply to [`ObjecterEvent::AskMetadata`]. `text` is the monitor's JSON, or `None`
+    /// if it has refused the command.
     #[allow(clippy::too_many_arguments)]
     pub fn on_metadata<H>(
         &mut self,

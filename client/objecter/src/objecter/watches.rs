@@ -93,7 +93,7 @@ impl Objecter {
         self.stand(now, spec, purpose, m, out, fx)
     }
 
-    /// Tells those who watch the object of `spec`. [`ObjecterEvent::Notified`] follows.
+    /// Notifies the watchers of the object of `spec`. [`ObjecterEvent::Notified`] follows.
     #[allow(clippy::too_many_arguments)]
     pub fn notify<H>(
         &mut self,
@@ -126,12 +126,14 @@ impl Objecter {
         id
     }
 
-    /// The object of a watch that stands, for operations about it.
+    /// The object of a watch, as a request without operations. Returns `None` if the watch has
+    /// ended.
     pub fn watched(&self, id: WatchId) -> Option<&OpSpec> {
         self.standing.get(&id).map(|standing| &standing.spec)
     }
 
-    /// Forgets a watch, and returns the operation by which the OSD does so. `None`: it was lost before.
+    /// Forgets a watch, and returns the operation that removes it from its OSD. Returns `None` if
+    /// the watch was lost.
     pub fn unwatch(&mut self, id: WatchId) -> Option<OpSpec> {
         let standing = self.standing.remove(&id)?;
         if let Some(tid) = standing.asked {
