@@ -69,6 +69,7 @@ impl Default for Builder {
 /// The configuration that results from the files and the environment.
 #[derive(Debug, Clone)]
 pub struct Settled {
+    /// The name, key and monitors, for [`Cluster::start`] or [`crate::LocalCluster::new`].
     pub config: ClientConfig,
     /// A warning about a missing key, if the cluster may not need one.
     pub remark: Option<String>,
@@ -123,7 +124,9 @@ impl Builder {
         self.cluster = Some(places.cluster);
         Ok(())
     }
-    /// What `$cluster` stands for in the configuration; NAME where that is NAME.conf.
+
+    /// The value of the metavariable `$cluster`. By default it is NAME for a file NAME.conf, or
+    /// `ceph`.
     pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
         self.cluster = Some(name.into());
         self
@@ -138,12 +141,14 @@ impl Builder {
         self.keyring = Some(path.as_ref().to_owned());
         self
     }
-    /// Addresses or names of monitors, as `mon host` has them.
+
+    /// The addresses or host names of monitors, in the syntax of `mon host`.
     pub fn monitors(mut self, addresses: impl Into<String>) -> Self {
         self.monitors = Some(addresses.into());
         self
     }
-    /// An option of ceph.conf. It wins over the file and the environment.
+
+    /// Sets an option of ceph.conf. It overrides the file and the environment.
     pub fn option(mut self, name: &str, value: impl Into<String>) -> Self {
         self.options.insert(normal_name(name), value.into());
         self

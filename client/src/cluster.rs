@@ -107,9 +107,13 @@ fn read_bytes(op: &messenger::messages::Op) -> usize {
 /// The capacity and the usage of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
+    /// The raw capacity of all OSDs.
     pub total_bytes: u64,
+    /// The raw space in use, which counts each replica.
     pub used_bytes: u64,
+    /// The raw space that is free.
     pub available_bytes: u64,
+    /// The number of objects in all pools.
     pub objects: u64,
 }
 

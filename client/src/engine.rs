@@ -19,7 +19,7 @@ use types::Epoch;
 use types::node::{CoreId, Effect, Input, LogLevel, Node, ReceiveMemory};
 use types::time::{Instant, Now};
 
-/// Hears what the client has to say of itself.
+/// A callback that receives each line of the client's log.
 pub type Log = Arc<dyn Fn(LogLevel, &str) + Send + Sync>;
 
 /// A look at the client's state.

@@ -19,7 +19,7 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use types::text;
 
-/// The entity with this machine's facts, for metavariables.
+/// The entity `name`, with this process's host name, process ID and home directory.
 pub fn entity(name: AuthName) -> Entity {
     let host = hostname();
     Entity {
@@ -33,6 +33,7 @@ pub fn entity(name: AuthName) -> Entity {
 /// Where the configuration is looked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Places {
+    /// The candidates, in order. The first that exists is read.
     pub paths: Vec<PathBuf>,
     /// They were named in an option or the environment, so that one must be there.
     chosen: bool,
@@ -41,7 +42,7 @@ pub struct Places {
 }
 
 impl Places {
-    /// `path` and `cluster` are those of the command line, which wins over the environment.
+    /// `path` and `cluster` are those of the command line, which overrides the environment.
     pub fn new(path: Option<&Path>, cluster: Option<&str>, environment: &Environment) -> Self {
         let path = path.or(environment.conf.as_deref());
         let named = cluster.or(environment.cluster.as_deref()).map(str::to_owned);
@@ -65,7 +66,8 @@ impl Places {
         Self { skips_unreadable: true, ..self }
     }
 
-    /// The first file that is there, with what the environment adds.
+    /// Reads the first file that exists, and adds the environment's options. If there is none, it
+    /// fails if a path was named, and otherwise returns `None`.
     pub fn read(&self, environment: &Environment) -> Result<Option<Conf>, Error> {
         match self.read_first()? {
             Some(mut conf) => {
@@ -90,7 +92,7 @@ impl Places {
         Ok(None)
     }
 
-    /// For messages. It gives the reason for each file that cannot be read.
+    /// The paths as text for a message, with the reason for each file that cannot be read.
     pub fn list(&self) -> String {
         let describe = |path: &PathBuf| match std::fs::read(path) {
             Err(e) if e.kind() != ErrorKind::NotFound => format!("{}: {e}", path.display()),
@@ -104,21 +106,21 @@ fn cannot_read(path: &Path) -> String {
     format!("cannot read {}", path.display())
 }
 
-/// The configuration of a daemon, or `None` when there is none to be found.
+/// Reads a daemon's configuration from `path` or the default places, as [`Places::read`] does.
 pub fn read_conf(path: Option<&Path>) -> Result<Option<Conf>, Error> {
     let environment = Environment::read()?;
     Places::new(path, None, &environment).read(&environment)
 }
 
-/// This file alone, whatever the environment says.
+/// Reads only this file, and ignores the environment.
 pub fn conf_at(path: &Path) -> Result<Conf, Error> {
     let environment = Environment::default();
     let conf = Places::new(Some(path), None, &environment).read(&environment)?;
     Ok(conf.expect("a file that was named is read, or an error"))
 }
 
-/// The key of `entity`: in the keyring that the command line names; else as `key`, `keyfile` and
-/// `keyring` of the configuration say, in this order, which is Ceph's.
+/// The key of `entity`, from `keyring` if that is given. Otherwise the options `key`, `keyfile` and
+/// `keyring` are tried in this order, as in Ceph.
 pub fn find_key(conf: &Conf, entity: &Entity, keyring: Option<&Path>) -> Result<CryptoKey, Error> {
     if let Some(path) = keyring {
         return find_in(&[path.to_owned()], &entity.name);

@@ -11,20 +11,27 @@
 //! }
 //! ```
 //!
-//! Start with [`Cluster`]; then [`Pool`] has listings and snapshots, [`Object`] bytes, attributes, omaps and locks,
-//! [`ReadOps`] and [`WriteOps`] several operations at once, and [`Watch`] what other clients say. [`Error`] has a name
-//! for each thing that may go wrong.
+//! Start with [`Cluster`]. A [`Pool`] has listings and snapshots, and an [`Object`] has data,
+//! attributes, an omap and locks. [`ReadOps`] and [`WriteOps`] combine operations atomically, and a
+//! [`Watch`] receives other clients' notifications. [`Error`] has a variant for each failure.
 //!
-//! * **Threads.** The client has a thread of its own. Futures may be awaited on every thread and tokio runtime.
-//! * **Connections** cost a thread and some 40 KiB that are not given back: connect once and clone the [`Cluster`].
-//! * **Dropping a future** does no harm. What was not sent is not sent any more; a write that was sent happens whole or
-//!   not at all.
-//! * **Waiting.** An operation waits until the cluster can do it, also while OSDs are down or pools are full:
-//!   [`Builder::timeout`], [`Pool::with_timeout`] and [`Pool::failing_when_full`] bound that.
-//! * **Memory.** At most 64 MiB and 1024 operations are under way; others wait.
+//! * **Threads.** The client has a thread of its own. Futures may be awaited on any thread and any
+//!   tokio runtime.
+//! * **Connections** cost a thread, and about 40 KiB that are never freed. Connect once, and clone
+//!   the [`Cluster`].
+//! * **Dropping a future** is safe. An unsent request is cancelled, and a write that was sent is
+//!   executed entirely or not at all.
+//! * **Waiting.** An operation waits until the cluster can execute it, also while OSDs are down or
+//!   pools are full. [`Builder::timeout`], [`Pool::with_timeout`] and [`Pool::failing_when_full`]
+//!   bound that.
+//! * **Memory.** A client has at most 1,024 operations and 100 MiB of written data in flight, or
+//!   what `objecter_inflight_ops` and `objecter_inflight_op_bytes` set. A [`Cluster`] also admits
+//!   only 64 MiB of reads and writes together, in units of 64 KiB. Further operations wait.
 //!
-//! Below all this lies `kermes-objecter`, the client as a state machine without I/O, whose names are here too: a
-//! program may say with [`Cluster::request`] what the rest of this crate has no words for.
+//! This crate is built on `kermes-objecter`, the client as a state machine without I/O, and
+//! re-exports its types. [`Cluster::request`] sends a raw request.
+
+#![deny(missing_docs)]
 
 mod builder;
 mod cluster;

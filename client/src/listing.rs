@@ -5,7 +5,7 @@ use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// A stream of results. The next page is asked for when the last one is used up; after an error there is no more.
+/// A stream of entries, which are fetched a page at a time. It ends after an error.
 pub struct Listing<T>(Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>);
 
 /// Entries, and where the next page begins.
@@ -27,7 +27,7 @@ impl<T: Send + 'static> Listing<T> {
 }
 
 impl<T> Listing<T> {
-    /// The next one; `None` at the end.
+    /// The next entry, or `None` at the end.
     ///
     /// # Errors
     /// Why there are no more.

@@ -43,9 +43,12 @@ impl Pool {
 }
 
 impl Object {
+    /// The pool handle whose namespace, snapshot and time limit apply to this object.
     pub fn pool(&self) -> &Pool {
         &self.pool
     }
+
+    /// The name within its namespace.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -76,7 +79,7 @@ impl Object {
         Ok(Answers { reply, during: self.during(operation) })
     }
 
-    /// Changes the object by several operations, all or none.
+    /// Applies several changes atomically.
     ///
     /// # Errors
     /// Of the first operation or condition that fails; nothing was changed then.
@@ -84,7 +87,7 @@ impl Object {
         self.change("change", ops).await
     }
 
-    /// Reads several things at one moment.
+    /// Runs several reads on the same version of the object.
     ///
     /// # Errors
     /// Of the first operation or condition that fails.
@@ -104,7 +107,7 @@ impl Object {
         Ok(reply.output(0).to_bytes())
     }
 
-    /// All bytes.
+    /// Reads the whole object in one request.
     ///
     /// # Errors
     /// [`Error::NotFound`].
@@ -155,13 +158,15 @@ impl Object {
         self.ask("stat", ops).await?.get(&stat)
     }
 
+    /// Deletes the object, with its attributes and its omap.
+    ///
     /// # Errors
     /// [`Error::NotFound`].
     pub async fn remove(&self) -> Result<(), Error> {
         self.change("remove", WriteOps::new().remove()).await
     }
 
-    /// Cuts the object, or extends it with zeros.
+    /// Shortens the object, or extends it with zeros.
     ///
     /// # Errors
     /// As [`Object::write`].
@@ -197,19 +202,23 @@ impl Object {
         self.ask("read attributes of", ops).await?.get(&all)
     }
 
+    /// Sets an extended attribute. A missing object is created.
+    ///
     /// # Errors
     /// As [`Object::write`].
     pub async fn set_xattr(&self, name: &str, value: impl AsRef<[u8]>) -> Result<(), Error> {
         self.change("set an attribute of", WriteOps::new().set_xattr(name, value)).await
     }
 
+    /// Removes an extended attribute.
+    ///
     /// # Errors
     /// As [`Object::write`].
     pub async fn remove_xattr(&self, name: &str) -> Result<(), Error> {
         self.change("remove an attribute of", WriteOps::new().remove_xattr(name)).await
     }
 
-    /// Those of `keys` that the omap has.
+    /// Reads the values of `keys` from the omap. Missing keys are left out.
     ///
     /// # Errors
     /// [`Error::NotFound`].
@@ -222,6 +231,8 @@ impl Object {
         self.ask("read the omap of", ops).await?.get(&pairs)
     }
 
+    /// Inserts or replaces entries of the omap. A missing object is created.
+    ///
     /// # Errors
     /// As [`Object::write`].
     pub async fn omap_set<K: Into<Bytes>, V: Into<Bytes>>(
@@ -231,6 +242,8 @@ impl Object {
         self.change("write the omap of", WriteOps::new().omap_set(pairs)).await
     }
 
+    /// Removes entries of the omap. Missing keys are ignored.
+    ///
     /// # Errors
     /// As [`Object::write`].
     pub async fn omap_remove<K: Into<Bytes>>(
@@ -240,8 +253,8 @@ impl Object {
         self.change("write the omap of", WriteOps::new().omap_remove(keys)).await
     }
 
-    /// Keys and values of the omap that come after the key `after`, of keys that begin with `prefix`; all for two
-    /// empty ones.
+    /// Lists the omap's entries whose keys follow `after` and begin with `prefix`. Either may be
+    /// empty.
     pub fn omap(
         &self,
         after: impl Into<Bytes>,
@@ -280,8 +293,9 @@ impl Object {
 
     // Advisory locks, which bind only the clients that use them.
 
-    /// Takes a lock that one client has at a time. `cookie` tells several holders in one client apart. The object is
-    /// made if there is none. A client that dies keeps its lock until another one breaks it.
+    /// Acquires an exclusive advisory lock, and creates the object if it is missing. `cookie` tells
+    /// several holders in one client apart. A client that dies keeps its lock until another breaks
+    /// it.
     ///
     /// # Errors
     /// [`Error::Busy`] while another has it, [`Error::Exists`] if it is this client's already.
@@ -289,7 +303,7 @@ impl Object {
         self.lock_op("lock", lock::lock(name, Kind::Exclusive, cookie, "", "")).await
     }
 
-    /// The same for a lock that several clients may have at a time.
+    /// As [`Object::lock`], for a lock that several clients may hold together.
     ///
     /// # Errors
     /// As [`Object::lock`].
@@ -297,6 +311,8 @@ impl Object {
         self.lock_op("lock", lock::lock(name, Kind::Shared, cookie, "", "")).await
     }
 
+    /// Releases a lock that this client has acquired with `cookie`.
+    ///
     /// # Errors
     /// [`Error::NotFound`] if this client does not have it.
     pub async fn unlock(&self, name: &str, cookie: &str) -> Result<(), Error> {

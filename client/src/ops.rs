@@ -14,13 +14,16 @@ use types::{Decode, Reader, SnapId, UTime};
 /// Keys and values, in the order of the keys.
 pub type Pairs = BTreeMap<Bytes, Bytes>;
 
+/// An object's size and modification time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stat {
+    /// In bytes, including holes.
     pub size: u64,
+    /// The time of the last write, by the clock of the client that sent it.
     pub modified: std::time::SystemTime,
 }
 
-/// Reads of one object, which see it at one moment.
+/// Reads of one object, which all see the same version of it.
 ///
 /// ```no_run
 /// # async fn example(object: client::Object) -> Result<(), client::Error> {
@@ -35,7 +38,7 @@ pub struct ReadOps {
     pub(crate) ops: Vec<Op>,
 }
 
-/// Changes of one object.
+/// Changes of one object, which are applied in order and atomically.
 ///
 /// ```no_run
 /// # async fn example(object: client::Object) -> Result<(), client::Error> {
@@ -52,7 +55,7 @@ pub struct WriteOps {
     pub(crate) ops: Vec<Op>,
 }
 
-/// Stands for what one of [`ReadOps`] answers.
+/// A handle to the result of one of [`ReadOps`]. [`Answers::get`] decodes that result.
 #[derive(Debug, Clone, Copy)]
 pub struct Asked<T> {
     index: usize,
@@ -60,7 +63,7 @@ pub struct Asked<T> {
     answer: PhantomData<fn() -> T>,
 }
 
-/// What [`ReadOps`] have read.
+/// The results of [`ReadOps`].
 #[derive(Debug, Clone)]
 pub struct Answers {
     pub(crate) reply: OpReply,
@@ -68,7 +71,7 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// The answer to one of the operations.
+    /// Decodes the result of one of the operations.
     ///
     /// # Errors
     /// [`crate::Error::BadReply`].
@@ -86,6 +89,7 @@ impl Answers {
 macro_rules! conditions {
     ($($ops:ident),*) => {
         $(impl $ops {
+            /// An empty list of operations.
             pub fn new() -> Self {
                 Self::default()
             }
@@ -95,7 +99,7 @@ macro_rules! conditions {
                 self
             }
 
-            /// Fails with [`Error::NotFound`](crate::Error::NotFound) where there is no object.
+            /// Fails with [`Error::NotFound`](crate::Error::NotFound) unless the object exists.
             pub fn if_exists(self) -> Self {
                 self.with(Op::stat())
             }
@@ -111,7 +115,8 @@ macro_rules! conditions {
                 self.with(Op::cmp_xattr(name.as_bytes(), cmp_op::EQ, cmp_op::MODE_STRING, value))
             }
 
-            /// Fails with [`Error::Differs`](crate::Error::Differs) unless these bytes are there.
+            /// Fails with [`Error::Differs`](crate::Error::Differs) unless the object has `data` at
+            /// `offset`.
             pub fn if_data(self, offset: u64, data: impl Into<Bytes>) -> Self {
                 self.with(Op::cmpext(offset, data.into()))
             }
@@ -135,11 +140,12 @@ impl ReadOps {
         Asked { index: self.ops.len() - 1, read, answer: PhantomData }
     }
 
-    /// Up to `length` bytes; 0 for all.
+    /// Reads up to `length` bytes, or to the end of the object if that is 0.
     pub fn read(&mut self, offset: u64, length: u64) -> Asked<Bytes> {
         self.ask(Op::read(offset, length), Ok)
     }
 
+    /// Reads the size and the modification time.
     pub fn stat(&mut self) -> Asked<Stat> {
         self.ask(Op::stat(), |bytes| {
             let (size, modified) = <(u64, UTime)>::from_slice(&bytes)?;
@@ -147,6 +153,7 @@ impl ReadOps {
         })
     }
 
+    /// Reads an extended attribute. The whole request fails if it is missing.
     pub fn xattr(&mut self, name: &str) -> Asked<Bytes> {
         self.ask(Op::get_xattr(name.as_bytes()), Ok)
     }
@@ -156,13 +163,14 @@ impl ReadOps {
         self.ask(Op::get_xattrs(), decode)
     }
 
-    /// Those of `keys` that the omap has.
+    /// Reads the values of `keys` from the omap. Missing keys are left out.
     pub fn omap_get<K: Into<Bytes>>(&mut self, keys: impl IntoIterator<Item = K>) -> Asked<Pairs> {
         let keys: Vec<Bytes> = keys.into_iter().map(Into::into).collect();
         self.ask(Op::omap_get_vals_by_keys(&keys), decode)
     }
 
-    /// Up to `count` pairs behind the key `after`, of keys that begin with `prefix`, and whether there are more.
+    /// Reads up to `count` entries whose keys follow `after` and begin with `prefix`, and whether
+    /// there are more.
     pub fn omap_page(
         &mut self,
         after: &[u8],
@@ -172,6 +180,7 @@ impl ReadOps {
         self.ask(Op::omap_get_vals(after, prefix, count), page)
     }
 
+    /// Reads the omap's header, a value without a key. It is empty if none was set.
     pub fn omap_header(&mut self) -> Asked<Bytes> {
         self.ask(Op::omap_get_header(), Ok)
     }
@@ -183,11 +192,13 @@ impl ReadOps {
 }
 
 impl WriteOps {
-    /// Makes the object; where there is one already it fails with [`Error::Exists`](crate::Error::Exists) if
-    /// `exclusive`.
+    /// Creates the object. With `exclusive`, it fails with [`Error::Exists`](crate::Error::Exists)
+    /// if the object exists.
     pub fn create(self, exclusive: bool) -> Self {
         self.with(Op::create(exclusive))
     }
+
+    /// Writes at an offset. A missing object is created, and a gap reads as zeros.
     pub fn write(self, offset: u64, data: impl Into<Bytes>) -> Self {
         self.with(Op::write(offset, data.into()))
     }
@@ -195,26 +206,38 @@ impl WriteOps {
     pub fn write_full(self, data: impl Into<Bytes>) -> Self {
         self.with(Op::write_full(data.into()))
     }
+
+    /// Writes after the last byte.
     pub fn append(self, data: impl Into<Bytes>) -> Self {
         self.with(Op::append(data.into()))
     }
-    /// Cuts the object, or extends it with zeros.
+
+    /// Shortens the object, or extends it with zeros.
     pub fn truncate(self, size: u64) -> Self {
         self.with(Op::truncate(size))
     }
-    /// Makes a range zeros, which take no room.
+
+    /// Zeroes a range, and frees its space.
     pub fn zero(self, offset: u64, length: u64) -> Self {
         self.with(Op::zero(offset, length))
     }
+
+    /// Deletes the object, with its attributes and its omap.
     pub fn remove(self) -> Self {
         self.with(Op::delete())
     }
+
+    /// Sets an extended attribute, or replaces its value.
     pub fn set_xattr(self, name: &str, value: impl AsRef<[u8]>) -> Self {
         self.with(Op::set_xattr(name.as_bytes(), value.as_ref()))
     }
+
+    /// Removes an extended attribute.
     pub fn remove_xattr(self, name: &str) -> Self {
         self.with(Op::rm_xattr(name.as_bytes()))
     }
+
+    /// Inserts or replaces entries of the omap. Of equal keys, the last counts.
     pub fn omap_set<K: Into<Bytes>, V: Into<Bytes>>(
         self,
         pairs: impl IntoIterator<Item = (K, V)>,
@@ -222,13 +245,19 @@ impl WriteOps {
         let pairs: Pairs = pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect();
         self.with(Op::omap_set_vals(&pairs.into_iter().collect::<Vec<_>>()))
     }
+
+    /// Removes entries of the omap. Missing keys are ignored.
     pub fn omap_remove<K: Into<Bytes>>(self, keys: impl IntoIterator<Item = K>) -> Self {
         let keys: Vec<Bytes> = keys.into_iter().map(Into::into).collect();
         self.with(Op::omap_rm_keys(&keys))
     }
+
+    /// Removes all entries of the omap, and its header.
     pub fn omap_clear(self) -> Self {
         self.with(Op::omap_clear())
     }
+
+    /// Sets the omap's header, a value without a key.
     pub fn omap_set_header(self, header: impl Into<Bytes>) -> Self {
         self.with(Op::omap_set_header(header.into()))
     }
@@ -236,7 +265,8 @@ impl WriteOps {
     pub fn call(self, class: &str, method: &str, input: &[u8]) -> Self {
         self.with(Op::call(class, method, input))
     }
-    /// Makes the object what it was at a snapshot.
+
+    /// Restores the object from a snapshot.
     pub fn roll_back(self, snap: SnapId) -> Self {
         let mut op = Op::new(OpCode::ROLLBACK);
         op.args[..8].copy_from_slice(&snap.0.to_le_bytes());

@@ -32,17 +32,21 @@ struct Scope {
     snapshots: SnapContext,
 }
 
-/// An object's name, as a listing has it.
+/// An entry of a pool's listing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectName {
+    /// Empty for the default namespace.
     pub namespace: String,
+    /// The argument of [`Pool::object`], in that namespace.
     pub name: String,
 }
 
 /// A snapshot of a whole pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
+    /// The argument of [`Pool::at`] and [`Object::roll_back`](crate::Object::roll_back).
     pub id: SnapId,
+    /// The name that [`Pool::create_snapshot`] was given.
     pub name: String,
 }
 
@@ -75,12 +79,17 @@ impl Pool {
         Self { cluster, scope: Arc::new(scope) }
     }
 
+    /// The connection that this handle uses.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
+
+    /// The pool's number, which stays the same when it is renamed.
     pub fn id(&self) -> PoolId {
         self.scope.id
     }
+
+    /// The name by which this handle was looked up.
     pub fn name(&self) -> &str {
         &self.scope.name
     }
@@ -173,13 +182,15 @@ impl Pool {
         self.command("osd pool mksnap", name).await
     }
 
+    /// Removes a snapshot of the whole pool. OSDs free its data in the background.
+    ///
     /// # Errors
     /// [`Error::Command`].
     pub async fn remove_snapshot(&self, name: &str) -> Result<(), Error> {
         self.command("osd pool rmsnap", name).await
     }
 
-    /// The oldest first.
+    /// The snapshots of the whole pool in the client's map, oldest first.
     ///
     /// # Errors
     /// [`Error::Stopped`].
@@ -193,7 +204,7 @@ impl Pool {
         snapshots.await.map_err(|e| Error::of(e, self.during("list snapshots of")))
     }
 
-    /// The pool as it was at a snapshot, of either kind: for reading.
+    /// This pool, with reads that return the data of a pool snapshot or a self-managed one.
     pub fn at(&self, snap: SnapId) -> Self {
         self.with(|scope| scope.snap = snap)
     }

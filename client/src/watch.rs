@@ -5,7 +5,7 @@ use bytes::Bytes;
 use objecter::{Completion, Heard, Notified, Request, WatchId};
 use std::time::Duration;
 
-/// A watched object. It ends with this value.
+/// A watch on an object. Dropping it ends the watch.
 #[derive(Debug)]
 pub struct Watch {
     cluster: Cluster,
@@ -21,6 +21,7 @@ pub struct Notification {
     id: u64,
     /// The global ID of the sender.
     pub notifier: u64,
+    /// The bytes that the sender has passed to [`Object::notify`].
     pub payload: Bytes,
     is_answered: bool,
 }

@@ -5,18 +5,22 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use types::options::{self, Kind, normal_name};
 
-/// Weaker than the command line, stronger than ceph.conf.
+/// The settings in `$CEPH_ARGS` and `$CEPH_KEYRING`. They override ceph.conf, and the command line
+/// overrides them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Environment {
+    /// The configuration file, from `-c` or `--conf`.
     pub conf: Option<PathBuf>,
+    /// The cluster's name, from `--cluster`.
     pub cluster: Option<String>,
-    /// `client.admin`.
+    /// The client's full name, such as `client.admin`, from `--name` or `--id`.
     pub name: Option<String>,
     /// Options by names in the form `mon_host`.
     pub options: BTreeMap<String, String>,
 }
 
 impl Environment {
+    /// Parses this process's variables. Fails at an unknown option or a missing value.
     pub fn read() -> Result<Self, Error> {
         let variable = |name: &str| std::env::var(name).unwrap_or_default();
         Self::parse(&variable("CEPH_ARGS"), &variable("CEPH_KEYRING"))

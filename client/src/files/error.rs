@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+/// A file, key or host name that cannot be used. Its message names it, and gives the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error(String);
 
 impl Error {
+    /// An error with this message.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }

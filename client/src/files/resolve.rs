@@ -16,7 +16,8 @@ const DNS_PORT: u16 = 53;
 const PATIENCE_MAX: Duration = Duration::from_secs(5);
 const ATTEMPTS_MAX: u32 = 2;
 
-/// Where the monitors are.
+/// The monitors' addresses, from the configuration or else from DNS SRV records. This blocks the
+/// thread.
 pub fn monitors(conf: &Conf, entity: &Entity) -> Result<Vec<EntityAddrVec>, Error> {
     match conf.mon_hosts(entity) {
         Err(ConfError::NoMonitors) => {
@@ -27,7 +28,7 @@ pub fn monitors(conf: &Conf, entity: &Entity) -> Result<Vec<EntityAddrVec>, Erro
     }
 }
 
-/// Asks the system for the addresses of every name.
+/// Resolves the host names among `hosts` with the system's resolver, which blocks the thread.
 pub fn resolved(hosts: &[MonHost]) -> Result<Vec<EntityAddrVec>, Error> {
     let mut found = BTreeMap::new();
     for name in hosts.iter().flat_map(MonHost::names) {
