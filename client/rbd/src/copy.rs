@@ -1,4 +1,5 @@
-//! A copy of an image with its snapshots. Each state is made from the one before, so they share what the source's do.
+//! Deep copies of images. Each snapshot is written as its difference from the one before, so the
+//! copy's snapshots share data as the source's do.
 
 use crate::calls::header;
 use crate::calls::snapshots::{Kind as SnapshotKind, Protection};
@@ -11,8 +12,9 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::pin::pin;
 use types::SnapId;
 
-/// Makes the new, empty image `id` what `source` is, with its metadata and its snapshots up to the one at which it is
-/// open. The copy of a clone has no parent. `progress` counts bytes of all states.
+/// Copies `source` into the new, empty image `id`, with its metadata and its user snapshots up to
+/// the one at which it is open. The copy of a clone has no parent. `progress` counts the bytes of
+/// all snapshots and the head.
 pub async fn deep<C: Cluster>(
     source: &Image<C>,
     pool: &Pool<C>,

@@ -12,11 +12,14 @@ use crate::{Cluster, Error, Pool, found, pools};
 use messenger::messages::Op;
 use types::{PoolId, SnapId};
 
+/// The size, layout and features of a new image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
+    /// In bytes. No space is allocated for it.
     pub size: u64,
     /// The base-2 logarithm of a data object's size.
     pub order: u8,
+    /// The bits of [`crate::features`]. Striping and data-pool follow from the fields below.
     pub features: u64,
     /// With `None`, one object is filled after the other.
     pub stripe: Option<Stripe>,

@@ -7,14 +7,19 @@ use std::time::Duration;
 /// Stands for mirroring in an error. Mirroring is recorded in the pool, and has no feature bit of its own.
 pub(crate) const MIRRORED: u64 = 1 << 63;
 
+/// Why an image's header cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
+    /// The pool and namespace have no image with this name or ID.
     #[error("there is no such image")]
     NoSuchImage,
+    /// The image is in format 1, which is not supported.
     #[error("the image is in format 1; `rbd migration` makes it format 2")]
     OldFormat,
+    /// The snapshot does not exist, or was removed while it was open.
     #[error("the image has no such snapshot")]
     NoSuchSnapshot,
+    /// A request to the cluster has failed.
     #[error(transparent)]
     Cluster(#[from] Failure),
 }
@@ -29,27 +34,38 @@ impl OpenError {
     }
 }
 
+/// Why a [`Disk`](crate::io::Disk) cannot be opened, read or changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IoError {
+    /// The range ends beyond the end of the image.
     #[error("the request reaches beyond the end of the image")]
     OutOfRange,
+    /// The disk was opened at a snapshot, or only for reading.
     #[error("the image is open for reading only")]
     ReadOnly,
     /// These features make it unsafe to write the image, or to read it.
     #[error("{}", describe(*.0))]
     Features(u64),
+    /// Another client holds a lock on the image, and does not release it.
     #[error("another client has locked the image")]
     Locked,
-    /// The image was taken from this client. `errno` is negative.
+    /// The disk was closed or blocklisted, or its lock was broken or its image removed. It has to
+    /// be opened again.
     #[error("the image is lost, and has to be opened again: {}", Failure::Errno(*errno))]
-    Lost { errno: i32 },
+    Lost {
+        /// The cause, as a negative number.
+        errno: i32,
+    },
     /// The [`Permit`](crate::io::Permit) of a fenced change has ended. Parts of the change may have been made.
     #[error("the host has given the command up")]
     Abandoned,
+    /// An OSD does not support fenced writes.
     #[error("an OSD cannot fence writes; all OSDs have to run Kermes 0.3.0 or later")]
     NoFence,
+    /// The header of the image or of an ancestor cannot be read.
     #[error(transparent)]
     Open(#[from] OpenError),
+    /// A request to the cluster has failed.
     #[error(transparent)]
     Cluster(#[from] Failure),
 }
@@ -86,11 +102,16 @@ fn describe(refused: u64) -> String {
 /// Why a compare-and-write has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CompareError {
-    /// The image differs from the expected bytes, first at this index of them. Nothing was written.
+    /// The image differs from the expected bytes. Nothing was written.
     #[error("the image differs from expected byte {index}")]
-    Mismatch { index: u64 },
+    Mismatch {
+        /// The position of the first mismatch within the expected bytes.
+        index: u64,
+    },
+    /// The two buffers differ in length, or the range spans stripe units.
     #[error("the buffers differ in length, or span stripe units")]
     InvalidRange,
+    /// It has failed as a write may.
     #[error(transparent)]
     Io(IoError),
 }
@@ -98,71 +119,115 @@ pub enum CompareError {
 /// A request that the image or its pool does not allow, or a failure of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
+    /// The image or the snapshot cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
+    /// The name is taken by another image.
     #[error("an image with this name already exists")]
     ImageExists,
+    /// A name is empty, or contains `/` or `@`.
     #[error("a name must not be empty, or contain '/' or '@'")]
     BadName,
+    /// This order is not from 12 to 25, which are objects of 4 KiB to 32 MiB.
     #[error("the object size must be a power of two from 4 KiB to 32 MiB, not 2^{0} bytes")]
     BadOrder(u8),
+    /// The stripe unit does not divide the object size, or the stripe count is out of range.
     #[error("the stripe unit must divide the object size, and the stripe count must be at least 1")]
     BadStripe,
+    /// The image would have more objects than [an object map allows](crate::create::OBJECTS_MAX).
     #[error("an object map has at most 256000000 objects; choose a larger --object-size")]
     TooManyObjects,
-    /// These features depend on others. If `feature` is 0, the operation itself needs them.
+    /// A feature or an operation depends on features that the image lacks.
     #[error("{} {}", subject_that_needs(*feature), names(*needs))]
-    FeatureNeeds { feature: u64, needs: u64 },
+    FeatureNeeds {
+        /// The dependent features, or 0 if the operation itself needs the others.
+        feature: u64,
+        /// The features that it depends on.
+        needs: u64,
+    },
+    /// A feature cannot be disabled, because others depend on it.
     #[error("{} is needed by {}", names(*feature), names(*by))]
-    FeatureNeeded { feature: u64, by: u64 },
+    FeatureNeeded {
+        /// The feature that was to be disabled.
+        feature: u64,
+        /// The features that depend on it.
+        by: u64,
+    },
     /// These features cannot be set or changed. `OBJECT_MAP` alone means that the image has no map to rebuild.
     #[error("{}", describe_unchangeable(*.0))]
     Features(u64),
+    /// These features are already enabled, or already disabled.
     #[error("the image already has the requested state of {}", names(*.0))]
     AlreadySo(u64),
+    /// The pool has no such namespace.
     #[error("there is no such namespace")]
     NoSuchNamespace,
+    /// The name is taken by another namespace.
     #[error("a namespace with this name already exists")]
     NamespaceExists,
+    /// The namespace has images, or entries in its trash.
     #[error("the namespace still has images, perhaps in its trash; remove them first")]
     NamespaceInUse,
+    /// The image cannot be removed, because it has this many snapshots.
     #[error("the image has {0} snapshots; `snap purge` removes them")]
     HasSnapshots(usize),
+    /// This many other clients have the image open.
     #[error("{0} clients have the image open; one that crashed is forgotten after 30 s")]
     HasWatchers(usize),
+    /// The image cannot be removed, because it is a member of a group.
     #[error("the image belongs to a group; remove it with Ceph's `rbd group image rm` first")]
     InGroup,
+    /// Another client holds a lock on the image, and does not release it.
     #[error("another client has locked the image")]
     Locked,
+    /// A resize would cut off data, and the caller has not allowed that.
     #[error("shrinking the image from {from} to {to} bytes needs --allow-shrink")]
-    Shrinks { from: u64, to: u64 },
+    Shrinks {
+        /// The current size in bytes.
+        from: u64,
+        /// The requested size in bytes.
+        to: u64,
+    },
+    /// The name is taken by another snapshot of the image.
     #[error("a snapshot with this name already exists")]
     SnapshotExists,
+    /// The image has as many snapshots as its limit allows.
     #[error("the image has reached its limit of snapshots; remove one, or use `snap limit set`")]
     SnapshotLimit,
+    /// The snapshot is protected, so it can be neither removed nor protected again.
     #[error("the snapshot is protected; `snap unprotect` ends that")]
     Protected,
+    /// The snapshot is not protected, as unprotecting it or a format 1 clone requires.
     #[error("the snapshot is not protected")]
     NotProtected,
+    /// Clones depend on the snapshot.
     #[error("the snapshot has clones; `flatten` or remove them first")]
     HasClones,
+    /// Another client has changed the image since it was read. The operation may be repeated.
     #[error("another client has changed the image meanwhile; try again")]
     ChangedMeanwhile,
+    /// The trash keeps the image for this much longer.
     #[error("the trash keeps the image for another {} min; --force removes it now", .0.as_secs().div_ceil(60))]
     Kept(Duration),
+    /// The trash has no image with this ID.
     #[error("the trash has no such image")]
     NotInTrash,
+    /// Never returned. It remains for programs that match on it.
     #[error("the image or its snapshots still depend on its parent; `flatten` it first")]
     ShowsParent,
+    /// A format 1 clone cannot be in another namespace than its parent.
     #[error(
         "a clone in another namespace than its parent needs clients of Mimic or newer \
                  (ceph osd set-require-min-compat-client mimic)"
     )]
     OldClones,
+    /// The image cannot be flattened, because it is not a clone.
     #[error("the image has no parent")]
     NoParent,
+    /// Reading or changing the image has failed.
     #[error(transparent)]
     Io(IoError),
+    /// A request to the cluster has failed.
     #[error(transparent)]
     Cluster(#[from] Failure),
 }

@@ -28,6 +28,8 @@
 //! `notify`, `object_map`, `lock`, `disk` (I/O), `operations`, `compiled`, and the public modules,
 //! which have the commands.
 
+#![deny(missing_docs)]
+
 pub mod calls;
 mod compiled;
 pub mod copy;

@@ -11,15 +11,19 @@ use types::{Decode, PoolId, SnapContext};
 /// The number of entries in one request of a listing.
 const PAGE: u64 = 1024;
 
+/// A namespace of a pool, and the client through which its objects are reached.
 #[derive(Debug, Clone)]
 pub struct Pool<C> {
+    /// The client that sends the requests.
     pub cluster: C,
+    /// The pool's number in the OSDMap.
     pub id: PoolId,
     /// Empty for the default namespace.
     pub namespace: String,
 }
 
 impl<C: Cluster> Pool<C> {
+    /// A handle that sends no request, so it does not check that the pool or the namespace exists.
     pub fn new(cluster: C, id: PoolId, namespace: &str) -> Self {
         Self { cluster, id, namespace: namespace.to_owned() }
     }
@@ -33,6 +37,7 @@ impl<C: Cluster> Pool<C> {
         Self::new(self.cluster.clone(), self.id, "")
     }
 
+    /// The request for `ops` on an object of this namespace, with no flags.
     pub fn spec(&self, object: &str, ops: Vec<Op>) -> OpSpec {
         OpSpec::new(self.id, &self.namespace, object, ops)
     }
@@ -53,6 +58,7 @@ impl<C: Cluster> Pool<C> {
         self.write_under(object, SnapContext::default(), ops).await
     }
 
+    /// As [`Pool::write`], and the object's old data is preserved for `snapshots`.
     pub async fn write_under(
         &self,
         object: &str,

@@ -43,12 +43,14 @@ pub async fn images<C: Cluster>(pool: &Pool<C>) -> Result<Vec<(String, String)>,
     Ok(images.into_iter().collect())
 }
 
+/// The names of the pool's namespaces for images, in order, without the default one.
 pub async fn namespaces<C: Cluster>(pool: &Pool<C>) -> Result<Vec<String>, Failure> {
     list_all(&pool.default_namespace(), NAMESPACES, directory::list_namespaces, String::as_str)
         .await
 }
 
-/// Queries the namespace itself, because a key that is limited to it cannot list the others.
+/// Whether the pool has the namespace `name`. It queries the namespace itself, because a key that
+/// is limited to it cannot list the others.
 pub async fn has_namespace<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<bool, Failure> {
     let pool = Pool { namespace: name.to_owned(), ..pool.clone() };
     let is_ready = vec![directory::assert_state(State::Ready)];

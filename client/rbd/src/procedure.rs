@@ -12,8 +12,10 @@ use types::UTime;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Asked(u64);
 
+/// What a [`Procedure`] waits for, and its owner has to perform.
 #[derive(Debug, Clone)]
 pub enum Question {
+    /// A request to the cluster, which is answered with [`Answer::Request`].
     Request(Request),
     /// Answered with the next event of the watch.
     Heard(WatchId),
@@ -21,10 +23,14 @@ pub enum Question {
     Sleep(Duration),
 }
 
+/// The result of a [`Question`].
 #[derive(Debug)]
 pub enum Answer {
+    /// The request's completion, or why there is none.
     Request(Result<Completion, Failure>),
+    /// The watch's next event.
     Heard(Heard),
+    /// The time of a [`Question::Sleep`] has passed.
     Woken,
 }
 

@@ -26,6 +26,8 @@ fn creation<C: Cluster>(image: &Image<C>, name: &str) -> Result<Operation, Error
     Ok(Operation::CreateSnapshot { name: name.to_owned() })
 }
 
+/// Takes a snapshot, and returns its ID. If another client owns the exclusive lock, that one takes
+/// it, after its writes in flight.
 pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
     if let Some(id) =
         compiled::perform(&AnyCluster::image(image), creation(image, name)?, &|_, _| ()).await?
@@ -73,6 +75,7 @@ pub async fn purge<C: Cluster>(image: &mut Image<C>, progress: Progress<'_>) -> 
     Ok(image.refresh().await?)
 }
 
+/// Renames a user's snapshot, and notifies the clients that have the image open.
 pub async fn rename<C: Cluster>(image: &Image<C>, from: &str, to: &str) -> Result<(), Error> {
     check_name(to)?;
     support::check_header_change(image).await?;
@@ -81,6 +84,8 @@ pub async fn rename<C: Cluster>(image: &Image<C>, from: &str, to: &str) -> Resul
     Ok(notify::changed(image).await?)
 }
 
+/// Protects a snapshot from removal, as format 1 clones require. The image needs the feature
+/// layering.
 pub async fn protect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Error> {
     support::check_header_change(image).await?;
     if !image.has(features::LAYERING) {
@@ -103,7 +108,8 @@ async fn set_protection<C: Cluster>(
     Ok(notify::changed(image).await?)
 }
 
-/// No clone can be created while this searches for clones. Clones in format 2 need no protection, and do not prevent this.
+/// Ends a snapshot's protection, or fails with [`Error::HasClones`] if it has format 1 clones. None
+/// can be created during the search. Format 2 clones need no protection, and do not prevent this.
 pub async fn unprotect<C: Cluster>(image: &Image<C>, name: &str) -> Result<(), Error> {
     support::check_header_change(image).await?;
     let snapshot = named(image, name)?;

@@ -7,11 +7,13 @@ pub const DEFAULT: u64 = LAYERING | EXCLUSIVE_LOCK | OBJECT_MAP | FAST_DIFF | DE
 
 /// The flags that mark parts of an image as invalid.
 pub mod flag {
+    /// The object map may lack objects that exist, and must not be used until it is rebuilt.
     pub const OBJECT_MAP_INVALID: u64 = 1 << 0;
+    /// The object map does not show reliably which objects have changed since the last snapshot.
     pub const FAST_DIFF_INVALID: u64 = 1 << 1;
 }
 
-/// In the order of their bits, as `rbd` prints them.
+/// Each feature's bit and name, in the order in which `rbd` prints them.
 pub const NAMES: [(u64, &str); 12] = [
     (LAYERING, "layering"),
     (STRIPING, "striping"),
@@ -27,10 +29,12 @@ pub const NAMES: [(u64, &str); 12] = [
     (DIRTY_CACHE, "dirty-cache"),
 ];
 
+/// The names of the bits that are set. Unknown bits are left out.
 pub fn names(features: u64) -> Vec<&'static str> {
     NAMES.iter().filter(|(bit, _)| features & bit != 0).map(|(_, name)| *name).collect()
 }
 
+/// The bit of a feature such as `exclusive-lock`, or `None` for an unknown name.
 pub fn from_name(name: &str) -> Option<u64> {
     NAMES.iter().find(|(_, known)| *known == name).map(|(bit, _)| *bit)
 }

@@ -2,5 +2,5 @@
 
 pub use objecter::class::lock::*;
 
-/// The lock's name.
+/// The name of the lock on a header or an object map, for the exclusive lock and for users' locks.
 pub const NAME: &str = "rbd_lock";

@@ -1,7 +1,7 @@
-//! Methods of the class `rbd` and of `lock`, each with the types of its input and output.
+//! The methods of the object classes `rbd` and `lock`, with the types of their inputs and outputs.
 //!
-//! What changes an object is an [`Op`], to be sent with others or alone. A question is a [`Call`], whose
-//! answer has a type. The cluster's side is osd/classes/.
+//! A method that changes an object is an [`Op`], which may be sent alone or with others. One that
+//! reads is a [`Call`], whose output has a type. The OSDs' side is in osd/classes/.
 
 pub mod clones;
 pub mod directory;

@@ -1,4 +1,5 @@
-//! Object maps: which data objects of an image there are. A map is passed as it is encoded (`BitVector<2>`).
+//! Object maps, which record for each data object whether it exists. Methods take and return a map
+//! in its stored encoding (Ceph's `BitVector<2>`).
 
 use super::{Call, change, input, read};
 use bytes::Bytes;
@@ -8,14 +9,16 @@ use std::ops::Range;
 use types::enc;
 use types::{Decode, Encode, Reader, SnapId};
 
-/// What a map says of an object.
+/// The state of one data object in a map.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
+    /// It does not exist, so clients need not read it.
     Absent = 0,
+    /// It exists, and with fast-diff it has been written since the last snapshot.
     Exists = 1,
     /// It may or may not exist, for example because it is about to be removed.
     Pending = 2,
-    /// Not written since the last snapshot.
+    /// It exists, and has not been written since the last snapshot.
     ExistsClean = 3,
 }
 
@@ -24,12 +27,12 @@ pub enum State {
 pub struct Map(pub(crate) ObjectMap);
 
 impl Map {
-    /// From the answer to [`load`].
+    /// Decodes the output of [`load`], without verifying its checksums again.
     pub fn from_answer(answer: &Rest) -> enc::Result<Self> {
         ObjectMap::decode_unchecked(&mut Reader::new(&answer.0)).map(Self)
     }
 
-    /// `None` for an object beyond the end of the map.
+    /// The state of an object, or `None` beyond the end of the map.
     pub fn state(&self, object: u64) -> Option<State> {
         const STATES: [State; 4] =
             [State::Absent, State::Exists, State::Pending, State::ExistsClean];
@@ -71,7 +74,7 @@ impl Map {
     }
 }
 
-/// All bytes of an answer.
+/// The whole output of a method, undecoded.
 #[derive(Debug, Clone)]
 pub struct Rest(pub Bytes);
 impl Decode for Rest {
@@ -88,9 +91,12 @@ pub fn object(image_id: &str, at: SnapId) -> String {
     }
 }
 
+/// Reads a map, for [`Map::from_answer`].
 pub fn load() -> Call<Rest> {
     read("object_map_load", input![])
 }
+
+/// Replaces a map with an encoded one.
 pub fn save(map: &[u8]) -> Op {
     change("object_map_save", map.to_vec())
 }
@@ -102,11 +108,14 @@ pub(crate) fn write_pending(count: u64) -> Op {
     }
     Op::write_full(ObjectMap { count, states, has_checksums: true }.to_vec().into())
 }
-/// `state`: of objects that come. Those that go must have it.
+
+/// Resizes a map to `count` objects. New objects get `state`, and those that are cut off must have
+/// it.
 pub fn resize(count: u64, state: State) -> Op {
     change("object_map_resize", input![count, state as u8])
 }
-/// Of the objects from `first` to the one before `end`, those that are in state `from` become `to`.
+
+/// Sets the objects in `first..end` to `to`: all of them, or only those in the state `from`.
 pub fn update(first: u64, end: u64, to: State, from: Option<State>) -> Op {
     change("object_map_update", input![first, end, to as u8, from.map(|state| state as u8)])
 }
@@ -138,10 +147,14 @@ pub(crate) fn write_blocks(map: &Map, blocks: &[u64]) -> Vec<Op> {
     });
     writes.collect()
 }
+
+/// Changes each [`State::Exists`] to [`State::ExistsClean`], after a snapshot was taken.
 pub fn add_snapshot() -> Op {
     change("object_map_snap_add", input![])
 }
-/// `map`: of the snapshot that goes.
+
+/// Merges the encoded `map` of a snapshot that is being removed into the next newer map, so that
+/// the objects that had changed in it count as changed there.
 pub fn remove_snapshot(map: &[u8]) -> Op {
     change("object_map_snap_remove", map.to_vec())
 }

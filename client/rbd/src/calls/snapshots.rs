@@ -10,24 +10,30 @@ use types::{Decode, Encode, Reader, SnapContext, SnapId, UTime};
 /// What a snapshot is for (`SnapshotNamespace`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
+    /// A snapshot that a user has created, and can address by name.
     User,
-    /// One of a snapshot of several images at once.
+    /// Part of a snapshot of a group of images.
     Group {
+        /// The ID of the group's pool.
         pool: i64,
+        /// The group's ID.
         group: String,
+        /// The ID of the group's snapshot.
         snapshot: String,
     },
-    /// Removed by its user, and kept for its clones. `name` is what it was called.
+    /// A snapshot that was removed, and is kept for its clones.
     Trash {
+        /// Its former name.
         name: String,
+        /// The number of its former kind, which is 0 for [`Kind::User`].
         kind: u32,
     },
-    /// One that carries the image to other clusters, or of a kind that newer clients know.
+    /// A mirroring snapshot (3), or a kind that only newer clients know, by its number.
     Other(u32),
 }
 
 impl Kind {
-    /// As rbd calls it.
+    /// The name of the kind, as `rbd snap ls --all` prints it.
     pub fn name(&self) -> &'static str {
         match self {
             Self::User => "user",
@@ -69,16 +75,20 @@ impl Decode for Kind {
     }
 }
 
-/// `SnapshotInfo`.
+/// A snapshot's record in the header (Ceph's `SnapshotInfo`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Info {
+    /// The self-managed snapshot in the data pool that keeps its data.
     pub id: SnapId,
+    /// Whether a user, a group or a clone keeps it.
     pub kind: Kind,
+    /// Its name, converted by [`crate::name::from_bytes`].
     pub name: String,
-    /// Of the image when it was taken, bytes.
+    /// The image's size in bytes when it was taken.
     pub size: u64,
+    /// When it was created.
     pub taken: UTime,
-    /// How many clones are attached to it.
+    /// The number of its format 2 clones.
     pub child_count: u32,
 }
 
@@ -97,11 +107,15 @@ impl Decode for Info {
     }
 }
 
+/// Whether a snapshot is protected from removal, as format 1 clones require.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protection {
+    /// It may be removed, and cannot have format 1 clones.
     None = 0,
-    /// No new clones, while old ones are looked for.
+    /// A client is searching for its clones in order to unprotect it. No format 1 clone can be
+    /// added.
     Ending = 1,
+    /// It cannot be removed, and may have format 1 clones.
     Protected = 2,
 }
 
@@ -116,40 +130,56 @@ impl Decode for Protection {
     }
 }
 
-/// What the image's data objects are written with.
+/// Reads the snapshot context that writes to the data objects have to carry.
 pub fn get_context() -> Call<SnapContext> {
     read("get_snapcontext", input![])
 }
+
+/// Reads a snapshot's record. Fails with ENOENT if there is none.
 pub fn get(id: SnapId) -> Call<Info> {
     read("snapshot_get", input![id])
 }
+
+/// Reads whether a snapshot is protected.
 pub fn get_protection(id: SnapId) -> Call<Protection> {
     read("get_protection_status", input![id])
 }
+
+/// Sets a snapshot's protection, without looking for clones. Fails with ENOEXEC without the feature
+/// layering.
 pub fn set_protection(id: SnapId, protection: Protection) -> Op {
     change("set_protection_status", input![id, protection as u8])
 }
 
-/// A snapshot of a user. `id` is one that the cluster has just made: ESTALE if another client's is newer.
+/// Records a user's snapshot under a newly allocated `id`. Fails with ESTALE if the header has a
+/// newer one.
 pub fn add(name: &str, id: SnapId) -> Op {
     let mut input = input![Name::of(name), id];
     Kind::User.put(&mut input);
     change("snapshot_add", input)
 }
-/// EBUSY for one that is protected or has clones.
+
+/// Removes a snapshot's record. Fails with EBUSY if it is protected or has clones.
 pub fn remove(id: SnapId) -> Op {
     change("snapshot_remove", input![id])
 }
+
+/// Renames a snapshot. Fails with EEXIST if the name is taken.
 pub fn rename(id: SnapId, name: &str) -> Op {
     change("snapshot_rename", input![id, Name::of(name)])
 }
+
+/// Turns a snapshot into one of [`Kind::Trash`], which hides it from users.
 pub fn move_to_trash(id: SnapId) -> Op {
     change("snapshot_trash_add", input![id])
 }
-/// How many snapshots the image may have; the largest number is no limit.
+
+/// Reads how many snapshots the image may have. [`u64::MAX`] means that there is no limit.
 pub fn get_limit() -> Call<u64> {
     read("snapshot_get_limit", input![])
 }
+
+/// Sets how many snapshots the image may have. [`u64::MAX`] removes the limit.
 pub fn set_limit(limit: u64) -> Op {
     change("snapshot_set_limit", input![limit])
 }

@@ -1,7 +1,8 @@
-//! What differs between two states of an image. Start with [`Diff`].
+//! The differences between two states of an image. Start with [`Diff`].
 //!
-//! The cluster says which bytes of an object have changed, because it keeps versions of it for snapshots (`versions.rs`).
-//! Object maps only spare the requests for objects that neither state has (`maps.rs`).
+//! OSDs report which bytes of an object have changed, because they keep its versions for snapshots
+//! (`versions.rs`). Object maps only avoid the requests for objects that neither state has
+//! (`maps.rs`).
 
 mod maps;
 mod status;
@@ -28,32 +29,36 @@ use versions::{Difference, Versions};
 const PIECE_BYTES_MAX: u64 = 4 << 20;
 pub(crate) const READS: usize = 8;
 
-/// Two states of an image.
+/// A comparison of two states of an image.
 #[derive(Debug, Clone, Copy)]
 pub struct Diff<'a, C> {
-    /// Open at the later one.
+    /// The image, open at the later state.
     pub image: &'a Image<C>,
-    /// The earlier one, a snapshot of the same image. `None`: before there was anything.
+    /// The earlier state, which is a snapshot of the same image. `None` is an empty image.
     pub from: Option<SnapId>,
-    /// An object of which a byte has changed counts as a whole.
+    /// Whether an object with any change is reported as changed entirely.
     pub whole_objects: bool,
 }
 
-/// Why bytes of an image are others than before.
+/// How a range has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
+    /// It was written, possibly with the same bytes or with zeros.
     Written,
-    /// They were discarded or cut off, and are zeros.
+    /// It was discarded or truncated, and reads as zeros.
     Discarded,
-    /// The image has no object for them, and shows its parent's.
+    /// The image has no object for it, so it reads from the parent.
     Parent,
 }
 
-/// Bytes of an image, all in one data object.
+/// A changed range of an image, within one data object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Change {
+    /// Its first byte in the image.
     pub offset: u64,
+    /// Its length in bytes.
     pub len: u64,
+    /// Whether it has data now, and whose.
     pub kind: Kind,
 }
 
@@ -86,7 +91,7 @@ impl<C: Cluster> Diff<'_, C> {
         Maps::load(self.image, self.from, objects).await
     }
 
-    /// What has changed, in order of data objects.
+    /// A stream of the changes of each data object, in order of object.
     pub async fn changes(
         &self,
     ) -> Result<impl Stream<Item = Result<Vec<Change>, Failure>>, Failure> {
@@ -180,7 +185,8 @@ impl<C: Cluster> Diff<'_, C> {
         }
     }
 
-    /// Bytes that take space since the earlier state. For whole objects it is the estimate of valid object maps, as in librbd.
+    /// The bytes that were written since the earlier state. With `whole_objects` and valid object
+    /// maps, it is estimated from those, as in librbd.
     pub async fn used(&self) -> Result<u64, Failure> {
         let (image, objects) = (self.image, self.objects(0..self.image.size));
         let is_estimate = self.whole_objects && crate::support::check_read(image).is_ok();
@@ -201,7 +207,8 @@ impl<C: Cluster> Diff<'_, C> {
             .await
     }
 
-    /// Reads what has changed, and gives it to `write` in order of data objects. Bytes that are zeros come without data.
+    /// Reads the changed ranges, and passes them to `write` in order of data object. A range of
+    /// zeros is passed without data.
     pub async fn read<E: From<IoError>>(
         &self,
         progress: Progress<'_>,

@@ -14,7 +14,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use std::ops::Range;
 use types::SnapId;
 
-/// A question about the changes of an open image. Object maps that the disk has in memory answer it without requests.
+/// A query for the changes or the block status of an open image. It needs no requests where the
+/// disk has the object maps in memory.
 #[derive(Debug, Clone, Copy)]
 pub struct Status {
     /// As [`Diff::from`].

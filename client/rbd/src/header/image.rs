@@ -19,23 +19,29 @@ use types::{PoolId, SnapContext, SnapId};
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImageRef<'a> {
+    /// The name in the pool's directory.
     Name(&'a str),
+    /// The ID in the name of its header object.
     Id(&'a str),
 }
 
 /// Selects the current state of an image, or a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum At<'a> {
+    /// The current state, which is the only one that can be written.
     Head,
     /// The user's snapshot with this name.
     Snapshot(&'a str),
+    /// The snapshot with this ID, of any kind. [`SnapId::HEAD`] is the current state.
     SnapshotId(SnapId),
 }
 
 /// A snapshot, as the header records it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
+    /// Its ID, name, size and kind.
     pub info: Info,
+    /// Whether it is protected from removal.
     pub protection: Protection,
     /// [`crate::features::flag`] of the snapshot's object map.
     pub flags: u64,
@@ -43,6 +49,8 @@ pub struct Snapshot {
     pub overlap: Option<u64>,
 }
 
+/// The header of an image, as it was when it was read. [`Image::refresh`] reads it again, and a
+/// [`Disk`](crate::io::Disk) keeps it current.
 #[derive(Debug, Clone)]
 pub struct Image<C> {
     /// The pool of the header.
@@ -51,6 +59,7 @@ pub struct Image<C> {
     pub data: Pool<C>,
     /// Empty for an image in the trash.
     pub name: String,
+    /// The ID in the names of its objects, which never changes.
     pub id: String,
     /// The state that is open: [`SnapId::HEAD`], or a snapshot, which cannot be written.
     pub at: SnapId,
@@ -58,9 +67,11 @@ pub struct Image<C> {
     pub size: u64,
     /// The base-2 logarithm of a data object's size.
     pub order: u8,
+    /// How its bytes are spread over the data objects.
     pub stripe: Stripe,
+    /// The bits of [`crate::features`].
     pub features: u64,
-    /// [`crate::features::operation`].
+    /// The bits of [`crate::features::operation`].
     pub operations: u64,
     /// [`crate::features::flag`] of the state that is open.
     pub flags: u64,
@@ -74,8 +85,10 @@ pub struct Image<C> {
     pub parent: Option<Parent>,
 }
 
+/// The snapshot from which a clone reads where it has no object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parent {
+    /// Its pool, namespace, image ID and snapshot ID.
     pub image: ParentImage,
     /// How many bytes from the start of the image may come from the parent.
     pub overlap: u64,
@@ -87,9 +100,12 @@ pub fn header_object(id: &str) -> String {
 }
 
 impl<C: Cluster> Image<C> {
+    /// The name of the header object, in [`Image::pool`].
     pub fn header(&self) -> String {
         header_object(&self.id)
     }
+
+    /// The name of the data object with this index, in [`Image::data`].
     pub fn data_object(&self, index: u64) -> String {
         // Random requests to a large image each need one, and `format!` takes several times as long.
         let digits: [u8; 16] =
@@ -100,6 +116,7 @@ impl<C: Cluster> Image<C> {
         name.push_str(str::from_utf8(&digits).expect("digits are ASCII"));
         name
     }
+
     /// A copy of the header whose pools are reached through another client.
     pub(crate) fn with_pools<D>(&self, convert: impl Fn(&Pool<C>) -> Pool<D>) -> Image<D> {
         Image {
@@ -120,6 +137,8 @@ impl<C: Cluster> Image<C> {
             parent: self.parent.clone(),
         }
     }
+
+    /// The size of a full data object.
     pub fn object_bytes(&self) -> u64 {
         1 << self.order
     }
@@ -131,6 +150,8 @@ impl<C: Cluster> Image<C> {
     pub(crate) fn inherited_object_count(&self) -> u64 {
         self.object_count(self.parent.as_ref().map_or(0, |parent| parent.overlap))
     }
+
+    /// Whether any of the bits in `feature` is enabled.
     pub fn has(&self, feature: u64) -> bool {
         self.features & feature != 0
     }
@@ -161,6 +182,8 @@ impl<C: Cluster> Image<C> {
         let page = |after: &str, max| header::list_metadata(after.max(start), max);
         list_all(&self.pool, &self.header(), page, |(key, _)| key).await
     }
+
+    /// The snapshot with this ID, of any kind.
     pub fn snapshot(&self, id: SnapId) -> Option<&Snapshot> {
         self.snapshots.iter().find(|snapshot| snapshot.info.id == id)
     }
@@ -195,7 +218,8 @@ impl<C: Cluster> Image<C> {
     }
 }
 
-/// The last object set is complete, unless the image ends in its first stripe.
+/// How many data objects an image with this size and layout has at most. The last object set is
+/// complete, unless the image ends in its first stripe.
 pub fn object_count(size: u64, order: u8, stripe: Stripe) -> u64 {
     let object = 1u64 << order;
     let set = object.saturating_mul(stripe.count);

@@ -29,13 +29,17 @@ pub enum Format {
     V2,
 }
 
+/// The values of options by name. Its methods parse them, and supply librbd's defaults.
 #[derive(Debug, Clone)]
 pub struct Settings(BTreeMap<String, String>);
 
+/// A setting whose value cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the setting {name} has the invalid value '{value}'")]
 pub struct InvalidSetting {
+    /// The option, such as `rbd_default_order`.
     pub name: String,
+    /// Its text, without surrounding spaces.
     pub value: String,
 }
 
@@ -104,6 +108,7 @@ impl Settings {
         }
     }
 
+    /// The value of a boolean option, or `None` if it is not set.
     pub fn flag(&self, name: &str) -> Result<Option<bool>> {
         self.get(name, boolean)
     }
@@ -113,22 +118,28 @@ impl Settings {
         self.get(name, |text| Kind::Uint.normal(text).ok()?.parse().ok())
     }
 
+    /// The pool of images whose names have none: `rbd_default_pool`.
     pub fn pool(&self) -> Option<&str> {
         self.text("rbd_default_pool")
     }
 
+    /// The pool for the data objects of new images: `rbd_default_data_pool`.
     pub fn data_pool(&self) -> Option<&str> {
         self.text("rbd_default_data_pool")
     }
 
+    /// The features of new images: `rbd_default_features`, or [`features::DEFAULT`].
     pub fn features(&self) -> Result<u64> {
         Ok(self.get("rbd_default_features", parse_features)?.unwrap_or(features::DEFAULT))
     }
 
+    /// The base-2 logarithm of a new image's object size: `rbd_default_order`, or 22.
     pub fn order(&self) -> Result<u8> {
         Ok(self.get("rbd_default_order", |text| text.parse().ok())?.unwrap_or(22))
     }
 
+    /// The striping of new images: `rbd_default_stripe_unit` and `rbd_default_stripe_count`. It is
+    /// `None` if both are unset or 0.
     pub fn stripe(&self) -> Result<Option<Stripe>> {
         let unit =
             self.get("rbd_default_stripe_unit", |text| Kind::Size.normal(text).ok()?.parse().ok())?;
@@ -137,6 +148,7 @@ impl Settings {
         Ok((unit != 0 || count != 0).then_some(Stripe { unit, count }))
     }
 
+    /// The format of new clones: `rbd_default_clone_format`, or [`Format::Auto`].
     pub fn clone_format(&self) -> Result<Format> {
         let parse = |text: &str| match text {
             "auto" => Some(Format::Auto),
@@ -157,6 +169,8 @@ impl Settings {
         Ok(Some(Duration::from_secs(seconds.unwrap_or(0).into())))
     }
 
+    /// Whether a lock's owner is blocklisted before the lock is broken:
+    /// `rbd_blocklist_on_break_lock`, which is true by default.
     pub fn blocklists_on_break_lock(&self) -> Result<bool> {
         Ok(self.flag("rbd_blocklist_on_break_lock")?.unwrap_or(true))
     }

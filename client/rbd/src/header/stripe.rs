@@ -6,7 +6,9 @@ use std::ops::Range;
 /// Consecutive units of `unit` bytes go to `count` objects round robin, until those objects are full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stripe {
+    /// The bytes that go to one object before the next. It divides the object size.
     pub unit: u64,
+    /// The number of objects in an object set, which is 1 without striping.
     pub count: u64,
 }
 

@@ -11,6 +11,7 @@ use types::SnapId;
 const NEEDS: [(u64, u64); 3] =
     [(OBJECT_MAP, EXCLUSIVE_LOCK), (FAST_DIFF, OBJECT_MAP), (JOURNALING, EXCLUSIVE_LOCK)];
 
+/// Fails with [`Error::FeatureNeeds`] if one of `features` depends on one that is not among them.
 pub fn check_needs(features: u64) -> Result<(), Error> {
     match NEEDS.iter().find(|(bit, needs)| features & bit != 0 && features & needs == 0) {
         Some((feature, needs)) => Err(Error::FeatureNeeds { feature: *feature, needs: *needs }),
