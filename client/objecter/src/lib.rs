@@ -13,6 +13,7 @@ pub mod class;
 pub mod cluster;
 pub mod conf;
 pub mod embedded;
+mod failure;
 pub mod node;
 mod notice;
 pub mod objecter;
@@ -20,9 +21,8 @@ pub mod op;
 mod sockets;
 pub mod waits;
 
-pub use node::{
-    ClientConfig, ClientNode, Completion, Failure, Page, Request, RequestId, SharedAddress,
-};
+pub use failure::Failure;
+pub use node::{ClientConfig, ClientNode, Completion, Page, Request, RequestId, SharedAddress};
 pub use notice::{Heard, Notified, WatchId, Watcher, WatcherId, Watchers};
 pub use objecter::{Objecter, ObjecterEvent, Tid};
 pub use op::{ObjectId, ObjectOp, OpFailure, OpReply, OpSpec, Wanted};

@@ -1,5 +1,7 @@
 //! One client: requests in, completions out.
 
+pub use crate::failure::Failure;
+
 use crate::notice::{Heard, Notified, WatchId};
 use crate::objecter::{Objecter, ObjecterEvent, Owner, Tid};
 use crate::op::{ObjectOp, OpReply, OpSpec};
@@ -173,55 +175,6 @@ pub struct Page {
     /// The cursor of the next page, or `None` at the end of the pool.
     pub next: Option<HObject>,
 }
-
-/// Why a request has failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
-    /// The monitors have refused to authenticate the client.
-    Refused {
-        /// Negative. It is -13 (EACCES) for a wrong key.
-        errno: i32,
-    },
-    /// No map has arrived within [`ClientConfig::connect_timeout`].
-    NoMonitor,
-    /// The monitors' newest map has no such pool.
-    NoSuchPool,
-    /// The operation's time limit has passed. An OSD may still execute it.
-    TimedOut,
-    /// An OSD or a monitor has replied with this negative errno.
-    Errno(i32),
-    /// The reply cannot be decoded.
-    BadReply,
-    /// The client has stopped, and has dropped its requests.
-    Stopped,
-}
-impl Failure {
-    /// The nearest errno, positive.
-    pub fn errno(self) -> i32 {
-        match self {
-            Self::Refused { errno } | Self::Errno(errno) => -errno,
-            Self::NoMonitor | Self::TimedOut => 110,
-            Self::NoSuchPool => 2,
-            Self::BadReply => 5,
-            Self::Stopped => 108,
-        }
-    }
-}
-impl std::fmt::Display for Failure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let os = |errno: i32| std::io::Error::from_raw_os_error(-errno);
-        match self {
-            Self::Refused { errno } => write!(f, "the monitor refused us: {}", os(*errno)),
-            Self::NoMonitor => write!(f, "no monitor responds"),
-            Self::NoSuchPool => write!(f, "the pool does not exist"),
-            Self::TimedOut => write!(f, "timed out"),
-            Self::Errno(errno) => os(*errno).fmt(f),
-            Self::BadReply => write!(f, "the reply cannot be decoded"),
-            Self::Stopped => write!(f, "the client has stopped"),
-        }
-    }
-}
-impl std::error::Error for Failure {}
 
 /// The result of a [`Request`].
 #[derive(Debug)]

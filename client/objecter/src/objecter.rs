@@ -279,7 +279,7 @@ impl Objecter {
         self.ops.remove(tid);
     }
 
-    /// Fails the operations of tasks. Gives up those of the caller, and returns them in the order
+    /// Fails the operations of tasks. Cancels those of the caller, and returns them in the order
     /// of their submission.
     pub(crate) fn fail_all(&mut self, failure: Failure) -> Vec<Tid> {
         let mut tids: Vec<Tid> = self.ops.iter().map(|(tid, _)| *tid).collect();

@@ -5,7 +5,6 @@
 
 use crate::calls::clones::ParentImage;
 use crate::calls::snapshots::Info;
-use crate::diff::{Change, Status};
 use crate::disk::read::Buffer;
 use crate::disk::{self, delegation};
 use crate::erased::AnyCluster;
@@ -60,8 +59,6 @@ boxed! {
         buffer_for: &'a dyn Fn(Range<u64>) -> Buffer,
         take: &'a dyn Fn(u64, Bytes)
     ) -> Io<()> = disk.read_in_parts(extent, buffer_for, take);
-    fn status(disk: &'a OpenDisk, status: Status, range: Range<u64>) -> Io<Vec<Change>>
-        = status.of_open(disk, range);
 
     fn write(disk: &'a OpenDisk, offset: u64, data: Bytes) -> Io<()> = disk.write(offset, data);
     fn compare_and_write(disk: &'a OpenDisk, offset: u64, expected: Bytes, data: Bytes)

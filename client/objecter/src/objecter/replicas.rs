@@ -110,7 +110,8 @@ impl Replica {
     }
 }
 
-/// The log position, other than the first, whose chunk has all that `ops` read if its stripe is a whole one.
+/// The log position, other than the first, whose chunk has all that `ops` read if its stripe is a
+/// whole one.
 fn position_of(pool: &PgPool, ops: &[Op], stripe_bytes: u64) -> Option<usize> {
     let ([read], (k, m)) = (ops, pool.erasure_shape()?) else { return None };
     let extent = read.code.uses_extent().then(|| read.extent())?;

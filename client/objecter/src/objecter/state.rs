@@ -68,7 +68,8 @@ impl OpState {
         }
     }
 
-    /// The ID to send on a session with this name. It is empty if the OSD derives the right one from the session.
+    /// The ID to send on a session with this name. It is empty if the OSD derives the right one
+    /// from the session.
     pub fn reqid(&mut self, tid: Tid, session: EntityName) -> ReqId {
         let name = *self.first_name.get_or_insert(session);
         if name == session { ReqId::default() } else { ReqId { name, tid: tid.0, inc: 0 } }
@@ -151,7 +152,8 @@ impl OpState {
         request.to_message(tid.0)
     }
 
-    /// Takes the target of a new map. Returns whether an OSD that was sent the operation may have dropped it.
+    /// Takes the target of a new map. Returns whether an OSD that was sent the operation may have
+    /// dropped it.
     pub fn retarget(&mut self, target: Option<Rc<Target>>) -> bool {
         let was_paused = self.is_paused();
         let earlier = std::mem::replace(&mut self.target, target);

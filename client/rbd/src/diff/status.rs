@@ -10,6 +10,7 @@ use crate::io::Disk;
 use crate::object_map::select;
 use crate::operations::trim::CONCURRENT;
 use crate::{Cluster, IoError, compiled};
+use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::ops::Range;
 use types::SnapId;
@@ -33,10 +34,19 @@ impl Status {
         disk: &Disk<C>,
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
-        compiled::status(&disk.open, self, range).await
+        self.boxed(&disk.open, range).await
     }
 
-    pub(crate) async fn of_open<C: Cluster>(
+    /// It is compiled in this crate, as the functions of `compiled.rs` are.
+    fn boxed(
+        self,
+        disk: &compiled::OpenDisk,
+        range: Range<u64>,
+    ) -> LocalBoxFuture<'_, Result<Vec<Change>, IoError>> {
+        Box::pin(self.of_open(disk, range))
+    }
+
+    async fn of_open<C: Cluster>(
         self,
         disk: &OpenDisk<C>,
         range: Range<u64>,

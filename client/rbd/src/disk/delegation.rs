@@ -1,4 +1,5 @@
-//! Delegation of writes: other threads overwrite an image while its lock and object map stay with one [`OpenDisk`], the *owner*.
+//! Delegation of writes: other threads overwrite an image while its lock and object map stay with
+//! one [`OpenDisk`], the *owner*.
 //!
 //! A [`Loan`] counts as one change in flight that lasts until the loan is returned. So anything that waits for the owner's
 //! changes, such as a snapshot or the release of the lock, also waits for those of the borrowers.

@@ -1,4 +1,5 @@
-//! An open image as a block device. [`OpenDisk`] joins the header, the exclusive lock and the object map.
+//! An open image as a block device. [`OpenDisk`] joins the header, the exclusive lock and the
+//! object map.
 //!
 //! Invariants:
 //! * A write completes when the OSDs have it on stable media. There is no cache.

@@ -79,7 +79,8 @@ impl<C: Cluster> OpenDisk<C> {
         self.with_object(object, async |_| self.copy_up_unclaimed(object).await).await
     }
 
-    /// As [`OpenDisk::copy_up`], for a caller that has claimed the object or paused all other changes.
+    /// As [`OpenDisk::copy_up`], for a caller that has claimed the object or paused all other
+    /// changes.
     pub(crate) async fn copy_up_unclaimed(&self, object: u64) -> Result<(), IoError> {
         let layers = self.0.header.cached();
         // A map may list an object whose copy-up librbd has not completed.

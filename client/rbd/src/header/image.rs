@@ -107,7 +107,8 @@ impl<C: Cluster> Image<C> {
 
     /// The name of the data object with this index, in [`Image::data`].
     pub fn data_object(&self, index: u64) -> String {
-        // Random requests to a large image each need one, and `format!` takes several times as long.
+        // Random requests to a large image each need one, and `format!` takes several times as
+        // long.
         let digits: [u8; 16] =
             std::array::from_fn(|at| b"0123456789abcdef"[(index >> (60 - 4 * at)) as usize & 15]);
         let mut name = String::with_capacity(self.object_prefix.len() + 1 + digits.len());
