@@ -45,22 +45,22 @@ pub fn nvmeof(job: &Job<'_>) -> anyhow::Result<Outcome> {
     Ok(Outcome::Passed(String::new()))
 }
 
-/// Builds an optimised simulator, and returns its path.
-fn optimised(job: &Job<'_>) -> anyhow::Result<PathBuf> {
-    job.run("cargo", &["build", "--release", "--package", "kermes-sim"])?;
-    Ok(cargo::target().join("release/sim"))
+/// Builds the simulator with a profile, and returns its path.
+fn build(job: &Job<'_>, profile: &str) -> anyhow::Result<PathBuf> {
+    job.run("cargo", &["build", "--profile", profile, "--package", "kermes-sim"])?;
+    Ok(cargo::target().join(profile).join("sim"))
 }
 
 pub fn large(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let program = optimised(job)?;
+    let program = build(job, "release")?;
     job.run(&program, &["--scale=2000"])?;
     job.run(&program, &["--large", "--osds=300"])?;
     Ok(Outcome::Passed(String::new()))
 }
 
-/// Runs [`CAMPAIGN`] with an optimised simulator, one kind of world on each CPU.
+/// Runs [`CAMPAIGN`] with all debug assertions, one kind of world on each CPU.
 pub fn campaign(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let program = optimised(job)?;
+    let program = build(job, "campaign")?;
     let (queue, failed) = (Mutex::new(CAMPAIGN.iter()), Mutex::new(Vec::new()));
     let work = || {
         let next = || queue.lock().expect("no worker panics").next();
