@@ -136,6 +136,24 @@ fn the_end_of_an_interval_returns_writes_in_flight_and_the_reads_behind_them() {
 }
 
 #[test]
+fn a_read_that_outlasts_its_interval_does_not_complete_the_next_one_in_its_slot() {
+    let mut w = World::new();
+    for (tid, name) in [(1, "a"), (2, "b")] {
+        w.send(tid, name, Op::write_full(name.repeat(4096).into()));
+    }
+    w.settle();
+    w.replies.clear();
+
+    w.send(3, "a", Op::read(0, 0));
+    assert_eq!(w.results(), [], "it waits for the device");
+    w.end_interval();
+    w.send(4, "b", Op::read(0, 0));
+    w.settle();
+    assert_eq!((w.results(), &w.dropped[..]), (vec![(4, 0)], &[3][..]));
+    assert_eq!(last_output(&w), "b".repeat(4096));
+}
+
+#[test]
 fn only_four_copies_fetch_at_a_time_and_a_refused_fetch_frees_its_place() {
     let mut w = World::new();
     (1..=5).for_each(|tid| w.copy(tid, "source", &format!("target{tid}")));

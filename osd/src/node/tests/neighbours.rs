@@ -296,6 +296,16 @@ fn sessions_remain_only_with_the_osds_that_share_pgs() {
 }
 
 #[test]
+fn a_peer_that_a_new_map_shows_as_down_gets_no_more_writes() {
+    let mut c = Cluster::new(1, 1, true);
+    c.send_write(0);
+    publish(&mut c.w, |inc| _ = inc.new_state.insert(OsdId(1), maps::osd_state::UP));
+    c.send_write(1);
+    c.pass(1);
+    assert!(c.writes().into_iter().map(|(_, tid)| tid).eq([0]), "{:?}", c.writes());
+}
+
+#[test]
 fn more_writes_than_a_send_queue_holds_arrive_in_order() {
     for is_session_lost in [false, true] {
         let mut c = Cluster::new(1, 1, true);
