@@ -55,6 +55,26 @@ fn old_operations_and_results_keep_their_slots() {
 }
 
 #[test]
+fn tids_stay_consecutive_beside_operations_that_wait() {
+    let mut w = World::with_map();
+    let waiting = (0..20).map(|_| w.start(Wanted::Status)).last().unwrap();
+    for expected in waiting.0 + 1..waiting.0 + 200 {
+        let tid = w.start(Wanted::Status);
+        assert_eq!(tid, Tid(expected));
+        w.o.cancel(tid);
+    }
+}
+
+#[test]
+fn the_table_shrinks_after_a_burst_although_one_operation_waits() {
+    let mut w = World::with_map();
+    let slow = w.start(Wanted::Status);
+    let burst: Vec<Tid> = (0..3000).map(|_| w.start(Wanted::Status)).collect();
+    burst.into_iter().for_each(|tid| w.o.cancel(tid));
+    assert!(w.o.has(slow) && w.o.ops.capacity() <= 256, "{}", w.o.ops.capacity());
+}
+
+#[test]
 fn the_reply_to_a_cancelled_operation_does_not_reach_the_next_in_its_slot() {
     let mut w = World::with_map();
     let cancelled = w.start(Wanted::Status);
