@@ -29,6 +29,9 @@ pub(super) struct Target {
     is_full: bool,
 }
 
+/// A route is only a hint, and is replaced whole, so a panic cannot leave it broken.
+impl std::panic::RefUnwindSafe for Target {}
+
 /// The settings of a pool whose change makes its OSDs drop the operations that they hold.
 #[derive(Debug, PartialEq, Eq)]
 struct PoolInterval {

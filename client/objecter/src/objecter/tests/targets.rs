@@ -131,3 +131,10 @@ fn a_deleted_pool_fails_its_writes() {
     };
     assert_eq!(w.out.iter().filter(has_no_pool).count(), 2);
 }
+
+#[test]
+fn an_objecter_may_be_used_where_panics_are_caught() {
+    let objecter = World::with_map().o;
+    assert_eq!(std::panic::catch_unwind(|| objecter.pending()).ok(), Some(0));
+    assert_eq!(std::panic::catch_unwind(move || objecter.pending()).ok(), Some(0));
+}
