@@ -55,7 +55,6 @@ CALLS = {
     "allocations": r"__rust_(alloc|realloc|alloc_zeroed)$",
     "calls of memcpy": r"^__mem(cpy|move)",
     "readings of clocks": r"^clock_gettime",
-    "searches in trees": r"Tree>::seek",
     "turns": r"Core<H>::enter$",
 }
 

@@ -10,16 +10,18 @@ use super::primary::{Pin, Primary, encoded};
 use super::{garbage, policy, ripeness};
 use crate::client_op::{ClientOp, Origin};
 use crate::context::task::join;
-use crate::context::{Context, Next, PgContext};
+use crate::context::{Context, Next, PgContext, PgSlot};
 use crate::ops::layout::{Layout, Stripe, replaced_by};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution, errno};
+use crate::pg::log::EntryKind;
+use crate::pg::replicate::NewWrite;
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{Purpose, Reply, StripeId};
 use seastore::Miss;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use types::{HObject, ReqId};
+use types::{EVersion, HObject, ReqId};
 
 /// The stripes of one write that are encoded and sent at a time.
 const IN_FLIGHT_MAX: usize = 8;
@@ -139,7 +141,7 @@ pub fn prepare(
     match adapt(cx, primary, &mut op, &mut execution) {
         Ok(plan) if !plan.direct.stripes.is_empty() => {
             cx.hold(&op);
-            stage(primary, op, execution, plan);
+            stage(cx, primary, op, execution, plan);
         }
         Ok(plan) if plan.replicated.backlog_bytes(&execution) > 0 && policy::is_behind(primary) => {
             parked.add(cx, primary, op)
@@ -287,7 +289,31 @@ impl Direct {
     }
 }
 
-fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Box<Execution>, plan: Plan) {
+/// Gives an empty log an entry that changes nothing. Chunks beside an empty log pass for those of
+/// a lost one, and are kept, so none may be stored before an entry is complete.
+fn begin_log(cx: &mut PgContext<'_>, object: &HObject) {
+    if cx.pg.log().head().version == 0 {
+        let versions = (EVersion::default(), cx.pg.next_version());
+        cx.submit(NewWrite::internal(EntryKind::Failed, object.clone(), versions, Vec::new()));
+    }
+}
+
+async fn await_complete_entry(primary: &Rc<Primary>) {
+    let has_one = |slot: &PgSlot| (slot.complete() > 0).then_some(());
+    let waited = primary.wait_for(move |primary, cx| Ok(primary.slot(cx).and_then(has_one))).await;
+    waited.expect("nothing is read");
+}
+
+fn stage(
+    cx: &mut PgContext<'_>,
+    primary: &Rc<Primary>,
+    op: Box<ClientOp>,
+    execution: Box<Execution>,
+    plan: Plan,
+) {
+    begin_log(cx, &op.request.object);
+    let is_log_new = cx.pg.complete() == 0;
+
     let Plan { direct, released, .. } = plan;
     garbage::suspect(primary, released);
     let (hash, reqid) = (op.hash, op.request.reqid);
@@ -298,6 +324,9 @@ fn stage(primary: &Rc<Primary>, op: Box<ClientOp>, execution: Box<Execution>, pl
     primary.staged.borrow_mut().0.insert(hash, write);
     let owner = primary.clone();
     primary.spawn(async move {
+        if is_log_new {
+            await_complete_entry(&owner).await;
+        }
         let stores =
             stripes.iter().map(|(stripe, data)| owner.store(*stripe, data, Purpose::Write));
         let is_stored = join(stores, IN_FLIGHT_MAX).await.iter().all(|reply| *reply == Reply::Done);

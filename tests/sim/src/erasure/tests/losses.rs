@@ -113,3 +113,27 @@ fn no_scrub_removes_the_chunks_of_a_lost_log_until_the_operator_gives_them_up() 
     assert_eq!(pool.positions_on(survivor), [0; 0]);
     assert_eq!(pool.run_one("0", Op::read(0, 0)).1, "new");
 }
+
+#[test]
+fn the_chunks_of_an_interrupted_first_write_do_not_pass_for_those_of_a_lost_log() {
+    let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning: patient() }, 3, 64 << 20);
+    let (pg, osds) = pool.locate("0");
+    let [primary, holder] = [0, 2].map(|position| pool.cluster.osds[osds[position] as usize].host);
+    pool.cluster.world.run_for(Duration::from_secs(2));
+    pool.cluster.world.hold(holder, primary, Duration::from_secs(1));
+
+    let data = pool.data(64 * KIB);
+    pool.probe.submit([Request::Op(pool.spec("0", Op::write_full(data.clone())))]);
+    pool.cluster.world.run_for(Duration::from_millis(500));
+    assert_eq!((pool.positions_on(osds[2] as usize), pool.probe.left()), (vec![2], 1));
+    pool.cluster.crash(primary);
+    pool.cluster.restart_some(1);
+    pool.probe.wait(&mut pool.cluster).unwrap();
+
+    pool.cluster.world.run_for(Duration::from_secs(10));
+    pool.order(json!({ "prefix": "pg deep-scrub", "pgid": pg.to_string() }));
+    pool.cluster.world.run_for(Duration::from_secs(10));
+    assert!(!pool.positions_on(osds[2] as usize).contains(&KEPT_MARK));
+    assert!(pool.run_one("0", Op::read(0, 0)).1 == data);
+    pool.assert_stores_agree();
+}
