@@ -9,6 +9,7 @@ pub use loans::{Borrowed, Loan};
 
 use crate::compiled::{self, OpenDisk};
 use crate::erased::AnyCluster;
+use crate::image::Stripe;
 use crate::operations::attend_and_close;
 use crate::settings::Settings;
 use crate::{At, Cluster, Image, ImageRef, Pool};
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use objecter::cluster::ReadBuffer;
 use std::convert::Infallible;
 use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
 
 /// Opens an image for writing, runs `work` beside [`Disk::attend`], and closes the image.
@@ -25,7 +27,7 @@ pub async fn with_disk<C: Cluster, T, E: From<IoError>>(
     work: impl AsyncFnOnce(&Disk<C>) -> Result<T, E>,
 ) -> Result<T, E> {
     let disk = Disk::open(pool, image).await?;
-    attend_and_close(disk.attend(), work(&disk), disk.close()).await
+    attend_and_close(disk.attend(), pin!(work(&disk)), disk.close()).await
 }
 
 /// An open image. Clones are handles to the same one.
@@ -119,6 +121,11 @@ impl<C: Cluster> Disk<C> {
     /// The current size in bytes.
     pub fn size(&self) -> impl Future<Output = Result<u64, IoError>> {
         self.with_header(|image| image.size)
+    }
+
+    /// The striping, without a copy of the header.
+    pub fn stripe(&self) -> impl Future<Output = Result<Stripe, IoError>> {
+        self.with_header(|image| image.stripe)
     }
 
     /// Waits until the size differs from `known`, and returns it. A read-only disk is not notified

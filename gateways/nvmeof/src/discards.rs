@@ -49,8 +49,8 @@ impl Line {
         ranges: &[Range<u64>],
         pulse: &Pulse,
     ) -> Result<Turn<'_>, IoError> {
-        let image = disk.image().await?;
-        let objects = ranges.iter().map(|range| objects_of(range, image.stripe.unit)).sum::<u64>();
+        let stripe = disk.stripe().await?;
+        let objects = ranges.iter().map(|range| objects_of(range, stripe.unit)).sum::<u64>();
         self.take_turn(objects.clamp(1, PIECE_OBJECTS), pulse).await
     }
 
@@ -95,10 +95,10 @@ impl Drop for Turn<'_> {
 
 /// Discards `ranges`, of which short ones go together.
 pub async fn run<C: Cluster>(disk: &Disk<C>, ranges: &[Range<u64>]) -> Result<(), IoError> {
-    let image = disk.image().await?;
+    let stripe = disk.stripe().await?;
     // Pieces end with object sets, so that whole objects are removed.
-    let piece = image.object_bytes() * image.stripe.count;
-    let piece = piece.saturating_mul((PIECE_OBJECTS / image.stripe.count).max(1));
+    let piece = disk.object_bytes() * stripe.count;
+    let piece = piece.saturating_mul((PIECE_OBJECTS / stripe.count).max(1));
     let discard = async |range: &Range<u64>| {
         let mut at = range.start;
         while at < range.end {
@@ -108,7 +108,7 @@ pub async fn run<C: Cluster>(disk: &Disk<C>, ranges: &[Range<u64>]) -> Result<()
         }
         Ok(())
     };
-    for batch in batches(ranges, image.stripe.unit) {
+    for batch in batches(ranges, stripe.unit) {
         // All are awaited also after an error, because a change must not be dropped.
         join_all(batch.iter().map(&discard)).await.into_iter().collect::<Result<(), IoError>>()?;
     }

@@ -169,7 +169,7 @@ impl Io for CompareAndWrite {
             Ok(()) => Ok(len),
             Err(CompareError::Mismatch { index }) => {
                 // librbd adds the index to the image offset at which the object starts, and not to that of the request.
-                let Stripe { unit, count } = image.disk.image().await?.stripe;
+                let Stripe { unit, count } = image.disk.stripe().await?;
                 let set = image.disk.object_bytes() * count;
                 let start = offset / set * set + offset / unit % count * unit;
                 mismatch.fill(&(start + index).to_ne_bytes());

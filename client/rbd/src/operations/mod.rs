@@ -23,7 +23,7 @@ use crate::lock::watcher;
 use crate::notify::{self, messages::Operation};
 use crate::{Cluster, Error, Image, IoError, OpenError, Pool, Progress, found};
 use futures_util::future::{Either, select};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use types::SnapId;
 
 /// Runs `operation`, or forwards it to the lock's owner, so that a running virtual machine keeps its lock.
@@ -44,13 +44,14 @@ async fn for_one_operation<C: Cluster, T>(
 ) -> Result<T, Error> {
     let disk = OpenDisk::open_known(image.clone()).await?;
     disk.0.lock.release_after_maintenance();
-    attend_and_close(disk.attend(), work(&disk), disk.close()).await
+    attend_and_close(disk.attend(), pin!(work(&disk)), disk.close()).await
 }
 
 /// Runs `work` and then `close`, both beside `attend`. All three are futures of the same disk.
+/// `work` is borrowed, because it may be large and each move would keep a copy.
 pub async fn attend_and_close<T>(
     attend: impl Future<Output = ()>,
-    work: impl Future<Output = T>,
+    work: Pin<&mut impl Future<Output = T>>,
     close: impl Future<Output = ()>,
 ) -> T {
     // Closing notifies all watchers, and this client is one of them.
@@ -84,7 +85,7 @@ pub async fn purge<C: Cluster>(
         }
         Ok(())
     };
-    attend_and_close(disk.attend(), remove_all, disk.close()).await
+    attend_and_close(disk.attend(), pin!(remove_all), disk.close()).await
 }
 
 /// The operation that removes a user's snapshot, unless that is missing or protected.
