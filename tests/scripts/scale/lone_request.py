@@ -22,11 +22,11 @@ SHORT = 200
 LONG = SHORT + int(os.environ.get("REQUESTS", "800"))
 # The totals in docs/performance.md.
 COUNTS = {
-    "read: client": 17_000,
-    "read: OSD": 27_800,
-    "write: client": 19_400,
-    "write: primary": 73_700,
-    "write: replica": 39_700,
+    "read: client": 14_000,
+    "read: OSD": 25_600,
+    "write: client": 15_900,
+    "write: primary": 68_000,
+    "write: replica": 37_500,
 }
 SLACK = 1.05
 UPKEEP_STAGE = "upkeep of a turn"
