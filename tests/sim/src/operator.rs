@@ -20,7 +20,7 @@ pub struct Report {
     pub osds: u32,
     /// Every OSD is up and every PG active+clean.
     pub clean: bool,
-    /// The same, but for objects that a scrub has found to be damaged.
+    /// The same, but for objects that a scrub has found to be damaged, and a merge that they delay.
     pub whole: bool,
     pub at: Instant,
     pub last: String,
@@ -157,15 +157,16 @@ impl Operator {
             }
             self.create = Some(self.command(now, cmd, fx));
         }
+        let is_damaged = clean < whole;
         let mut report = self.report.borrow_mut();
         report.whole = self.created
             && report.orders.is_empty()
             && self.order.is_none()
-            && (!report.pg_num_changes || self.is_grown)
+            && (!report.pg_num_changes || self.is_grown || is_damaged)
             && up == u64::from(osds)
             && pgs > 0
             && whole == pgs;
-        report.clean = report.whole && clean == pgs;
+        report.clean = report.whole && !is_damaged;
         report.at = now.mono;
         report.coverage.note_pg_states(&states.to_string());
         report.last = format!("{up} OSDs up, {clean} of {pgs} PGs clean: {states}");

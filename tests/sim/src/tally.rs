@@ -120,7 +120,8 @@ impl Tally {
         report.borrow_mut().pg_num_changes = true;
         report.borrow_mut().orders.push_back(pool_set("pg_num", pg_num.into()));
         cluster.world.run_for(HELD);
-        if cluster.run_until(HEAL_PATIENCE, |_| report.borrow().whole) {
+        cluster.run_until(HEAL_PATIENCE, |_| report.borrow().whole);
+        if report.borrow().clean {
             cluster.world.coverage.note(Rare::ResentAcrossMerge);
         }
         cluster.world.cut.clear();
