@@ -625,7 +625,7 @@ impl Objecter {
         let is_of_last_attempt = op.sent == Some(conn)
             && (reply.retry_attempt < 0 || reply.retry_attempt == op.attempts - 1);
         if !is_of_tail && !is_of_last_attempt {
-            // The reply to the last attempt is on its way.
+            // The reply to the last attempt is still in flight.
             return Ok(false);
         }
         if reply.result == EAGAIN && op.replica.is_some() {

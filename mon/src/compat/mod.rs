@@ -7,7 +7,7 @@
 //! | --- | --- | --- |
 //! | feature | an OSD, as a bit of `OsdBoot` | by name in its metadata, also while it is down |
 //! | level | a monitor, as the version of `Standing` | in the memory of the other monitors |
-//! | flag | the leader, when all daemons have the other two | in the OSDMap, for good |
+//! | flag | the leader, when all daemons have the other two | in the OSDMap, permanently |
 //!
 //! The code that reads an earlier format, or speaks an earlier protocol, is beside the current one:
 //!
