@@ -8,7 +8,8 @@
 set -euo pipefail
 kermes=$(realpath "$1") out=$(realpath "$2")
 shift 2
-(($#)) || set -- trace trace_clone guest large_thin database database_256k database_64k aged no_flushes new replicas coded readers writers nvmeof shares faults messenger store
+(($#)) || set -- trace trace_clone guest large_thin database database_256k database_64k aged little_cached no_flushes qemu \
+    new replicas coded readers writers nvmeof shares faults rebuild messenger store
 read -ra compare <<<"${COMPARE:-cargo xtask compare}"
 seconds=${RUN_SECONDS:-10}
 runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "$seconds")
@@ -77,6 +78,35 @@ readers() { beside_vitastor 1 3 --start kermes --fleet one-reader,readers,shared
 writers() { beside_vitastor 3 2 --start kermes --mib 256 --fleet one-writer,writer-among-light,mixed; }
 nvmeof() { "${compare[@]}" nvmeof "${runs[@]}" --spdk "$SPDK" --mib 128; }
 faults() { "${compare[@]}" faults --program "$kermes" --start kermes,ceph --out "$out/faults"; }
+
+# The image has about 4 MiB of metadata. The caches hold all of it, as much as Vitastor needs, and a third.
+little_cached() {
+    local file
+    file=$(zeroed_file vitastor 3)
+    vitastor_on "$file"
+    for bytes in 0 $((4400 << 10)) $((1300 << 10)); do
+        echo "seastore_max_cache_size = $bytes"
+        systems --start kermes --osd-option "seastore_max_cache_size=$bytes" --fill 87 --precondition 1 --loads read,read-1 "$work/vitastor/system.json"
+    done
+}
+
+qemu() {
+    local bench=(qemu-img bench -f raw -t none -d 1 -c 20000 -s 4k -S 1060864 rbd:rbd/bench)
+    kermes_with --osd-size 2GiB --pool rbd:3:32 --preallocate
+    systems --loads read-1,write-1 "$work/kermes.json"
+    export CEPH_CONF=$work/kermes/ceph.conf
+    for _ in $(seq "${ROUNDS:-3}"); do
+        echo "20,000 reads on our library: $("$kermes" run --no-fallback -- "${bench[@]}" | tail -n 1)"
+        echo "20,000 reads on librbd: $("${bench[@]}" | tail -n 1)"
+        echo "20,000 writes on our library: $("$kermes" run --no-fallback -- "${bench[@]}" -w --pattern 1 | tail -n 1)"
+        echo "20,000 writes on librbd: $("${bench[@]}" -w --pattern 1 | tail -n 1)"
+    done
+}
+
+rebuild() {
+    "${compare[@]}" rebuild --program "$kermes" --rounds "${ROUNDS:-3}" --dir "$work"
+    "${compare[@]}" rebuild --program "$kermes" --rounds "${ROUNDS:-3}" --dir "$work" --mib 512 --object-kib 64
+}
 
 no_flushes() {
     local ours=() theirs=()

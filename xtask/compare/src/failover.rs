@@ -1,11 +1,10 @@
 //! What clients feel of an OSD that goes and comes, and how long the cluster takes to heal:
 //! docs/method.md#failover-and-monitors.
 
-use super::fio;
 use anyhow::{Context, ensure};
 use clap::Args;
 use harness::cluster::{Cluster, Shell};
-use harness::faults::{Daemons, Fault};
+use harness::faults::Daemons;
 use harness::peer::{self, Peer, PeerOptions};
 use serde_json::Value;
 use std::ops::Range;
@@ -16,8 +15,6 @@ use std::time::{Duration, Instant};
 /// Seconds of load before anything goes wrong, and for which the OSD is away.
 const BEFORE: usize = 8;
 const AWAY: usize = 30;
-/// Objects of 4 MiB that a new OSD gets.
-const FILLED: u64 = 512;
 
 /// Polls the PGs' states in one process, because `ceph` takes a third of a second of CPU each time.
 const WAIT_FOR_PGS: &str = r#"/usr/bin/python3 -c '
@@ -38,9 +35,6 @@ pub struct FailoverArgs {
     /// Where the clusters' files go: 12 GiB at most.
     #[arg(long, value_name = "DIR", default_value = "/dev/shm")]
     dir: PathBuf,
-    /// A folder on a disk: an empty OSD is filled there too. 4 GiB.
-    #[arg(long, value_name = "DIR", default_value = "/var/tmp")]
-    disk: PathBuf,
     /// Objects of 4 MiB that clients write to.
     #[arg(long, value_name = "N", default_value_t = 128)]
     objects: u64,
@@ -61,10 +55,6 @@ pub fn compare(args: &FailoverArgs) -> anyhow::Result<()> {
     let at = Folder(c.dir.clone());
     killed(args, &at, pids[2], 20, || daemons.start("osd.2"))?;
     hung(args, &at, pids[1], 12)?;
-    c.ok(&wait_for_pgs(true))?;
-    c.ok(&format!("rados -p p1 ls | xargs rados -p p1 rm && rados -p p1 bench 100 write --no-cleanup --max-objects {FILLED}"))?;
-    replaced(&daemons, &args.dir)?;
-    replaced(&daemons, &args.disk)?;
     drop(c);
     if let Some(why) = peer::missing().or(args.alone.then(|| "--alone".into())) {
         println!("without real Ceph: {why}");
@@ -171,30 +161,6 @@ fn hung(args: &FailoverArgs, at: &Folder, pid: u32, seconds: usize) -> anyhow::R
     println!(
         "  SIGSTOP: the slowest write took {:.2} s",
         run?["max_us"].as_f64().context("max_us")? / 1e6
-    );
-    Ok(())
-}
-
-/// An OSD gets an empty file in `folder`. fio writes such a file first.
-fn replaced(daemons: &Daemons<'_>, folder: &Path) -> anyhow::Result<()> {
-    let c = daemons.cluster;
-    daemons.begin(&Fault::DiskLost(2))?;
-    c.until("ceph pg stat", "32 active+undersized")?;
-    let (file, mib) = (std::path::absolute(folder)?.join("kermes-new-disk"), FILLED * 4);
-    std::fs::File::create(&file)?.set_len(mib << 20)?;
-    let job = fio::Job { rw: "write", bs: "1M", depth: 8, seconds: None, mib };
-    let fio = fio::on_files(std::slice::from_ref(&file), &job, true)?.iops;
-    std::fs::remove_file(&file)?;
-    std::os::unix::fs::symlink(&file, c.dir.join("osd.2/block"))?;
-    daemons.end(&Fault::DiskLost(2))?;
-    let begin = Instant::now();
-    c.ok(&wait_for_pgs(true))?;
-    let rate = mib as f64 / begin.elapsed().as_secs_f64();
-    std::fs::remove_file(file)?;
-    println!(
-        "  an empty OSD in {} is filled at {rate:.0} MiB/s, {:.0} % of fio's {fio:.0}",
-        folder.display(),
-        100.0 * rate / fio
     );
     Ok(())
 }

@@ -9,6 +9,7 @@ mod echo;
 mod failover;
 mod fio;
 mod images;
+mod rebuild;
 mod stages;
 mod store;
 mod svg;
@@ -51,8 +52,10 @@ enum With {
     ///
     /// Writes a table and images into target/compare/, or the directory of --docs.
     Ceph(ceph::CephArgs),
-    /// One OSD of three dies, comes back, hangs and is replaced, on our cluster and on real Ceph.
+    /// One OSD of three dies, comes back and hangs, on our cluster and on real Ceph.
     Failover(failover::FailoverArgs),
+    /// The rate at which a lost OSD is rebuilt, on our cluster and on real Ceph, beside the disk's.
+    Rebuild(rebuild::RebuildArgs),
     /// One chart of client latency while an OSD is killed, returns, restarts, is replaced, hangs or is slow.
     ///
     /// It needs root, and takes about four minutes for each system.
@@ -89,6 +92,7 @@ fn compare(args: &CompareArgs) -> anyhow::Result<()> {
         With::Systems(args) => systems::compare(args),
         With::Ceph(args) => ceph::compare(args),
         With::Failover(args) => failover::compare(args),
+        With::Rebuild(args) => rebuild::compare(args),
         With::Faults(args) => systems::compare_faults(args),
         With::Images(args) => images::compare(args),
         With::Nvmeof(args) => systems::compare_nvmeof(args),

@@ -40,6 +40,9 @@ pub struct StartArgs {
     /// One more argument of `kermes dev up`, such as --up=--cores-per-osd=2
     #[arg(long, value_name = "ARGUMENT", allow_hyphen_values = true)]
     up: Vec<String>,
+    /// A setting of Kermes's OSDs, such as seastore_max_cache_size=1048576
+    #[arg(long, value_name = "NAME=VALUE")]
+    osd_option: Vec<String>,
     /// Turn on zero-copy writes in Kermes's own library. The results name the systems that have them
     #[arg(long)]
     zero_copy: bool,
@@ -192,7 +195,12 @@ impl StartArgs {
             "--port {port} --osds {osds} --osd-size {osd_size}GiB --pool rbd:{size}:32 --preallocate"
         );
         let up: Vec<&str> = usual.split(' ').chain(self.up.iter().map(String::as_str)).collect();
-        Ok(Cluster::up(directory, &up)?.0)
+        let (cluster, _) = Cluster::up(directory, &up)?;
+
+        for option in &self.osd_option {
+            cluster.ok(&format!("ceph config set osd {}", option.replacen('=', " ", 1)))?;
+        }
+        Ok(cluster)
     }
 
     fn start_ceph(&self, directory: &Path) -> anyhow::Result<Peer> {
