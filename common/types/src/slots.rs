@@ -1,13 +1,14 @@
 //! [`Slots`]: a table of things that wait for a completion, which finds them without a search.
 
-/// The low bits of a key are its slot's index plus one.
-const INDEX_BITS: u32 = 24;
+/// The low bits of a key are its slot's index plus one. Clients decide how many values wait, so
+/// there are enough for memory to run out first.
+const INDEX_BITS: u32 = 32;
 const INDEX_MASK: u64 = (1 << INDEX_BITS) - 1;
 
 /// Values in reused slots, under keys of `KEY_BITS` bits that are never 0.
 ///
 /// The high bits of a key count the uses of its slot, so a late completion finds nothing. With all
-/// 64 bits, a key comes again after 2^40 other values have had the same slot.
+/// 64 bits, a key comes again after 2^32 other values have had the same slot.
 #[derive(Debug)]
 pub struct Slots<T, const KEY_BITS: u32 = 64> {
     slots: Vec<Slot<T>>,
@@ -39,7 +40,7 @@ impl<T, const KEY_BITS: u32> Slots<T, KEY_BITS> {
     }
 
     /// # Panics
-    /// If the table holds 2^24 - 1 values already.
+    /// If the table holds 2^32 - 1 values already, whose slots alone take at least 64 GiB.
     #[inline]
     pub fn insert(&mut self, value: T) -> u64 {
         let key = self.free.pop().unwrap_or_else(|| self.grow());
@@ -152,5 +153,34 @@ mod tests {
             slots.remove(key).map(|()| key >> INDEX_BITS)
         });
         assert_eq!(keys, [0, 1, 2, 3, 0].map(Some));
+    }
+
+    #[test]
+    fn the_last_key_of_a_slot_is_followed_by_its_first() {
+        fn check<const KEY_BITS: u32>() {
+            let last = ((u64::MAX >> (64 - KEY_BITS)) & !INDEX_MASK) + 1;
+            let slots = vec![Slot { key: 0, value: None }];
+            let mut slots = Slots::<char, KEY_BITS> { slots, free: vec![last] };
+            assert_eq!(slots.insert('a'), last);
+            assert_eq!(slots.remove(last), Some('a'));
+
+            assert_eq!((slots.insert('b'), slots.insert('c')), (1, 2));
+            assert_eq!((slots.remove(last), slots.get(1)), (None, Some(&'b')));
+        }
+        check::<48>();
+        check::<64>();
+    }
+
+    /// One connection may have 2^17 small reads in flight.
+    #[test]
+    fn a_table_holds_the_reads_of_more_than_128_connections() {
+        let count = 128 << 17;
+        let mut slots = Slots::<(), 48>::default();
+        slots.slots.extend((1..count).map(|key| Slot { key, value: Some(()) }));
+
+        let keys = [(); 2].map(|()| slots.insert(()));
+        assert_eq!(keys, [count, count + 1]);
+        assert_eq!(keys.map(|key| slots.remove(key)), [Some(()); 2]);
+        assert!(slots.contains(1) && !slots.contains(count + 1));
     }
 }
