@@ -10,7 +10,7 @@ use crate::engine::Log;
 use futures_util::FutureExt;
 use in_place::InPlace;
 use objecter::cluster::{Cluster, ReadBuffer};
-use objecter::waits::Waits;
+use objecter::waits::{Waits, wait_on};
 use objecter::{
     ClientConfig, ClientNode, Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request,
     RequestId, SharedAddress, WatchId,
@@ -297,42 +297,6 @@ impl State {
     }
 }
 
-/// A request in flight. Dropping it gives the request up.
-struct Pending<'a> {
-    cluster: &'a LocalCluster,
-    id: RequestId,
-    has_buffer: bool,
-    is_done: bool,
-}
-
-impl Pending<'_> {
-    /// Waits until `poll` returns the request's result.
-    fn wait<T>(
-        mut self,
-        poll: impl Fn(&mut State, RequestId, &Context<'_>) -> Poll<T>,
-    ) -> impl Future<Output = T> {
-        poll_fn(move |context| {
-            let this = &mut self;
-            let result = poll(&mut this.cluster.0.borrow_mut(), this.id, context);
-            this.is_done = result.is_ready();
-            result
-        })
-    }
-}
-
-impl Drop for Pending<'_> {
-    #[inline]
-    fn drop(&mut self) {
-        let state = &mut *self.cluster.0.borrow_mut();
-        if !self.is_done {
-            state.waits.cancel(&mut state.node, self.id);
-        }
-        if self.has_buffer {
-            state.in_place.withdraw(self.id, state.network.tcp_mut());
-        }
-    }
-}
-
 /// Cleans up after a future, whether it has completed or was dropped before.
 struct Cleanup<'a, F: FnMut(&mut State)>(&'a LocalCluster, F);
 
@@ -345,8 +309,12 @@ impl<F: FnMut(&mut State)> Drop for Cleanup<'_, F> {
 impl Cluster for LocalCluster {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
         let id = self.0.borrow_mut().submit(request);
-        let pending = Pending { cluster: self, id, has_buffer: false, is_done: false };
-        match pending.wait(|state, id, context| state.waits.poll_reply(id, context)).await {
+        let reply = wait_on(
+            &self.0,
+            |state, context| state.waits.poll_reply(id, context),
+            |state| state.waits.cancel(&mut state.node, id),
+        );
+        match reply.await {
             Completion::Failed(failure) => Err(failure),
             completion => Ok(completion),
         }
@@ -373,8 +341,20 @@ impl Cluster for LocalCluster {
     ) -> impl Future<Output = Result<OpReply, Failure>> {
         let has_buffer = buffer.is_some();
         let id = self.0.borrow_mut().start_op(op, buffer);
-        let pending = Pending { cluster: self, id, has_buffer, is_done: false };
-        pending.wait(|state, id, context| state.node.poll_op(id, context))
+        let withdraw = move |state: &mut State| {
+            if has_buffer {
+                state.in_place.withdraw(id, state.network.tcp_mut());
+            }
+        };
+        let poll = move |state: &mut State, context: &Context<'_>| {
+            let result = std::task::ready!(state.node.poll_op(id, context));
+            withdraw(state);
+            Poll::Ready(result)
+        };
+        wait_on(&self.0, poll, move |state| {
+            state.waits.cancel(&mut state.node, id);
+            withdraw(state);
+        })
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {

@@ -1,10 +1,10 @@
 //! A client inside another [`Node`], for the asynchronous code which that node runs.
 
 use crate::cluster::{Cluster, ReadBuffer};
-use crate::waits::{Timer, Waits};
+use crate::waits::{Waits, wait_on};
 use crate::{
     ClientConfig, ClientNode, Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request,
-    RequestId, WatchId,
+    WatchId,
 };
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 use types::node::{Effect, Input, Node, ReceiveMemory};
 use types::time::Now;
@@ -106,54 +105,18 @@ impl EmbeddedClient {
     }
 }
 
-/// A request in flight. Dropping it gives the request up.
-struct Pending<'a> {
-    client: &'a EmbeddedClient,
-    id: RequestId,
-    is_done: bool,
-}
-
-impl Pending<'_> {
-    /// Waits until `poll` returns the request's result.
-    fn wait<T>(
-        mut self,
-        poll: impl Fn(&mut State, RequestId, &Context<'_>) -> Poll<T>,
-    ) -> impl Future<Output = T> {
-        poll_fn(move |context| {
-            let this = &mut self;
-            let result = poll(&mut this.client.0.borrow_mut(), this.id, context);
-            this.is_done = result.is_ready();
-            result
-        })
-    }
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        if !self.is_done {
-            let state = &mut *self.client.0.borrow_mut();
-            state.waits.cancel(&mut state.node, self.id);
-        }
-    }
-}
-
-/// A timer that is cancelled when its future is dropped.
-struct Sleeping<'a>(&'a EmbeddedClient, Timer);
-
-impl Drop for Sleeping<'_> {
-    fn drop(&mut self) {
-        self.0.0.borrow_mut().waits.cancel_timer(self.1);
-    }
-}
-
 impl Cluster for EmbeddedClient {
     async fn request(&self, request: Request) -> Result<Completion, Failure> {
         let id = {
             let state = &mut *self.0.borrow_mut();
             state.waits.submit(state.now, &mut state.node, request, &mut state.effects)
         };
-        let pending = Pending { client: self, id, is_done: false };
-        match pending.wait(|state, id, context| state.waits.poll_reply(id, context)).await {
+        let reply = wait_on(
+            &self.0,
+            |state, context| state.waits.poll_reply(id, context),
+            |state| state.waits.cancel(&mut state.node, id),
+        );
+        match reply.await {
             Completion::Failed(failure) => Err(failure),
             completion => Ok(completion),
         }
@@ -179,8 +142,11 @@ impl Cluster for EmbeddedClient {
     ) -> impl Future<Output = Result<OpReply, Failure>> {
         let state = &mut *self.0.borrow_mut();
         let id = state.node.start_op(state.now, op, &mut state.effects);
-        let pending = Pending { client: self, id, is_done: false };
-        pending.wait(|state, id, context| state.node.poll_op(id, context))
+        wait_on(
+            &self.0,
+            move |state, context| state.node.poll_op(id, context),
+            move |state| state.waits.cancel(&mut state.node, id),
+        )
     }
 
     async fn heard(&self, watch: WatchId) -> Heard {
@@ -189,11 +155,12 @@ impl Cluster for EmbeddedClient {
 
     async fn sleep(&self, time: Duration) {
         let at = self.0.borrow().now.mono + time;
-        let sleeping = Sleeping(self, self.0.borrow_mut().waits.new_timer(at));
-        poll_fn(|context| {
-            let state = &mut *self.0.borrow_mut();
-            state.waits.poll_timer(sleeping.1, state.now.mono, context)
-        })
+        let timer = self.0.borrow_mut().waits.new_timer(at);
+        wait_on(
+            &self.0,
+            |state, context| state.waits.poll_timer(timer, state.now.mono, context),
+            |state| state.waits.cancel_timer(timer),
+        )
         .await;
     }
 

@@ -2,8 +2,10 @@
 //! timers. Operations on objects need no entry here: see [`ClientNode::start_op`].
 
 use crate::{ClientNode, Completion, Failure, Heard, Request, RequestId, WatchId};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::task::{Context, Poll, Waker};
 use types::errno::ENOTCONN;
 use types::node::Effect;
@@ -160,5 +162,37 @@ impl Waits {
     /// When [`Waits::wake_sleepers`] is due.
     pub fn next_deadline(&self) -> Instant {
         self.timers.first_key_value().map_or(Instant::NEVER, |(timer, _)| timer.0)
+    }
+}
+
+/// Waits until `poll` returns a result from a client's `state`. If the future is dropped before
+/// that, even without a poll, it calls `cancel`.
+#[doc(hidden)]
+#[inline]
+pub fn wait_on<S, T>(
+    state: &RefCell<S>,
+    poll: impl Fn(&mut S, &Context<'_>) -> Poll<T>,
+    cancel: impl FnOnce(&mut S),
+) -> impl Future<Output = T> {
+    let mut pending = Pending { state, cancel: Some(cancel) };
+    poll_fn(move |context| {
+        let pending = &mut pending;
+        let result = poll(&mut pending.state.borrow_mut(), context);
+        pending.cancel.take_if(|_| result.is_ready());
+        result
+    })
+}
+
+struct Pending<'a, S, F: FnOnce(&mut S)> {
+    state: &'a RefCell<S>,
+    cancel: Option<F>,
+}
+
+impl<S, F: FnOnce(&mut S)> Drop for Pending<'_, S, F> {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(cancel) = self.cancel.take() {
+            cancel(&mut self.state.borrow_mut());
+        }
     }
 }
