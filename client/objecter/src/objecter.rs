@@ -43,13 +43,16 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use targets::{Target, Targets};
 use tokens::Tokens;
-use types::errno::EAGAIN;
+use types::errno::{EAGAIN, EMSGSIZE};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
-use types::{Epoch, FixedMap, Instant, OsdId, PgId, PoolId};
+use types::{EVersion, Epoch, FixedMap, Instant, OsdId, PgId, PoolId};
 use watches::Standing;
 
 pub(crate) use state::Owner;
+
+/// The most operations in one request, because its message counts them in 16 bits.
+const OPS_MAX: usize = u16::MAX as usize;
 
 /// The transaction ID of an operation. Later ones are greater, but need not be consecutive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -251,6 +254,9 @@ impl Objecter {
         }
 
         let mut op = OpState::new(now.mono, spec, owner, target);
+        if op.spec.ops.len() > OPS_MAX {
+            return self.refuse(tid, op, EMSGSIZE, out);
+        }
         if op.deadline != Instant::NEVER {
             self.deadlines.insert((op.deadline, tid));
         }
@@ -261,6 +267,15 @@ impl Objecter {
             true => self.place_homeless(now, m, out, fx),
             false => self.place(now, tid, true, m, out, fx),
         }
+    }
+
+    /// Ends an operation that cannot be sent, as if its OSD had refused it.
+    #[cold]
+    fn refuse(&mut self, tid: Tid, op: OpState, result: i32, out: &mut Vec<ObjecterEvent>) {
+        let version = EVersion::default();
+        let reply = OpReply { result, user_version: 0, version, outcomes: Vec::new() };
+        self.ops.insert(tid, op);
+        self.finish(tid, Ok(reply), out);
     }
 
     /// The result of an operation whose owner is a task. An OSD's error is a failure too.

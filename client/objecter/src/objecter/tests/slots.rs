@@ -122,3 +122,19 @@ fn the_error_of_an_osd_fails_a_task() {
     w.deliver(w.sent(tid).0.unwrap(), tid, OsdOpReply { result: -28, ..w.reply_to(tid, 0) });
     assert_eq!(w.version_of(tid), Poll::Ready(Err(Failure::Errno(-28))));
 }
+
+#[test]
+fn a_request_with_more_operations_than_a_message_can_count_is_refused() {
+    let mut w = World::with_map();
+    let mut start = |count| {
+        let spec = OpSpec::new(w.pool, "", "object", vec![Op::stat(); count]);
+        let (tid, owner) = (w.o.next_tid(), Owner::Task(Waker::noop().clone()));
+        w.o.submit_as(w.now, (tid, owner), spec.into(), &mut w.m, &mut w.out, &mut w.fx);
+        tid
+    };
+    let [longest, too_long] = [start(65_535), start(65_536)];
+
+    assert_eq!(w.o.sends, [longest]);
+    assert_eq!(w.version_of(too_long), Poll::Ready(Err(Failure::Errno(EMSGSIZE))));
+    assert_eq!(w.o.pending(), 1);
+}
