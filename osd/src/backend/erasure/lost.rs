@@ -70,8 +70,7 @@ async fn give_up(
     stripe: StripeId,
     lost: &layout::Ranges,
 ) -> bool {
-    // Reads that wait for the stripe fail from here on. One of them may hold its object.
-    primary.given_up.borrow_mut().insert(stripe);
+    primary.giving_up.borrow_mut().insert(stripe);
 
     let object = object.clone();
     let lost = lost.clone();
@@ -92,6 +91,7 @@ async fn give_up(
         Ok(Some(true))
     });
     let is_gone = removal.await.unwrap_or(false);
+    primary.giving_up.borrow_mut().remove(&stripe);
     primary.end_turn().await;
     is_gone
 }

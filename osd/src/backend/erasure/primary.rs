@@ -67,8 +67,8 @@ pub struct Primary {
     pub layout_work: Cell<usize>,
     /// The log was empty when the interval began. Chunks from before that belong to a log that is lost.
     pub began_empty: Cell<bool>,
-    /// The unfound stripes that the operator has given up.
-    pub given_up: RefCell<BTreeSet<StripeId>>,
+    /// The unfound stripes of which an object is about to be removed, as the operator has ordered.
+    pub giving_up: RefCell<BTreeSet<StripeId>>,
     /// These are shared by all PGs of the shard.
     pub fold_reservations: Reservations,
     pub rebuild_reservations: Reservations,
@@ -201,7 +201,7 @@ impl Primary {
             ledger: RefCell::default(),
             layout_work: Cell::new(0),
             began_empty: Cell::new(false),
-            given_up: RefCell::default(),
+            giving_up: RefCell::default(),
             fold_reservations,
             rebuild_reservations,
             hedges,
@@ -286,6 +286,12 @@ impl Primary {
     pub fn is_settled(&self, cx: &Context<'_>, hash: u32) -> bool {
         let is_free = |slot: &PgSlot| !slot.is_held(hash) || self.parked.borrow().contains(&hash);
         self.slot(cx).is_some_and(|slot| is_intact(cx, slot, hash) && is_free(slot))
+    }
+
+    /// Whether a removal waits for the objects with this stripe's hash. A read that lacks chunks
+    /// has to fail then, whichever stripe it needs, because it may hold them all.
+    pub fn is_giving_up_beside(&self, stripe: StripeId) -> bool {
+        self.giving_up.borrow().iter().any(|other| other.reversed_hash == stripe.reversed_hash)
     }
 
     /// Runs `look` until it returns something.

@@ -242,9 +242,7 @@ impl Wait {
         shortage: Unavailable,
     ) -> bool {
         self.unreadable_tries += u32::from(shortage == Unavailable::Unreadable);
-        if self.unreadable_tries == UNREADABLE_TRIES
-            || primary.given_up.borrow().contains(&stripe.id)
-        {
+        if self.unreadable_tries == UNREADABLE_TRIES || primary.is_giving_up_beside(stripe.id) {
             return false;
         }
 

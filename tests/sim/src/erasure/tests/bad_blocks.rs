@@ -88,6 +88,15 @@ impl Stripe {
         assert!(self.has_logged("too few chunks can be read of"));
     }
 
+    fn give_up_unfound(&mut self) {
+        let pg = self.pool.locate("0").0;
+        let primary: OsdId = map_of(&self.pool.cluster).pg_to_up_acting(pg).primary().unwrap();
+        let order =
+            json!({ "prefix": "mark_unfound_lost", "pgid": pg.to_string(), "mulcmd": "delete" });
+        assert_eq!(crate::tell::tell(&mut self.pool.cluster, primary, order).unwrap().result, 0);
+        wait_until_recovered(&mut self.pool);
+    }
+
     fn has_logged(&self, text: &str) -> bool {
         self.pool.cluster.world.alarms.iter().any(|line| line.contains(text))
     }
@@ -220,14 +229,28 @@ fn a_rebuild_that_meets_a_bad_block_gives_up_only_the_snapshot_that_needs_it() {
     stripe.lose_osd(2);
     stripe.wait_until_unfound();
 
-    let pg = stripe.pool.locate("0").0;
-    let primary: OsdId = map_of(&stripe.pool.cluster).pg_to_up_acting(pg).primary().unwrap();
-    let order =
-        json!({ "prefix": "mark_unfound_lost", "pgid": pg.to_string(), "mulcmd": "delete" });
-    assert_eq!(crate::tell::tell(&mut stripe.pool.cluster, primary, order).unwrap().result, 0);
-    wait_until_recovered(&mut stripe.pool);
+    stripe.give_up_unfound();
     assert_eq!(stripe.read(), 0);
     assert!(stripe.has_logged("is deleted as ordered"));
+}
+
+#[test]
+fn a_request_that_waits_for_any_stripe_of_its_object_does_not_stop_the_verdict() {
+    let mut stripe = Stripe::new(5, &[]);
+    let data = stripe.pool.write_objects(1, 8 * 64 * KIB).remove(0);
+    stripe.pool.order(json!({ "prefix": "osd set", "key": "norecover" }));
+    [1, 2].into_iter().for_each(|position| stripe.lose_osd(position));
+    stripe.pool.order(json!({ "prefix": "osd unset", "key": "norecover" }));
+    stripe.wait_until_unfound();
+
+    let last = data.len() - 1;
+    let compare = Op::cmpext(last as u64, data[last..].to_vec().into());
+    stripe.pool.probe.submit([Request::Op(stripe.pool.spec("0", compare))]);
+    stripe.pool.cluster.world.run_for(Duration::from_secs(1));
+    stripe.give_up_unfound();
+    let replies = stripe.pool.probe.wait(&mut stripe.pool.cluster).unwrap();
+    assert!(matches!(&replies[..], [Completion::Op(reply)] if reply.result == EIO));
+    assert_eq!(stripe.read(), ENOENT);
 }
 
 #[test]
