@@ -4,7 +4,7 @@
 //! has to happen before a write may be logged.
 
 pub mod erasure;
-mod replicated;
+pub(crate) mod replicated;
 
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{BackendScrub, Context, PgContext, ReadId, ReadResult};

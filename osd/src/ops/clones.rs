@@ -196,6 +196,19 @@ impl Clones {
         list
     }
 
+    /// The same list without some clones. One that loses its newer neighbour has no overlap left.
+    pub fn without(&self, is_gone: impl Fn(u64) -> bool) -> Self {
+        let mut kept: Vec<Clone> = Vec::new();
+        for clone in self.iter() {
+            if !is_gone(clone.id) {
+                kept.push(clone);
+            } else if let Some(older) = kept.last_mut() {
+                older.overlap = Overlap::here(&Ranges::default());
+            }
+        }
+        self.with(kept)
+    }
+
     pub fn at(&self, snap: u64) -> At {
         if snap > self.seq {
             return At::Head;

@@ -170,7 +170,11 @@ pub enum Input {
     /// The session with this OSD was lost; what was sent may not have arrived.
     PeerReset(OsdId),
     /// The operator gives up the unfound objects of a PG that is down.
-    Verdict(Verdict),
+    Verdict {
+        verdict: Verdict,
+        /// Heads that are not removed, because the caller makes them whiteouts.
+        kept: BTreeSet<HObject>,
+    },
     /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
     Tick,
@@ -627,7 +631,7 @@ impl Pg {
             Input::Wiped => self.on_wiped(view, fx),
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::SurplusRemoved { after, upto } => self.on_surplus_removed(&after, upto, fx),
-            Input::Verdict(verdict) => self.on_verdict(now, view, verdict, fx),
+            Input::Verdict { verdict, kept } => self.on_verdict(now, view, verdict, &kept, fx),
             Input::TooFull(osd) => self.on_too_full(view, osd, fx),
             Input::Tick => {
                 self.writes.on_tick(&self.local, &self.targets, now, fx);

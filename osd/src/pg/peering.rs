@@ -781,14 +781,17 @@ impl Pg {
         now: Instant,
         view: &dyn MapView,
         verdict: Verdict,
+        kept: &BTreeSet<HObject>,
         fx: &mut Vec<Effect>,
     ) {
         if !self.awaits_verdict() {
             return;
         }
         let objects: Vec<HObject> = self.local.dirty().cloned().collect();
-        let goes =
-            |o: &HObject| verdict == Verdict::Delete || self.local.dirt(o) == Some(Dirt::Torn);
+        let goes = |o: &HObject| {
+            let is_torn = self.local.dirt(o) == Some(Dirt::Torn);
+            (verdict == Verdict::Delete || is_torn) && !kept.contains(o)
+        };
         let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
         fx.extend(
             objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),

@@ -17,6 +17,7 @@ mod refused;
 #[cfg(test)]
 mod tests;
 mod value_limits;
+pub mod verdict;
 mod watchers;
 mod write;
 
@@ -28,7 +29,7 @@ use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
 use crate::pg::replicate::WriteId;
-use crate::pg::{Input as PgInput, Pg, Verdict, sources_of, verdict_writes};
+use crate::pg::{Pg, sources_of};
 use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
@@ -443,19 +444,6 @@ impl Requests {
             cx.drop_all(shed);
         }
         cx.pg.blocked_mut().take().into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
-    }
-
-    /// Gives up the unfound objects of a PG, and runs the requests that waited for them.
-    pub fn on_verdict(cx: &mut PgContext<'_>, backend: &mut dyn Backend, verdict: Verdict) {
-        if !cx.pg.is_active() {
-            return cx.input(PgInput::Verdict(verdict));
-        }
-        cx.pg.inventory.forget();
-        for write in verdict_writes(cx.pg.log(), cx.pg.next_version(), verdict) {
-            backend.submit(cx, write);
-        }
-        cx.report_soon();
-        Self::unblock(cx);
     }
 
     /// Runs the reads that waited for the lease.

@@ -19,7 +19,7 @@ use crate::context::{
 };
 use crate::map::View;
 use crate::pg::{Input as PgInput, Pg, Verdict};
-use crate::request::Requests;
+use crate::request::{self, Requests};
 use crate::watch::Link;
 use bench::Bench;
 use bytes::Bytes;
@@ -245,9 +245,7 @@ impl Shard {
     ) {
         self.with(now, view, out, |parts, cx| {
             parts.with_pg(cx, id, |parts, cx| parts.backends.of_mut(cx.pg).on_verdict(cx, verdict));
-            parts.with_pg(cx, id, |parts, cx| {
-                Requests::on_verdict(cx, parts.backends.of_mut(cx.pg), verdict)
-            });
+            parts.with_pg(cx, id, |_, cx| request::verdict::start(cx, verdict));
         });
     }
 

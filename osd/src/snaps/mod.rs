@@ -1,6 +1,7 @@
 //! Snapshots in the request path: which ones a write has to preserve, and which clone a read finds. `trimmer.rs` removes
 //! the clones of removed snapshots, and `pruner.rs` their keys in the clone index.
 
+pub mod loss;
 pub mod pruner;
 #[cfg(test)]
 mod tests;

@@ -8,21 +8,18 @@ use super::primary::{Primary, encoded, info_of};
 use super::{fold, garbage};
 use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
-use crate::context::Context;
+use crate::context::{Context, PgContext};
 use crate::map::View;
-use crate::ops::clones::{CLONES_XATTR, Clones, Ranges};
-use crate::ops::info::INFO_XATTR;
 use crate::ops::layout;
 use crate::ops::usage::{self, Usage, UsageChange};
-use crate::ops::{Change, ObjectInfo, own_xattrs};
 use crate::pg::MapView;
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
-use bytes::Bytes;
+use crate::snaps::loss::Remains;
 use messenger::messages::peer::chunks::StripeId;
 use seastore::{Miss, ObjectName};
 use std::rc::Rc;
-use types::{Encode, HObject, OsdId};
+use types::{EVersion, HObject, OsdId, SnapId};
 
 /// The OSDs that are down and have not been declared lost. Nothing records where chunks used to be,
 /// so any of them may have the missing ones.
@@ -96,35 +93,46 @@ async fn give_up(
     is_gone
 }
 
-/// A head with clones stays as a whiteout, so that its other snapshots can still be read.
+/// A clone leaves its head's list first. If the interval ends then, it is still unfound.
 fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(), Miss> {
-    let prior = info_of(cx, object)?.unwrap_or_default().version;
-    let before = usage::of_stored(cx.store, object)?;
-    let clones = own_xattrs::read::<Clones>(cx.store, object)?;
-    let cx = &mut primary.resolve(cx).expect("a PG with a settled object serves");
-    let version = cx.pg.next_version();
-    let (mut kind, mut changes, mut after) =
-        (EntryKind::Delete, vec![Change::Remove], Usage::default());
-    if let Some(mut clones) = clones.filter(|clones| !clones.is_empty()) {
-        clones.note_changed(&Ranges::from_iter([(0, u64::MAX)]));
-        let info = ObjectInfo {
-            version,
-            prior_version: prior,
-            is_whiteout: true,
-            has_clones: true,
-            is_measured: true,
-            ..ObjectInfo::default()
-        };
-        let set = |name, value| Change::SetXattr { name: Bytes::from_static(name), value };
-        let xattrs = [set(CLONES_XATTR, clones.to_vec().into()), set(INFO_XATTR, info.to_xattr())];
-        changes.extend([Change::Touch].into_iter().chain(xattrs));
-        (kind, after.objects) = (EntryKind::Modify, 1);
-    }
-    let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
-    fold::on_write(primary, &write);
-    cx.count_write(object, UsageChange { before, after });
-    Replicated.submit(cx, write);
+    let head = HObject { snap: SnapId::HEAD, ..object.clone() };
+    let unlisted = Remains::of_head(cx.store, &head, object.snap)?;
+    let removed = Remains::of_lost(cx.store, object, |_| false)?;
 
+    let mut steps = Vec::new();
+    for (object, remains) in unlisted.map(|of| (&head, of)).into_iter().chain([(object, removed)]) {
+        let prior = info_of(cx, object)?.unwrap_or_default().version;
+        steps.push(Step { object, remains, prior, before: usage::of_stored(cx.store, object)? });
+    }
+
+    let cx = &mut primary.resolve(cx).expect("a PG with a settled object serves");
+    steps.into_iter().for_each(|step| step.submit(cx, primary));
     cx.alarm(format!("pg {}: {object} has too few chunks, and is deleted as ordered", primary.pg));
     Ok(())
+}
+
+/// One log entry of a removal.
+struct Step<'a> {
+    object: &'a HObject,
+    remains: Remains,
+    prior: EVersion,
+    before: Usage,
+}
+
+impl Step<'_> {
+    fn submit(self, cx: &mut PgContext<'_>, primary: &Primary) {
+        let Self { object, remains, prior, before } = self;
+        let (kind, after) = match (remains.is_nothing(), remains.info.is_whiteout) {
+            (true, _) => (EntryKind::Delete, Usage::default()),
+            (false, true) => (EntryKind::Modify, Usage { objects: 1, ..Usage::default() }),
+            (false, false) => (EntryKind::Modify, before),
+        };
+        let version = cx.pg.next_version();
+        let changes = remains.changes(prior, version);
+        let write = NewWrite::internal(kind, object.clone(), (prior, version), changes);
+
+        fold::on_write(primary, &write);
+        cx.count_write(object, UsageChange { before, after });
+        Replicated.submit(cx, NewWrite { user_version: remains.info.user_version, ..write });
+    }
 }

@@ -59,6 +59,41 @@ fn only_requests_for_an_unfound_object_wait_for_the_verdict() {
     }
 }
 
+/// Without marks the PG is down until the verdict.
+#[test]
+fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
+    for features in [FEATURES, types::features::JOINS] {
+        let mut w = World::with_features(&[0], 0, features);
+        w.next_interval();
+        for (seq, data) in (0..).zip(["kept", "lost", "head"]) {
+            w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
+            w.send(seq, "x", Op::write_full(data.into()));
+            w.settle();
+        }
+        for snap in [SnapId(2), SnapId::HEAD] {
+            let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
+            local.repair(&HObject { snap, ..x() }, PRIMARY, &mut Vec::new());
+        }
+        w.next_interval();
+        assert_eq!(w.shard.shared.pgs[&PG].awaits_verdict(), features != FEATURES);
+
+        let mut out = Vec::new();
+        w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
+        w.take(out);
+        w.settle();
+
+        let mut w = w.restarted();
+        for (tid, snap) in (10..).zip([SnapId(1), SnapId(2), SnapId::HEAD]) {
+            let mut read = w.request(8, tid, "x", vec![Op::read(0, 0)]);
+            read.request.snap = snap;
+            w.submit(read);
+            w.settle();
+        }
+        assert_eq!(w.results(), [(10, 0), (11, errno::ENOENT), (12, errno::ENOENT)]);
+        assert_eq!(w.replies[0].1.outcomes[0].output.to_bytes(), "kept");
+    }
+}
+
 #[test]
 fn objects_stay_unfound_while_the_log_is_trimmed() {
     let mut w = World::with_unfound();

@@ -7,11 +7,11 @@ use crate::check::stores::damage::{
 };
 use crate::disk::Disk;
 use bytes::Bytes;
-use messenger::messages::Op;
+use messenger::messages::{Op, OpCode};
 use objecter::{Completion, OpSpec, Request};
 use seastore::{ObjectName, TxnOp};
 use types::errno::{EIO, ENOENT};
-use types::{OsdId, SnapContext};
+use types::{OsdId, SnapContext, SnapId};
 
 const BLOCK: u64 = 4 * KIB;
 
@@ -232,6 +232,11 @@ fn a_rebuild_that_meets_a_bad_block_gives_up_only_the_snapshot_that_needs_it() {
     stripe.give_up_unfound();
     assert_eq!(stripe.read(), 0);
     assert!(stripe.has_logged("is deleted as ordered"));
+
+    // Only the head is listed. The clone would claim an overlap with it.
+    let list = OpSpec { snap: SnapId::DIR, ..stripe.pool.spec("0", Op::new(OpCode::LIST_SNAPS)) };
+    let (_, listed) = stripe.pool.run(vec![list]).remove(0);
+    assert_eq!(listed[6..10], 1u32.to_le_bytes());
 }
 
 #[test]
