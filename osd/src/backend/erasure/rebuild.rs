@@ -182,7 +182,7 @@ pub async fn restore(
     is_ordered: bool,
 ) -> Left {
     let stripe = copies.stripe;
-    let filled = fill(primary, copies).await;
+    let filled = fill(primary, copies, is_ordered).await;
     let stored = &filled.stored.places;
     let mut held = copies.held.to_vec();
     held.extend(stored.iter().map(|(position, osd)| (*osd, *position)));
@@ -242,7 +242,7 @@ struct Filled {
     lost: Ranges,
 }
 
-async fn fill(primary: &Rc<Primary>, copies: Copies<'_>) -> Filled {
+async fn fill(primary: &Rc<Primary>, copies: Copies<'_>, is_ordered: bool) -> Filled {
     let stripe = copies.stripe;
     let gaps = copies.fillable(primary);
     let wanted = bits(gaps.iter().copied());
@@ -266,10 +266,15 @@ async fn fill(primary: &Rc<Primary>, copies: Copies<'_>) -> Filled {
     if !is_done(&found) {
         found.add_any(primary, 0, is_done).await;
     }
+    if is_ordered {
+        found.give_up_bad_blocks();
+    }
 
+    // A gap counts as failed, and is tried again, unless lost bytes explain it.
     let stored = put(primary, &found, gaps, purpose).await;
-    let undecodable = if found.has_silent_osd { 0 } else { stored.undecodable };
-    let lost = if undecodable == 0 { Ranges::default() } else { found.blocks.lost() };
+    let is_short = stored.undecodable != 0 && !found.has_silent_osd;
+    let lost = if is_short { found.blocks.lost() } else { Ranges::default() };
+    let undecodable = if lost.is_empty() { 0 } else { stored.undecodable };
     Filled { stored, damaged: found.damaged(), undecodable, lost }
 }
 

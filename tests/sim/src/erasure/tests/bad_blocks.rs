@@ -26,7 +26,11 @@ struct Stripe {
 impl Stripe {
     /// The blocks with these indexes are zeros.
     fn new(osds: u32, zeros: &[u64]) -> Self {
-        let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning: patient() }, osds, 64 << 20);
+        Self::with_parity(1, osds, zeros)
+    }
+
+    fn with_parity(m: u32, osds: u32, zeros: &[u64]) -> Self {
+        let mut pool = Scripted::new(Coding { k: 2, m, tuning: patient() }, osds, 64 << 20);
         let block = |index| match zeros.contains(&index) {
             true => vec![0; BLOCK as usize].into(),
             false => pool.data(BLOCK),
@@ -256,6 +260,21 @@ fn a_request_that_waits_for_any_stripe_of_its_object_does_not_stop_the_verdict()
     let replies = stripe.pool.probe.wait(&mut stripe.pool.cluster).unwrap();
     assert!(matches!(&replies[..], [Completion::Op(reply)] if reply.result == EIO));
     assert_eq!(stripe.read(), ENOENT);
+}
+
+#[test]
+fn a_rebuild_that_waits_for_an_ordered_repair_continues_after_it() {
+    let mut stripe = Stripe::with_parity(2, 5, &[3]);
+    (0..4).for_each(|position| stripe.change(position, remove_manifest));
+    stripe.flip(8 + 3);
+    stripe.lose_osd(3);
+    stripe.pool.wait_until("stopped", |pool| pool.has_state("degraded"));
+    assert!(stripe.has_logged("only `ceph pg repair` rebuilds it"));
+
+    let pg = stripe.pool.locate("0").0.to_string();
+    stripe.pool.order(json!({ "prefix": "pg repair", "pgid": pg }));
+    wait_until_recovered(&mut stripe.pool);
+    assert_eq!(stripe.read(), 0);
 }
 
 #[test]
