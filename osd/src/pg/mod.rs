@@ -171,9 +171,8 @@ pub enum Input {
     PeerReset(OsdId),
     /// The operator gives up the unfound objects of a PG that is down.
     Verdict {
-        verdict: Verdict,
-        /// Heads that are not removed, because the caller makes them whiteouts.
-        kept: BTreeSet<HObject>,
+        /// Those of them that do not keep their old contents.
+        removed: BTreeSet<HObject>,
     },
     /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
@@ -631,7 +630,7 @@ impl Pg {
             Input::Wiped => self.on_wiped(view, fx),
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::SurplusRemoved { after, upto } => self.on_surplus_removed(&after, upto, fx),
-            Input::Verdict { verdict, kept } => self.on_verdict(now, view, verdict, &kept, fx),
+            Input::Verdict { removed } => self.on_verdict(now, view, &removed, fx),
             Input::TooFull(osd) => self.on_too_full(view, osd, fx),
             Input::Tick => {
                 self.writes.on_tick(&self.local, &self.targets, now, fx);

@@ -29,10 +29,10 @@ use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
-use super::unfound::{self, Search, Source, Verdict};
+use super::unfound::{self, Search, Source};
 use super::{
-    Changed, Dirt, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token,
-    decoded, meta_object,
+    Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
+    meta_object,
 };
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
@@ -780,18 +780,14 @@ impl Pg {
         &mut self,
         now: Instant,
         view: &dyn MapView,
-        verdict: Verdict,
-        kept: &BTreeSet<HObject>,
+        removed: &BTreeSet<HObject>,
         fx: &mut Vec<Effect>,
     ) {
         if !self.awaits_verdict() {
             return;
         }
         let objects: Vec<HObject> = self.local.dirty().cloned().collect();
-        let goes = |o: &HObject| {
-            let is_torn = self.local.dirt(o) == Some(Dirt::Torn);
-            (verdict == Verdict::Delete || is_torn) && !kept.contains(o)
-        };
+        let goes = |o: &HObject| removed.contains(o);
         let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
         fx.extend(
             objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),

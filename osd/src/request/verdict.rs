@@ -10,7 +10,7 @@ use crate::context::task::Io;
 use crate::context::{OBJECTS_AT_HAND, PgContext};
 use crate::ops::txn_op;
 use crate::pg::log::EntryKind;
-use crate::pg::{Input as PgInput, Verdict, verdict_writes};
+use crate::pg::{Dirt, Input as PgInput, Verdict, verdict_writes};
 use crate::scheduler::Class;
 use crate::snaps::loss::Remains;
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,7 +75,10 @@ fn settle_marks(cx: &mut PgContext<'_>, verdict: Verdict, whiteouts: &Whiteouts)
 /// The other replicas recover the whiteouts from this copy. Those are stored after the new log,
 /// because until then a returning OSD may send only the changes since the old contents.
 fn resume_peering(cx: &mut PgContext<'_>, verdict: Verdict, whiteouts: &Whiteouts) {
-    cx.input(PgInput::Verdict { verdict, kept: whiteouts.keys().cloned().collect() });
+    let is_torn = |object| cx.pg.local.dirt(object) == Some(Dirt::Torn);
+    let given_up = cx.pg.local.dirty().filter(|o| verdict == Verdict::Delete || is_torn(o));
+    let removed = given_up.filter(|object| !whiteouts.contains_key(object)).cloned().collect();
+    cx.input(PgInput::Verdict { removed });
 
     let version = cx.pg.log().head();
     for (head, remains) in whiteouts {
