@@ -98,6 +98,7 @@ impl Of {
             ],
             Self::Guarantees => &[
                 ("--test sim-tests", "programs::"),
+                ("--package kermes-osd --lib", "node::tests::new_maps::"),
                 ("--package kermes-osd --lib", "watch::"),
                 ("--package kermes-osd --lib", "pgls::"),
                 ("--package kermes-osd --lib", "request::"),

@@ -109,6 +109,30 @@ fn no_lease_is_granted_or_used_across_a_map_that_waits() {
 }
 
 #[test]
+fn a_request_waits_for_the_map_that_it_was_sent_with() {
+    let mut w = World::new(2);
+    let stats = |w: &mut World| {
+        [0, 1].map(|pg| {
+            w.send(9, pg, Op::stat());
+            w.settle();
+            w.replies.pop().map(|(_, reply)| reply.result)
+        })
+    };
+
+    // One write comes from its client, and one from a core that has the map already.
+    let current = w.map.epoch;
+    w.map.epoch = current.next();
+    client_writes(&mut w, 0, 1, 0);
+    w.send(2, 1, Op::write_full(pattern(9)));
+    w.map.epoch = current;
+    w.settle();
+    assert_eq!(stats(&mut w), [Some(types::errno::ENOENT); 2]);
+
+    publish(&mut w, |_| {});
+    assert_eq!(stats(&mut w), [Some(0); 2]);
+}
+
+#[test]
 fn a_turn_copies_fewer_maps_in_a_larger_cluster() {
     let applied = [400, 4000].map(|osds| {
         let mut w = World::before_start(1);
