@@ -6,6 +6,8 @@ use std::time::Duration;
 
 /// Stands for mirroring in an error. Mirroring is recorded in the pool, and has no feature bit of its own.
 pub(crate) const MIRRORED: u64 = 1 << 63;
+/// Stands for a clone that librbd encrypts with a key of its own, which has no feature bit either.
+pub(crate) const OWN_KEY: u64 = 1 << 62;
 
 /// Why an image's header cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -75,6 +77,8 @@ impl IoError {
         match self {
             Self::OutOfRange => 22,
             Self::ReadOnly | Self::Locked => 30,
+            // It is ENOKEY, because Ceph's `rbd` must not take over either without the passphrases.
+            Self::Features(OWN_KEY) => 126,
             Self::Features(_) | Self::NoFence => 95,
             Self::Abandoned => 125,
             Self::Lost { errno } => -errno,
@@ -92,6 +96,10 @@ fn describe(refused: u64) -> String {
     }
     if refused == MIRRORED {
         return "the image is mirrored; use Ceph's `rbd`, or disable its mirroring first".into();
+    }
+    if refused == OWN_KEY {
+        let advice = "use Ceph's `rbd`, with the passphrases for a flatten or a resize";
+        return format!("the clone is encrypted with another key than its parent; {advice}");
     }
     let mut names: Vec<String> = features::names(refused).into_iter().map(Into::into).collect();
     let unnamed = features::NAMES.iter().fold(refused, |rest, (bit, _)| rest & !bit);

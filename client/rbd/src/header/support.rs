@@ -5,8 +5,9 @@
 
 use crate::calls::directory;
 use crate::calls::features::{self, operation};
-use crate::error::MIRRORED;
+use crate::error::{MIRRORED, OWN_KEY};
 use crate::{Cluster, Image, IoError, found};
+use bytes::Bytes;
 
 const WRITABLE: u64 =
     features::DEFAULT | features::STRIPING | features::DATA_POOL | features::OPERATIONS;
@@ -14,6 +15,8 @@ const WRITABLE: u64 =
 const READABLE: u64 = WRITABLE | features::JOURNALING | features::NON_PRIMARY;
 const OPERATIONS: u64 =
     operation::CLONE_PARENT | operation::CLONE_CHILD | operation::GROUP | operation::SNAP_TRASH;
+/// The magic number of a LUKS header that librbd has written to a clone.
+const OWN_KEY_MAGIC: &[u8] = b"RBDL\xba\xbe";
 
 fn only(features: u64, supported: u64) -> Result<(), IoError> {
     match features & !supported {
@@ -56,4 +59,17 @@ pub async fn check_not_mirrored<C: Cluster>(image: &Image<C>) -> Result<(), IoEr
         Some(_) => Err(IoError::Features(MIRRORED)),
         None => Ok(()),
     }
+}
+
+/// Refuses a clone whose parent's bytes cannot become its own, because librbd has to encrypt them
+/// again with the clone's key. `read_start` reads this many bytes from the start of the image.
+pub(crate) async fn check_copyable<C>(
+    image: &Image<C>,
+    read_start: impl AsyncFnOnce(u64) -> Result<Bytes, IoError>,
+) -> Result<(), IoError> {
+    let len = image.size.min(OWN_KEY_MAGIC.len() as u64);
+    if image.parent.is_some() && read_start(len).await? == OWN_KEY_MAGIC {
+        return Err(IoError::Features(OWN_KEY));
+    }
+    Ok(())
 }

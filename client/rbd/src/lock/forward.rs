@@ -5,6 +5,7 @@
 //! owner remembers the requests that it has seen.
 
 use super::{ExclusiveLock, IfOwned};
+use crate::error::OWN_KEY;
 use crate::notify::messages::{Message, Operation, RequestId};
 use crate::shared::{Shared, Waiters};
 use crate::{Cluster, Error, IoError, OpenError, Progress};
@@ -162,6 +163,8 @@ impl<C: Cluster> Forwarder<C> {
             Ok(_) => 0,
             // The next owner can run it.
             Err(Error::Locked | Error::Io(IoError::Lost { .. })) => ERESTART,
+            // The requester then takes the lock, and may have the passphrases.
+            Err(Error::Io(IoError::Features(OWN_KEY))) => EOPNOTSUPP,
             Err(error) => -error.errno(),
         };
         self.received.borrow_mut().finish(id, result);

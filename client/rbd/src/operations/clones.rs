@@ -5,6 +5,7 @@ use crate::calls::clones::{self as calls, CHILDREN, Child, ParentImage};
 use crate::calls::features::{self, operation};
 use crate::disk::OpenDisk;
 use crate::header::image::{Snapshot, header_object};
+use crate::header::support;
 use crate::object_map::select;
 use crate::{Cluster, Error, Image, Pool, Progress, found};
 use objecter::{Completion, Failure, Request};
@@ -111,6 +112,8 @@ pub async fn flatten<C: Cluster>(
     let layers = disk.0.header.layers().await?;
     let image = &layers[0];
     attached_parent(image).await?.ok_or(Error::NoParent)?;
+    support::check_copyable(image, async |len| disk.read_into(0, len, None).await).await?;
+
     let count = image.inherited_object_count();
     let objects = select(0..count, |objects| layers.may_inherit(0, objects));
     trim::for_each(objects, count, progress, |object| disk.copy_up(object)).await?;

@@ -4,6 +4,7 @@ use super::trim;
 use crate::calls::object_map::{self, State};
 use crate::calls::{features, header};
 use crate::disk::OpenDisk;
+use crate::header::support;
 use crate::object_map::{OBJECTS_MAX, invalidate, select};
 use crate::{Cluster, Error, Image, Progress};
 use objecter::Failure;
@@ -51,6 +52,8 @@ async fn copy_up_for_snapshots<C: Cluster>(
     if image.snapshots.is_empty() || overlap <= size {
         return Ok(());
     }
+    support::check_copyable(image, async |len| disk.read_into(0, len, None).await).await?;
+
     let len = |object, size| trim::object_len(object, size, image.order, image.stripe);
     let count = image.object_count(overlap);
     let layers = disk.0.header.cached();

@@ -186,6 +186,20 @@ fn the_data_kept_for_fenced_changes_is_bounded() {
 }
 
 #[test]
+fn a_clone_with_a_key_of_its_own_gets_nothing_of_its_parent() {
+    let context = SnapContext { seq: 3, snaps: vec![3] };
+    let mut store = Store { context, map: vec![1, 0, 0, 0, 0, 0, 0, 0], ..clone() };
+    store.objects.insert(OWN.into(), b"RBDL\xba\xbe\0\x01".into());
+    let mut world = World::new(store, |disk| async move {
+        let flatten = disk.open.perform(&messages::Operation::Flatten, &|_, _| ()).await;
+        [flatten.map(drop), crate::resize::resize_on(&disk, 0, true).await]
+    });
+
+    let refused = Err(crate::Error::Io(IoError::Features(crate::error::OWN_KEY)));
+    assert_eq!(world.run().result, Some([refused.clone(), refused]));
+}
+
+#[test]
 fn a_parent_whose_snapshot_is_gone_does_not_show() {
     let mut world =
         World::new(Store { features: 0, ..clone() }, |disk| async move { disk.read(0, 1).await });
