@@ -263,6 +263,7 @@ impl Export {
             Err(error) => return self.damage(&finding_of(o, 0, &error), Lost::Objects),
         };
         self.put(&Frame::Object { name: (**o).clone(), size })?;
+        self.xattrs(shard, o)?;
         self.pieces(0, data.pieces)?;
         self.objects += 1;
         self.put(&Frame::ObjectEnd)

@@ -9,6 +9,7 @@ use crate::{DeviceArgs, MkfsArgs, What, mkfs, open_store, shown};
 use bytes::Bytes;
 use cli::connect::Format;
 use maps::PgPool;
+use osd::backend::erasure::MANIFEST_XATTR;
 use osd::ops::layout::LAYOUT_XATTR;
 use seastore::TxnOp;
 use std::collections::BTreeMap;
@@ -58,6 +59,12 @@ fn filled_store(scratch: &Scratch) -> DeviceArgs {
     let write =
         |hash| TxnOp::Write { o: chunk(hash).into(), offset: 0, data: bytes_of(hash).into() };
     ops.extend([0, 1, 5].map(write));
+    // Chunk 0 is one of an earlier release.
+    ops.extend([1, 5].map(|hash| TxnOp::SetXattr {
+        o: chunk(hash).into(),
+        name: MANIFEST_XATTR.into(),
+        value: format!("sums of {hash}").into(),
+    }));
     let args = empty_store(scratch, "source");
     let (device, sb) = open_store(&args.device, None).unwrap();
     Writer::mount_all(&Readers::new(device), sb).unwrap().commit(0, ops).unwrap();
@@ -74,6 +81,13 @@ fn contents(args: &DeviceArgs) -> (Vec<PgId>, BTreeMap<HObject, Bytes>) {
     let mut read = |o: &HObject| shard.read(o, 0, 1 << 20).unwrap().result.unwrap().into_bytes();
     let objects = names.iter().map(|o| ((**o).clone(), read(o))).collect();
     (shard.store.collections().map(|(pg, _)| pg).collect(), objects)
+}
+
+fn manifest(args: &DeviceArgs, hash: u32) -> Option<Vec<u8>> {
+    let (device, sb) = open_store(&args.device, None).unwrap();
+    let readers = Readers::new(device);
+    let mut shard = Shard::mount(&readers, sb, 0, Mode::Look).unwrap();
+    shard.look(|store| Ok(store.xattr(&chunk(hash), MANIFEST_XATTR)?.map(Vec::from))).unwrap()
 }
 
 fn pg(pg: PgId) -> What {
@@ -99,6 +113,7 @@ fn a_pg_moves_with_its_chunks_whether_or_not_the_store_has_its_log() {
     }
     assert_eq!(contents(&source).1.len(), 4);
     assert_eq!(contents(&target), contents(&source));
+    assert_eq!([0, 5].map(|hash| manifest(&target, hash)), [None, Some(b"sums of 5".to_vec())]);
 
     let file = scratch.0.path().join("refused");
     let refusal = |what| export(&source, &what, None, &file, false).unwrap_err().to_string();
