@@ -175,17 +175,21 @@ impl Core {
 
     /// The same, once `more` bytes of pages are dirty. It includes the segments for the pages of a victim.
     fn checkpoint_segments_after(&self, more: u64) -> u64 {
+        self.segments_for_pages(more, self.dirty_bytes_max(more, 0)) + self.segments_for_gaps()
+    }
+
+    /// The part of those that a checkpoint writes to, if it has at least `least_bytes` of pages.
+    fn segments_for_pages(&self, more: u64, least_bytes: u64) -> u64 {
         let blocks = self.segments.blocks() as u64;
         let for_victim = if self.pages_of_moves(blocks) > blocks { COPIES } else { 1 };
         let promised = self.promised_pages().saturating_sub(for_victim * blocks);
         let pages = self.dirty_blocks() + more / BLOCK + promised;
-        let pages = pages.max(self.dirty_bytes_max(more, 0) / BLOCK);
+        let pages = pages.max(least_bytes / BLOCK);
         // A crash wastes the rest of a zone, and no checkpoint can fill that gap.
         let head = if self.device.is_zoned() { 0 } else { self.meta_head_blocks() };
         (pages + self.table_blocks()).saturating_sub(head).div_ceil(blocks)
             + for_victim
             + self.chained_segments()
-            + self.segments_for_gaps()
     }
 }
 
@@ -306,10 +310,17 @@ impl Core {
     }
 
     /// The same, once `more` bytes of pages are dirty.
+    ///
+    /// An upgrade or a larger cache can leave a full store without its reserves, and only removals
+    /// bring them back. So while no space is available, work that may use [`RESERVE_FREEING`]
+    /// leaves only what the pages that are dirty need.
     pub fn writable_bytes_after(&self, more: u64, reserve: u64) -> u64 {
         let lost = self.journal.left_unused_max() as u64;
         let blocks = self.segments.blocks() as u64;
-        let checkpoint = self.checkpoint_segments_after(more);
+        let checkpoint = match reserve <= RESERVE_CLEANER && self.available_blocks(0) < 0 {
+            true => self.segments_for_pages(more, 0),
+            false => self.checkpoint_segments_after(more),
+        };
         let is_in_reserve = self.segments.free_count() < checkpoint + RESERVE_CLEANER;
         if is_in_reserve || self.checkpoint.shortage.is_some() {
             // The journal may have begun a segment for the cleaner's moves, and the rest of that is not for transactions.
@@ -597,6 +608,21 @@ mod tests {
         let set = |n| TxnOp::OmapSetHeader { o: name(n), header: vec![1; 512 << 10].into() };
         rig.commit((0..4).map(set).collect());
         assert!(rig.core.checkpoint_segments() > 8);
+    }
+
+    #[test]
+    fn only_removals_and_upkeep_go_on_in_a_full_store_without_its_reserves() {
+        let mut rig = Rig::with_pages(1000);
+        rig.pretend_zones();
+        let core = &mut rig.core;
+        while core.segments.free_count() >= core.checkpoint_segments() + RESERVE_CLEANER {
+            core.segments.allocate(crate::segments::Use::Cold);
+        }
+        assert_eq!(core.writable_bytes(RESERVE_CLEANER), 0);
+
+        core.meta.data_blocks = core.data_blocks_max() + 1;
+        assert!(core.writable_bytes(RESERVE_CLEANER) > 0);
+        assert_eq!(core.writable_bytes(RESERVE_CLEANER + RESERVE_FREEING), 0);
     }
 
     #[test]
