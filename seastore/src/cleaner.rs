@@ -114,6 +114,7 @@ impl Cleaner {
     /// Does all that can be done without waiting. Call it only between transactions.
     pub fn step(&mut self, core: &mut Core) {
         core.rewrite_fetched_pages();
+        let was_stalled = core.claims.cleaner().is_stalled;
         core.claims.set_cleaner_stalled(false);
         if self.victims.is_empty() || !core.is_below_free_target() {
             core.claims.set_allowance(core.journal.appended + core.segments.blocks() as u64);
@@ -130,6 +131,12 @@ impl Cleaner {
         }
         if core.is_ready() {
             core.wake_space_waiter();
+        }
+
+        // A transaction that waits beyond the available space is refused from now on.
+        let has_stalled = !was_stalled && core.claims.cleaner().is_stalled;
+        if has_stalled && core.claims.free_bytes_wanted() > 0 && core.available_blocks(0) < 0 {
+            core.events.push(StoreEvent::Room);
         }
     }
 

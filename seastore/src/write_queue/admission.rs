@@ -216,11 +216,50 @@ impl Admitted {
     }
 
     /// The answer to a transaction whose space is available, but that waits for `bytes` of free segments.
+    ///
+    /// The cleaner is sure to free only the available space. Once it has stalled, a transaction
+    /// that goes beyond that would wait forever, and the removals behind it too.
     fn wait_until_free(&self, core: &Core, bytes: u64) -> SubmitError {
+        if self.class == Class::Small
+            && core.claims.cleaner().is_stalled
+            && let Err(error) = (Self { class: Class::Bulk, ..*self }).check_available(core, 0)
+        {
+            core.claims.forget_free_bytes_wanted();
+            return error;
+        }
+
         core.claims.want_free_bytes(bytes);
         // The broker must not take that space away, and the caller has to be woken if something else does.
         let level = core.available_blocks(0).min((self.bytes / BLOCK) as i64);
         core.claims.want_available(Some(level).filter(|level| *level > 0));
         SubmitError::Busy
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cleaner::Cleaner;
+    use crate::event::StoreEvent;
+    use crate::segments::Use;
+    use crate::testing::{Rig, set_pages};
+
+    #[test]
+    fn a_stalled_cleaner_ends_the_wait_of_a_transaction_beyond_the_available_space() {
+        let (mut rig, mut cleaner) = (Rig::new(), Cleaner::default());
+        rig.checkpoint();
+        let core = &mut rig.core;
+        while core.segments.free_count() > RESERVE_CLEANER {
+            core.segments.allocate(Use::Cold);
+        }
+        core.meta.data_blocks = core.data_blocks_max() + 1;
+        let small = Transaction::from(vec![set_pages(0..1, 1)]);
+        assert_eq!(Admitted::new(core, &small).err(), Some(SubmitError::Busy));
+
+        core.events.clear();
+        (0..3).for_each(|_| cleaner.step(core));
+        assert_eq!(core.events, [StoreEvent::Room]);
+        assert_eq!(Admitted::new(core, &small).err(), Some(SubmitError::Full));
+        assert_eq!(core.claims.free_bytes_wanted(), 0);
     }
 }
