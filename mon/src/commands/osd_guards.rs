@@ -233,6 +233,14 @@ struct Needs {
     /// They may hold the last copy of something.
     stored: Vec<u32>,
     unknown: Vec<u32>,
+    /// A clean PG that may need one of its earlier copies.
+    damaged: Option<PgId>,
+}
+
+/// Whether a block may be unreadable on all OSDs of a PG. Its primary keeps its strays by the same
+/// rule: such a block is an error of its sender and of its receiver.
+fn may_have_lost_blocks(stat: &PgStat, size: usize) -> bool {
+    stat.sum.num_deep_scrub_errors >= size.min(2) as i64
 }
 
 impl Needs {
@@ -240,17 +248,22 @@ impl Needs {
         let (map, mut counts) = (reports.map.clone(), BTreeMap::<OsdId, usize>::new());
         // The map of a monitor that is catching up may lack whole pools.
         let mut all_clean = !reports.is_catching_up;
+        let mut needs = Self::default();
         for (pg, stat) in std::mem::take(&mut reports.pgs) {
             let (mapping, size) = (reports.mapping(pg).await, map.pools[&pg.pool].size as usize);
             let stat = stat.as_deref().filter(|stat| present(&stat.acting).count() >= size);
             all_clean =
                 all_clean && reports.show(stat, &mapping, pg_state::ACTIVE | pg_state::CLEAN).await;
+            if all_clean && stat.is_some_and(|stat| may_have_lost_blocks(stat, size)) {
+                (all_clean, needs.damaged) = (false, Some(pg));
+            }
+
             let named = mapping.named_osds().filter(|osd| osds.contains(osd));
             for osd in named.collect::<BTreeSet<_>>() {
                 *counts.entry(osd).or_default() += 1;
             }
         }
-        let mut needs = Self::default();
+
         for osd in osds {
             let mapped = counts.get(osd).copied().unwrap_or(0);
             needs.mapped += mapped;
@@ -289,6 +302,11 @@ impl Needs {
             if !osds.is_empty() {
                 text += &format!("OSD(s) {} {why}", shown(osds));
             }
+        }
+        if let Some(pg) = self.damaged {
+            text += &format!(
+                "pg {pg} is inconsistent, and an OSD that it has left may have the last copy of a block; repair it first. "
+            );
         }
         match (self.active.is_empty() && self.stored.is_empty(), self.unknown.is_empty()) {
             (true, true) => Ok(()),

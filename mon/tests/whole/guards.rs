@@ -130,6 +130,23 @@ fn an_osd_that_was_just_marked_out_is_not_safe_to_destroy() {
 }
 
 #[test]
+fn no_osd_is_safe_to_destroy_while_a_pg_may_have_lost_a_block() {
+    for (errors, answer) in [(1, 0), (2, EBUSY)] {
+        let (mut w, admin, peers) = cluster(4, 3);
+        let holder = report_clean(&mut w, &peers)[0];
+        assert_eq!(ask(&mut w, admin, "out", holder), 0);
+        report(&mut w, &peers, |stat| {
+            stat.state |= pg_state::INCONSISTENT;
+            (stat.sum.num_scrub_errors, stat.sum.num_deep_scrub_errors) = (errors, errors);
+        });
+        assert_eq!(ask(&mut w, admin, "safe-to-destroy", holder), answer, "{errors} errors");
+
+        report_clean(&mut w, &peers);
+        assert_eq!(ask(&mut w, admin, "safe-to-destroy", holder), 0);
+    }
+}
+
+#[test]
 fn a_report_from_before_a_pg_moved_away_and_back_does_not_count() {
     let (mut w, admin, peers) = cluster(4, 3);
     let acting = report_clean(&mut w, &peers);
