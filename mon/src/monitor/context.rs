@@ -108,6 +108,7 @@ impl Context {
         new.mon.sessions = std::mem::take(&mut old.mon.sessions);
         new.mon.rooms = std::mem::take(&mut old.mon.rooms);
         new.mon.stuck_disks = std::mem::take(&mut old.mon.stuck_disks);
+        new.mon.versions = std::mem::take(&mut old.mon.versions);
         new.mon.levels = std::mem::take(&mut old.mon.levels);
         new.mon.hosts = std::mem::take(&mut old.mon.hosts);
         new.longest_turn = old.longest_turn;
@@ -287,6 +288,14 @@ pub mod tests {
         cx.services.osd.edit().flags = 0;
         cx.reload_services(Maps::Keep).unwrap();
         assert!(std::rc::Rc::ptr_eq(&map, cx.services.osd.map()) && !cx.services.osd.has_edits());
+    }
+
+    #[test]
+    fn a_new_leader_keeps_the_versions_of_the_other_monitors() {
+        let mut cx = context();
+        cx.services.mon.versions.insert("b".into(), "earlier".into());
+        cx.reload_services(Maps::Keep).unwrap();
+        assert_eq!(cx.services.mon.version_of("b"), "earlier");
     }
 
     fn commit(cx: &mut Context) {
