@@ -9,6 +9,9 @@
 //!
 //! No stage makes an OSD as full as the fullest (`fills`), so none undoes the second. Every other change lowers the sum of
 //! squares of its stage and keeps those of earlier ones. So the steps come to an end.
+//!
+//! The rules of pools may overlap. A move that depends on the sums over all pools therefore spares
+//! the fullest OSD of every pool: relieving that would change the sums, and call the move back.
 
 mod exchanges;
 mod fills;

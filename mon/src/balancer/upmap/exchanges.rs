@@ -22,11 +22,11 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: 
         total.iter_mut().zip(&pool.on_core).for_each(|(sum, count)| *sum += count);
     }
     let mut headroom = Headroom::survey(step, pools).await;
+    let ceilings = &fills.ceilings(step, pools).await;
     for pool in pools.iter_mut().filter(|pool| pool.balances_cores) {
         step.examine(total.len()).await;
         let left = left.of(pool);
         let loads = Loads { pool: pool.on_core.clone(), total: &mut total };
-        let ceilings = fills.ceilings(step, pool).await;
         Search { step, pool, loads, fills, ceilings, headroom: &mut headroom }.run(left).await;
     }
 }
@@ -36,7 +36,7 @@ struct Search<'a, 's> {
     pool: &'a mut Pool,
     loads: Loads<'a>,
     fills: &'a mut Fills,
-    ceilings: Ceilings,
+    ceilings: &'a Ceilings,
     headroom: &'a mut Headroom<'s>,
 }
 
@@ -104,8 +104,8 @@ impl Search<'_, '_> {
             let growth = self.pool.bytes(seed) - self.pool.bytes(there.seed);
             gain_there + gain > 0
                 && is_double(seed, pg_num) == is_double(there.seed, pg_num)
-                && self.fills.allows(&self.ceilings, osd, growth)
-                && self.fills.allows(&self.ceilings, partner, -growth)
+                && self.fills.allows(self.ceilings, osd, growth)
+                && self.fills.allows(self.ceilings, partner, -growth)
         };
         self.loads.shift(source, target);
         let back = self.best_move(partner, osd, fits);

@@ -81,12 +81,19 @@ impl Fills {
         fills.max_by(|a, b| a.1.total_cmp(&b.1)).expect("a group has an OSD")
     }
 
-    pub async fn ceilings(&self, step: &Step, pool: &Pool) -> Ceilings {
-        let of_group = |group: Group| {
-            let (_, fill) = self.fullest(&group);
-            group.into_iter().map(move |(osd, weight)| (osd, fill * weight))
-        };
-        Ceilings(self.groups(step, pool).await.into_iter().flat_map(of_group).collect())
+    /// Returns the ceilings of these pools. An OSD that is in several groups has the lowest.
+    pub async fn ceilings(&self, step: &Step, pools: &[Pool]) -> Ceilings {
+        let mut ceilings = BTreeMap::new();
+        for pool in pools {
+            for group in self.groups(step, pool).await {
+                let (_, fill) = self.fullest(&group);
+                for (osd, weight) in group {
+                    let lowest = ceilings.entry(osd).or_insert(f64::INFINITY);
+                    *lowest = lowest.min(fill * weight);
+                }
+            }
+        }
+        Ceilings(ceilings)
     }
 
     /// Whether an OSD may gain these bytes.

@@ -30,8 +30,12 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: 
     }
     let mut work = WORK_MAX;
     for by_total in [false, true] {
+        let of_all = fills.ceilings(step, pools).await;
         for (pool, own) in pools.iter_mut().zip(&mut by_pool) {
-            let ceilings = &fills.ceilings(step, pool).await;
+            let ceilings = match by_total {
+                true => &of_all,
+                false => &fills.ceilings(step, std::slice::from_ref(pool)).await,
+            };
             let mean_bytes =
                 pool.pgs.iter().map(|pg| pg.bytes as f64).sum::<f64>() / pool.pgs.len() as f64;
             while *left.of(pool) > 0 {

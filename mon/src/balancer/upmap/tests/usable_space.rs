@@ -57,6 +57,30 @@ impl Mixed {
         cluster
     }
 
+    /// Three hosts of three disks. The replicas of the first pool can move only within their hosts,
+    /// and those of the other two anywhere.
+    fn draw_overlapping(seed: u64) -> Self {
+        use crush::{Op, Step};
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |end: usize| random.next_u32() as usize % end;
+        let disks = Vec::from_iter((0..9).map(|_| [2.0, 4.0, 8.0, 16.0][below(4)]));
+        let hosts = disks.chunks(3).map(|disks| disks.iter().sum()).collect();
+        let mut map = map_on_hosts(disks.iter().copied(), |osd| osd / 3);
+        let levels = [Step::new(Op::ChooseFirstN, 2, 1), Step::new(Op::ChooseFirstN, 2, 0)];
+        map.crush.rules[1].as_mut().unwrap().steps.splice(1..2, levels);
+        map.set_crush(map.crush.clone());
+
+        let mut sizes = BTreeMap::new();
+        for (id, pg_num, rule) in [(1, 64, 1), (2, 48, 0), (3, 16, 0)] {
+            add_pool(&mut map, id, pg_num, 3, rule);
+            let (least, scatter) = (1 << (2 + below(4)), [1, 2, 4][below(3)]);
+            let mut size = || (least * 16 + below(least * 16 * scatter)) as f64 / 8192.0;
+            sizes.extend(map.pgs_of_pool(PoolId(id)).map(|pg| (pg, size())));
+        }
+        let runner = Runner::new(&map, &[2]);
+        Self { map, disks, hosts, sizes, runner }
+    }
+
     /// The lowest fill of the fullest OSD if PGs were divisible. A host has at most one replica of each PG, so the lightest
     /// hosts must take what the others cannot.
     fn bound(&self) -> f64 {
@@ -156,6 +180,15 @@ fn pgs_do_not_follow_small_changes_of_their_sizes() {
             c.runner.moved
         });
         assert!(moved[11] - moved[5] <= 4, "seed {seed}: {moved:?}");
+    }
+}
+
+#[test]
+fn the_balancer_rests_if_one_rule_uses_only_some_osds_of_another() {
+    // In 139 and 307, moves for the sums over all pools could undo those for the space of a host.
+    for seed in [139, 307].into_iter().chain(seeds()) {
+        println!("seed {seed}");
+        Mixed::draw_overlapping(seed).settle();
     }
 }
 
