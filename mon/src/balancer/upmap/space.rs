@@ -7,8 +7,7 @@
 use super::fills::{Ceilings, Fills};
 use super::pool::{Move, Pool};
 use super::{Allowance, Step};
-use maps::OsdMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The pairs of a PG and an OSD after which a step gives up its search.
 const WORK_MAX: usize = 2_000_000;
@@ -21,8 +20,7 @@ type Deviations = BTreeMap<i32, f64>;
 pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: &mut Allowance) {
     let (mut by_pool, mut total) = (Vec::new(), Deviations::new());
     for pool in &*pools {
-        step.examine(4 * pool.places.len()).await;
-        let own = deviations(&step.map, pool);
+        let own = deviations(step, pool).await;
         for (osd, deviation) in &own {
             *total.entry(*osd).or_default() += deviation;
         }
@@ -61,16 +59,14 @@ pub async fn even_out(step: &Step, pools: &mut [Pool], fills: &mut Fills, left: 
     }
 }
 
-fn deviations(map: &OsdMap, pool: &Pool) -> Deviations {
-    let mut groups = BTreeMap::<&[i32], Group>::new();
+async fn deviations(step: &Step, pool: &Pool) -> Deviations {
+    let (map, mut groups) = (&step.map, BTreeMap::<&[i32], Group>::new());
     for (osd, place) in &pool.places {
         let (group, seeds) = (groups.entry(&place.group).or_default(), pool.seeds_on(*osd));
+        step.examine(4 + seeds.len()).await;
         group.replicas += seeds.len() as f64;
+        group.pgs.extend(seeds);
         *group.domains.entry(place.domain).or_default() += pool.weight(map, *osd);
-        let is_inside = |osd: &&i32| pool.places.get(osd).is_some_and(|p| p.group == place.group);
-        let inside =
-            seeds.first().map(|seed| pool.pgs[*seed].osds.iter().filter(is_inside).count());
-        group.per_pg = group.per_pg.max(inside.unwrap_or(1));
     }
     let rates = BTreeMap::from_iter(groups.iter().map(|(id, group)| (*id, group.rates())));
     let deviations = pool.places.iter().filter_map(|(osd, place)| {
@@ -86,8 +82,8 @@ fn deviations(map: &OsdMap, pool: &Pool) -> Deviations {
 #[derive(Default)]
 struct Group {
     replicas: f64,
-    /// How many replicas a PG has here.
-    per_pg: usize,
+    /// The PGs that have replicas here. No move changes them, so the shares stay as they are.
+    pgs: BTreeSet<usize>,
     /// The weight of each failure domain.
     domains: BTreeMap<i32, f64>,
 }
@@ -98,7 +94,7 @@ impl Group {
     fn rates(&self) -> BTreeMap<i32, f64> {
         let mut domains = Vec::from_iter(self.domains.iter().filter(|(_, weight)| **weight > 0.0));
         domains.sort_by(|a, b| b.1.total_cmp(a.1));
-        let pgs = self.replicas / self.per_pg as f64;
+        let pgs = self.pgs.len() as f64;
         let (mut replicas, mut sum) = (self.replicas, self.domains.values().sum::<f64>());
         let rate = |(domain, weight): (&i32, &f64)| {
             if replicas * weight / sum <= pgs + EPSILON {

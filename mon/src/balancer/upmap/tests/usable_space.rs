@@ -186,7 +186,8 @@ fn pgs_do_not_follow_small_changes_of_their_sizes() {
 #[test]
 fn the_balancer_rests_if_one_rule_uses_only_some_osds_of_another() {
     // In 139 and 307, moves for the sums over all pools could undo those for the space of a host.
-    for seed in [139, 307].into_iter().chain(seeds()) {
+    // In 1000, the shares could depend on which PGs an OSD has.
+    for seed in [139, 307, 1000].into_iter().chain(seeds()) {
         println!("seed {seed}");
         Mixed::draw_overlapping(seed).settle();
     }
