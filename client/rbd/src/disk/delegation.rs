@@ -11,6 +11,7 @@ use super::fence::submit;
 use super::write::write_ops;
 use super::{OpenDisk, check_range};
 use crate::header::Layers;
+use crate::header::stripe::Extent;
 use crate::{Cluster, IoError};
 use bytes::Bytes;
 use std::cell::RefCell;
@@ -60,7 +61,7 @@ impl<C: Cluster> Borrowed<C> {
     pub fn on_owner_wrote(&self, offset: u64, len: u64) {
         let layout = self.disk.0.header.cached()[0].layout();
         let mut written = self.written.borrow_mut();
-        for object in layout.objects(offset, len).into_keys() {
+        for Extent { object, .. } in layout.extents(offset, len) {
             *written.entry(object / 64).or_default() |= 1 << (object % 64);
         }
     }
@@ -69,12 +70,12 @@ impl<C: Cluster> Borrowed<C> {
         let (layers, len) = (self.disk.0.header.layers().await?, data.len() as u64);
         check_range(&layers, offset, len)?;
         let image = &layers[0];
-        let run = image.layout().single_run(offset, len);
-        let Some((object, run)) = run.filter(|(object, _)| self.is_written(*object)) else {
+        let extent = image.layout().single_extent(offset, len);
+        let Some(extent) = extent.filter(|extent| self.is_written(extent.object)) else {
             return Ok(false);
         };
-        let ops = write_ops(image, &[run], data);
-        submit(&layers, (object, &image.context), ops, None).await?;
+        let ops = write_ops(image, extent, data);
+        submit(&layers, (extent.object, &image.context), ops, None).await?;
         Ok(true)
     }
 

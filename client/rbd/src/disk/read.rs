@@ -3,7 +3,7 @@
 use super::{OpenDisk, Parts, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
-use crate::header::stripe::Run;
+use crate::header::stripe::{Extent, Run};
 use crate::{Cluster, IoError, found};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -29,8 +29,8 @@ impl<C: Cluster> OpenDisk<C> {
         check_range(&layers, offset, len)?;
         self.0.header.throttle(Direction::Read, len).await;
         let image = &layers[0];
-        Ok(match (image.layout().single_run(offset, len), &image.parent) {
-            (Some((object, run)), None) => self.read_run(&layers, object, run, buffer).await?.0,
+        Ok(match (image.layout().single_extent(offset, len), &image.parent) {
+            (Some(extent), None) => self.read_extent(&layers, extent, buffer).await?.0,
             _ => Box::pin(self.read_layer(&layers, 0, offset, len)).await?,
         })
     }
@@ -48,46 +48,44 @@ impl<C: Cluster> OpenDisk<C> {
         }
         check_range(&layers, offset, len)?;
         self.0.header.throttle(Direction::Read, len).await;
-        let read = async |object: u64, run: Run| {
-            let buffer = buffer_for(run.offset..run.offset + run.len);
-            let (data, version) = self.read_run(&layers, object, run, buffer).await?;
-            take(run.offset, data);
+        let read = async |extent: Extent| {
+            let buffer = buffer_for(extent.offset..extent.offset + extent.len);
+            let (data, version) = self.read_extent(&layers, extent, buffer).await?;
+            take(extent.offset, data);
             Ok::<_, IoError>(version)
         };
-        let read_object = async |object: u64, run: Run| {
+        let read_object = async |extent: Extent| {
             let part = |skip: u64| {
-                let len = PART_BYTES.min(run.len - skip);
-                read(object, Run { offset: run.offset + skip, at: run.at + skip, len })
+                let len = PART_BYTES.min(extent.len - skip);
+                read(Extent { offset: extent.offset + skip, at: extent.at + skip, len, ..extent })
             };
             let versions =
-                try_join_all((0..run.len).step_by(PART_BYTES as usize).map(part)).await?;
+                try_join_all((0..extent.len).step_by(PART_BYTES as usize).map(part)).await?;
             if versions.iter().any(|version| *version != versions[0]) {
-                read(object, run).await?;
+                read(extent).await?;
             }
             Ok(())
         };
-        let objects = image.layout().objects(offset, len);
-        let runs = objects.iter().flat_map(|(object, runs)| runs.iter().map(|run| (*object, *run)));
-        try_join_all(runs.map(|(object, run)| read_object(object, run))).await.map(drop)
+        let extents: Vec<Extent> = image.layout().extents(offset, len).collect();
+        try_join_all(extents.into_iter().map(read_object)).await.map(drop)
     }
 
     /// Reads from an object of an image that has no parent. Also returns the object's version, if it exists.
-    async fn read_run(
+    async fn read_extent(
         &self,
         layers: &Layers<C>,
-        object: u64,
-        run: Run,
+        Extent { object, at, len, .. }: Extent,
         buffer: Buffer,
     ) -> Result<(Bytes, Option<u64>), IoError> {
         let mut reply = None;
         if !self.0.map.is_absent(object) && !layers.is_absent(0, object) {
-            let ops = vec![Op::read(run.at, run.len)];
+            let ops = vec![Op::read(at, len)];
             let op = read_op(layers, 0, object, ops, self.0.header.read_flags());
             reply = found(layers[0].data.cluster.object_op(op, buffer).await)?;
             layers.confirm(0).await?;
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
-        Ok((padded(reply.map(data_of).unwrap_or_default(), run.len as usize), version))
+        Ok((padded(reply.map(data_of).unwrap_or_default(), len as usize), version))
     }
 
     /// Reads what the image shows, at `depth` 0, or what it inherits, at 1.
@@ -153,13 +151,13 @@ impl<'a, C: Cluster> Reader<'a, C> {
     /// The result is short if an object or a parent ends within the range.
     async fn descend(self, mut depth: usize, offset: u64, mut len: u64) -> Result<Bytes, IoError> {
         while len > 0 {
-            let Some((object, run)) = self.layers[depth].layout().single_run(offset, len) else {
+            let Some(extent) = self.layers[depth].layout().single_extent(offset, len) else {
                 return self.gather(depth, offset, len).await;
             };
-            if !self.skips(depth, object)
-                && let Some(reply) = self.ask(depth, object, &[run]).await?
+            if !self.skips(depth, extent.object)
+                && let Some(data) = self.ask(depth, extent).await?
             {
-                return Ok(data_of(reply));
+                return Ok(data);
             }
             len = len.min(self.layers.overlap(depth).saturating_sub(offset));
             depth += 1;
@@ -174,12 +172,15 @@ impl<'a, C: Cluster> Reader<'a, C> {
         offset: u64,
         len: u64,
     ) -> LocalBoxFuture<'a, Result<Bytes, IoError>> {
-        let read_object = async move |reader: Self, object: u64, runs: &[Run]| {
-            if !reader.skips(depth, object)
-                && let Some(reply) = reader.ask(depth, object, runs).await?
+        let layout = self.layers[depth].layout();
+        let read_object = async move |reader: Self, extent: Extent| {
+            if !reader.skips(depth, extent.object)
+                && let Some(mut data) = reader.ask(depth, extent).await?
             {
-                return Ok((0..runs.len()).map(|index| reply.output(index).to_bytes()).collect());
+                let split = |run: Run| data.split_to(data.len().min(run.len as usize));
+                return Ok(layout.runs(extent).map(split).collect());
             }
+            let runs: Vec<Run> = layout.runs(extent).collect();
             let inherited = runs.iter().map(|run| {
                 let from = offset + run.offset;
                 let len = run.len.min(reader.layers.overlap(depth).saturating_sub(from));
@@ -188,11 +189,12 @@ impl<'a, C: Cluster> Reader<'a, C> {
             try_join_all(inherited).await
         };
         async move {
-            let objects = self.layers[depth].layout().objects(offset, len);
-            let reads = objects.iter().map(|(object, runs)| read_object(self, *object, runs));
+            let extents: Vec<Extent> = layout.extents(offset, len).collect();
+            let reads = extents.iter().map(|extent| read_object(self, *extent));
             let parts = try_join_all(reads).await?;
             let mut all = BytesMut::zeroed(len as usize);
-            for (run, part) in objects.values().flatten().zip(parts.iter().flatten()) {
+            let runs = extents.iter().flat_map(|extent| layout.runs(*extent));
+            for (run, part) in runs.zip(parts.iter().flatten()) {
                 all[run.offset as usize..][..part.len()].copy_from_slice(part);
             }
             Ok(all.freeze())
@@ -208,22 +210,17 @@ impl<'a, C: Cluster> Reader<'a, C> {
     }
 
     /// Returns `None` if the object does not exist.
-    async fn ask(
-        self,
-        depth: usize,
-        object: u64,
-        runs: &[Run],
-    ) -> Result<Option<OpReply>, IoError> {
+    async fn ask(self, depth: usize, extent: Extent) -> Result<Option<Bytes>, IoError> {
         let image = &self.layers[depth];
         let flags = if depth == 0 { self.disk.0.header.read_flags() } else { 0 };
-        let ops = runs.iter().map(|run| Op::read(run.at, run.len)).collect();
-        let op = read_op(self.layers, depth, object, ops, flags);
+        let ops = vec![Op::read(extent.at, extent.len)];
+        let op = read_op(self.layers, depth, extent.object, ops, flags);
         let reply = found(image.data.cluster.object_op(op, None).await)?;
         self.layers.confirm(depth).await?;
         if reply.is_none() && depth == 0 && image.parent.is_some() {
             self.disk.0.lock.on_read_missed();
         }
-        Ok(reply)
+        Ok(reply.map(data_of))
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod clones;
 mod denials;
+mod layouts;
 mod object_ids;
 mod operations;
 mod thin;
@@ -206,6 +207,7 @@ impl Store {
                 (features::OBJECT_MAP, 0u64).to_vec()
             }
             "rbd.get_features" => (0u64, 0u64).to_vec(),
+            "rbd.get_stripe_unit_count" => (512u64, 2u64).to_vec(),
             "rbd.get_flags" => self.flags.to_vec(),
             "rbd.op_features_get" => 0u64.to_vec(),
             "rbd.get_object_prefix" if name == HEADER => "data".to_vec(),

@@ -9,7 +9,7 @@ use crate::calls::object_map::State;
 use crate::error::CompareError;
 use crate::header::Layers;
 use crate::header::limits::Direction;
-use crate::header::stripe::Run;
+use crate::header::stripe::{Extent, Stripe};
 use crate::shared::OnDrop;
 use crate::{Cluster, Image, IoError, found};
 use bytes::Bytes;
@@ -23,6 +23,8 @@ use types::errno::{EBLOCKLISTED, EOPNOTSUPP, MAX_ERRNO};
 
 /// The size of one write of zeros.
 const ZEROS_BYTES_MAX: u64 = 4 << 20;
+/// The most objects that one request changes at a time. A discard may have millions.
+const OBJECTS_MAX: usize = 1024;
 
 /// What a request does to its bytes.
 #[derive(Clone, Copy)]
@@ -126,19 +128,12 @@ impl<C: Cluster> OpenDisk<C> {
             }
             let layers = lock.begin().await?;
             let layout = layers[0].layout();
-            let run = check_range(&layers, offset, len).map(|()| layout.single_run(offset, len));
-            let result = match run {
-                Ok(Some((object, run))) => {
-                    self.change_object(&layers, object, &[run], change, None).await
-                }
-                Ok(None) => {
-                    let objects = layout.objects(offset, len);
-                    let changes = objects.iter().map(|(object, runs)| {
-                        self.change_object(&layers, *object, runs, change, None)
-                    });
-                    // All are awaited even after an error, because writes in flight need the lock.
-                    join_all(changes).await.into_iter().collect()
-                }
+            let change_object = |extent| self.change_object(&layers, extent, change, None);
+            let single =
+                check_range(&layers, offset, len).map(|()| layout.single_extent(offset, len));
+            let result = match single {
+                Ok(Some(extent)) => change_object(extent).await,
+                Ok(None) => Box::pin(change_all(layout.extents(offset, len), change_object)).await,
                 Err(error) => Err(error),
             };
             lock.end();
@@ -160,8 +155,8 @@ impl<C: Cluster> OpenDisk<C> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
         let is_clone = layers.len() > 1;
-        let change_object = async |object: u64, runs: &[Run]| {
-            let _end = is_clone.then(|| OnDrop(move || self.0.copy_ups.forget(object)));
+        let change_object = async |extent: Extent| {
+            let _end = is_clone.then(|| OnDrop(move || self.0.copy_ups.forget(extent.object)));
             loop {
                 if !poll_fn(|context| permit.poll_permit(context)).await {
                     return Err(IoError::Abandoned);
@@ -169,7 +164,7 @@ impl<C: Cluster> OpenDisk<C> {
                 let (layers, until) = self.0.lease.begin().await?;
                 let fence = Some(Fence { permit, until });
                 let result = match check_range(&layers, offset, len) {
-                    Ok(()) => self.change_object(&layers, object, runs, change, fence).await,
+                    Ok(()) => self.change_object(&layers, extent, change, fence).await,
                     Err(error) => Err(error),
                 };
                 self.0.lease.end();
@@ -183,33 +178,29 @@ impl<C: Cluster> OpenDisk<C> {
             }
         };
         let layout = layers[0].layout();
-        if let Some((object, run)) = layout.single_run(offset, len) {
-            return change_object(object, &[run]).await;
+        match layout.single_extent(offset, len) {
+            Some(extent) => change_object(extent).await,
+            None => change_all(layout.extents(offset, len), &change_object).await,
         }
-        let objects = layout.objects(offset, len);
-        let changes = objects.iter().map(|(object, runs)| change_object(*object, runs));
-        join_all(changes).await.into_iter().collect()
     }
 
     async fn change_object(
         &self,
         layers: &Layers<C>,
-        object: u64,
-        runs: &[Run],
+        extent: Extent,
         change: Change<'_>,
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
-        let image = &layers[0];
-        let is_entire = runs.iter().map(|run| run.len).sum::<u64>() == image.object_bytes();
+        let (image, object) = (&layers[0], extent.object);
         let result = if matches!(change, Change::Discard | Change::Trim)
-            && is_entire
+            && extent.len == image.object_bytes()
             && object >= image.inherited_object_count()
         {
             self.0.claims.take_exclusive(object).await;
             Box::pin(self.remove_object(layers, object, fence)).await
         } else {
             self.0.claims.share(object).await;
-            self.write_object(layers, object, (runs, is_entire), change, fence).await
+            self.write_object(layers, extent, change, fence).await
         };
         self.0.claims.release(object);
         result
@@ -246,22 +237,23 @@ impl<C: Cluster> OpenDisk<C> {
     async fn write_object(
         &self,
         layers: &Layers<C>,
-        object: u64,
-        (runs, is_entire): (&[Run], bool),
+        extent: Extent,
         change: Change<'_>,
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
-        let (image, inherits) = (&layers[0], inherits(layers, object));
+        let (image, object) = (&layers[0], extent.object);
+        let (inherits, is_entire) = (inherits(layers, object), extent.len == image.object_bytes());
         let ops = match change {
-            Change::Write(data) => write_ops(image, runs, data),
+            Change::Write(data) => write_ops(image, extent, data),
             Change::CompareAndWrite { expected, data } => {
-                [vec![Op::cmpext(runs[0].at, expected.clone())], write_ops(image, runs, data)]
+                [vec![Op::cmpext(extent.at, expected.clone())], write_ops(image, extent, data)]
                     .concat()
             }
             _ if !inherits && self.0.map.is_absent(object) => return Ok(()),
             // An empty object hides the parent's data.
             _ if is_entire => vec![Op::create(false), Op::truncate(0)],
-            _ => runs.iter().map(|run| zero(*run, image.object_bytes())).collect(),
+            _ if extent.at + extent.len == image.object_bytes() => vec![Op::truncate(extent.at)],
+            _ => vec![Op::zero(extent.at, extent.len)],
         };
         if !inherits {
             self.mark(image, object, State::Exists).await?;
@@ -284,20 +276,34 @@ fn inherits<C: Cluster>(layers: &Layers<C>, object: u64) -> bool {
         && !layers.parent_runs(object).is_empty()
 }
 
-/// The operations that write these runs of `data` to one object.
-pub(super) fn write_ops<C: Cluster>(image: &Image<C>, runs: &[Run], data: &Bytes) -> Vec<Op> {
-    let part = |run: &Run| data.slice(run.offset as usize..(run.offset + run.len) as usize);
-    let bytes = image.object_bytes();
-    let mut ops = Vec::with_capacity(1 + runs.len());
-    ops.push(Op::set_alloc_hint(bytes, bytes));
-    for run in runs {
-        ops.push(Op::write(run.at, part(run)));
+/// Runs `change` for each extent, in batches. An error ends it only after its batch, because
+/// changes in flight need the lock.
+async fn change_all<F: Future<Output = Result<(), IoError>>>(
+    mut extents: impl Iterator<Item = Extent>,
+    change: impl Fn(Extent) -> F,
+) -> Result<(), IoError> {
+    loop {
+        let batch: Vec<Extent> = extents.by_ref().take(OBJECTS_MAX).collect();
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let results = join_all(batch.into_iter().map(&change)).await;
+        results.into_iter().collect::<Result<(), IoError>>()?;
     }
-    ops
 }
 
-fn zero(run: Run, object_bytes: u64) -> Op {
-    if run.at + run.len == object_bytes { Op::truncate(run.at) } else { Op::zero(run.at, run.len) }
+/// The operations that write an extent of `data` to its object.
+pub(super) fn write_ops<C: Cluster>(image: &Image<C>, extent: Extent, data: &Bytes) -> Vec<Op> {
+    let range = |offset: u64, len: u64| offset as usize..(offset + len) as usize;
+    let Stripe { unit, count } = image.stripe;
+    let part = if count == 1 || extent.at % unit + extent.len <= unit {
+        data.slice(range(extent.offset, extent.len))
+    } else {
+        let runs = image.layout().runs(extent).map(|run| &data[range(run.offset, run.len)]);
+        Vec::from_iter(runs).concat().into()
+    };
+    let bytes = image.object_bytes();
+    vec![Op::set_alloc_hint(bytes, bytes), Op::write(extent.at, part)]
 }
 
 pub(super) async fn exists<C: Cluster>(image: &Image<C>, object: u64) -> Result<bool, Failure> {

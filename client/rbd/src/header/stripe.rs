@@ -1,6 +1,6 @@
 //! Striping: the mapping between the bytes of an image and those of its data objects, in both directions.
 
-use std::collections::BTreeMap;
+use std::iter::successors;
 use std::ops::Range;
 
 /// Consecutive units of `unit` bytes go to `count` objects round robin, until those objects are full.
@@ -16,6 +16,18 @@ pub struct Stripe {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Run {
     /// The offset in the image, or in the request if the function specifies that.
+    pub offset: u64,
+    /// The offset in the object.
+    pub at: u64,
+    pub len: u64,
+}
+
+/// The bytes of a request that lie in one data object. They are consecutive there, but striping
+/// spreads them over the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Extent {
+    pub object: u64,
+    /// The offset of the first byte in the request.
     pub offset: u64,
     /// The offset in the object.
     pub at: u64,
@@ -44,23 +56,43 @@ impl Layout {
         (row / rows * count + column, row % rows * unit + in_unit, unit - in_unit)
     }
 
-    /// The object and the run of bytes that lie within one stripe unit, as those of nearly all requests do.
-    pub fn single_run(&self, offset: u64, len: u64) -> Option<(u64, Run)> {
+    /// The extent of a range that lies within one stripe unit, as nearly all requests do.
+    pub fn single_extent(&self, offset: u64, len: u64) -> Option<Extent> {
         let (object, at, rest) = self.locate(offset);
-        (1..=rest).contains(&len).then_some((object, Run { offset: 0, at, len }))
+        (1..=rest).contains(&len).then_some(Extent { object, offset: 0, at, len })
     }
 
-    /// The runs of a range, by object. Their offsets are relative to the start of the range.
-    pub fn objects(&self, offset: u64, len: u64) -> BTreeMap<u64, Vec<Run>> {
-        let mut objects: BTreeMap<u64, Vec<Run>> = BTreeMap::new();
-        let mut done = 0;
-        while done < len {
-            let (object, at, rest) = self.locate(offset + done);
-            let len = rest.min(len - done);
-            push(objects.entry(object).or_default(), Run { offset: done, at, len });
-            done += len;
-        }
-        objects
+    /// The extents of a range, one for each object.
+    pub fn extents(self, offset: u64, len: u64) -> impl Iterator<Item = Extent> {
+        let (Stripe { unit, count }, end) = (self.stripe, offset + len);
+        let set = self.object_bytes() * count;
+        // Each object begins in one of the first units that the range has of its object set.
+        let firsts = cut(offset..end, set)
+            .flat_map(move |in_set| cut(in_set, unit).take(count as usize).map(|it| it.start));
+        firsts.map(move |first| {
+            let (object, at, _) = self.locate(first);
+            Extent { object, offset: first - offset, at, len: self.object_len(object, end) - at }
+        })
+    }
+
+    /// The runs of an extent, in order. Their offsets are those in the request.
+    pub fn runs(self, extent: Extent) -> impl Iterator<Item = Run> {
+        let Stripe { unit, count } = self.stripe;
+        let longest = if count == 1 { self.object_bytes() } else { unit };
+        let parts = cut(extent.at..extent.at + extent.len, longest);
+        parts.zip(0..).map(move |(part, row)| {
+            let offset = extent.offset + (part.start - extent.at) + row * (count - 1) * unit;
+            Run { offset, at: part.start, len: part.end - part.start }
+        })
+    }
+
+    /// How many of the first `end` bytes of the image are in `object`.
+    pub fn object_len(&self, object: u64, end: u64) -> u64 {
+        let Stripe { unit, count } = self.stripe;
+        let (row, set) = (unit.saturating_mul(count), self.object_bytes().saturating_mul(count));
+        let rest = end.saturating_sub((object / count).saturating_mul(set)).min(set);
+        let in_last_row = (rest % row).saturating_sub(object % count * unit).min(unit);
+        rest / row * unit + in_last_row
     }
 
     /// The objects of all object sets that hold any of `bytes`.
@@ -79,32 +111,29 @@ impl Layout {
     /// The runs of `object` that lie within the first `end` bytes of the image.
     pub fn bytes_of(&self, object: u64, end: u64) -> Vec<Run> {
         let Stripe { unit, count } = self.stripe;
-        let rows = self.object_bytes() / unit;
-        let mut runs = Vec::new();
-        for row in 0..rows {
-            let block = (object / count * rows + row) * count + object % count;
-            let Some(offset) = block.checked_mul(unit).filter(|offset| *offset < end) else {
-                break;
-            };
-            push(&mut runs, Run { offset, at: row * unit, len: unit.min(end - offset) });
+        let len = self.object_len(object, end);
+        if len == 0 {
+            return Vec::new();
         }
-        runs
+        let offset = object / count * count * self.object_bytes() + object % count * unit;
+        self.runs(Extent { object, offset, at: 0, len }).collect()
     }
 }
 
-/// Appends a run, and merges it with the last one if they are adjacent.
-fn push(runs: &mut Vec<Run>, run: Run) {
-    match runs.last_mut() {
-        Some(last) if last.offset + last.len == run.offset && last.at + last.len == run.at => {
-            last.len += run.len;
-        }
-        _ => runs.push(run),
-    }
+/// Cuts a range at the multiples of `step`.
+fn cut(Range { start, end }: Range<u64>, step: u64) -> impl Iterator<Item = Range<u64>> {
+    let part = move |at: u64| (at < end).then(|| at..at + (step - at % step).min(end - at));
+    successors(part(start), move |last| part(last.end))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
+
+    fn objects(layout: Layout, offset: u64, len: u64) -> BTreeMap<u64, Vec<Run>> {
+        layout.extents(offset, len).map(|it| (it.object, layout.runs(it).collect())).collect()
+    }
 
     fn run(offset: u64, at: u64, len: u64) -> Run {
         Run { offset, at, len }
@@ -113,12 +142,12 @@ mod tests {
     #[test]
     fn a_plain_image_has_one_run_for_each_object() {
         let layout = Layout { order: 12, stripe: Stripe { unit: 4096, count: 1 } };
-        let objects = layout.objects(4000, 5000);
+        let plain = objects(layout, 4000, 5000);
         let expected = [(0, run(0, 4000, 96)), (1, run(96, 0, 4096)), (2, run(4192, 0, 808))];
-        assert_eq!(objects, expected.map(|(object, run)| (object, vec![run])).into());
+        assert_eq!(plain, expected.map(|(object, run)| (object, vec![run])).into());
         // Small units of one object follow each other.
         let layout = Layout { order: 12, stripe: Stripe { unit: 512, count: 1 } };
-        assert_eq!(layout.objects(4000, 5000), objects);
+        assert_eq!(objects(layout, 4000, 5000), plain);
         assert_eq!(layout.bytes_of(1, 5000), [run(4096, 0, 904)]);
         assert_eq!(layout.bytes_of(2, 5000), []);
     }
@@ -127,24 +156,54 @@ mod tests {
     #[test]
     fn a_striped_image_comes_back_to_each_object() {
         let layout = Layout { order: 12, stripe: Stripe { unit: 1024, count: 3 } };
-        let objects = layout.objects(512, 3 * 1024);
         let expected = [
             (0, vec![run(0, 512, 512), run(2560, 1024, 512)]),
             (1, vec![run(512, 0, 1024)]),
             (2, vec![run(1536, 0, 1024)]),
         ];
-        assert_eq!(objects, expected.into());
-        assert_eq!(layout.objects(12 * 1024, 1), [(3, vec![run(0, 0, 1)])].into());
+        assert_eq!(objects(layout, 512, 3 * 1024), expected.into());
+        assert_eq!(objects(layout, 12 * 1024, 1), [(3, vec![run(0, 0, 1)])].into());
     }
 
     #[test]
-    fn a_single_run_is_what_the_general_case_finds() {
+    fn a_single_extent_is_what_the_general_case_finds() {
         let layout = Layout { order: 12, stripe: Stripe { unit: 1024, count: 3 } };
         for (offset, len) in [(0, 1024), (1023, 1), (3 * 1024 + 5, 100), (13 * 1024, 512)] {
-            let (object, run) = layout.single_run(offset, len).unwrap();
-            assert_eq!(layout.objects(offset, len), [(object, vec![run])].into());
+            let single = layout.single_extent(offset, len).unwrap();
+            assert_eq!(Vec::from_iter(layout.extents(offset, len)), [single]);
         }
-        assert_eq!([layout.single_run(1023, 2), layout.single_run(0, 0)], [None, None]);
+        assert_eq!([layout.single_extent(1023, 2), layout.single_extent(0, 0)], [None, None]);
+    }
+
+    #[test]
+    fn each_byte_of_a_range_is_in_one_extent_and_at_its_place() {
+        for (unit, count) in [(8, 1), (2, 1), (8, 3), (2, 3)] {
+            let layout = Layout { order: 3, stripe: Stripe { unit, count } };
+            for (offset, len) in (0..30).flat_map(|offset| (0..60).map(move |len| (offset, len))) {
+                let mut places = vec![None; len as usize];
+                for (object, runs) in objects(layout, offset, len) {
+                    for Run { offset, at, len } in runs {
+                        (0..len)
+                            .for_each(|i| places[(offset + i) as usize] = Some((object, at + i)));
+                    }
+                }
+                let located = (offset..offset + len).map(|byte| layout.locate(byte));
+                assert_eq!(places, Vec::from_iter(located.map(|it| Some((it.0, it.1)))));
+            }
+        }
+    }
+
+    #[test]
+    fn the_bytes_of_all_objects_are_those_of_the_image() {
+        for stripe in [Stripe { unit: 4096, count: 1 }, Stripe { unit: 1024, count: 3 }] {
+            let layout = Layout { order: 12, stripe };
+            for size in [0, 1, 1024, 1500, 4096, 12288, 12289, 16000, 50000] {
+                let sum: u64 = (0..30).map(|object| layout.object_len(object, size)).sum();
+                assert_eq!(sum, size, "{stripe:?}");
+            }
+        }
+        let striped = Layout { order: 12, stripe: Stripe { unit: 1024, count: 3 } };
+        assert_eq!([0, 1, 2].map(|object| striped.object_len(object, 4500)), [2048, 1428, 1024]);
     }
 
     #[test]
@@ -152,7 +211,7 @@ mod tests {
         for stripe in [Stripe { unit: 4096, count: 1 }, Stripe { unit: 512, count: 5 }] {
             let layout = Layout { order: 12, stripe };
             let size = 5 * 4096 * 2 + 700;
-            for (object, runs) in layout.objects(0, size) {
+            for (object, runs) in objects(layout, 0, size) {
                 assert_eq!(layout.bytes_of(object, size), runs, "object {object} of {stripe:?}");
             }
         }

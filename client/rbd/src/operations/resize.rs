@@ -54,7 +54,7 @@ async fn copy_up_for_snapshots<C: Cluster>(
     }
     support::check_copyable(image, async |len| disk.read_into(0, len, None).await).await?;
 
-    let len = |object, size| trim::object_len(object, size, image.order, image.stripe);
+    let len = |object, size| image.layout().object_len(object, size);
     let count = image.object_count(overlap);
     let layers = disk.0.header.cached();
     let objects = select(0..count, |objects| layers.may_inherit(0, objects))

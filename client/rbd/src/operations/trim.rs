@@ -1,7 +1,6 @@
 //! Trimming, which removes the data beyond a given size, and the loop over data objects that other operations share.
 
 use crate::calls::object_map::{self, Map, State};
-use crate::header::stripe::Stripe;
 use crate::object_map::select;
 use crate::{Cluster, Image, Progress, found};
 use futures_util::{StreamExt, stream};
@@ -40,16 +39,6 @@ where
     result.inspect(|()| progress(count, count))
 }
 
-/// How many bytes of an image of `size` are in data object `index`.
-pub fn object_len(index: u64, size: u64, order: u8, stripe: Stripe) -> u64 {
-    let Stripe { unit, count } = stripe;
-    let (object, row) = (1u64 << order, unit.saturating_mul(count));
-    let set = object.saturating_mul(count);
-    let rest = size.saturating_sub((index / count).saturating_mul(set)).min(set);
-    let in_last_row = (rest % row).saturating_sub(index % count * unit).min(unit);
-    rest / row * unit + in_last_row
-}
-
 /// Removes all data beyond `size`. Snapshots keep theirs. `map` is the image's object map, if that is valid.
 pub async fn trim<C: Cluster>(
     image: &Image<C>,
@@ -60,7 +49,7 @@ pub async fn trim<C: Cluster>(
     let count = image.object_count(image.size);
     let present = map.filter(|map| map.count() >= count);
     let set = image.object_bytes() * image.stripe.count;
-    let len = |index, size| object_len(index, size, image.order, image.stripe);
+    let len = |index, size| image.layout().object_len(index, size);
     let shrinks = |index: &u64| len(*index, size) < len(*index, image.size);
     let may_exist = |objects| !present.as_ref().is_some_and(|map| map.lacks(objects));
     let objects = select(size / set * image.stripe.count..count, may_exist).filter(shrinks);
@@ -83,21 +72,4 @@ pub async fn trim<C: Cluster>(
             .map(drop)
     })
     .await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_bytes_of_all_objects_are_those_of_the_image() {
-        for stripe in [Stripe { unit: 4096, count: 1 }, Stripe { unit: 1024, count: 3 }] {
-            for size in [0, 1, 1024, 1500, 4096, 12288, 12289, 16000, 50000] {
-                let sum: u64 = (0..30).map(|index| object_len(index, size, 12, stripe)).sum();
-                assert_eq!(sum, size, "{stripe:?}");
-            }
-        }
-        let striped = Stripe { unit: 1024, count: 3 };
-        assert_eq!([0, 1, 2].map(|index| object_len(index, 4500, 12, striped)), [2048, 1428, 1024]);
-    }
 }
