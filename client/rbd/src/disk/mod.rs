@@ -27,6 +27,7 @@ use crate::lock::lease::Lease;
 use crate::notify::Notifier;
 use crate::object_map::ObjectMap;
 use crate::shared::Waiters;
+use crate::signature::Signature;
 use crate::{Cluster, IoError, Pool};
 use claims::Claims;
 use copy_ups::CopyUps;
@@ -106,7 +107,8 @@ impl<C: Cluster> OpenDisk<C> {
         if header.is_err() {
             notifier.unwatch().await;
         }
-        let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new()));
+        let (header, signature) = (Rc::new(header?), Signature::new(notifier.me()));
+        let map = Rc::new(ObjectMap::new(signature));
         let lock =
             Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));

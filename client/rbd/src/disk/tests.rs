@@ -58,6 +58,8 @@ struct Store {
     /// The description with which each global ID has locked.
     descriptions: BTreeMap<u64, String>,
     watchers: Vec<(u64, u64)>,
+    /// The ID that watches get.
+    watch: WatchId,
     features: u64,
     flags: u64,
     context: SnapContext,
@@ -89,6 +91,7 @@ impl Store {
             locks: BTreeMap::new(),
             descriptions: BTreeMap::new(),
             watchers: Vec::new(),
+            watch: WatchId(1),
             features: features::EXCLUSIVE_LOCK | features::OBJECT_MAP,
             flags: 0,
             context: SnapContext::default(),
@@ -191,6 +194,13 @@ impl Store {
         Ok(Vec::new())
     }
 
+    /// Whether the client holds the lock, with the cookie in `input` of `lock` or `assert_locked`.
+    fn is_holder(&self, name: &str, input: &[u8]) -> bool {
+        let mut request = types::enc::Reader::new(&input[6..]);
+        let ((_name, _kind), cookie): ((String, u8), String) = request.get().unwrap();
+        self.locks.get(name) == Some(&(self.client, cookie))
+    }
+
     fn call(&mut self, name: &str, method: &str, input: &[u8]) -> Result<Vec<u8>, i32> {
         if let Some((_, errno)) =
             self.failing.iter().find(|(failing, _)| method.starts_with(**failing))
@@ -279,20 +289,19 @@ impl Store {
                 }
                 Vec::new()
             }
-            "lock.lock" => match self.locks.get(name) {
-                Some((client, _)) if *client != self.client => return Err(-16),
-                Some(_) => return Err(-17),
-                None => {
-                    let mut request = types::enc::Reader::new(&input[6..]);
-                    let (_name, _kind): (String, u8) = request.get().unwrap();
-                    let [cookie, _tag, description] =
-                        [(); 3].map(|()| request.get::<String>().unwrap());
-                    self.log.push(format!("lock {name}"));
-                    self.locks.insert(name.to_owned(), (self.client, cookie));
-                    self.descriptions.insert(self.client, description);
-                    Vec::new()
+            "lock.lock" => {
+                let mut request = types::enc::Reader::new(&input[6..]);
+                let (_name, _kind): (String, u8) = request.get().unwrap();
+                let [cookie, _tag, description] =
+                    [(); 3].map(|()| request.get::<String>().unwrap());
+                if self.locks.contains_key(name) {
+                    return Err(if self.is_holder(name, input) { -17 } else { -16 });
                 }
-            },
+                self.log.push(format!("lock {name}"));
+                self.locks.insert(name.to_owned(), (self.client, cookie));
+                self.descriptions.insert(self.client, description);
+                Vec::new()
+            }
             "lock.unlock" if self.locks.get(name).is_some_and(|(by, _)| *by != self.client) => {
                 return Err(-2);
             }
@@ -301,10 +310,8 @@ impl Store {
                 self.locks.remove(name);
                 Vec::new()
             }
-            "lock.assert_locked" => match self.locks.get(name) {
-                Some((client, _)) if *client == self.client => Vec::new(),
-                _ => return Err(-16),
-            },
+            "lock.assert_locked" if self.is_holder(name, input) => Vec::new(),
+            "lock.assert_locked" => return Err(-16),
             "lock.get_info" => lock_info(self.locks.get(name), &self.descriptions),
             other => panic!("{other} of {name}"),
         })
@@ -425,7 +432,7 @@ impl<T: 'static> World<T> {
                 store.log.push("newest map".into());
                 connected
             }
-            Request::Watch { .. } => Completion::Watching(WatchId(1)),
+            Request::Watch { .. } => Completion::Watching(store.watch),
             Request::Unwatch(_) => connected,
             Request::Command { cmd, .. } => {
                 store.log.push(cmd.clone());
@@ -638,6 +645,28 @@ fn a_client_with_a_new_global_id_recognizes_its_locks() {
         assert!(!world.log().iter().any(|line| line.contains("blocklist")));
         assert_eq!(world.store.borrow().locks.get(HEADER), None);
     }
+}
+
+#[test]
+fn a_handle_whose_lock_another_of_its_client_has_broken_leaves_the_map_alone() {
+    let mut world = World::new(Store::new(), |first| async move {
+        let write_by_second = async {
+            let pool = first.image().await?.pool.clone();
+            pool.cluster.sleep(RETRY).await;
+            Disk::open(&pool, ImageRef::Id("id")).await?.write(0, "x".into()).await
+        };
+        futures_util::future::join(first.discard(0, OBJECT as u64), write_by_second).await
+    });
+    world.store.borrow_mut().map[0] = 1;
+    world.holds = |question| writes_data(question) || matches!(question, Question::Sleep(_));
+    // The store lists no watchers, so the first handle seems to be dead.
+    world.run().store.borrow_mut().watch = WatchId(2);
+    world.holds = writes_data;
+    world.run().holds = |_| false;
+
+    let lost = IoError::Lost { errno: types::errno::EBUSY };
+    assert_eq!(world.run().result, Some((Err(lost), Ok(()))));
+    assert_eq!(world.store.borrow().map[0], 1);
 }
 
 #[test]

@@ -104,7 +104,7 @@ impl<C: Cluster> ExclusiveLock<C> {
     ) -> Self {
         let is_read_only = notifier.watch_id().is_none() || header.cached()[0].at != SnapId::HEAD;
         let state = Shared::new(State::default(), waiters);
-        let signature = Signature::new(notifier.me().client);
+        let signature = Signature::new(notifier.me());
         Self {
             header,
             map,
@@ -229,7 +229,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             support::check_maintenance(&image)?;
             // Another client may have flagged the loaded map as invalid, which needs no lock either.
             if self.map.is_loaded() && !image.has_valid_map() {
-                self.map.open(&image, &self.signature).await?;
+                self.map.open(&image).await?;
             }
             Ok(image)
         });
@@ -408,7 +408,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.header.expire_image();
         let image = self.header.layers().await?[0].clone();
         support::check_write(&image)?;
-        self.map.open(&image, &self.signature).await?;
+        self.map.open(&image).await?;
         Ok(image.has(features::EXCLUSIVE_LOCK))
     }
 
