@@ -25,6 +25,7 @@ use crate::{Cluster, Error, Image, IoError, OpenError, Pool, Progress, found};
 use futures_util::future::{Either, select};
 use std::pin::{Pin, pin};
 use types::SnapId;
+use types::errno::{EACCES, EPERM};
 
 /// Runs `operation`, or forwards it to the lock's owner, so that a running virtual machine keeps its lock.
 pub async fn perform<C: Cluster>(
@@ -199,6 +200,8 @@ async fn release_parent<C: Cluster>(cluster: &C, parent: &ParentImage) -> Result
     match remove_hidden(&image, hidden).await {
         // The snapshot stays hidden until its image is removed.
         Err(Error::Locked | Error::Io(IoError::Features(_))) => return Ok(()),
+        // A key may clone from a pool that it may only read.
+        Err(error) if matches!(-error.errno(), EPERM | EACCES) => return Ok(()),
         removed => removed?,
     }
     let entry = found(image.pool.ask(TRASH, get_trash(&image.id)).await)?;

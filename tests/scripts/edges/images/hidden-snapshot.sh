@@ -14,3 +14,15 @@ rbd flatten --no-progress second
 "$KERMES" rbd snap rm second@s
 "$KERMES" rbd snap rm first@s
 rbd export --no-progress third - | cmp - data
+
+# A key that may only read the parent flattens or removes the last clone. The snapshot stays hidden.
+rbd namespace create rbd/tenant
+ceph auth get-or-create client.tenant mon 'profile rbd' \
+    osd 'profile rbd pool=rbd namespace=tenant, profile rbd-read-only pool=rbd' -o tenant.keyring
+for command in flatten rm; do
+    rbd snap create --no-progress "first@$command"
+    rbd clone --rbd-default-clone-format 2 "first@$command" "rbd/tenant/$command"
+    rbd snap rm --no-progress "first@$command"
+    "$KERMES" rbd --id tenant --keyring tenant.keyring "$command" "rbd/tenant/$command"
+done
+rbd export --no-progress rbd/tenant/flatten - | cmp - data
