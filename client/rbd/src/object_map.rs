@@ -261,7 +261,8 @@ impl ObjectMap {
         ahead.into_iter().chain([sent]).collect()
     }
 
-    /// Runs `store`, and again if the map's lock had to be moved. Fails with EBUSY if another owner has broken that lock.
+    /// Runs `store`, and again if the map's lock had to be moved. Fails with EBUSY if another owner
+    /// has broken that lock.
     async fn while_locked<C: Cluster, F: Future<Output = Result<(), Failure>>>(
         &self,
         image: &Image<C>,

@@ -194,6 +194,72 @@ impl Store {
         Ok(Vec::new())
     }
 
+    fn call_map(&mut self, name: &str, method: &str, input: &[u8]) -> Vec<u8> {
+        match method {
+            "rbd.object_map_load" => {
+                let mut out = Vec::new();
+                let mut header = Vec::new();
+                versioned(&mut header, 1, 1, |out| (self.map.len() as u64).encode(out));
+                put_blob(&mut out, &header);
+                let pack = |four: &[u8]| four.iter().fold(0, |byte, state| byte << 2 | state);
+                let map = self.parent_map.as_ref().filter(|_| name.contains("parent"));
+                out.extend(map.unwrap_or(&self.map).chunks(4).map(pack));
+                0u32.encode(&mut out);
+                out
+            }
+            "rbd.object_map_update"
+            | "rbd.object_map_update_ranges"
+            | "rbd.object_map_mark_ahead" => {
+                let only_absent = input.len() == 19 && input[18] == 0;
+                for input in input.as_chunks::<17>().0 {
+                    let ((first, end), state): ((u64, u64), u8) =
+                        types::Decode::from_slice(input).unwrap();
+                    self.log.push(format!("map {first}..{end} {state}"));
+                    if name == MAP {
+                        let states = self.map[first as usize..end as usize].iter_mut();
+                        states.filter(|it| !only_absent || **it == 0).for_each(|it| *it = state);
+                    }
+                }
+                Vec::new()
+            }
+            "rbd.object_map_resize" => {
+                self.log.push(format!("create {name} {}", input[8]));
+                Vec::new()
+            }
+            other => panic!("{other} of {name}"),
+        }
+    }
+
+    fn call_lock(&mut self, name: &str, method: &str, input: &[u8]) -> Result<Vec<u8>, i32> {
+        Ok(match method {
+            "lock.lock" => {
+                let mut request = types::enc::Reader::new(&input[6..]);
+                let (_name, _kind): (String, u8) = request.get().unwrap();
+                let [cookie, _tag, description] =
+                    [(); 3].map(|()| request.get::<String>().unwrap());
+                if self.locks.contains_key(name) {
+                    return Err(if self.is_holder(name, input) { -17 } else { -16 });
+                }
+                self.log.push(format!("lock {name}"));
+                self.locks.insert(name.to_owned(), (self.client, cookie));
+                self.descriptions.insert(self.client, description);
+                Vec::new()
+            }
+            "lock.unlock" if self.locks.get(name).is_some_and(|(by, _)| *by != self.client) => {
+                return Err(-2);
+            }
+            "lock.unlock" | "lock.break_lock" => {
+                self.log.push(format!("{} {name}", &method[5..]));
+                self.locks.remove(name);
+                Vec::new()
+            }
+            "lock.assert_locked" if self.is_holder(name, input) => Vec::new(),
+            "lock.assert_locked" => return Err(-16),
+            "lock.get_info" => lock_info(self.locks.get(name), &self.descriptions),
+            other => panic!("{other} of {name}"),
+        })
+    }
+
     /// Whether the client holds the lock, with the cookie in `input` of `lock` or `assert_locked`.
     fn is_holder(&self, name: &str, input: &[u8]) -> bool {
         let mut request = types::enc::Reader::new(&input[6..]);
@@ -238,36 +304,6 @@ impl Store {
             "rbd.dir_get_name" => return Err(-2),
             "rbd.snapshot_get" => snapshot(8 << self.order),
             "rbd.get_protection_status" => vec![0],
-            "rbd.object_map_load" => {
-                let mut out = Vec::new();
-                let mut header = Vec::new();
-                versioned(&mut header, 1, 1, |out| (self.map.len() as u64).encode(out));
-                put_blob(&mut out, &header);
-                let pack = |four: &[u8]| four.iter().fold(0, |byte, state| byte << 2 | state);
-                let map = self.parent_map.as_ref().filter(|_| name.contains("parent"));
-                out.extend(map.unwrap_or(&self.map).chunks(4).map(pack));
-                0u32.encode(&mut out);
-                out
-            }
-            "rbd.object_map_update"
-            | "rbd.object_map_update_ranges"
-            | "rbd.object_map_mark_ahead" => {
-                let only_absent = input.len() == 19 && input[18] == 0;
-                for input in input.as_chunks::<17>().0 {
-                    let ((first, end), state): ((u64, u64), u8) =
-                        types::Decode::from_slice(input).unwrap();
-                    self.log.push(format!("map {first}..{end} {state}"));
-                    if name == MAP {
-                        let states = self.map[first as usize..end as usize].iter_mut();
-                        states.filter(|it| !only_absent || **it == 0).for_each(|it| *it = state);
-                    }
-                }
-                Vec::new()
-            }
-            "rbd.object_map_resize" => {
-                self.log.push(format!("create {name} {}", input[8]));
-                Vec::new()
-            }
             "rbd.set_features" => Vec::new(),
             "rbd.set_flags" => {
                 self.flags = self.flags & !u64::from(input[8]) | u64::from(input[0]);
@@ -289,30 +325,8 @@ impl Store {
                 }
                 Vec::new()
             }
-            "lock.lock" => {
-                let mut request = types::enc::Reader::new(&input[6..]);
-                let (_name, _kind): (String, u8) = request.get().unwrap();
-                let [cookie, _tag, description] =
-                    [(); 3].map(|()| request.get::<String>().unwrap());
-                if self.locks.contains_key(name) {
-                    return Err(if self.is_holder(name, input) { -17 } else { -16 });
-                }
-                self.log.push(format!("lock {name}"));
-                self.locks.insert(name.to_owned(), (self.client, cookie));
-                self.descriptions.insert(self.client, description);
-                Vec::new()
-            }
-            "lock.unlock" if self.locks.get(name).is_some_and(|(by, _)| *by != self.client) => {
-                return Err(-2);
-            }
-            "lock.unlock" | "lock.break_lock" => {
-                self.log.push(format!("{} {name}", &method[5..]));
-                self.locks.remove(name);
-                Vec::new()
-            }
-            "lock.assert_locked" if self.is_holder(name, input) => Vec::new(),
-            "lock.assert_locked" => return Err(-16),
-            "lock.get_info" => lock_info(self.locks.get(name), &self.descriptions),
+            _ if method.starts_with("rbd.object_map_") => self.call_map(name, method, input),
+            _ if method.starts_with("lock.") => self.call_lock(name, method, input)?,
             other => panic!("{other} of {name}"),
         })
     }
