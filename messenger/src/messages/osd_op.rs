@@ -175,7 +175,7 @@ impl TypedMessage for OsdOp {
         let name = r.get()?;
         let count = r.u16()?;
         let ops = decode_ops(r, count as usize, data.into_bytes())?;
-        Ok(Self {
+        let request = Self {
             head,
             reqid,
             client_inc,
@@ -187,7 +187,12 @@ impl TypedMessage for OsdOp {
             snapc: r.get()?,
             retry_attempt: r.i32()?,
             features: r.u64()?,
-        })
+        };
+        // librados cuts the count to 16 bits, and sends all operations nonetheless.
+        if r.remaining() >= OP_SIZE {
+            return Err(DecodeError::Invalid { what: "count of operations", value: count.into() });
+        }
+        Ok(request)
     }
     fn take_data(&mut self) -> Data {
         let mut data = Data::default();

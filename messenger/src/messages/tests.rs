@@ -138,6 +138,14 @@ fn mosdop_has_the_layout_of_version_8() {
     assert_eq!(OsdOpHead::peek(&msg).unwrap(), an_op().head);
 }
 
+/// librados sends such a message. Its first operation alone would be a successful read.
+#[test]
+fn a_mosdop_whose_count_of_operations_has_wrapped_is_invalid() {
+    let mut ops = vec![Op::zero(0, 1); 1 + 65_536];
+    ops[0] = Op::stat();
+    assert!(OsdOp::from_message(&OsdOp { ops, ..an_op() }.into_message(1)).is_err());
+}
+
 #[test]
 fn a_borrowed_mosdop_makes_the_message_of_an_owned_one() {
     let mut op = an_op();
