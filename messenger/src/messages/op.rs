@@ -699,9 +699,11 @@ impl Op {
         for part in [class.as_bytes(), method.as_bytes(), input] {
             all.extend_from_slice(part);
         }
+        // A name that is too long must stay unknown, and not become the one that it begins with.
+        let len = |name: &str| u8::try_from(name.len()).unwrap_or(u8::MAX);
         Self::new(OpCode::CALL)
-            .set_u8(0, class.len() as u8)
-            .set_u8(1, method.len() as u8)
+            .set_u8(0, len(class))
+            .set_u8(1, len(method))
             .set_u32(3, input.len() as u32)
             .with_input(all.freeze())
     }

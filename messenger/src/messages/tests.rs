@@ -147,6 +147,15 @@ fn a_mosdop_whose_count_of_operations_has_wrapped_is_invalid() {
 }
 
 #[test]
+fn a_long_name_does_not_call_the_method_that_it_begins_with() {
+    let long = format!("lock{}", "x".repeat(256));
+    for call in [Op::call("lock", &long, b""), Op::call(&long, "lock", b"")] {
+        let Ok(OpRequest::Call { class, method, .. }) = call.request() else { panic!("a call") };
+        assert_eq!(class.len().max(method.len()), 255);
+    }
+}
+
+#[test]
 fn a_borrowed_mosdop_makes_the_message_of_an_owned_one() {
     let mut op = an_op();
     op.locator.key = "key".into();
