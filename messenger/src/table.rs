@@ -32,6 +32,8 @@ use types::node::{ConnId, Effect, Heap, Input, ReceiveMemory};
 use types::time::Now;
 use types::{EntityAddr, EntityAddrVec, EntityKind, EntityName, FixedMap, Instant};
 
+/// No larger message is sent, because a frame has 32 bits for each length.
+const MESSAGE_BYTES_MAX: usize = u32::MAX as usize;
 /// Messages after which a lossless session acknowledges at once; else it does with its next message or
 /// after a moment.
 const ACK_MESSAGES_MAX: u64 = 16;
@@ -194,7 +196,9 @@ impl Messenger {
         let transport = s.transport.and_then(|t| Some((t, self.transports.get_mut(&t)?)));
         let unsent = transport.as_ref().map_or(0, |(_, t)| t.unsent);
         let bytes = message_bytes(msg);
-        if s.queued(unsent) + bytes > 2 * self.config.limits.send_queue_bytes {
+        if s.queued(unsent) + bytes > 2 * self.config.limits.send_queue_bytes
+            || bytes > MESSAGE_BYTES_MAX
+        {
             return self.on_send_queue_overflow(now, conn, msg, fx);
         }
         match transport {

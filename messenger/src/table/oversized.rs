@@ -41,7 +41,7 @@ impl Messenger {
         fx: &mut Vec<Effect<H>>,
     ) {
         let s = self.sessions.get_mut(&conn).expect("the caller looked it up");
-        let queue_bytes_max = 2 * self.config.limits.send_queue_bytes;
+        let queue_bytes_max = (2 * self.config.limits.send_queue_bytes).min(MESSAGE_BYTES_MAX);
         if s.policy == Policy::Lossy && message_bytes(msg) > queue_bytes_max {
             if let Some(refusal) = refuse_request(msg.kind, msg.tid) {
                 s.held_messages += 1;

@@ -64,6 +64,20 @@ fn the_client_gets_emsgsize_whichever_end_finds_the_message_too_large() {
 }
 
 #[test]
+fn a_request_of_4_gib_fails_however_large_the_send_queue_is() {
+    let (mut net, [credentials, _]) = osds(None, 1);
+    net.ends[0].m.widen_send_queues(usize::MAX);
+    let conn = net.connect(0, EntityKind::Osd, Policy::Lossy, credentials);
+    let mut request = Message { kind: kind::OSD_OP, ..message(1) };
+    let part = Bytes::from(vec![1; 1 << 20]);
+    (0..4096).for_each(|_| request.data.push(part.clone()));
+
+    net.send(0, conn, request);
+    let Some(Event::Message { msg, .. }) = net.ends[0].m.pending.pop() else { panic!("no reply") };
+    assert_eq!(OsdOpReply::from_message(&msg).unwrap().result, EMSGSIZE);
+}
+
+#[test]
 fn an_oversized_message_that_cannot_fail_closes_the_connection() {
     for (policy, kind) in [(Policy::Lossy, kind::PING), (Policy::LosslessPeer, kind::OSD_OP)] {
         let (mut net, conns) = session(None, policy, small_segments);
