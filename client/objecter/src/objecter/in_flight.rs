@@ -1,5 +1,7 @@
 //! What a client has in flight, and the limits of that. Further operations wait in the objecter.
 
+use crate::op::ObjectOp;
+use messenger::messages::op::OP_SIZE;
 use std::collections::BTreeMap;
 use types::bound::Bound;
 
@@ -7,6 +9,16 @@ const BYTES: Bound = Bound { name: "objecter.bytes_in_flight", value: 100 << 20,
 const OPS: Bound = Bound { name: "objecter.ops_in_flight", value: 1024, least: 8 };
 /// An allowance for the headers and names of one operation in a send queue.
 const HEADER_BYTES: usize = 1024;
+
+/// The bytes that an operation counts for: its inputs, and the headers beyond their allowance.
+#[inline]
+pub(super) fn bytes_of(op: &ObjectOp) -> usize {
+    let locator = op.object.locator();
+    let names = op.object.name().len() + locator.key.len() + locator.nspace.len();
+    let headers = names + OP_SIZE * op.ops.len() + size_of_val(&op.snapc.snaps[..]);
+    let inputs: usize = op.ops.iter().map(|op| op.input.len()).sum();
+    inputs + headers.saturating_sub(HEADER_BYTES)
+}
 
 /// The operations that are on sessions.
 #[derive(Debug)]

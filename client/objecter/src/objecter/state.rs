@@ -1,6 +1,7 @@
 //! The record of one operation: what was asked, who gets the result, and where it has been sent.
 
 use super::Tid;
+use super::in_flight::bytes_of;
 use super::replicas::Replica;
 use super::sessions::Door;
 use super::targets::Target;
@@ -54,7 +55,7 @@ impl OpState {
     pub fn new(now: Instant, spec: ObjectOp, owner: Owner, target: Option<Rc<Target>>) -> Self {
         Self {
             flags: wire_flags(spec.flags, &spec.ops),
-            bytes: spec.ops.iter().map(|op| op.input.len()).sum(),
+            bytes: bytes_of(&spec),
             deadline: spec.timeout.map_or(Instant::NEVER, |timeout| now + timeout),
             spec,
             owner,

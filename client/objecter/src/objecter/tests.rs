@@ -270,6 +270,31 @@ fn options_set_what_is_in_flight() {
     assert!(w.m.config().limits.send_queue_bytes > 1 << 30);
 }
 
+/// A session whose queue overflows is closed, and the next one is given the same operations.
+#[test]
+fn what_is_in_flight_fits_in_a_send_queue() {
+    let enlargements: [fn(&mut OpSpec); 3] = [
+        |spec| spec.ops = vec![Op::stat(); 200],
+        |spec| spec.snapc.snaps = vec![1; 1000],
+        |spec| spec.name = "n".repeat(8000),
+    ];
+    for enlarge in enlargements {
+        let mut w = World::with_map();
+        let mut config = w.m.config().clone();
+        config.limits.send_queue_bytes = 0;
+        w.m = Messenger::new(config, [1; 32]);
+        w.o.set_limits(&[("objecter_inflight_op_bytes".into(), "1M".into())].into(), &mut w.m);
+
+        let mut spec = OpSpec::new(w.pool, "", "object", vec![Op::stat()]);
+        enlarge(&mut spec);
+        for _ in 0..1024 {
+            w.o.submit(w.now, spec.clone(), &mut w.m, &mut w.out, &mut w.fx);
+        }
+        assert!(w.o.sends.len() > 100);
+        assert_eq!(w.m.counters().send_queue_full, 0);
+    }
+}
+
 #[test]
 fn an_operation_times_out() {
     let mut w = World::new();
