@@ -290,6 +290,12 @@ impl State {
         id
     }
 
+    /// Gives a request up. The driver then sends the operations that have waited for its room.
+    fn cancel(&mut self, id: RequestId) {
+        self.waits.cancel(&mut self.node, id);
+        self.wake_driver();
+    }
+
     fn wake_driver(&mut self) {
         if let Some(driver) = self.driver.take() {
             driver.wake();
@@ -312,7 +318,7 @@ impl Cluster for LocalCluster {
         let reply = wait_on(
             &self.0,
             |state, context| state.waits.poll_reply(id, context),
-            |state| state.waits.cancel(&mut state.node, id),
+            |state| state.cancel(id),
         );
         match reply.await {
             Completion::Failed(failure) => Err(failure),
@@ -352,7 +358,7 @@ impl Cluster for LocalCluster {
             Poll::Ready(result)
         };
         wait_on(&self.0, poll, move |state| {
-            state.waits.cancel(&mut state.node, id);
+            state.cancel(id);
             withdraw(state);
         })
     }
@@ -397,5 +403,37 @@ impl Cluster for LocalCluster {
     fn random(&self) -> u64 {
         let seed = runtime::clock::seed().expect("the system has random numbers");
         u64::from_le_bytes(seed[..8].try_into().expect("8 bytes"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use messenger::auth::AuthName;
+    use messenger::messages::Op;
+    use types::{EntityKind, PoolId};
+
+    /// Others may have waited for its room, and only the driver sends them.
+    #[test]
+    fn a_dropped_operation_wakes_the_driver() {
+        let config = ClientConfig {
+            name: AuthName::new(EntityKind::Client, "a"),
+            key: None,
+            required: Default::default(),
+            monitors: Vec::new(),
+            hostname: String::new(),
+            connect_timeout: Duration::from_secs(60),
+            to_cores: false,
+        };
+        let cluster = LocalCluster::new(config, None, None, Arc::new(|_, _| ())).unwrap();
+        let spec = OpSpec::new(PoolId(1), "", "object", vec![Op::stat()]);
+        let mut request = cluster.request(Request::Op(spec.clone())).boxed_local().map(drop);
+        assert!((&mut request).now_or_never().is_none());
+
+        for future in [request.boxed_local(), cluster.op(spec).map(drop).boxed_local()] {
+            cluster.0.borrow_mut().driver = Some(Waker::noop().clone());
+            drop(future);
+            assert!(cluster.0.borrow().driver.is_none());
+        }
     }
 }
