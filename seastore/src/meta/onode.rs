@@ -268,7 +268,7 @@ impl Onode {
             if self.large_values.is_empty() { 0 } else { 4 + self.large_values.encoded_bytes() };
         let map = self.map.view();
         let map = map.encoded_bytes() + if map.patches.is_empty() { 0 } else { 4 };
-        HEAD_BYTES + omap + map + table + self.xattrs.as_bytes().len()
+        HEAD_BYTES + omap + map + table + self.xattrs.to_bytes().len()
     }
 
     #[cfg(test)]
@@ -307,7 +307,7 @@ impl Onode {
             out.extend_from_slice(&(self.large_values.encoded_bytes() as u32).to_le_bytes());
             self.large_values.encode_into(out);
         }
-        out.extend_from_slice(self.xattrs.as_bytes());
+        out.extend_from_slice(&self.xattrs.to_bytes());
     }
 
     /// The addresses of all its blocks, ascending.
