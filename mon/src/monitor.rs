@@ -474,8 +474,11 @@ impl Monitor {
         if self.cx.log.take_replaced() {
             self.on_state_replaced();
         }
-        let entries = self.cx.log.take_entries();
+        let mut entries = self.cx.log.take_entries();
         let has_committed = !entries.is_empty();
+        // A gap loads the services from the committed state, which includes the later entries.
+        let gap = entries.iter().position(|entry| Gaps::is_recorded_in(&entry.changes));
+        entries.truncate(gap.map_or(entries.len(), |at| at + 1));
         entries.into_iter().for_each(|entry| self.on_entry(entry));
         if has_committed {
             self.is_gate_due = true;

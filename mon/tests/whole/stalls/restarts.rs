@@ -1,6 +1,7 @@
 //! A monitor restarts before its store has the changes of an entry, and applies that entry again.
 
 use super::*;
+use mon::quorum::catch_up::{EPOCHS_SKIPPED, mark_unconfirmed};
 use std::collections::BTreeSet;
 
 /// Ends the process on a node. Its writes in flight are lost.
@@ -46,4 +47,30 @@ fn no_two_clients_get_the_same_id() {
         assert!(ids.insert(quorum.clients[at].mon.global_id()), "round {round}");
         quorum.hosts[at].disk_time = Duration::ZERO;
     }
+}
+
+#[test]
+fn a_monitor_that_missed_a_gap_in_the_epochs_follows_when_it_returns() {
+    let restart = |quorum: &mut Quorum, node: usize| {
+        kill(quorum, node);
+        quorum.monitors[node] = monitor(node, &quorum.hosts[node].store, 3 + node as u8);
+        quorum.hosts[node].inputs.push_back(Input::Start);
+    };
+    let epoch = |quorum: &Quorum, node: usize| quorum.monitors[node].services().osd.epoch().0;
+
+    let mut quorum = Quorum::new();
+    for node in 0..3 {
+        apply(&mut quorum.hosts[node].store, &[mark_unconfirmed()]);
+        restart(&mut quorum, node);
+    }
+    quorum.hosts[2].busy_until = Instant::NEVER;
+    run_until(&mut quorum, |quorum| epoch(quorum, 0) > EPOCHS_SKIPPED);
+    for _ in 0..2 {
+        quorum.ask(0);
+        run_until(&mut quorum, |quorum| quorum.unanswered() == 0);
+    }
+
+    restart(&mut quorum, 2);
+    run_until(&mut quorum, |quorum| epoch(quorum, 2) == epoch(quorum, 0));
+    assert_eq!(quorum.unanswered_after(20), 0);
 }
