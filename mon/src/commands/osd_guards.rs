@@ -12,6 +12,7 @@ use crate::osd_service::placements::Placements;
 use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
 use maps::{Mapping, OsdMap};
+use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -237,10 +238,9 @@ struct Needs {
     damaged: Option<PgId>,
 }
 
-/// Whether a block may be unreadable on all OSDs of a PG. Its primary keeps its strays by the same
-/// rule: such a block is an error of its sender and of its receiver.
+/// Whether a block may be unreadable on all OSDs of a PG. Its primary keeps its strays meanwhile.
 fn may_have_lost_blocks(stat: &PgStat, size: usize) -> bool {
-    stat.sum.num_deep_scrub_errors >= size.min(2) as i64
+    stat.sum.num_deep_scrub_errors >= ERRORS_OF_LOST_BLOCK.min(size as u64) as i64
 }
 
 impl Needs {

@@ -2,16 +2,13 @@
 
 use maps::pool::PoolOption;
 use maps::{PgPool, pool_options};
-use messenger::messages::internal::ScrubTimes;
+use messenger::messages::internal::{ERRORS_OF_LOST_BLOCK, ScrubTimes};
 use std::time::Duration;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EVersion, PgId, UTime};
 
 /// Key of the encoded [`Record`] in the meta object's omap.
 pub const RECORD_KEY: &[u8] = b"s";
-
-/// A block that a push has left out is an error of its sender and of its receiver.
-pub const ERRORS_OF_LOST_BLOCK: u64 = 2;
 
 const FORMAT: u8 = 1;
 /// Written only if there are large omap objects, because older releases cannot read it.

@@ -4,7 +4,8 @@
 //! it would forget the PG's errors, and report a scrub that never ran.
 
 use crate::context::{PgContext, ScrubAction, ScrubLevel};
-use crate::pg::scrub_record::{ERRORS_OF_LOST_BLOCK, Record};
+use crate::pg::scrub_record::Record;
+use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
 use messenger::messages::peer::Body;
 use types::OsdId;
 use types::enc::{Decode, Encode};
