@@ -305,7 +305,8 @@ impl Needs {
         }
         if let Some(pg) = self.damaged {
             text += &format!(
-                "pg {pg} is inconsistent, and an OSD that it has left may have the last copy of a block; repair it first. "
+                "pg {pg} is inconsistent, and an OSD that it has left may have the last copy of a block; \
+                 run `ceph pg repair {pg}`, and if errors remain, see docs/troubleshooting.md#reads-fail-with-eio. "
             );
         }
         match (self.active.is_empty() && self.stored.is_empty(), self.unknown.is_empty()) {
