@@ -351,11 +351,18 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if left == 0 {
         return Err(Failure::invalid(format!("error: refusing removal of last monitor {name}")));
     }
-    // A monitor that has never joined has no vote, and perhaps no store.
-    if !mon.term.quorum.iter().any(|other| *other != name && map.mons.contains_key(other)) {
-        let text = format!("mon.{name} is the last monitor in the quorum: start another one first");
+
+    // Without a majority, no command could undo the removal. Removing an absent monitor costs none.
+    let others = mon.term.quorum.iter().filter(|other| **other != name);
+    let running = others.filter(|other| map.mons.contains_key(*other)).count();
+    if mon.term.quorum.contains(&name) && running <= left / 2 {
+        let text = format!(
+            "without mon.{name}, {running} of {left} monitors would be in the quorum: \
+             start or remove the absent ones first"
+        );
         return Err(Failure::new(errno::EBUSY, text));
     }
+
     let text = format!(
         "removing mon.{name} at {}, there will be {left} monitors",
         maps::text::addrs(&info.addrs)

@@ -33,6 +33,8 @@ struct Client {
     mon: MonClient,
     unanswered: usize,
     lost_sessions: usize,
+    /// The results with which commands have yet to fail, in order.
+    expected_errors: VecDeque<i32>,
 }
 
 impl Client {
@@ -45,10 +47,11 @@ impl Client {
         for event in events {
             self.mon.on_event(now, &mut self.messenger, event, &mut heard, fx);
         }
-        assert!(
-            !heard.iter().any(|e| matches!(e, MonEvent::Command { result: ..0, .. })),
-            "{heard:?}"
-        );
+        for event in &heard {
+            if let MonEvent::Command { result: result @ ..0, .. } = event {
+                assert_eq!(self.expected_errors.pop_front(), Some(*result), "{event:?}");
+            }
+        }
         self.unanswered -= heard.iter().filter(|e| matches!(e, MonEvent::Command { .. })).count();
         self.lost_sessions += heard.iter().filter(|e| matches!(e, MonEvent::Lost)).count();
     }
@@ -121,7 +124,7 @@ fn client(at: usize) -> Client {
     };
     let seed = [0x80 | at as u8; 32];
     let (messenger, mon) = (Messenger::new(config, seed), MonClient::new(mon, seed));
-    Client { messenger, mon, unanswered: 0, lost_sessions: 0 }
+    Client { messenger, mon, unanswered: 0, lost_sessions: 0, expected_errors: VecDeque::new() }
 }
 
 impl Quorum {
@@ -517,4 +520,23 @@ fn an_entry_that_takes_long_makes_no_osd_seem_silent() {
         quorum.monitors[leader].services().osd.map().is_up(types::OsdId(0))
     });
     assert_eq!(is_up, [true, false]);
+}
+
+#[test]
+fn a_monitor_is_not_removed_while_the_others_need_it_for_a_majority() {
+    let mut quorum = Quorum::new();
+    let leader = quorum.leader();
+    let [running, absent] = [1, 2].map(|offset| (leader + offset) % 3);
+    quorum.hosts[absent].busy_until = Instant::NEVER;
+    quorum.run(Duration::from_secs(4));
+    let remove = |quorum: &mut Quorum, at: usize| {
+        quorum.send(leader, format!(r#"{{"prefix":"mon rm","name":"{}"}}"#, NAMES[at]));
+        quorum.run(Duration::from_secs(4));
+        quorum.monitors[leader].services().mon.map.ranks.len()
+    };
+
+    quorum.clients[leader].expected_errors.push_back(types::errno::EBUSY);
+    assert_eq!(remove(&mut quorum, running), 3);
+    assert_eq!(remove(&mut quorum, absent), 2);
+    assert_eq!(quorum.unanswered(), 0);
 }
