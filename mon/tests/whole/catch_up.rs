@@ -157,13 +157,29 @@ fn only_so_many_requests_of_an_osd_wait_for_the_monitor_to_catch_up() {
 }
 
 #[test]
-fn an_osd_that_is_ahead_and_silent_cannot_be_given_up() {
+fn an_osd_that_is_ahead_and_silent_is_given_up_only_after_a_restart() {
+    const GIVE_UP: &str = r#"{"prefix":"osd down","ids":["0","1"]}"#;
+
     let (mut w, old, newest) = stale(true);
     let admin = w.add_client();
-    subscribe(&mut w, 0, newest.epoch);
-    assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["0","1"]}"#).0, 0);
+    let osd = subscribe(&mut w, 0, newest.epoch);
+    assert_eq!(w.command(admin, GIVE_UP).0, 0);
     w.after(Duration::from_secs(5));
     assert_eq!(w.epoch(), old);
+
+    w.kill_peer(osd);
+    assert_eq!(w.command(admin, GIVE_UP).0, 0);
+    w.after(Duration::from_secs(5));
+    let health = w.command(admin, r#"{"prefix":"health","detail":"detail"}"#).1;
+    assert!(w.epoch() == old && health.contains("restart the monitors"), "{health}");
+
+    w.kill_peer(admin);
+    w.crash_monitor();
+    w.start_monitor();
+    let admin = w.add_client();
+    assert_eq!(w.command(admin, GIVE_UP).0, 0);
+    w.after(Duration::from_secs(5));
+    assert!(w.epoch() > newest.epoch);
 }
 
 #[test]
