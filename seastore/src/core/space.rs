@@ -31,6 +31,8 @@ const SEGMENTS_PER_CUSHION: u64 = 128;
 const CUSHION_MAX: u64 = 3;
 /// A leaf holds seven groups whose blocks are all out of line.
 const SCATTERED_BLOCKS_PER_LEAF: u64 = 7 * crate::meta::GROUP;
+/// By default an OSD stops its clients when only this fraction of its store is available.
+const FULL_PART: u64 = 20;
 /// Transactions wait while the write queue is longer than this.
 const QUEUE_LEN_MAX: Bound = Bound { name: "seastore.queued_transactions", value: 4096, least: 4 };
 
@@ -270,13 +272,15 @@ impl Core {
         (pages + log_growth + COPIES * more_bytes / BLOCK) * 4 / 3 + tails
     }
 
-    /// Whether the pages that an earlier release has stored once may get their second copies: those then take at most half
-    /// of the available space. Giving one its copy does not change the answer.
+    /// Whether the pages that an earlier release has stored once may get their second copies: those
+    /// then take at most half of the space that is available above [`FULL_PART`]. Giving one its
+    /// copy does not change the answer.
     pub fn has_space_for_copies(&self) -> bool {
         let pager = &self.meta.pager;
         let [blocks, promised] =
             [pager.single_blocks(), pager.promised_blocks()].map(|b| b * 4 / 3);
-        self.available_blocks(0) + promised as i64 >= 2 * blocks as i64
+        let kept = self.segments.sound_count() * u64::from(self.segments.blocks()) / FULL_PART;
+        self.available_blocks(0) + promised as i64 >= (2 * blocks + kept) as i64
     }
 
     /// Whether `level` blocks may become available without another transaction: from the broker, or from garbage.

@@ -82,8 +82,7 @@ fn a_full_store_goes_on_with_one_copy_and_converts_once_there_is_space() {
         for cache_bytes in CACHES.into_iter().filter(|c| long_run() || *c == CACHES[index % 2]) {
             let what = format!("{}, cache {cache_bytes}", old.name);
             let (mut world, mut model) = (old.open(cache_bytes).mounted(), old.model.clone());
-            assert_eq!(single_bytes(&world) > 0, world.store.single_copies().is_held, "{what}");
-            assert!(single_bytes(&world) > 0 || old.name.ends_with("data"), "{what}");
+            assert!(world.store.single_copies().is_held, "{what}");
             // The first checkpoint must have all entries of the old page table, although few pages move.
             if world.store.counters().checkpoints == 0 {
                 world.store.request_checkpoint();
@@ -111,6 +110,8 @@ fn a_full_store_goes_on_with_one_copy_and_converts_once_there_is_space() {
                 assert!(is_taken || world.store.statfs().available < 64 << 10, "{what}");
             }
             assert!(names.len() > old.model.len() / 6, "{what}");
+            let Usage { capacity, available, .. } = world.store.usage();
+            assert!(available > capacity / 20, "{what}: the conversion has made it full");
 
             let data = Bytes::from(vec![7; 64 << 10]);
             let write = |n| TxnOp::Write { o: name(n), offset: 0, data: data.clone() };
