@@ -1,6 +1,7 @@
 //! `kermes store import`.
 
 use super::chunks::{is_chunk, stored_map};
+use super::extent::{Extent, Sibling, are_snapshots};
 use super::file::{Begin, Frame, Frames, Lost};
 use super::reshard::remove_copy;
 use super::shard::{Mode, Next, Readers, Shard, copies_of, shard_by};
@@ -176,6 +177,8 @@ struct Import<'a> {
     pg: Option<(PgId, u8)>,
     /// What the object of the file is called here until it is whole.
     object: Option<(ObjectName, ObjectName)>,
+    /// The last complete object. While another is imported, only a version of that one.
+    previous: Option<ObjectName>,
     ops: Vec<TxnOp>,
     ops_bytes: usize,
     objects: u64,
@@ -195,6 +198,7 @@ impl<'a> Import<'a> {
             shard,
             pg,
             object: None,
+            previous: None,
             ops: Vec::new(),
             ops_bytes: 0,
             objects: 0,
@@ -309,12 +313,30 @@ impl<'a> Import<'a> {
         self.writer.commit(self.shard, ops)
     }
 
+    fn write(&mut self, to: &ObjectName, extent: Extent) -> Result<()> {
+        let len = extent.data.len() as u64;
+        self.bytes += len;
+
+        // A part of the previous version that has a lost block shares nothing.
+        let (shard, window) = (self.writer.shard(self.shard), extent.offset..extent.offset + len);
+        let sibling =
+            self.previous.as_ref().and_then(|name| Sibling::read(shard, name, window).ok());
+        let ops = extent.into_ops(to, sibling.as_ref());
+        ops.into_iter().try_for_each(|(op, bytes)| self.push(op, bytes))
+    }
+
     fn take(&mut self, frame: Frame) -> Result<()> {
         let to = self.object.as_ref().map(|(to, _)| to.clone());
         let to = || to.context("a part belongs to no object");
         match frame {
             Frame::Object { name, size } => {
                 let name = ObjectName::from(name);
+                self.previous
+                    .take_if(|previous| is_chunk(&name) || !are_snapshots(previous, &name));
+                // Its data are read from the store.
+                if self.previous.is_some() {
+                    self.commit()?;
+                }
                 let to =
                     if self.pg.is_some() || is_chunk(&name) { name.clone() } else { on_its_way() };
                 if is_chunk(&name) {
@@ -324,11 +346,7 @@ impl<'a> Import<'a> {
                 self.push(TxnOp::Touch { o: to.clone() }, 0)?;
                 self.push(TxnOp::Truncate { o: to, size }, 0)?;
             }
-            Frame::Data { offset, data } => {
-                let len = data.len();
-                self.bytes += len as u64;
-                self.push(TxnOp::Write { o: to()?, offset, data }, len)?;
-            }
+            Frame::Data { offset, data } => self.write(&to()?, Extent { offset, data })?,
             Frame::Xattr { name, value } => {
                 let len = name.len() + value.len();
                 self.push(TxnOp::SetXattr { o: to()?, name, value }, len)?;
@@ -344,6 +362,7 @@ impl<'a> Import<'a> {
             Frame::ObjectEnd => {
                 let (to, name) = self.object.take().context("an object ends that has not begun")?;
                 self.objects += 1;
+                self.previous = Some(name.clone());
                 if to != name {
                     self.push(TxnOp::Clone { o: to.clone(), to: name }, 0)?;
                     self.push(TxnOp::Remove { o: to }, 0)?;
@@ -372,3 +391,6 @@ impl<'a> Import<'a> {
         if self.ops.is_empty() { Ok(()) } else { self.commit() }
     }
 }
+
+#[cfg(test)]
+mod tests;

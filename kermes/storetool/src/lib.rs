@@ -12,6 +12,7 @@ mod device;
 pub mod disk_keys;
 mod erase;
 mod export;
+mod extent;
 mod file;
 mod found;
 mod fsck;

@@ -1,18 +1,17 @@
 //! Copies objects from one shard to another, and removes them.
 
 use crate::Range;
-use crate::shard::{Next, Shard, sentence};
+use crate::extent::{READ_BYTES, Sibling, are_snapshots, read_extents};
+use crate::shard::{Next, Shard};
 use crate::show::omap_part;
 use crate::writer::Writer;
 use anyhow::{Result, bail};
 use bytes::Bytes;
-use seastore::{ObjectInfo, ObjectName, ObjectScan, Piece, TxnOp};
+use seastore::{ObjectInfo, ObjectName, ObjectScan, TxnOp};
 use std::collections::BTreeMap;
 use types::HObject;
-use types::node::BLOCK_SIZE;
 
-/// The size of one read, and how many reads are in flight.
-const READ_BYTES: u64 = 256 << 10;
+/// How many reads are in flight.
 const READS: u64 = 16;
 /// The size at which a transaction is committed.
 const TXN_BYTES: usize = 2 << 20;
@@ -116,11 +115,6 @@ fn list_after(
     }
 }
 
-/// Returns whether both are versions of one object. Those are adjacent in a listing.
-fn are_snapshots(first: &HObject, second: &HObject) -> bool {
-    HObject { snap: second.snap, ..first.clone() } == *second
-}
-
 struct Copier<'w, 'a> {
     writer: &'w mut Writer<'a>,
     source: u16,
@@ -143,8 +137,7 @@ impl<'w, 'a> Copier<'w, 'a> {
 
     /// Copies one object, and returns the size of its data.
     ///
-    /// Blocks that equal those of `sibling`, which has been copied already, are shared with it. Without that,
-    /// each snapshot of an object would take the space of the whole object.
+    /// Blocks that equal those of `sibling`, which has been copied already, are shared with it.
     fn copy(
         &mut self,
         o: &ObjectName,
@@ -157,22 +150,12 @@ impl<'w, 'a> Copier<'w, 'a> {
         let mut data_bytes = 0;
         for from in (0..info.size).step_by((READS * READ_BYTES) as usize) {
             let window = from..info.size.min(from + READS * READ_BYTES);
-            let shared = match sibling {
-                Some(sibling) => read_extents(self.source(), sibling, window.clone())?,
-                None => Vec::new(),
-            };
+            let sibling = sibling.map(|name| Sibling::read(self.source(), name, window.clone()));
+            let sibling = sibling.transpose()?;
             for extent in read_extents(self.source(), o, window)? {
                 data_bytes += extent.data.len() as u64;
-                for (Extent { offset, data }, is_shared) in extent.split_by_equality(&shared) {
-                    let (to, len) = (o.clone(), data.len());
-                    let op = match sibling.filter(|_| is_shared).cloned() {
-                        Some(o) => {
-                            let (from_offset, to_offset, len) = (offset, offset, len as u64);
-                            TxnOp::CloneRange { o, to, from_offset, to_offset, len }
-                        }
-                        None => TxnOp::Write { o: to, offset, data },
-                    };
-                    self.push(op, len)?;
+                for (op, bytes) in extent.into_ops(o, sibling.as_ref()) {
+                    self.push(op, bytes)?;
                 }
             }
         }
@@ -222,57 +205,4 @@ impl<'w, 'a> Copier<'w, 'a> {
         let ops = std::mem::take(&mut self.ops);
         if ops.is_empty() { Ok(()) } else { self.writer.commit(self.target, ops) }
     }
-}
-
-/// A part of an object's data without a hole.
-struct Extent {
-    offset: u64,
-    data: Bytes,
-}
-
-impl Extent {
-    /// Splits the extent into runs of blocks that `others` has too, at the same offsets, and runs that it has not.
-    fn split_by_equality(&self, others: &[Extent]) -> Vec<(Extent, bool)> {
-        let is_shared = |(offset, block): (u64, &[u8])| {
-            let other = others[..others.partition_point(|other| other.offset <= offset)].last();
-            let rest = other.and_then(|other| other.data.get((offset - other.offset) as usize..));
-            block.len() == BLOCK_SIZE && rest.is_some_and(|rest| rest.starts_with(block))
-        };
-        let blocks = (self.offset..).step_by(BLOCK_SIZE).zip(self.data.chunks(BLOCK_SIZE));
-        let flags: Vec<bool> = blocks.map(is_shared).collect();
-        let mut end = 0;
-        let run = |flags: &[bool]| {
-            let start = end;
-            end = self.data.len().min(start + flags.len() * BLOCK_SIZE);
-            let data = self.data.slice(start..end);
-            (Extent { offset: self.offset + start as u64, data }, flags[0])
-        };
-        flags.chunk_by(|a, b| a == b).map(run).collect()
-    }
-}
-
-/// Reads and verifies a part of an object. Returns its extents in ascending order.
-fn read_extents(
-    shard: &mut Shard<'_>,
-    o: &HObject,
-    window: std::ops::Range<u64>,
-) -> Result<Vec<Extent>> {
-    let offsets = window.step_by(READ_BYTES as usize);
-    offsets.clone().for_each(|offset| shard.begin_read(o, offset, READ_BYTES, offset));
-    let mut reads = offsets.map(|_| shard.next_read()).collect::<Result<Vec<_>>>()?;
-    reads.sort_by_key(|read| read.token);
-    let mut extents = Vec::new();
-    for read in reads {
-        let mut offset = read.token;
-        for piece in read.result.map_err(|error| sentence(&error))?.pieces {
-            match piece {
-                Piece::Zeros(len) => offset += len,
-                Piece::Data(data) => {
-                    let next = offset + data.len() as u64;
-                    extents.push(Extent { offset: std::mem::replace(&mut offset, next), data });
-                }
-            }
-        }
-    }
-    Ok(extents)
 }

@@ -1,0 +1,78 @@
+//! Imports of objects with snapshots, and imports that fail, on real files.
+
+use super::*;
+use crate::device::tests::Scratch;
+use crate::export::export;
+use crate::{MkfsArgs, What, mkfs, open_store};
+use types::Fsid;
+
+const PG: PgId = PgId { pool: PoolId(3), seed: 0 };
+const MIB: u64 = 1 << 20;
+
+fn empty_store(scratch: &Scratch, name: &str, bytes: u64) -> DeviceArgs {
+    let device = scratch.0.path().join(name);
+    File::create(&device).unwrap().set_len(bytes).unwrap();
+    let fsid = Fsid([1; 16]);
+    let args = MkfsArgs { device, id: 0, fsid, osd_uuid: None, shards: Some(1), force: true };
+    mkfs(&args).unwrap();
+    DeviceArgs { device: args.device, disk_keys: None, format: Format::Json }
+}
+
+fn with_writer<T>(args: &DeviceArgs, work: impl FnOnce(&mut Writer<'_>) -> T) -> T {
+    let (device, sb) = open_store(&args.device, None).unwrap();
+    work(&mut Writer::mount_all(&Readers::new(device), sb).unwrap())
+}
+
+fn exported(args: &DeviceArgs) -> std::path::PathBuf {
+    let file = args.device.with_extension("export");
+    export(args, &What { pg: Some(PG), object: None }, None, &file, true).unwrap();
+    file
+}
+
+/// Exports a PG that these operations have filled.
+fn file_of(scratch: &Scratch, ops: Vec<TxnOp>) -> std::path::PathBuf {
+    let source = empty_store(scratch, "source", 128 * MIB);
+    with_writer(&source, |writer| {
+        writer.commit(0, vec![TxnOp::CreateCollection { pg: PG, bits: 0 }]).unwrap();
+        ops.into_iter().for_each(|op| writer.commit(0, vec![op]).unwrap());
+    });
+    exported(&source)
+}
+
+fn head(name: &str) -> ObjectName {
+    HObject::head(PG.pool, "", "", name).into()
+}
+
+fn write(name: &str, offset: u64, len: u64, byte: u8) -> TxnOp {
+    TxnOp::Write { o: head(name), offset, data: vec![byte; len as usize].into() }
+}
+
+#[test]
+fn clones_share_their_blocks_again() {
+    let scratch = Scratch::new("import-clones");
+    let snapshot = |id| {
+        let to = HObject { snap: SnapId(id), ..(*head("a")).clone() };
+        TxnOp::Clone { o: head("a"), to: to.into() }
+    };
+    let ops = vec![
+        write("a", 0, 2 * MIB + 100, 1),
+        snapshot(1),
+        write("a", 5000, 100, 2),
+        TxnOp::Zero { o: head("a"), offset: 40960, len: 8192 },
+        snapshot(2),
+        TxnOp::Lose { o: head("a"), offset: 2 * MIB - 4096, len: 4096, known: None },
+        snapshot(3),
+        write("a", 2 * MIB - 4096, 12288, 3),
+    ];
+    let file = file_of(&scratch, ops);
+
+    let target = empty_store(&scratch, "target", 128 * MIB);
+    import(&target, &file, false).unwrap();
+    let used = with_writer(&target, |writer| writer.shard(0).store.usage().used);
+    // Nothing is shared with the part of a clone that has a lost block.
+    assert!(used < 4 * MIB, "{used}");
+
+    // The first frame names the store.
+    let frames = |file: &Path| std::fs::read(file).unwrap().split_off(24 + 20 + 50);
+    assert!(frames(&file) == frames(&exported(&target)));
+}
