@@ -70,21 +70,16 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
             Import::of_object(&readers, sb, name, force)?
         }
     };
-    let (mut frames, _) = open().with_context(at)?;
-    loop {
-        match frames.next().with_context(at)? {
-            Frame::End { .. } => break,
-            frame => import.take(frame)?,
-        }
-        progress.show(&format!(
-            "{} of {} objects, {}",
-            import.objects,
-            verified.objects,
-            human_bytes(import.bytes)
-        ));
-    }
-    import.end()?;
+    let (frames, _) = open().with_context(at)?;
+    let result = import.take_all(frames, verified.objects, &mut progress);
     drop(progress);
+    if result.is_err()
+        && let Err(error) = import.undo()
+    {
+        runtime::reportln!("kermes: what has been imported cannot be removed: {error:#}");
+    }
+    result.with_context(|| format!("cannot import {}", at()))?;
+
     let (objects, bytes) = (import.objects, import.bytes);
     match args.format {
         Format::Plain => println!(
@@ -311,6 +306,34 @@ impl<'a> Import<'a> {
         self.ops_bytes = 0;
         let ops = std::mem::take(&mut self.ops);
         self.writer.commit(self.shard, ops)
+    }
+
+    /// Imports the rest of a file that has `objects` objects.
+    fn take_all(
+        &mut self,
+        mut frames: Frames<File>,
+        objects: u64,
+        progress: &mut Progress,
+    ) -> Result<()> {
+        loop {
+            match frames.next()? {
+                Frame::End { .. } => return self.end(),
+                frame => self.take(frame)?,
+            }
+            let bytes = human_bytes(self.bytes);
+            progress.show(&format!("{} of {objects} objects, {bytes}", self.objects));
+        }
+    }
+
+    /// Removes what a failed import has stored, because no OSD would see it or free its space.
+    /// Chunks stay: each is complete, and an OSD finds them.
+    fn undo(&mut self) -> Result<()> {
+        self.ops = vec![TxnOp::Remove { o: on_its_way() }];
+        self.commit()?;
+
+        let Some((pg, bits)) = self.pg else { return Ok(()) };
+        let (start, end) = range_of(pg, bits);
+        self.remove_all(&start, &end, true)
     }
 
     fn write(&mut self, to: &ObjectName, extent: Extent) -> Result<()> {

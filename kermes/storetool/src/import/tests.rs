@@ -76,3 +76,14 @@ fn clones_share_their_blocks_again() {
     let frames = |file: &Path| std::fs::read(file).unwrap().split_off(24 + 20 + 50);
     assert!(frames(&file) == frames(&exported(&target)));
 }
+
+#[test]
+fn an_import_that_does_not_fit_leaves_nothing() {
+    let scratch = Scratch::new("import-full");
+    let file = file_of(&scratch, ["a", "b", "c"].map(|name| write(name, 0, 8 * MIB, 1)).into());
+
+    let target = empty_store(&scratch, "target", 32 * MIB);
+    let error = import(&target, &file, false).unwrap_err();
+    assert!(format!("{error:#}").contains("no space"), "{error:#}");
+    assert_eq!(with_writer(&target, |writer| writer.shard(0).store.statfs().objects), 0);
+}
