@@ -11,10 +11,10 @@ use objecter::{
     ClientConfig, ClientNode, Completion, Failure, Heard, OpReply, OpSpec, Request, WatchId,
     cluster,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Context;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
@@ -37,6 +37,7 @@ struct Shared {
     notices: Arc<Notices>,
     post: Arc<Post>,
     in_flight: Semaphore,
+    image_watches: Mutex<BTreeSet<WatchId>>,
     timeout: Option<Duration>,
 }
 
@@ -146,7 +147,8 @@ impl Cluster {
         let started = engine::start(config, post.clone(), log);
         let (line, notices) = started.map_err(|e| Error::Thread(e.to_string()))?;
         let in_flight = Semaphore::new(PERMITS as usize);
-        Ok(Self(Arc::new(Shared { line, notices, post, in_flight, timeout })))
+        let image_watches = Mutex::default();
+        Ok(Self(Arc::new(Shared { line, notices, post, in_flight, image_watches, timeout })))
     }
 
     /// The default time limit of an operation on an object.
@@ -316,6 +318,10 @@ impl cluster::Cluster for Cluster {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         Some(self.0.line.reply_epoch())
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        access(&mut self.0.image_watches.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     fn random(&self) -> u64 {

@@ -20,7 +20,7 @@ use runtime::network::Network;
 use runtime::rdma::RdmaConfig;
 use runtime::sockets::{Events, Poller, SPLICE_BYTES_MIN};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
@@ -48,6 +48,7 @@ struct State {
     effects: Vec<Effect<Infallible>>,
     clock: Clock,
     waits: Waits,
+    image_watches: BTreeSet<WatchId>,
     op_timeout: Option<Duration>,
     /// The task of [`LocalCluster::drive`], while it waits for work.
     driver: Option<Waker>,
@@ -79,6 +80,7 @@ impl LocalCluster {
             effects: Vec::new(),
             clock: Clock::new(),
             waits: Waits::default(),
+            image_watches: BTreeSet::new(),
             op_timeout,
             driver: None,
         };
@@ -398,6 +400,10 @@ impl Cluster for LocalCluster {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         Some(self.0.borrow().node.reply_epoch())
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        access(&mut self.0.borrow_mut().image_watches);
     }
 
     fn random(&self) -> u64 {

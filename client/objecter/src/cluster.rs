@@ -1,7 +1,7 @@
 //! The interface between asynchronous code, such as `kermes-rbd`, and any client.
 
 use crate::{Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request, WatchId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::{Epoch, Instant, UTime};
 
@@ -43,6 +43,11 @@ pub trait Cluster: Clone + 'static {
     fn reply_epoch(&self) -> Option<Epoch> {
         None
     }
+
+    /// Calls `access` with a set that all handles to this client share, in which `kermes-rbd` lists
+    /// the watches of its open images. Without it, an open image whose watch has expired is taken
+    /// for dead by another of the same client, and cannot be fenced.
+    fn with_image_watches(&self, _access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {}
 
     /// A random number, for IDs and cookies that must differ between clients.
     fn random(&self) -> u64;

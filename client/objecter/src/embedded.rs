@@ -9,7 +9,7 @@ use crate::{
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -26,6 +26,7 @@ pub struct EmbeddedClient(Rc<RefCell<State>>);
 struct State {
     node: ClientNode,
     waits: Waits,
+    image_watches: BTreeSet<WatchId>,
     effects: Vec<Effect<Infallible>>,
     now: Now,
     random: ChaCha20Rng,
@@ -41,6 +42,7 @@ impl EmbeddedClient {
         Self(Rc::new(RefCell::new(State {
             node: ClientNode::new(config, node_seed),
             waits: Waits::default(),
+            image_watches: BTreeSet::new(),
             effects: Vec::new(),
             now: Now::default(),
             random,
@@ -178,6 +180,10 @@ impl Cluster for EmbeddedClient {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         Some(self.inspect(ClientNode::reply_epoch))
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        access(&mut self.0.borrow_mut().image_watches);
     }
 
     fn random(&self) -> u64 {

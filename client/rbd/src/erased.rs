@@ -5,7 +5,7 @@ use crate::{Cluster, Image, Pool};
 use futures_util::future::LocalBoxFuture;
 use objecter::cluster::ReadBuffer;
 use objecter::{Completion, Failure, Heard, ObjectOp, OpReply, OpSpec, Request, WatchId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 use types::{Epoch, Instant, UTime};
@@ -42,6 +42,7 @@ trait DynCluster {
     fn now(&self) -> UTime;
     fn monotonic(&self) -> Instant;
     fn reply_epoch(&self) -> Option<Epoch>;
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>));
     fn random(&self) -> u64;
 }
 
@@ -80,6 +81,10 @@ impl<C: Cluster> DynCluster for C {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         Cluster::reply_epoch(self)
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        Cluster::with_image_watches(self, access);
     }
 
     fn random(&self) -> u64 {
@@ -126,6 +131,10 @@ impl Cluster for AnyCluster {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         self.0.reply_epoch()
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        self.0.with_image_watches(access);
     }
 
     fn random(&self) -> u64 {

@@ -4,6 +4,7 @@ use executor::{Calls, Executor, Pending};
 use objecter::cluster::Cluster;
 use objecter::{Completion, Failure, Heard, Request, WatchId};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 use types::UTime;
@@ -77,6 +78,7 @@ struct State {
     random: u64,
     questions: Vec<(Asked, Question)>,
     calls: Calls<Answer>,
+    image_watches: BTreeSet<WatchId>,
 }
 
 impl Port {
@@ -109,6 +111,10 @@ impl Cluster for Port {
 
     fn now(&self) -> UTime {
         self.0.borrow().now
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        access(&mut self.0.borrow_mut().image_watches);
     }
 
     /// SplitMix64.

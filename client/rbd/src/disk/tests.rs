@@ -456,7 +456,8 @@ impl<T: 'static> World<T> {
                 let message = Message::decode(payload).unwrap();
                 store.log.push(format!("say {message:?}").split('(').next().unwrap().into());
                 let mut notified = Notified::default();
-                if matches!(message, Message::Request(_)) {
+                let is_own = store.locks.get(HEADER).is_some_and(|(by, _)| *by == store.client);
+                if matches!(message, Message::Request(_)) && !is_own {
                     // It does as it says at once.
                     store.locks.remove(HEADER);
                     let holder = WatcherId { client: OTHER, cookie: 1 };
@@ -662,25 +663,46 @@ fn a_client_with_a_new_global_id_recognizes_its_locks() {
 }
 
 #[test]
-fn a_handle_whose_lock_another_of_its_client_has_broken_leaves_the_map_alone() {
+fn a_handle_waits_for_another_of_its_client_whose_watch_has_expired() {
+    const LATER: Duration = Duration::from_secs(77);
     let mut world = World::new(Store::new(), |first| async move {
         let write_by_second = async {
             let pool = first.image().await?.pool.clone();
-            pool.cluster.sleep(RETRY).await;
+            pool.cluster.sleep(LATER).await;
             Disk::open(&pool, ImageRef::Id("id")).await?.write(0, "x".into()).await
         };
         futures_util::future::join(first.discard(0, OBJECT as u64), write_by_second).await
     });
     world.store.borrow_mut().map[0] = 1;
     world.holds = |question| writes_data(question) || matches!(question, Question::Sleep(_));
-    // The store lists no watchers, so the first handle seems to be dead.
-    world.run().store.borrow_mut().watch = WatchId(2);
-    world.holds = writes_data;
-    world.run().holds = |_| false;
+    world.run().hear(Heard::Lost { errno: types::errno::ENOTCONN });
+    world.store.borrow_mut().watch = WatchId(2);
+    world.holds = |question| writes_data(question) || matches!(question, Question::Sleep(RETRY));
+    assert_eq!(world.run().store.borrow().locks[HEADER].1, "auto 1");
 
-    let lost = IoError::Lost { errno: types::errno::EBUSY };
-    assert_eq!(world.run().result, Some((Err(lost), Ok(()))));
+    world.store.borrow_mut().watch = WatchId(3);
+    world.holds = |_| false;
+    assert_eq!(world.run().result, Some((Ok(()), Ok(()))));
     assert_eq!(world.store.borrow().map[0], 1);
+}
+
+#[test]
+fn a_handle_breaks_the_lock_that_a_closed_one_of_its_client_has_left() {
+    let mut world = World::new(Store::new(), |first| async move {
+        let pool = first.image().await?.pool.clone();
+        first.write(0, "x".into()).await?;
+        first.close().await;
+        pool.cluster.sleep(RETRY).await;
+        Disk::open(&pool, ImageRef::Id("id")).await?.write(0, "y".into()).await
+    });
+    world.store.borrow_mut().failing.insert("lock.unlock", EPERM);
+    world.holds = |question| matches!(question, Question::Sleep(_));
+    assert_eq!(world.run().store.borrow().locks[HEADER].1, "auto 1");
+
+    world.store.borrow_mut().watch = WatchId(2);
+    world.holds = |_| false;
+    assert_eq!(world.run().result, Some(Ok(())));
+    assert!(!world.log().iter().any(|line| line.contains("blocklist")));
 }
 
 #[test]

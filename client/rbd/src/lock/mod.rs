@@ -348,11 +348,17 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.advance(Phase::Free, Phase::Acquiring);
         let _end = OnDrop(|| _ = self.advance(Phase::Acquiring, Phase::Free));
         let (image, cookie) = (self.image(), self.cookie());
+        let is_own = |id: &HolderId, holder: &Holder| {
+            holder.description == self.signature.as_str()
+                || id.client.num as u64 == self.notifier.me().client
+        };
+        // A client cannot fence itself, so it waits until its other handle has released the lock.
+        let is_open_here = |id: &HolderId, holder: &Holder| {
+            is_own(id, holder) && self.notifier.has_sibling(|it| owner::cookie(it) == id.cookie)
+        };
         // This client's writes under an earlier watch arrive before its new ones. An invalid setting keeps fencing on.
         let must_fence = |id: &HolderId, holder: &Holder| {
-            let is_own = holder.description == self.signature.as_str()
-                || id.client.num as u64 == self.notifier.me().client;
-            !is_own && self.header.settings().blocklists_on_break_lock() != Ok(false)
+            !is_own(id, holder) && self.header.settings().blocklists_on_break_lock() != Ok(false)
         };
         loop {
             let op =
@@ -365,7 +371,7 @@ impl<C: Cluster> ExclusiveLock<C> {
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
                 Err(Failure::Errno(EBUSY)) if if_owned == IfOwned::Leave => return Ok(false),
                 Err(Failure::Errno(EBUSY)) => {
-                    match owner::break_unless_alive(&image, must_fence).await? {
+                    match owner::break_unless_alive(&image, is_open_here, must_fence).await? {
                         true if if_owned == IfOwned::Request => self.request().await?,
                         true => return Ok(false),
                         false => {}

@@ -28,12 +28,17 @@ pub async fn find<C: Cluster>(image: &Image<C>) -> Result<Option<(HolderId, Hold
 }
 
 /// Breaks the lock of a dead owner, after blocklisting that client if `must_fence` returns true for it.
-/// Returns whether there is a live owner.
+/// Returns whether there is a live owner. One for which `is_open_here` holds needs no watch.
 pub async fn break_unless_alive<C: Cluster>(
     image: &Image<C>,
+    is_open_here: impl FnOnce(&HolderId, &Holder) -> bool,
     must_fence: impl FnOnce(&HolderId, &Holder) -> bool,
 ) -> Result<bool, IoError> {
     let Some((id, holder)) = find(image).await? else { return Ok(false) };
+    if is_open_here(&id, &holder) {
+        return Ok(true);
+    }
+
     let addr = holder.addr;
     // The two addresses may differ in their kind.
     let is_owner = |watcher: &Watcher| {

@@ -63,7 +63,9 @@ impl<C: Cluster> Notifier<C> {
         let Completion::Watching(watch) = self.cluster().request(request).await? else {
             return Err(Failure::BadReply);
         };
+        self.unlist();
         self.watch.set(Some(watch));
+        self.cluster().with_image_watches(&mut |watches| _ = watches.insert(watch));
         let Completion::Connected { global_id, .. } =
             self.cluster().request(Request::Connect).await?
         else {
@@ -81,9 +83,28 @@ impl<C: Cluster> Notifier<C> {
 
     /// If this fails, the watch expires on its OSD.
     pub async fn unwatch(&self) {
+        self.unlist();
         if let Some(watch) = self.watch.get() {
             let _ = self.cluster().request(Request::Unwatch(watch)).await;
         }
+    }
+
+    /// Takes the watch off the client's list. One that has only expired stays there until it is
+    /// replaced, because changes may be in flight under the lock that names it.
+    fn unlist(&self) {
+        if let Some(watch) = self.watch.get() {
+            self.cluster().with_image_watches(&mut |watches| _ = watches.remove(&watch));
+        }
+    }
+
+    /// Whether another open image of this client has a watch for which `is_wanted` holds, even an
+    /// expired one.
+    pub fn has_sibling(&self, is_wanted: impl Fn(WatchId) -> bool) -> bool {
+        let mut is_found = false;
+        self.cluster().with_image_watches(&mut |watches| {
+            is_found = watches.iter().any(|it| Some(*it) != self.watch.get() && is_wanted(*it));
+        });
+        is_found
     }
 
     pub fn watch_id(&self) -> Option<WatchId> {

@@ -3,7 +3,7 @@
 use client::{Completion, Failure, Heard, LocalCluster, Request, WatchId};
 use messenger::messages::osd_op::flag;
 use rbd::Cluster;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::{Epoch, Instant, UTime};
 
@@ -37,6 +37,10 @@ impl Cluster for FullTry {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         self.0.reply_epoch()
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        self.0.with_image_watches(access);
     }
 
     fn random(&self) -> u64 {

@@ -7,6 +7,7 @@ use objecter::embedded::EmbeddedClient;
 use objecter::{Completion, Failure, Heard, OpSpec, Request, WatchId};
 use rbd::{Cluster, Pool};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 use types::{Epoch, Instant, UTime};
@@ -57,6 +58,10 @@ impl Cluster for Interruptible {
 
     fn reply_epoch(&self) -> Option<Epoch> {
         self.client.reply_epoch()
+    }
+
+    fn with_image_watches(&self, access: &mut dyn FnMut(&mut BTreeSet<WatchId>)) {
+        self.client.with_image_watches(access);
     }
 
     fn random(&self) -> u64 {
