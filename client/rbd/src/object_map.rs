@@ -37,8 +37,7 @@ const FLUSH_BLOCKS_MAX: usize = 16;
 
 /// The map of an open image. It is loaded only while this client owns the lock and the map is valid.
 pub struct ObjectMap {
-    signature: Signature,
-    loaded: Shared<Option<States>>,
+    loaded: Shared<Option<Loaded>>,
     last_load: Cell<LoadId>,
     has_checked_snapshots: Cell<bool>,
     updates: Batches,
@@ -51,10 +50,14 @@ pub struct ObjectMap {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct LoadId(u64);
 
+struct Loaded {
+    states: States,
+    signature: Signature,
+}
+
 impl ObjectMap {
-    pub fn new(signature: Signature) -> Self {
+    pub fn new() -> Self {
         Self {
-            signature,
             loaded: Shared::new(None, &Waiters::default()),
             last_load: Cell::default(),
             has_checked_snapshots: Cell::new(false),
@@ -65,9 +68,13 @@ impl ObjectMap {
     }
 
     /// Locks and loads the map, if the image has a valid one.
-    pub async fn open<C: Cluster>(&self, image: &Image<C>) -> Result<(), Failure> {
+    pub async fn open<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        signature: &Signature,
+    ) -> Result<(), Failure> {
         let stored =
-            if image.has_valid_map() { lock_and_load(image, &self.signature).await? } else { None };
+            if image.has_valid_map() { lock_and_load(image, signature).await? } else { None };
         if image.has(features::OBJECT_MAP) && !image.has_valid_map() {
             // This client's writes will not be in it, and a snapshot may copy it.
             reset(image, SnapId::HEAD, image.size).await?;
@@ -75,10 +82,11 @@ impl ObjectMap {
         if image.has(features::OBJECT_MAP) && !self.has_checked_snapshots.replace(true) {
             repair_snapshots(image).await?;
         }
+        let signature = signature.clone();
         let first_own = image.inherited_object_count();
         let states = stored.map(|map| States::new(map, first_own));
         self.last_load.update(|LoadId(count)| LoadId(count + 1));
-        self.loaded.change(|map| *map = states);
+        self.loaded.change(|map| *map = states.map(|states| Loaded { states, signature }));
         self.updates_singly.set(false);
         Ok(())
     }
@@ -89,8 +97,7 @@ impl ObjectMap {
         self.unload();
         if image.has(features::OBJECT_MAP) {
             let object = calls::object(&image.id, SnapId::HEAD);
-            let op = lock::unlock(NAME, self.signature.map_cookie());
-            found(image.pool.write_when_full(&object, vec![op]).await)?;
+            found(image.pool.write_when_full(&object, vec![lock::unlock(NAME, "")]).await)?;
         }
         Ok(())
     }
@@ -109,7 +116,7 @@ impl ObjectMap {
     }
 
     fn states<T>(&self, read: impl FnOnce(&States) -> T) -> Option<T> {
-        self.loaded.read(|map| map.as_ref().map(read))
+        self.loaded.read(|map| map.as_ref().map(|map| read(&map.states)))
     }
 
     fn state(&self, object: u64) -> Option<State> {
@@ -127,7 +134,7 @@ impl ObjectMap {
     }
 
     /// Waits until the stored map has `state` for `object`, or has it marked ahead. Changes that wait together share the next update.
-    /// [`IoError::Lost`] means that another owner has broken the lock.
+    /// [`IoError::Lost`] means that another client has broken the lock.
     pub async fn mark<C: Cluster>(
         &self,
         image: &Image<C>,
@@ -138,7 +145,7 @@ impl ObjectMap {
             return Ok(());
         }
         let now = image.pool.cluster.monotonic();
-        let try_set = |map: &mut States| map.try_set(object, state, now);
+        let try_set = |map: &mut Loaded| map.states.try_set(object, state, now);
         if self.loaded.change_quietly(|map| map.as_mut().is_some_and(try_set)) {
             return Ok(());
         }
@@ -149,10 +156,10 @@ impl ObjectMap {
     /// Stores the states that only memory has. After a failure their objects stay pending, which is safe.
     pub async fn flush<C: Cluster>(&self, image: &Image<C>) {
         let _turn = self.updates.exclude().await;
-        let dirty = self.loaded.change_quietly(|map| Some(map.as_mut()?.take_dirty()));
+        let dirty = self.loaded.change_quietly(|map| Some(map.as_mut()?.states.take_dirty()));
         for blocks in dirty.unwrap_or_default().chunks(FLUSH_BLOCKS_MAX) {
             let Some(ops) = self.read(|map| calls::write_blocks(map, blocks)) else { return };
-            let store = || self.write(image, SnapId::HEAD, ops.clone());
+            let store = || write(image, SnapId::HEAD, ops.clone());
             if Box::pin(self.while_locked(image, store)).await.is_err() {
                 return;
             }
@@ -161,7 +168,7 @@ impl ObjectMap {
 
     /// Waits until there is something to flush.
     pub async fn dirtied(&self) {
-        self.loaded.until(|map| map.as_ref()?.is_dirty().then_some(())).await;
+        self.loaded.until(|map| map.as_ref()?.states.is_dirty().then_some(())).await;
     }
 
     pub fn is_in_burst(&self, now: Instant) -> bool {
@@ -180,7 +187,8 @@ impl ObjectMap {
     /// Records what a request has found that was sent during `load`.
     pub fn on_looked_up(&self, load: LoadId, object: u64, found: State) {
         if load == self.last_load.get() {
-            self.loaded.change(|map| map.as_mut().map(|map| map.on_looked_up(object, found)));
+            self.loaded
+                .change(|map| map.as_mut().map(|map| map.states.on_looked_up(object, found)));
         }
     }
 
@@ -229,7 +237,7 @@ impl ObjectMap {
                 break (update, stored);
             }
             // The OSD does not mark ahead. The next burst asks again, because it may have been upgraded.
-            self.loaded.change_quietly(|map| map.as_mut().map(|map| map.end_burst()));
+            self.loaded.change_quietly(|map| map.as_mut().map(|map| map.states.end_burst()));
         };
 
         let is_valid = match stored {
@@ -243,7 +251,7 @@ impl ObjectMap {
         self.loaded.change(|loaded| {
             let Some(map) = loaded else { return };
             match is_valid {
-                Ok(true) => map.on_stored(batch, &update, now),
+                Ok(true) => map.states.on_stored(batch, &update, now),
                 Ok(false) => *loaded = None,
                 Err(_) => {}
             }
@@ -255,14 +263,13 @@ impl ObjectMap {
         let ahead = update
             .ahead
             .iter()
-            .map(|objects| self.write(image, SnapId::HEAD, vec![calls::mark_ahead(objects)]));
+            .map(|objects| write(image, SnapId::HEAD, vec![calls::mark_ahead(objects)]));
         let (ahead, sent) =
             join(join_all(ahead), self.send(image, SnapId::HEAD, &update.changes)).await;
         ahead.into_iter().chain([sent]).collect()
     }
 
-    /// Runs `store`, and again if the map's lock had to be moved. Fails with EBUSY if another owner
-    /// has broken that lock.
+    /// Runs `store`, and again if the map's lock had to be moved. Fails with EBUSY if another client has broken that lock.
     async fn while_locked<C: Cluster, F: Future<Output = Result<(), Failure>>>(
         &self,
         image: &Image<C>,
@@ -287,7 +294,7 @@ impl ObjectMap {
     ) -> Result<(), Failure> {
         let ranges = ranges(changes);
         // Each call is a request, because it does not see the writes of earlier calls in the same one, and would undo them.
-        let send = |update: Op| self.write(image, at, vec![update]);
+        let send = |update: Op| write(image, at, vec![update]);
         if !self.updates_singly.get() {
             let updates = ranges.chunks(RANGES_MAX).map(calls::update_ranges);
             match join_all(updates.map(send)).await.into_iter().collect() {
@@ -302,27 +309,21 @@ impl ObjectMap {
 
     /// Moves the map's lock from an earlier global ID of this client to the present one. Returns false if there is no such lock.
     async fn relock<C: Cluster>(&self, image: &Image<C>, object: &str) -> Result<bool, Failure> {
-        let (signature, cookie) = (&self.signature, self.signature.map_cookie());
-        if !self.is_loaded() || !signature.break_own(image, object, cookie).await? {
+        let signature = self.loaded.read(|map| Some(map.as_ref()?.signature.clone()));
+        let Some(signature) = signature else { return Ok(false) };
+        if !signature.break_own(image, object, "").await? {
             return Ok(false);
         }
-        let op = lock::lock(NAME, Kind::Exclusive, cookie, "", signature.as_str());
+        let op = lock::lock(NAME, Kind::Exclusive, "", "", signature.as_str());
         image.pool.write_when_full(object, vec![op]).await.map(|()| true)
     }
+}
 
-    /// Changes the stored map of a snapshot, or that of the image if this handle has it locked.
-    async fn write<C: Cluster>(
-        &self,
-        image: &Image<C>,
-        at: SnapId,
-        ops: Vec<Op>,
-    ) -> Result<(), Failure> {
-        let cookie = self.signature.map_cookie();
-        let lock =
-            (at == SnapId::HEAD).then(|| lock::assert_locked(NAME, Kind::Exclusive, cookie, ""));
-        let ops = lock.into_iter().chain(ops).collect();
-        image.pool.write_when_full(&calls::object(&image.id, at), ops).await
-    }
+/// Changes the stored map of a snapshot, or that of the image if this client has it locked.
+async fn write<C: Cluster>(image: &Image<C>, at: SnapId, ops: Vec<Op>) -> Result<(), Failure> {
+    let lock = (at == SnapId::HEAD).then(|| lock::assert_locked(NAME, Kind::Exclusive, "", ""));
+    let ops = lock.into_iter().chain(ops).collect();
+    image.pool.write_when_full(&calls::object(&image.id, at), ops).await
 }
 
 /// Flags a map that turns out to be missing, damaged or too small as invalid.
@@ -332,7 +333,7 @@ async fn lock_and_load<C: Cluster>(
 ) -> Result<Option<Map>, Failure> {
     let object = calls::object(&image.id, SnapId::HEAD);
     loop {
-        let op = lock::lock(NAME, Kind::Exclusive, signature.map_cookie(), "", signature.as_str());
+        let op = lock::lock(NAME, Kind::Exclusive, "", "", signature.as_str());
         match image.pool.write_when_full(&object, vec![op]).await {
             Ok(()) | Err(Failure::Errno(EEXIST)) => break,
             Err(Failure::Errno(EBUSY)) => {}

@@ -4,34 +4,20 @@
 //! locks then seem to be another client's.
 
 use crate::calls::lock::{self, NAME};
-use crate::notify::messages::ClientId;
 use crate::{Cluster, Image, found};
 use objecter::Failure;
 
 #[derive(Debug, Clone)]
-pub struct Signature {
-    description: String,
-    map_cookie: String,
-}
+pub struct Signature(String);
 
 impl Signature {
-    /// `first` has the global ID and the watch with which the image was opened. No other client
-    /// ever gets that global ID.
-    pub fn new(first: ClientId) -> Self {
-        Self {
-            description: format!("client.{}", first.client),
-            map_cookie: first.watch.to_string(),
-        }
+    /// No other client ever gets `global_id`.
+    pub fn new(global_id: u64) -> Self {
+        Self(format!("client.{global_id}"))
     }
 
     pub fn as_str(&self) -> &str {
-        &self.description
-    }
-
-    /// The cookie of the lock on the object map. A client cannot blocklist itself, so only this
-    /// fences a handle whose exclusive lock another handle of the same client has broken.
-    pub fn map_cookie(&self) -> &str {
-        &self.map_cookie
+        &self.0
     }
 
     /// Breaks the lock on `object` if it has this signature and `cookie`. Returns whether it has done so.
@@ -43,8 +29,7 @@ impl Signature {
     ) -> Result<bool, Failure> {
         let info = found(image.pool.ask(object, lock::get_info(NAME)).await)?;
         let mut holders = info.into_iter().flat_map(|info| info.holders);
-        let own = holders
-            .find(|(id, holder)| id.cookie == cookie && holder.description == self.description);
+        let own = holders.find(|(id, holder)| id.cookie == cookie && holder.description == self.0);
         let Some((id, _)) = own else { return Ok(false) };
         let broken = image.pool.write_when_full(object, vec![lock::break_lock(NAME, &id)]).await;
         Ok(found(broken)?.is_some())

@@ -27,7 +27,6 @@ use crate::lock::lease::Lease;
 use crate::notify::Notifier;
 use crate::object_map::ObjectMap;
 use crate::shared::Waiters;
-use crate::signature::Signature;
 use crate::{Cluster, IoError, Pool};
 use claims::Claims;
 use copy_ups::CopyUps;
@@ -107,8 +106,7 @@ impl<C: Cluster> OpenDisk<C> {
         if header.is_err() {
             notifier.unwatch().await;
         }
-        let (header, signature) = (Rc::new(header?), Signature::new(notifier.me()));
-        let map = Rc::new(ObjectMap::new(signature));
+        let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new()));
         let lock =
             Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));

@@ -104,7 +104,7 @@ impl<C: Cluster> ExclusiveLock<C> {
     ) -> Self {
         let is_read_only = notifier.watch_id().is_none() || header.cached()[0].at != SnapId::HEAD;
         let state = Shared::new(State::default(), waiters);
-        let signature = Signature::new(notifier.me());
+        let signature = Signature::new(notifier.me().client);
         Self {
             header,
             map,
@@ -229,7 +229,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             support::check_maintenance(&image)?;
             // Another client may have flagged the loaded map as invalid, which needs no lock either.
             if self.map.is_loaded() && !image.has_valid_map() {
-                self.map.open(&image).await?;
+                self.map.open(&image, &self.signature).await?;
             }
             Ok(image)
         });
@@ -414,7 +414,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.header.expire_image();
         let image = self.header.layers().await?[0].clone();
         support::check_write(&image)?;
-        self.map.open(&image).await?;
+        self.map.open(&image, &self.signature).await?;
         Ok(image.has(features::EXCLUSIVE_LOCK))
     }
 
