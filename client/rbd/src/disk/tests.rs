@@ -706,6 +706,23 @@ fn a_handle_breaks_the_lock_that_a_closed_one_of_its_client_has_left() {
 }
 
 #[test]
+fn a_handle_breaks_the_lock_of_a_lost_one_of_its_client() {
+    let mut world = World::new(Store::new(), |first| async move {
+        let pool = first.image().await?.pool.clone();
+        first.write(0, "x".into()).await?;
+        pool.cluster.sleep(RETRY).await;
+        Disk::open(&pool, ImageRef::Id("id")).await?.locked(async |_| Ok::<_, IoError>(())).await
+    });
+    world.holds = |question| matches!(question, Question::Sleep(_));
+    world.run().hear(Heard::Lost { errno: types::errno::EBLOCKLISTED });
+    let sleeper = world.open.iter().position(|(_, question)| (world.holds)(question));
+    let (asked, _) = world.open.remove(sleeper.unwrap());
+    world.store.borrow_mut().watch = WatchId(2);
+    world.procedure.step(UTime::default(), [(asked, Answer::Woken)], &mut world.open);
+    assert_eq!(world.run().result, Some(Ok(())));
+}
+
+#[test]
 fn a_blocklisted_client_ends_its_writes_at_once() {
     let mut world = World::new(Store::new(), |disk| async move {
         let first = disk.write(0, Bytes::from_static(b"one")).await;

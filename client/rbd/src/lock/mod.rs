@@ -294,6 +294,7 @@ impl<C: Cluster> ExclusiveLock<C> {
             self.state.change(|state| state.phase = Phase::Lost { errno });
         }
         self.map.unload();
+        self.notifier.unlist();
         self.abortable.borrow().iter().for_each(|(_, waker)| waker.wake_by_ref());
         IoError::Lost { errno }
     }

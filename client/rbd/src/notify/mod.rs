@@ -91,7 +91,7 @@ impl<C: Cluster> Notifier<C> {
 
     /// Takes the watch off the client's list. One that has only expired stays there until it is
     /// replaced, because changes may be in flight under the lock that names it.
-    fn unlist(&self) {
+    pub fn unlist(&self) {
         if let Some(watch) = self.watch.get() {
             self.cluster().with_image_watches(&mut |watches| _ = watches.remove(&watch));
         }
