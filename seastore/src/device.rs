@@ -140,6 +140,15 @@ impl Completion {
         }
     }
 
+    /// The device offsets that it has read without an error. Of several parts, those of the last.
+    #[inline]
+    pub fn readable(&self) -> Option<std::ops::Range<u64>> {
+        match (&self.result, self.kind) {
+            (Ok(_), Kind::Read { len, .. }) => Some(self.offset..self.offset + len as u64),
+            _ => None,
+        }
+    }
+
     /// Whether it came from a zone's queue. If it failed, that zone's write pointer is unknown.
     pub fn is_zoned(&self) -> bool {
         matches!(self.kind, Kind::Zoned)

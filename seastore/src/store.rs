@@ -601,6 +601,10 @@ impl Store {
     /// Passes a completion to the part that made the request.
     fn dispatch(&mut self, done: Completion) {
         let (core, request) = (self.phase.core_mut(), done.io);
+        if let Some(offsets) = done.readable() {
+            core.fetcher.staged.on_readable(offsets);
+        }
+
         match request {
             Io::Record { sequence } => core.on_record_written(sequence, &done),
             Io::Checkpoint => self.checkpointer.on_io(core, &done),

@@ -450,7 +450,8 @@ fn objects_of(ops: &[TxnOp]) -> impl Iterator<Item = HObject> {
 fn a_failing_drive_gives_right_bytes_or_an_error_that_is_due() {
     let mut tally = Tally::default();
     let mut failed = Vec::new();
-    for seed in seed_range(4) {
+    // In seed 8 a block becomes readable again while its write waits for another.
+    for seed in seed_range(4).chain([8]) {
         let mut run = Run::new(seed, tally);
         match catch_unwind(AssertUnwindSafe(|| run.run())) {
             Ok(Ok(())) => {}

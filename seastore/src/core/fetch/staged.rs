@@ -51,6 +51,21 @@ impl StagedBlocks {
         self.provisional.push(stored);
     }
 
+    /// Notes that these device offsets have been read. A write may wait long for its other blocks,
+    /// and must not give up one whose error has passed meanwhile.
+    #[inline]
+    pub fn on_readable(&mut self, offsets: Range<u64>) {
+        for stored in &self.unreadable {
+            let error = self.blocks.get(stored).and_then(|staged| staged.error);
+            if let Some(FetchError::Io { device_offset, .. }) = error
+                && offsets.contains(&device_offset)
+                && !self.provisional.contains(stored)
+            {
+                self.provisional.push(*stored);
+            }
+        }
+    }
+
     pub fn is_provisional(&self, stored: StoredBlock) -> bool {
         self.provisional.contains(&stored)
     }
