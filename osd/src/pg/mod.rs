@@ -173,6 +173,8 @@ pub enum Input {
     Verdict {
         /// Those of them that do not keep their old contents.
         removed: BTreeSet<HObject>,
+        /// The heads that get another list of clones, even if they are not unfound themselves.
+        changed: BTreeSet<HObject>,
     },
     /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
@@ -630,7 +632,9 @@ impl Pg {
             Input::Wiped => self.on_wiped(view, fx),
             Input::PeerReset(osd) => self.on_peer_reset(osd, fx),
             Input::SurplusRemoved { after, upto } => self.on_surplus_removed(&after, upto, fx),
-            Input::Verdict { removed } => self.on_verdict(now, view, &removed, fx),
+            Input::Verdict { removed, changed } => {
+                self.on_verdict(now, view, &removed, changed, fx)
+            }
             Input::TooFull(osd) => self.on_too_full(view, osd, fx),
             Input::Tick => {
                 self.writes.on_tick(&self.local, &self.targets, now, fx);

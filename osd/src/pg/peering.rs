@@ -781,12 +781,13 @@ impl Pg {
         now: Instant,
         view: &dyn MapView,
         removed: &BTreeSet<HObject>,
+        changed: BTreeSet<HObject>,
         fx: &mut Vec<Effect>,
     ) {
         if !self.awaits_verdict() {
             return;
         }
-        let objects: Vec<HObject> = self.local.dirty().cloned().collect();
+        let objects: BTreeSet<HObject> = self.local.dirty().cloned().chain(changed).collect();
         let goes = |o: &HObject| removed.contains(o);
         let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
         fx.extend(

@@ -4,11 +4,12 @@
 //! while it has clones, and a clone that is given up leaves its head's list. Otherwise intact
 //! snapshots would vanish, or `list-snaps` would report overlaps with data that are gone.
 
-use crate::ops::clones::{CLONES_XATTR, Clones, Ranges};
+use crate::ops::clones::{CLONES_XATTR, Clone, Clones, Ranges};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::{Change, ObjectInfo, own_xattrs};
 use bytes::Bytes;
 use seastore::{Miss, Store};
+use std::collections::BTreeSet;
 use types::{EVersion, Encode, HObject, SnapId};
 
 /// What is left of a head after it, or one of its clones, has been given up.
@@ -18,6 +19,35 @@ pub struct Remains {
     clones: Clones,
 }
 
+/// What a head that stays has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Contents {
+    Current,
+    /// Its list of clones may be newer than some of its blocks, and so cannot vouch for them.
+    Reverted,
+}
+
+fn everything() -> Ranges {
+    Ranges::from_iter([(0, u64::MAX)])
+}
+
+/// The `listed` clones of `head` that are in the store, and are not given up.
+fn survivors(
+    store: &Store,
+    head: &HObject,
+    listed: &Clones,
+    is_lost: impl Fn(&HObject) -> bool,
+) -> Result<Clones, Miss> {
+    let mut gone = BTreeSet::new();
+    for Clone { id, .. } in listed.iter() {
+        let clone = HObject { snap: SnapId(id), ..head.clone() };
+        if is_lost(&clone) || !store.exists(&clone)? {
+            gone.insert(id);
+        }
+    }
+    Ok(listed.without(|id| gone.contains(&id)))
+}
+
 impl Remains {
     /// Of an object that is given up, together with the clones that pass `is_lost`.
     pub fn of_lost(
@@ -25,21 +55,30 @@ impl Remains {
         object: &HObject,
         is_lost: impl Fn(&HObject) -> bool,
     ) -> Result<Self, Miss> {
-        let clones = own_xattrs::read::<Clones>(store, object)?.unwrap_or_default();
-        let mut clones =
-            clones.without(|id| is_lost(&HObject { snap: SnapId(id), ..object.clone() }));
-        clones.note_changed(&Ranges::from_iter([(0, u64::MAX)]));
+        let listed = own_xattrs::read::<Clones>(store, object)?.unwrap_or_default();
+        let mut clones = survivors(store, object, &listed, is_lost)?;
+        clones.note_changed(&everything());
 
         let info = ObjectInfo { is_whiteout: true, has_clones: true, ..ObjectInfo::default() };
         Ok(Self { info, clones })
     }
 
-    /// Of a head whose clone `snap` is given up. Returns `None` if it does not list that clone.
-    pub fn of_head(store: &Store, head: &HObject, snap: SnapId) -> Result<Option<Self>, Miss> {
+    /// Of a head that stays, while the clones that pass `is_lost` are given up. Returns `None` if
+    /// it needs no change.
+    pub fn of_head(
+        store: &Store,
+        head: &HObject,
+        contents: Contents,
+        is_lost: impl Fn(&HObject) -> bool,
+    ) -> Result<Option<Self>, Miss> {
         let listed = own_xattrs::read::<Clones>(store, head)?.unwrap_or_default();
-        let is_listed = listed.iter().any(|clone| clone.id == snap.0);
-        let info = own_xattrs::read(store, head)?.filter(|_| is_listed);
-        Ok(info.map(|info| Self { info, clones: listed.without(|id| id == snap.0) }))
+        let mut clones = survivors(store, head, &listed, is_lost)?;
+        if contents == Contents::Reverted {
+            clones.note_changed(&everything());
+        }
+
+        let info = own_xattrs::read(store, head)?.filter(|_| clones != listed);
+        Ok(info.map(|info| Self { info, clones }))
     }
 
     pub fn is_nothing(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::ops::usage::{self, Usage, UsageChange};
 use crate::pg::MapView;
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
-use crate::snaps::loss::Remains;
+use crate::snaps::loss::{Contents, Remains};
 use messenger::messages::peer::chunks::StripeId;
 use seastore::{Miss, ObjectName};
 use std::rc::Rc;
@@ -96,7 +96,10 @@ async fn give_up(
 /// A clone leaves its head's list first. If the interval ends then, it is still unfound.
 fn remove(cx: &mut Context<'_>, primary: &Primary, object: &HObject) -> Result<(), Miss> {
     let head = HObject { snap: SnapId::HEAD, ..object.clone() };
-    let unlisted = Remains::of_head(cx.store, &head, object.snap)?;
+    let unlisted = match object.snap {
+        SnapId::HEAD => None,
+        _ => Remains::of_head(cx.store, &head, Contents::Current, |clone| clone == object)?,
+    };
     let removed = Remains::of_lost(cx.store, object, |_| false)?;
 
     let mut steps = Vec::new();

@@ -276,3 +276,30 @@ fn a_page_that_can_be_read_again_is_forgotten() {
     w.settle();
     assert!(w.shard.shared.store.lost.is_empty() && w.lent.is_empty());
 }
+
+#[test]
+fn a_verdict_does_not_take_a_list_of_clones_that_it_cannot_read_for_an_empty_one() {
+    let mut w = World::with_features(&[0], 0, super::unfound::FEATURES);
+    w.next_interval();
+    for n in 0..OBJECTS {
+        let (o, value) = (Rc::new(object(n)), Bytes::from(vec![7; 300]));
+        w.shard.submit_raw(vec![TxnOp::SetXattr { o, name: "_x".into(), value }].into());
+        w.settle();
+    }
+    for n in 0..10 {
+        let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
+        local.repair(&object(n), PRIMARY, &mut Vec::new());
+    }
+    w.next_interval();
+    w.shard.shared.store.inner_mut().request_checkpoint();
+    w.settle();
+    let mut w = w.restarted();
+    w.flip_leaves(KINDS[0], Leaves::All);
+
+    let mut out = Vec::new();
+    w.shard.on_verdict(NOW, &w.view, PG, crate::pg::Verdict::Delete, &mut out);
+    w.take(out);
+    w.settle();
+    assert!(w.alarms.iter().any(|alarm| alarm.contains("has no effect")), "{:?}", w.alarms);
+    assert_eq!(w.shard.shared.pgs[&PG].unfound().map(|objects| objects.len()), Some(10));
+}

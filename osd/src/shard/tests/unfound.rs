@@ -1,6 +1,8 @@
 //! Requests in a PG that has an unfound object.
 
 use super::*;
+use crate::ops::clones::{Clone, Clones, Overlap};
+use crate::ops::own_xattrs;
 use crate::pg::Verdict;
 use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
@@ -91,6 +93,53 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
         }
         assert_eq!(w.results(), [(10, 0), (11, errno::ENOENT), (12, errno::ENOENT)]);
         assert_eq!(w.replies[0].1.outcomes[0].output.to_bytes(), "kept");
+    }
+}
+
+impl World {
+    /// "x" has the clones 1 and 2, and each overlaps with the next. Then the `unfound` one is
+    /// judged, which is absent if it is a clone. Returns the listed clones and their overlaps.
+    fn clones_after(features: u64, unfound: SnapId, verdict: Verdict) -> Vec<(u64, u64)> {
+        let mut w = World::with_features(&[0], 0, features);
+        w.next_interval();
+        for (seq, data) in (0..).zip(["first", "2", "3"]) {
+            w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
+            w.send(seq, "x", Op::write(0, data.into()));
+            w.settle();
+        }
+        let object = HObject { snap: unfound, ..x() };
+        if unfound != SnapId::HEAD {
+            w.shard.submit_raw(vec![TxnOp::Remove { o: object.clone().into() }].into());
+        }
+        w.shard.shared.pgs.get_mut(&PG).unwrap().local.repair(&object, PRIMARY, &mut Vec::new());
+        w.next_interval();
+
+        let mut out = Vec::new();
+        w.shard.on_verdict(NOW, &w.view, PG, verdict, &mut out);
+        w.take(out);
+        w.settle();
+        assert_eq!(w.unfound_count(), 0);
+        let log = w.shard.shared.pgs[&PG].log();
+        assert!(log.after(log.head().version - 2).any(|entry| entry.object() == x()));
+
+        let clones: Clones = own_xattrs::read(w.shard.store(), &x()).unwrap().unwrap();
+        let bytes = |clone: &Clone| match &clone.overlap {
+            Overlap::Here(ranges) => ranges.bytes(),
+            Overlap::InNewer { .. } => panic!("a short overlap stays in the head"),
+        };
+        clones.iter().map(|clone| (clone.id, bytes(&clone))).collect()
+    }
+}
+
+/// An incremental backup leaves out what the overlaps claim.
+#[test]
+fn no_overlap_with_an_object_that_was_given_up_is_left() {
+    for features in [FEATURES, types::features::JOINS] {
+        for verdict in [Verdict::Delete, Verdict::Revert] {
+            assert_eq!(World::clones_after(features, SnapId(1), verdict), [(2, 4)]);
+            assert_eq!(World::clones_after(features, SnapId(2), verdict), [(1, 0)]);
+            assert_eq!(World::clones_after(features, SnapId::HEAD, verdict), [(1, 4), (2, 0)]);
+        }
     }
 }
 
