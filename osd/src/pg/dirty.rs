@@ -6,6 +6,7 @@
 //!
 //! A recovery target that counts towards `min_size` may have the only other copy of an object too. It has adopted the new log
 //! already, so it keeps a spare only until the object is complete.
+//! Any other recovery target does that for a head with clones, if it has the space.
 
 use super::info::CopyState;
 use super::{Effect, LocalCopy, MetaChange, Token};

@@ -17,6 +17,7 @@ use crate::context::{
     Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, PgSlot, Queue, REMOVALS_MAX,
     ReadResult, ReadTarget, ScrubAction, Work,
 };
+use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::{RepairState, records};
@@ -615,7 +616,9 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
     let is_needed = tears && keeps_old_contents(cx.pg);
     let spared = match cx.pg.local.dirt(object) {
         Some(Dirt::Untouched) => Dirt::Spared,
-        Some(Dirt::Lacking) if is_needed => Dirt::Replacing,
+        Some(Dirt::Lacking) if is_needed || tears && guards_snapshots(cx, object)? => {
+            Dirt::Replacing
+        }
         _ => return Ok(Some(unspared)),
     };
     // A clone may need the lost page, and unlike a chunk it cannot be dropped.
@@ -636,6 +639,16 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
     }
     let fits = omap <= ROLLBACK_OMAP_BYTES_MAX && space.fits(chunk.size.saturating_add(2 * omap));
     Ok(Some(if fits { spared } else { unspared }))
+}
+
+/// Whether `object` is a recovery target's outdated head that lists clones. If the sender were lost
+/// during the push, those could not be found without it.
+fn guards_snapshots(cx: &PgContext<'_>, object: &HObject) -> Result<bool, Miss> {
+    if !cx.pg.mapping().announced || !is_background(cx.pg) || cx.pg.is_incomplete() {
+        return Ok(false);
+    }
+    let listed = cx.store.xattr(object, CLONES_XATTR)?.map(Clones::from_slice);
+    Ok(matches!(listed, Some(Ok(clones)) if !clones.is_empty()))
 }
 
 /// The object's info in a first chunk.

@@ -1,11 +1,12 @@
 //! Requests in a PG that has an unfound object.
 
 use super::*;
-use crate::ops::clones::{Clone, Clones, Overlap};
+use crate::ops::clones::{CLONES_XATTR, Clone, Clones, Overlap, Ranges};
 use crate::ops::own_xattrs;
 use crate::pg::Verdict;
 use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
+use types::Encode;
 
 pub(super) const FEATURES: u64 = types::features::JOINS | maps::replication::FEATURE;
 
@@ -141,6 +142,30 @@ fn no_overlap_with_an_object_that_was_given_up_is_left() {
             assert_eq!(World::clones_after(features, SnapId::HEAD, verdict), [(1, 4), (2, 0)]);
         }
     }
+}
+
+#[test]
+fn a_head_with_clones_outlasts_a_push_of_all_of_it_that_does_not_end() {
+    let mut w = World::with_features(&[1, 2, 0], 0, FEATURES);
+    let first = entry(3, 1);
+    w.told(activate(&[]));
+    w.told(rep_op(&first));
+    let overlap = Overlap::here(&Ranges::default());
+    let clones = Clones::default().with([Clone { id: 1, size: 1, snaps: vec![1], overlap }]);
+    let (name, value) = (Bytes::from_static(CLONES_XATTR), clones.to_vec().into());
+    w.shard.submit_raw(vec![TxnOp::SetXattr { o: x().into(), name, value }].into());
+
+    w.serve_with(&[1, 2]);
+    let entries = vec![change(EntryKind::Modify, (4, 2), "x").bytes().clone()];
+    let executed = Default::default();
+    w.told_in(Epoch(4), Body::Follow { keep: first.version, reset: false, entries, executed });
+    let chunk = Box::new(Chunk { first: true, size: 1 << 20, as_of: 2, ..Chunk::default() });
+    let said = w.told_in(Epoch(4), Body::Push { object: x(), seq: 1 << 16, chunk });
+    assert!(said.iter().any(|(_, body)| matches!(body, Body::PushAck { .. })), "{said:?}");
+
+    w.serve_with(&[2]);
+    assert_eq!(own_xattrs::read(w.shard.store(), &x()), Ok(Some(clones)));
+    assert_eq!(w.shard.shared.pgs[&PG].local.dirt(&x()), Some(crate::pg::Dirt::Lacking));
 }
 
 #[test]
