@@ -113,8 +113,7 @@ pub enum Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BackendScrub {
     pub number: u32,
-    /// All data are read and verified.
-    pub is_deep: bool,
+    pub level: ScrubLevel,
     /// Damaged data are replaced.
     pub repairs: bool,
     /// The replicas agree on their objects, so data that belong to none of those are garbage.
@@ -192,6 +191,8 @@ pub enum ScrubLevel {
     Light,
     Deep,
     Repair,
+    /// The operator has ordered the repair, so blocks that cannot be read count as lost for good.
+    OrderedRepair,
 }
 
 #[derive(Debug)]

@@ -70,14 +70,14 @@ impl Scrub {
         // The timer only notices the end of the interval.
         self.resume_at = cx.now.mono + PATIENCE;
         if !std::mem::replace(&mut self.is_at_backend, true) {
-            let repairs = self.level == ScrubLevel::Repair || cx.settings.scrub.errors_repaired > 0;
+            let repairs = self.level >= ScrubLevel::Repair || cx.settings.scrub.errors_repaired > 0;
             let (errors, deep_errors) = self.findings.errors();
             // A PG that was never written and has chunks has lost all its log positions, which may yet be restored.
             let is_written = cx.pg.log().head().version > 0;
             // An object whose repair has not ended may not name all its chunks.
             let removes_orphans = is_written && errors == deep_errors && !cx.pg.is_being_copied();
-            let (number, is_deep) = (self.number, self.level >= ScrubLevel::Deep);
-            let order = BackendScrub { number, is_deep, repairs, removes_orphans };
+            let (number, level) = (self.number, self.level);
+            let order = BackendScrub { number, level, repairs, removes_orphans };
             cx.defer(Action::Backend(self.pg, order));
         }
     }
@@ -161,7 +161,7 @@ impl Scrubber {
             // A light one would forget what only a deep one sees.
             let is_deep = order.deep || slot.record().deep_errors > 0;
             let level = if is_deep { ScrubLevel::Deep } else { ScrubLevel::Light };
-            self.request(*id, if order.repair { ScrubLevel::Repair } else { level });
+            self.request(*id, if order.repair { ScrubLevel::OrderedRepair } else { level });
         }
     }
 
@@ -424,7 +424,7 @@ impl Scrubber {
         records::publish(cx, record);
         let may_repair =
             scrub.level >= ScrubLevel::Deep && all <= cx.settings.scrub.errors_repaired;
-        let is_ordered = scrub.level == ScrubLevel::Repair;
+        let is_ordered = scrub.level >= ScrubLevel::Repair;
         let repairs_findings = all > 0 && (is_ordered || may_repair);
         if repairs_findings {
             cx.defer_scrub(ScrubAction::RepairFindings { is_ordered });
@@ -454,7 +454,7 @@ impl Scrubber {
     /// Whether the running scrub repairs, or `None` if none runs.
     #[cfg(test)]
     pub fn repairs(&self) -> Option<bool> {
-        self.scrub.as_ref().map(|scrub| scrub.level == ScrubLevel::Repair)
+        self.scrub.as_ref().map(|scrub| scrub.level >= ScrubLevel::Repair)
     }
 
     #[cfg(test)]

@@ -8,6 +8,7 @@ use super::primary::Primary;
 use super::rebuild::{self, Outcome, bits};
 use super::stripe::{Encoded, Positions, bit};
 use crate::context::task::join;
+use crate::context::{BackendScrub, ScrubLevel};
 use crate::ops::layout::Ranges;
 use crate::scheduler::Class;
 use bytes::Bytes;
@@ -135,7 +136,12 @@ impl Digests {
 
 /// Has every position read its chunk, and verifies the parity. The code is linear, so the XORs of the
 /// blocks of each chunk form a valid stripe too, and only those cross the network.
-pub async fn verify(primary: &Primary, stripe: Encoded, object: &HObject, repairs: bool) -> Left {
+pub async fn verify(
+    primary: &Primary,
+    stripe: Encoded,
+    object: &HObject,
+    scrub: BackendScrub,
+) -> Left {
     let code = primary.code;
     let of = |outcome| Left { outcome, ..Left::default() };
     primary.io.take_turn(Class::Scrub, stripe.chunk_span(code).into()).await;
@@ -143,7 +149,8 @@ pub async fn verify(primary: &Primary, stripe: Encoded, object: &HObject, repair
         return of(Outcome { has_failed: true, ..Outcome::default() });
     };
 
-    let cause = Cause { unreadable: digests.unreadable, wrong: 0, is_ordered: repairs };
+    let is_ordered = scrub.level == ScrubLevel::OrderedRepair;
+    let cause = Cause { unreadable: digests.unreadable, wrong: 0, is_ordered };
     if !digests.are_sound() {
         let left = repair(primary, stripe, object, cause).await;
         if left.outcome.is_repaired || !left.is_nothing() {
@@ -160,7 +167,7 @@ pub async fn verify(primary: &Primary, stripe: Encoded, object: &HObject, repair
         Verdict::Valid => return Left::default(),
         Verdict::Wrong(index) => {
             let wrong = bit(code.position_of(index) as u8);
-            if repairs {
+            if scrub.repairs {
                 let left = repair(primary, stripe, object, Cause { wrong, ..cause }).await;
                 let is_repaired = left.outcome.is_repaired;
                 return of(Outcome { is_repaired, is_damaged: !is_repaired, ..Outcome::default() });

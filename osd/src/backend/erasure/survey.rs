@@ -540,11 +540,11 @@ async fn tend(
     orders: Orders,
 ) -> Vec<(usize, Outcome)> {
     let object = &page.objects[named.owner()];
-    let repairs = orders.scrub.is_some_and(|scrub| scrub.repairs);
-    let is_deep = orders.scrub.is_some_and(|scrub| scrub.is_deep);
-    let mut left = rebuild::restore(primary, copies, object, repairs).await;
-    if is_deep && left.is_nothing() {
-        left.merge(repair::verify(primary, copies.stripe, object, repairs).await);
+    let is_ordered = orders.scrub.is_some_and(|scrub| scrub.level == ScrubLevel::OrderedRepair);
+    let deep = orders.scrub.filter(|scrub| scrub.level >= ScrubLevel::Deep);
+    let mut left = rebuild::restore(primary, copies, object, is_ordered).await;
+    if let Some(scrub) = deep.filter(|_| left.is_nothing()) {
+        left.merge(repair::verify(primary, copies.stripe, object, scrub).await);
     }
     if left.lost.is_empty() {
         return vec![(named.owner(), left.outcome)];
@@ -562,7 +562,7 @@ async fn tend(
         false => Outcome {
             is_unfound: false,
             // The next interval does not know of the damage otherwise.
-            is_damaged: is_deep && primary.survey.borrow().is_damaged(copies.stripe.id),
+            is_damaged: deep.is_some() && primary.survey.borrow().is_damaged(copies.stripe.id),
             has_failed: left.outcome.has_failed || rescue.has_failed,
             ..left.outcome
         },

@@ -192,6 +192,23 @@ fn holes_of_an_old_chunk_do_not_count_while_the_block_that_would_check_them_is_b
 }
 
 #[test]
+fn an_automatic_repair_does_not_rely_on_holes_that_cannot_be_checked() {
+    let mut stripe = Stripe::new(3, &[]);
+    let name = "osd_scrub_auto_repair";
+    stripe
+        .pool
+        .order(json!({ "prefix": "config set", "who": "osd", "name": name, "value": "true" }));
+    (0..3).for_each(|position| stripe.change(position, remove_manifest));
+    stripe.lose(0, 1);
+    stripe.flip(8 + 1);
+    stripe.deep_scrub();
+    assert_eq!(stripe.read(), EIO);
+
+    stripe.flip(8 + 1);
+    assert_eq!(stripe.read(), 0);
+}
+
+#[test]
 fn an_object_is_unfound_while_two_blocks_of_a_row_cannot_be_read() {
     let mut stripe = Stripe::new(3, &[]);
     [2, 8 + 2].into_iter().for_each(|index| stripe.flip(index));
