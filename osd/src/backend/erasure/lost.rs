@@ -8,6 +8,7 @@ use super::primary::{Primary, encoded, info_of};
 use super::{fold, garbage};
 use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
+use crate::context::task::join;
 use crate::context::{Context, PgContext};
 use crate::map::View;
 use crate::ops::layout;
@@ -16,15 +17,47 @@ use crate::pg::MapView;
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use crate::snaps::loss::{Contents, Remains};
-use messenger::messages::peer::chunks::StripeId;
+use messenger::messages::peer::chunks::{ChunkId, Reply, Request, StripeId};
 use seastore::{Miss, ObjectName};
 use std::rc::Rc;
 use types::{EVersion, HObject, OsdId, SnapId};
+
+/// The OSDs that [`find_strays`] asks at a time.
+const ASKED_AT_ONCE: usize = 64;
 
 /// The OSDs that are down and have not been declared lost. Nothing records where chunks used to be,
 /// so any of them may have the missing ones.
 pub fn possible_holders(view: &View) -> Vec<OsdId> {
     view.osds().into_iter().filter(|osd| !view.is_up(*osd) && !view.is_lost(*osd)).collect()
+}
+
+/// Asks every OSD for chunks of the PG, and makes a stray of each that does not deny having any.
+/// Returns false if there are [`possible_holders`], which cannot be asked.
+///
+/// A stray reports itself only some time after it has started, or after a new interval has. Until
+/// then objects look unfound, and a verdict would delete them.
+pub async fn find_strays(primary: &Rc<Primary>) -> bool {
+    let up = |cx: &mut Context<'_>| {
+        Vec::from_iter(cx.view.osds().into_iter().filter(|osd| cx.view.is_up(*osd)))
+    };
+    let mut others = primary.io.with(up).await;
+    let known = primary.holders();
+    others.retain(|osd| !known.contains(osd));
+
+    let stripe = StripeId { reversed_hash: *primary.hashes.start(), ..StripeId::default() };
+    let (from, last) = (ChunkId { stripe, position: 0 }, *primary.hashes.end());
+    let list = |osd: &OsdId| primary.request(*osd, Request::List { from, last });
+    let replies = join(others.iter().map(list), ASKED_AT_ONCE).await;
+
+    let has_none = Reply::Listed { chunks: Vec::new(), is_last: true };
+    let strays = others.into_iter().zip(replies).filter(move |(_, reply)| *reply != has_none);
+    let owner = primary.clone();
+    let record = move |cx: &mut Context<'_>| {
+        let strays = strays.map(|(osd, _)| osd).filter(|osd| cx.view.is_up(*osd));
+        owner.strays.borrow_mut().extend(strays);
+        possible_holders(cx.view).is_empty()
+    };
+    primary.io.with(record).await
 }
 
 /// The objects that still name a stripe after [`rescue`].

@@ -198,7 +198,8 @@ async fn run(primary: Rc<Primary>) {
         primary.survey.borrow_mut().scope.get_or_insert(scope);
     }
     while std::mem::take(&mut primary.survey.borrow_mut().is_wanted) {
-        let orders = std::mem::take(&mut primary.survey.borrow_mut().orders);
+        let mut orders = std::mem::take(&mut primary.survey.borrow_mut().orders);
+        orders.gives_up = orders.gives_up && lost::find_strays(&primary).await;
         let findings = pass(&primary, orders).await;
         let Findings { is_incomplete, damaged, unfound, repaired, kept, .. } = findings;
         let has_remains = findings.has_pinned_orphans || findings.has_leftovers;

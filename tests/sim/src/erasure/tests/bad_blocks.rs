@@ -92,12 +92,17 @@ impl Stripe {
         assert!(self.has_logged("too few chunks can be read of"));
     }
 
-    fn give_up_unfound(&mut self) {
+    /// Returns the result of the command.
+    fn order_verdict(&mut self) -> i32 {
         let pg = self.pool.locate("0").0;
         let primary: OsdId = map_of(&self.pool.cluster).pg_to_up_acting(pg).primary().unwrap();
         let order =
             json!({ "prefix": "mark_unfound_lost", "pgid": pg.to_string(), "mulcmd": "delete" });
-        assert_eq!(crate::tell::tell(&mut self.pool.cluster, primary, order).unwrap().result, 0);
+        crate::tell::tell(&mut self.pool.cluster, primary, order).unwrap().result
+    }
+
+    fn give_up_unfound(&mut self) {
+        assert_eq!(self.order_verdict(), 0);
         wait_until_recovered(&mut self.pool);
     }
 
@@ -205,6 +210,31 @@ fn an_automatic_repair_does_not_rely_on_holes_that_cannot_be_checked() {
     assert_eq!(stripe.read(), EIO);
 
     stripe.flip(8 + 1);
+    assert_eq!(stripe.read(), 0);
+}
+
+#[test]
+fn a_verdict_spares_an_object_whose_chunks_a_stray_has_not_reported_yet() {
+    let mut stripe = Stripe::new(5, &[]);
+    for key in ["norecover", "nobackfill"] {
+        stripe.pool.order(json!({ "prefix": "osd set", "key": key }));
+    }
+    [1, 2].into_iter().for_each(|position| stripe.lose_osd(position));
+    stripe.wait_until_unfound();
+    stripe.pool.cluster.away.clear();
+    stripe.pool.cluster.restart_some(2);
+    stripe.pool.cluster.world.run_for(Duration::from_secs(10));
+    assert_eq!(stripe.read(), 0);
+
+    // The primary of a new interval knows no strays, and these are busy for a moment.
+    let Scripted { cluster, probe, .. } = &mut stripe.pool;
+    let pool = map_of(cluster).pool_names[&probe.pool].clone();
+    for stray in &stripe.osds[1..] {
+        cluster.world.pause(cluster.osds[*stray as usize].host, Duration::from_millis(1500));
+    }
+    let order = json!({ "prefix": "osd pool set", "pool": pool, "var": "min_size", "val": "3" });
+    stripe.pool.order(order);
+    (0..30).for_each(|_| _ = stripe.order_verdict());
     assert_eq!(stripe.read(), 0);
 }
 
