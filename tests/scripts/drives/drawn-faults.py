@@ -6,6 +6,7 @@
 3. Every request and mount ends.
 4. The manual's commands lead to clean PGs. They lose only objects that were named, and none if one drive has failed.
 
+Each round begins with a snapshot of every pool, for which the same rules hold, and trims that of the round before.
 The seed fixes the faults and each client's requests, but not their timing.
 """
 
@@ -32,12 +33,16 @@ generator = random.Random(SEED)
 class Object:
     """What an object may contain. There are several `candidates` after a write that has failed."""
 
+    # Once it is given up, a write may create it again in part.
+    is_written = True
+
     def __init__(self, pool, name, data):
         self.pool = pool
         self.name = name
         self.candidates = set()
         # The operator has deleted it, by name.
         self.is_given_up = False
+        self.snapshot = None
         assert self.replace(data)
 
     def replace(self, data):
@@ -67,9 +72,21 @@ class Object:
         except rados.Error:
             return False
         right = {data for data in self.candidates if data[offset : offset + length] == found}
-        assert right or self.is_given_up, f"{self.name} has wrong bytes in {offset}+{length}"
+        assert right or (self.is_given_up and self.is_written), f"{self.name} has wrong bytes in {offset}+{length}"
         self.candidates = right or self.candidates
         return bool(right)
+
+
+class Snapshot(Object):
+    """An object as it is now. `view` reads the snapshot."""
+
+    is_written = False
+
+    def __init__(self, head, view):
+        self.pool = view
+        self.name = head.name
+        self.candidates = set(head.candidates)
+        self.is_given_up = head.is_given_up
 
 
 class Client(threading.Thread):
@@ -90,7 +107,7 @@ class Client(threading.Thread):
             length = self.random.choice([100, BLOCK, 16 * BLOCK, OBJECT_SIZE])
             offset = self.random.randrange((OBJECT_SIZE - length) // BLOCK + 1) * BLOCK
             if self.random.random() < 0.7:
-                target.check(offset, length)
+                self.random.choice([target, target, target.snapshot]).check(offset, length)
             elif len(target.candidates) < 8:
                 target.write(offset, self.random.randbytes(length))
             self.requests += 1
@@ -170,7 +187,7 @@ def operate():
     for pg in rig.command("pg ls")["pg_stats"]:
         if pg["stat_sum"].get("num_objects_unfound"):
             listed = json.loads(run("ceph", "pg", pg["pgid"], "list_unfound"))["objects"]
-            for target in objects:
+            for target in objects + snapshots():
                 target.is_given_up |= any(entry["oid"]["oid"] == target.name for entry in listed)
             subprocess.run(["ceph", "pg", pg["pgid"], "mark_unfound_lost", "delete"], check=False)
     return not leaving and all(state.startswith("active+clean") for state in rig.states())
@@ -180,8 +197,32 @@ def await_operator():
     until("the manual's commands have helped", lambda: operate() and not time.sleep(3) and operate(), pause=2)
 
 
+def snapshots():
+    return [target.snapshot for target in objects if target.snapshot]
+
+
+def remove_snapshots():
+    for target in objects:
+        target.snapshot = None
+    for pool in pools:
+        for snap in list(pool.list_snaps()):
+            pool.remove_snap(snap.name)
+
+
+def take_snapshots():
+    remove_snapshots()
+    for pool in pools:
+        pool.create_snap("round")
+        view = rig.client.open_ioctx(pool.name)
+        view.set_read(pool.lookup_snap("round").snap_id)
+        for target in objects:
+            if target.pool is pool:
+                target.snapshot = Snapshot(target, view)
+
+
 def lost_objects():
-    return [target for target in objects if not ends(f"a read of {target.name}", target.check) or target.is_given_up]
+    targets = objects + snapshots()
+    return [target for target in targets if not ends(f"a read of {target.name}", target.check) or target.is_given_up]
 
 
 def is_named(target):
@@ -196,6 +237,7 @@ def repair_all():
 
 
 def under_load(faults, remedy=lambda: None):
+    take_snapshots()
     shares = [objects[first : first + OBJECTS_PER_CLIENT] for first in range(0, len(objects), OBJECTS_PER_CLIENT)]
     clients = [Client(share) for share in shares]
     faults()
@@ -238,6 +280,12 @@ with Rig(osds=4) as rig:
         for target in lost_objects():
             assert count > 1, f"{target.name} is lost with one drive"
             assert is_named(target), f"{target.name} is lost, and was never named"
+
+        # A snapshot would keep the lost blocks.
+        if count > 1:
+            remove_snapshots()
+            rig.await_states("trimmed", lambda state: "snaptrim" not in state)
+        for target in lost_objects():
             assert ends("a write", lambda target=target: target.replace(generator.randbytes(OBJECT_SIZE)))
             target.is_given_up = False
         repair_all()
