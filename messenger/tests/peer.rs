@@ -9,7 +9,7 @@ use messenger::Message;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::kind;
 use messenger::messages::peer::{
-    Body, Change, Chunk, Heartbeat, OsdCores, PeerMessage, RepAck, RepOp,
+    Body, Change, Chunk, Heartbeat, LostValue, OsdCores, PeerMessage, RepAck, RepOp,
 };
 use messenger::messages::sickness::{Condition, Finding, Findings, Symptom};
 use proptest::prelude::*;
@@ -38,6 +38,16 @@ fn every_kind_round_trips() {
 fn a_chunk_says_which_writes_are_in_it() {
     let chunk = Chunk { as_of: 5, ..Chunk::default() };
     let sent = message(Body::Push { object: HObject::min(), seq: 4, chunk: Box::new(chunk) });
+    assert_eq!(PeerMessage::decode(&sent.encode()), Ok(sent));
+}
+
+/// An earlier release would store the object without those values.
+#[test]
+fn a_chunk_with_lost_values_has_a_version_of_its_own() {
+    let lost = LostValue { kind: 1, name: bytes("a"), len: 5000, checksums: vec![7, 8] };
+    let chunk = Chunk { first: true, lost_values: vec![lost], ..Chunk::default() };
+    let sent = message(Body::Push { object: HObject::min(), seq: 4, chunk: Box::new(chunk) });
+    assert_eq!(sent.encode().compat, 3);
     assert_eq!(PeerMessage::decode(&sent.encode()), Ok(sent));
 }
 

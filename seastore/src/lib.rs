@@ -87,5 +87,5 @@ pub use store::{Apart, LargeValue, OmapPart, Store};
 pub use sweep::RewriteInPlace;
 pub use txn::{
     LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,
-    Transaction, TxnOp, VALUE_BYTES_MAX,
+    Transaction, TxnOp, VALUE_BYTES_MAX, ValueKey, ValueKind,
 };

@@ -5,6 +5,7 @@ pub use crate::format::{LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX, VALUE_BYTES_MAX}
 use crate::onode_limits::ADDRESS_BYTES_MAX;
 use crate::quarantine::LostBlock;
 use bytes::Bytes;
+use std::fmt;
 use std::rc::Rc;
 use types::{HObject, PgId};
 
@@ -17,6 +18,32 @@ pub const NAME_BYTES_MAX: usize = 4096;
 
 /// A key of an omap is at most this long, bytes.
 pub const OMAP_KEY_BYTES_MAX: usize = 65_000;
+
+/// What a value is to its object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ValueKind {
+    Xattr = 1,
+    OmapHeader = 2,
+    OmapValue = 3,
+}
+
+/// Names one value of an object.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ValueKey {
+    pub kind: ValueKind,
+    /// The name of the xattr or the omap key; empty for the header.
+    pub name: Bytes,
+}
+
+impl fmt::Display for ValueKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            ValueKind::Xattr => write!(f, "xattr {}", self.name.escape_ascii()),
+            ValueKind::OmapHeader => write!(f, "omap header"),
+            ValueKind::OmapValue => write!(f, "omap key {}", self.name.escape_ascii()),
+        }
+    }
+}
 
 /// Changes that become durable together or not at all, applied in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -80,6 +107,12 @@ pub enum TxnOp {
         len: u64,
         /// Only for a range that begins at a block and ends within it.
         known: Option<Box<LostBlock>>,
+    },
+    /// Makes a large value unreadable that an earlier operation of this transaction sets: it is so
+    /// where this copy of the object comes from. It changes no other value.
+    LoseValue {
+        o: ObjectName,
+        key: ValueKey,
     },
     /// Makes the range read as zeros and frees its space; the object grows to `offset + len` if it
     /// is shorter.
@@ -152,6 +185,7 @@ impl TxnOp {
             Self::Touch { o }
             | Self::Write { o, .. }
             | Self::Lose { o, .. }
+            | Self::LoseValue { o, .. }
             | Self::Zero { o, .. }
             | Self::Truncate { o, .. }
             | Self::Remove { o }

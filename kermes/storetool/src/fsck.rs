@@ -195,7 +195,7 @@ impl Fsck {
                 }
                 other => (format!("cannot be read ({other})"), None),
             };
-            let finding = Finding::new(format!("the value of {} {what}", value.name)).of(o.clone());
+            let finding = Finding::new(format!("the value of {} {what}", value.key)).of(o.clone());
             self.say(Some(shard.index), Finding { device_offset, ..finding })?;
         }
         Ok(())

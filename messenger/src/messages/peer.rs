@@ -5,9 +5,11 @@
 //! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
 pub mod chunks;
+mod losses;
 
 pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
+pub use losses::LostValue;
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};
 use super::sickness::{Condition, from_micros, micros};
@@ -175,6 +177,8 @@ pub struct Chunk {
     pub keys_follow: bool,
     /// Ranges of omap keys to remove before `omap` is set: the first key, and the one behind the last.
     pub omap_gone: Vec<(Bytes, Bytes)>,
+    /// In the first chunk, which has no `data`: the values that no chunk will have.
+    pub lost_values: Vec<LostValue>,
 }
 
 impl Chunk {
@@ -383,6 +387,8 @@ pub struct PeerMessage {
 const VERSION: u16 = 1;
 /// Of a [`Chunk`] with data that are lost.
 const VERSION_LOST: u16 = 2;
+/// Of a [`Chunk`] with values that are lost. They travel as its data.
+const VERSION_LOST_VALUES: u16 = 3;
 /// The bit above [`Chunk::lost_checksum`] in the field of the size.
 const HAS_CHECKSUM: u64 = 1 << 32;
 
@@ -410,6 +416,9 @@ impl PeerMessage {
             Body::Chunks(message) => message.encode(head, &mut data),
             body => {
                 match body {
+                    Body::Push { chunk, .. } if !chunk.lost_values.is_empty() => {
+                        data.push(Bytes::from(Encode::to_vec(&chunk.lost_values)))
+                    }
                     Body::Push { chunk, .. } => data.push(chunk.data.clone()),
                     Body::Log { executed, .. }
                     | Body::Activate { executed, .. }
@@ -420,10 +429,8 @@ impl PeerMessage {
             }
         };
         let mut message = message(self.body.kind(), front, data);
-        if let Body::Push { chunk, .. } = &self.body
-            && !chunk.lost.is_empty()
-        {
-            (message.version, message.compat) = (VERSION_LOST, VERSION_LOST);
+        if let Body::Push { chunk, .. } = &self.body {
+            (message.version, message.compat) = (chunk.version(), chunk.version());
         }
         message
     }
@@ -449,7 +456,7 @@ impl PeerMessage {
 
     /// As [`Self::decode`], for a message that may have come on a session of this core.
     pub fn decode_from(message: &Message, session: Option<ConnId>) -> Result<Self> {
-        let known = if message.kind == kind::PG_PUSH { VERSION_LOST } else { VERSION };
+        let known = if message.kind == kind::PG_PUSH { VERSION_LOST_VALUES } else { VERSION };
         if message.compat > known {
             return Err(DecodeError::TooNew {
                 what: "peer message",
@@ -458,7 +465,7 @@ impl PeerMessage {
             });
         }
         let front = &message.front;
-        let (head, body) = match message.kind {
+        let (head, mut body) = match message.kind {
             kind::REP_OP => {
                 let (head, op) = RepOp::decode(front, &message.data.to_bytes(), session)?;
                 (head, Body::RepOp(op))
@@ -470,6 +477,11 @@ impl PeerMessage {
             }
             kind => Front { bytes: front, left: front.len() }.body(kind, &message.data)?,
         };
+        if let Body::Push { chunk, .. } = &mut body
+            && message.compat == VERSION_LOST_VALUES
+        {
+            chunk.lost_values = Decode::from_slice(&std::mem::take(&mut chunk.data))?;
+        }
         Ok(Self { pg: head.pg, epoch: head.epoch, body })
     }
 }
@@ -872,6 +884,7 @@ impl<'a> Front<'a> {
             lost: self.parts(t.lost())?,
             keys_follow: self.value(t.keys_follow())?,
             omap_gone: self.list(t.omap_gone(), Self::pair)?,
+            lost_values: Vec::new(),
             beginning: self.value(t.beginning())?.map(|t| self.beginning(t)).transpose()?,
         };
         Ok((

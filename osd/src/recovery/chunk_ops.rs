@@ -1,7 +1,7 @@
 //! The changes that store one chunk of a push.
 
 use super::start::Start;
-use super::{old_blocks, sharing};
+use super::{lost_values, old_blocks, sharing};
 use crate::ops::{own_xattrs, sparse_write, txn_op};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
@@ -23,6 +23,7 @@ pub fn is_valid(chunk: &Chunk) -> bool {
     let part_bytes = chunk.parts.iter().try_fold(0u64, |sum, (_, len)| sum.checked_add(*len));
     part_bytes.is_some_and(|bytes| bytes <= chunk.data.len() as u64)
         && chunk.lost.iter().all(|(_, len)| *len <= LOST_BYTES_MAX)
+        && chunk.lost_values.iter().all(|lost| lost_values::key_of(lost).is_some())
 }
 
 /// The changes with which a first chunk begins.
@@ -76,17 +77,25 @@ pub fn keep_blocks_only(object: &ObjectName, chunk: &mut Chunk) {
         chunk.omap_header.clear();
     }
     chunk.lost.clear();
+    chunk.lost_values.clear();
 }
 
 /// Adds the changes that store the contents of a [valid](is_valid) chunk. `lost_block` is what is known of its lost range.
 pub fn add_contents(
     ops: &mut Vec<TxnOp>,
     object: &ObjectName,
-    chunk: Chunk,
+    mut chunk: Chunk,
     mut lost_block: Option<Box<LostBlock>>,
     zeros: Zeros,
 ) {
     let o = || object.clone();
+    let mut losses = Vec::new();
+    for lost in std::mem::take(&mut chunk.lost_values) {
+        let Some(key) = lost_values::key_of(&lost) else { continue };
+        lost_values::insert(&mut chunk, key.clone(), vec![0; lost.len as usize].into());
+        losses.push(TxnOp::LoseValue { o: o(), key });
+    }
+
     for (first, last) in chunk.omap_gone {
         ops.push(TxnOp::OmapRemoveRange { o: o(), first, last });
     }
@@ -100,6 +109,7 @@ pub fn add_contents(
         ops.push(TxnOp::OmapSet { o: o(), pairs: chunk.omap });
     }
 
+    ops.extend(losses);
     for (offset, len) in chunk.lost {
         ops.push(TxnOp::Lose { o: o(), offset, len, known: lost_block.take() });
     }

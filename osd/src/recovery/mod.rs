@@ -4,12 +4,14 @@
 //! * [`Pushes`] sends objects chunk by chunk. `transfer.rs` makes the chunks, and `sharing.rs` keeps clones shared.
 //! * [`Receiver`] stores them, within the limits of `reservations.rs`. `arrival.rs` orders the chunks, `start.rs` decides
 //!   what becomes of the old contents, and `chunk_ops.rs` makes the changes. `old_blocks.rs` keeps what the sender has lost.
+//!   `lost_values.rs` does that for large values.
 //! * [`scan`] lists a PG for backfill, and removes the objects that should not be there.
 //! * [`Damage`] leaves the PGs that need a lost page of metadata to other replicas.
 
 mod arrival;
 mod chunk_ops;
 pub mod damage;
+mod lost_values;
 mod old_blocks;
 mod precheck;
 mod pushes;

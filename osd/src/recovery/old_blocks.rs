@@ -154,7 +154,7 @@ impl OldBlocks {
 }
 
 /// Returns whether `block` may be used in place of a lost one with the checksum `lost`.
-fn counts_as_equal(block: &[u8], lost: u32, trusts_checksums: bool) -> bool {
+pub fn counts_as_equal(block: &[u8], lost: u32, trusts_checksums: bool) -> bool {
     checksum::of(block) == lost || trusts_checksums && checksum::matches(block, lost)
 }
 

@@ -233,20 +233,16 @@ impl Pushes {
         if !self.take_waited(&key, token) {
             return;
         }
+        let Some(t) = self.transfers.get_mut(&key) else { return };
         match result {
-            Ok(()) => self.next_chunk(cx, key),
-            Err(e) => {
-                // A large value is damaged. The push is requested again, and succeeds once another replica has sent it.
-                let (pg, _, object) = &key;
-                let is_value = matches!(e, ReadError::Io { .. } | ReadError::Corrupt(_));
-                if is_value && can_pull(cx) {
-                    let found = self.unreadable.entry((*pg, object.clone())).or_default();
-                    if !std::mem::replace(&mut found.asked, true) {
-                        cx.defer_scrub(ScrubAction::RepairLocal(Box::new(object.clone())));
-                    }
-                }
-                self.abort(cx, &key, e)
+            Ok(()) => {
+                t.values.on_fetched();
+                self.next_chunk(cx, key)
             }
+            Err(e @ (ReadError::Io { .. } | ReadError::Corrupt(_))) if t.values.is_reading() => {
+                cx.defer_recovery(RecoveryAction::PushUnreadable(Box::new((key, e))))
+            }
+            Err(e) => self.abort(cx, &key, e),
         }
     }
 
@@ -360,7 +356,7 @@ impl Pushes {
         self.schedule_chunk(cx, key);
     }
 
-    /// Some of the next chunk cannot be read.
+    /// Some of the next chunk cannot be read: data, a large value, or an xattr of the OSD.
     pub fn on_unreadable(
         &mut self,
         cx: &mut PgContext<'_>,
@@ -378,7 +374,7 @@ impl Pushes {
             return self.abort(cx, &key, error);
         }
         let Some(t) = self.transfers.get_mut(&key) else { return };
-        if t.chunk_bytes > BLOCK {
+        if t.chunk_bytes > BLOCK && !t.values.is_reading() {
             // A smaller chunk may be readable.
             t.chunk_bytes = (t.chunk_bytes / 2).next_multiple_of(BLOCK);
             return self.next_chunk(cx, key);
@@ -424,9 +420,15 @@ impl Pushes {
         self.send_lost(cx, key, &error);
     }
 
-    /// Reports the next block as lost.
+    /// Reports the large value that was being read as lost, or else the next block.
     fn send_lost(&mut self, cx: &mut PgContext<'_>, key: TransferKey, error: &ReadError) {
         let Some(t) = self.transfers.get_mut(&key) else { return };
+        if t.values.is_reading() {
+            t.values.give_up();
+            t.reads_failed = 0;
+            return self.next_chunk(cx, key);
+        }
+
         // A client may have changed the size since the first chunk.
         let size = cx.store.stat(&key.2).ok().flatten().map_or(t.size, |stat| stat.size);
         let len = t.chunk_bytes.min(size.saturating_sub(t.offset));

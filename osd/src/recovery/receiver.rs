@@ -8,6 +8,7 @@
 
 use super::arrival::{self, Arrival, ChunkSeq, Place, Position};
 use super::chunk_ops::{self, Zeros};
+use super::lost_values::{Obstacle, OldValues};
 use super::old_blocks::OldBlocks;
 use super::reservations::{Held, Reservations, SENDERS};
 use super::start::{self, Offered, Old, Purpose, Room, Sent, Situation, Start};
@@ -78,6 +79,7 @@ pub struct Receiver {
     receiving: BTreeMap<(PgId, HObject), Receiving>,
     reservations: Reservations,
     old_blocks: OldBlocks,
+    pub old_values: OldValues,
     /// The missing object after which each PG's search for old contents continues.
     searched: BTreeMap<PgId, HObject>,
 }
@@ -112,8 +114,24 @@ impl Receiver {
             }
             lost_block = self.old_blocks.rescue(&id, &mut chunk, cx.settings.trusts_checksums);
         }
+        if purpose == Purpose::Replace && !chunk.lost_values.is_empty() {
+            // Even if the values are found here, the sender needs a repair.
+            records::note_lost_block(cx);
+            let (of, trusts) = ((id.pg, &id.object), cx.settings.trusts_checksums);
+            match self.old_values.rescue(cx.store, of, &mut chunk, trusts) {
+                Ok(()) => {}
+                Err(Obstacle::Miss(miss)) => return await_metadata(cx, &miss, id, chunk),
+                Err(Obstacle::Unproved(key)) => {
+                    return cx.alarm(format!(
+                        "pg {}: {} has lost its {key}; an older copy with the right CRC32C is \
+                         here, and its recovery waits for `osd_recovery_trust_checksums`",
+                        id.pg, id.object
+                    ));
+                }
+            }
+        }
         let (now, view) = (cx.now.mono, cx.view);
-        if !chunk.lost.is_empty() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
+        if chunk.has_losses() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
             return;
         }
 
@@ -451,6 +469,7 @@ impl Receiver {
     pub fn end_interval(&mut self, id: PgId) {
         self.receiving.retain(|(pg, _), _| *pg != id);
         self.old_blocks.end_interval(id);
+        self.old_values.end_interval(id);
         self.searched.remove(&id);
         self.reservations.forget(id);
     }
@@ -555,13 +574,15 @@ fn note_lost_ranges(
     purpose: Purpose,
     lost_block: Option<&LostBlock>,
 ) {
-    let Some((offset, _)) = chunk.lost.first() else { return };
+    if !chunk.has_losses() {
+        return;
+    }
     if purpose == Purpose::FillBadBlocks {
         return cx.defer_scrub(ScrubAction::PullIncomplete(Box::new(id.object.clone())));
     }
 
     if lost_block.is_some_and(|block| !block.candidate.is_empty()) {
-        let ChunkId { pg, object, .. } = id;
+        let (ChunkId { pg, object, .. }, offset) = (id, chunk.offset);
         cx.alarm(format!(
             "pg {pg}: {object} has lost its block at {offset}; an older copy is quarantined here"
         ));

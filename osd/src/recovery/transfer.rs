@@ -2,6 +2,7 @@
 //!
 //! If the other OSD has an older version of the object, only what has changed since is sent (`pg/changed.rs`).
 
+use super::lost_values::ValueCheck;
 use super::precheck::Precheck;
 use super::sharing::{self, Offer};
 use crate::ops::info::is_client_xattr;
@@ -9,7 +10,7 @@ use crate::pg::Pg;
 use crate::pg::changed::{Keys, Parts};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
-use seastore::{Miss, Store};
+use seastore::{Miss, Store, ValueKey, ValueKind};
 use std::collections::VecDeque;
 use std::ops::Range;
 use types::bound::Bound;
@@ -44,6 +45,7 @@ pub struct Transfer {
     /// The first chunk offers this, and the member has yet to say whether it begins so.
     pub offer: Option<Offer>,
     pub precheck: Precheck,
+    pub values: ValueCheck,
     pub size: u64,
     pub offset: u64,
     /// The names of the xattrs that did not fit in the first chunk and are yet to be sent.
@@ -106,7 +108,8 @@ impl Transfer {
             return false;
         };
         let precheck = Precheck::Reading { parts: offer.parts, offset: 0, size: self.size };
-        *self = Self { precheck, ..Self::new(self.seq, self.base, self.chunk_bytes) };
+        let values = std::mem::take(&mut self.values);
+        *self = Self { precheck, values, ..Self::new(self.seq, self.base, self.chunk_bytes) };
         true
     }
 
@@ -192,6 +195,10 @@ fn first_chunk(
             chunk.last = true;
         }
         Some(stat) => {
+            if stat.large_value_bytes > 0 {
+                let parts = t.parts.as_ref();
+                chunk.lost_values = t.values.run(store, object, |key| is_sent(key, parts))?;
+            }
             chunk.size = stat.size;
             t.xattrs_left = first_xattrs(store, object, &mut chunk)?;
             t.size = stat.size;
@@ -201,7 +208,8 @@ fn first_chunk(
             chunk.keys_follow = t.keys.is_some();
             chunk.omap_gone = t.keys.iter().flat_map(|keys| keys.ranges.clone()).collect();
             if !chunk.keep || chunk.keys_follow {
-                chunk.omap_header = copy(store.omap_header(object)?);
+                let header = t.values.unless_lost(store.omap_header(object).map(Some))?;
+                chunk.omap_header = header.map(copy).unwrap_or_default();
             }
             if !chunk.keep {
                 t.has_omap_left = stat.omap_count > 0;
@@ -219,6 +227,16 @@ fn first_chunk(
     Ok(chunk)
 }
 
+/// Whether a push of these `parts`, or of everything, has this value.
+fn is_sent(key: &ValueKey, parts: Option<&Parts>) -> bool {
+    let Some(Parts { keys, .. }) = parts else { return true };
+    match key.kind {
+        ValueKind::Xattr => true,
+        ValueKind::OmapHeader => keys.is_some(),
+        ValueKind::OmapValue => keys.as_ref().is_some_and(|keys| keys.single.contains(&key.name)),
+    }
+}
+
 /// Puts the OSD's own xattrs into the first chunk, and those of clients that fit. Returns the names of the others.
 fn first_xattrs(
     store: &Store,
@@ -227,7 +245,16 @@ fn first_xattrs(
 ) -> Result<VecDeque<Bytes>, Miss> {
     let copy = Bytes::copy_from_slice;
     let (mut names, mut left, mut bytes) = (Vec::new(), VecDeque::new(), 0);
+    let is_lost = |name: &[u8]| {
+        chunk
+            .lost_values
+            .iter()
+            .any(|lost| lost.kind == ValueKind::Xattr as u8 && lost.name == name)
+    };
     store.xattr_lengths(object, &mut |name, len| {
+        if is_lost(name) {
+            return;
+        }
         let len = if is_client_xattr(name) { name.len() + len } else { 0 };
         if CHUNK_XATTR_BYTES.is_exceeded_by(bytes + len) {
             return left.push_back(copy(name));
@@ -235,7 +262,7 @@ fn first_xattrs(
         bytes += len;
         names.push(copy(name));
     })?;
-    if left.is_empty() {
+    if left.is_empty() && chunk.lost_values.is_empty() {
         store.xattrs(object, &mut |name, value| chunk.xattrs.push((copy(name), copy(value))))?;
         return Ok(left);
     }
@@ -250,7 +277,7 @@ fn first_xattrs(
 fn xattrs_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk, Miss> {
     let (mut chunk, mut bytes) = (Chunk::default(), 0);
     while let Some(name) = t.xattrs_left.front() {
-        match store.xattr(object, name) {
+        match t.values.unless_lost(store.xattr(object, name)) {
             Err(miss) if chunk.xattrs.is_empty() => return Err(miss),
             Ok(None) => {}
             Ok(Some(value)) if bytes == 0 || bytes + value.len() <= CHUNK_XATTR_BYTES.get() => {
@@ -283,14 +310,17 @@ fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Res
         omap.push((Bytes::copy_from_slice(k), Bytes::copy_from_slice(v)));
         true
     });
-    if let Err(miss) = scanned {
+    let lost = scanned.as_ref().err().and_then(|miss| t.values.lost_name(miss)).cloned();
+    if let (Err(miss), None) = (scanned, &lost) {
         t.omap_read = (omap, pg.log().head().version);
         return Err(miss);
     }
+
+    // A lost value ends the chunk, and the next one begins behind it.
     let mut chunk = Chunk { omap, ..Chunk::default() };
-    t.omap_after = chunk.omap.last().map(|(key, _)| key.clone());
-    t.has_omap_left = more;
-    chunk.last = !more && t.size == 0;
+    t.has_omap_left = more || lost.is_some();
+    t.omap_after = lost.or_else(|| chunk.omap.last().map(|(key, _)| key.clone()));
+    chunk.last = !t.has_omap_left && t.size == 0;
     Ok(chunk)
 }
 
@@ -303,6 +333,7 @@ fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk
     {
         let count = chunk.omap.len() + chunk.omap_gone.len();
         match store.omap_get(object, &key) {
+            Err(miss) if t.values.lost_name(&miss).is_some() => {}
             Err(miss) if count == 0 => return Err(miss),
             Ok(Some(value)) if !CHUNK_PAIRS.is_reached_by(count) => {
                 bytes += value.len();

@@ -504,7 +504,11 @@ impl Parts {
             // These two are sent again, and meet the same error.
             Work::RemoveSurplus(page) => format!("pg {} cannot be listed", page.pg),
             Work::Chunk(waiting) => {
-                format!("pg {}: {} cannot be looked up", waiting.0.pg, waiting.0.object)
+                let (id, chunk, _) = *waiting;
+                if !chunk.lost_values.is_empty() {
+                    self.receiver.old_values.on_unreadable(id.pg, id.object.clone());
+                }
+                format!("pg {}: {} cannot be looked up", id.pg, id.object)
             }
             Work::Scan(mut request) => {
                 // A large value lies in data blocks, so its damage concerns only its object.

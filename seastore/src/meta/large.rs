@@ -7,8 +7,8 @@
 
 use crate::blob::{blob_bytes, get_blob, put_blob};
 use crate::format::{BLOCK, LARGE_VALUE_BYTES_MAX, OBJECT_SIZE_MAX};
+pub(crate) use crate::txn::{ValueKey, ValueKind};
 use bytes::Bytes;
-use std::fmt;
 use std::ops::Range;
 use types::enc::{DecodeError, Reader, Result};
 
@@ -18,32 +18,6 @@ pub(crate) const FIRST_BLOCK: u32 = (OBJECT_SIZE_MAX / BLOCK) as u32;
 pub(crate) const END_BLOCK: u32 = 1 << 31;
 /// A large value begins at a multiple of this many blocks, so that two never share a range of logical addresses.
 pub(crate) const ALIGNMENT: u32 = 1024;
-
-/// What a value is to its object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ValueKind {
-    Xattr = 1,
-    OmapHeader = 2,
-    OmapValue = 3,
-}
-
-/// Names one value of an object.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ValueKey {
-    pub kind: ValueKind,
-    /// The name of the xattr or the omap key; empty for the header.
-    pub name: Bytes,
-}
-
-impl fmt::Display for ValueKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind {
-            ValueKind::Xattr => write!(f, "xattr {}", self.name.escape_ascii()),
-            ValueKind::OmapHeader => write!(f, "omap header"),
-            ValueKind::OmapValue => write!(f, "omap key {}", self.name.escape_ascii()),
-        }
-    }
-}
 
 /// Where a large value lies among the blocks of its object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -394,7 +394,9 @@ impl<'a> Toucher<'a> {
         // The object's own, and where a tree grows: the page that is split off and the one above.
         self.dirties(3);
         match op {
-            TxnOp::CreateCollection { .. } | TxnOp::RemoveCollection { .. } => {}
+            TxnOp::CreateCollection { .. }
+            | TxnOp::RemoveCollection { .. }
+            | TxnOp::LoseValue { .. } => {}
             TxnOp::Touch { o } | TxnOp::SetXattr { o, .. } | TxnOp::RemoveXattr { o, .. } => {
                 self.object(o);
             }

@@ -29,8 +29,7 @@ pub struct Apart {
 /// An xattr value, an omap value or an omap header that is stored as data blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LargeValue {
-    /// For people, such as `xattr manifest`.
-    pub name: String,
+    pub key: ValueKey,
     pub len: usize,
     /// [`Store::fetch`] of this reads and verifies the value.
     pub miss: Miss,
@@ -152,11 +151,36 @@ impl Store {
     pub fn large_values(&self, o: &HObject) -> Result<Vec<LargeValue>, Miss> {
         let Some(onode) = self.onode(o)? else { return Ok(Vec::new()) };
         let describe = |(kind, name, extent): (_, &[u8], ValueExtent)| LargeValue {
-            name: ValueKey { kind, name: Bytes::copy_from_slice(name) }.to_string(),
+            key: ValueKey { kind, name: Bytes::copy_from_slice(name) },
             len: extent.len as usize,
             miss: missing_value(o, onode.value_id(extent), extent.len as usize),
         };
         Ok(onode.large_values().iter().map(describe).collect())
+    }
+
+    /// An xattr value, an omap value or the omap header.
+    pub fn value(&self, o: &HObject, key: &ValueKey) -> Result<Option<&[u8]>, Miss> {
+        match key.kind {
+            ValueKind::Xattr => self.xattr(o, &key.name),
+            ValueKind::OmapHeader => self.omap_header(o).map(Some),
+            ValueKind::OmapValue => self.omap_get(o, &key.name),
+        }
+    }
+
+    /// The checksums that the blocks of a large value should have. This reads none of the blocks.
+    pub fn value_checksums(&self, o: &HObject, key: &ValueKey) -> Result<Vec<u32>, Miss> {
+        let Some(onode) = self.onode(o)? else { return Ok(Vec::new()) };
+        let blocks = onode.large_values().get(key.kind, &key.name).map_or(0..0, |at| at.blocks());
+
+        let (meta, mut checksums) = (&self.core().meta, Vec::new());
+        for run in onode.overlaps(blocks.start, blocks.end) {
+            let mut add =
+                |block: Option<(u32, u32)>| checksums.push(block.map_or(0, |(_, sum)| sum));
+            if let Err(error) = meta.blocks(run.laddr, run.blocks.into(), &mut add) {
+                return Err(self.widen_miss(error.into(), || meta.use_groups(o, blocks)));
+            }
+        }
+        Ok(checksums)
     }
 
     /// The sum of [`attribute_cost`] over the xattrs and the large omap values of `o`.

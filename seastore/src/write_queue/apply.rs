@@ -70,7 +70,7 @@ impl Applier<'_> {
         let mut ops = ops.into_iter();
         while let Some(mut op) = ops.next() {
             if has_large_values {
-                self.apply_large_values(&mut op);
+                self.apply_large_values(&mut op, ops.as_slice());
             }
             if let Some(rest) = self.apply_op(op).and_then(|work| self.advance(work)) {
                 self.end_part();
@@ -95,31 +95,31 @@ impl Applier<'_> {
     }
 
     /// Writes the large values that `op` sets and leaves empty ones in their place, and gives up the large values that
-    /// it replaces or removes.
-    fn apply_large_values(&mut self, op: &mut TxnOp) {
+    /// it replaces or removes. `later` is the rest of its transaction.
+    fn apply_large_values(&mut self, op: &mut TxnOp, later: &[TxnOp]) {
         let key = |kind, name: &Bytes| ValueKey { kind, name: name.clone() };
         let is_large = |value: &Bytes| value.len() > VALUE_BYTES_MAX;
         match op {
             TxnOp::SetXattr { o, name, value } => {
                 let large = is_large(value).then_some(value);
-                self.set_large_value(o, key(ValueKind::Xattr, name), large);
+                self.set_large_value(o, key(ValueKind::Xattr, name), large, later);
             }
             TxnOp::RemoveXattr { o, name } => {
-                self.set_large_value(o, key(ValueKind::Xattr, name), None)
+                self.set_large_value(o, key(ValueKind::Xattr, name), None, later)
             }
             TxnOp::OmapSet { o, pairs } => {
                 for (name, value) in pairs {
                     let large = is_large(value).then_some(value);
-                    self.set_large_value(o, key(ValueKind::OmapValue, name), large);
+                    self.set_large_value(o, key(ValueKind::OmapValue, name), large, later);
                 }
             }
             TxnOp::OmapSetHeader { o, header } => {
                 let large = is_large(header).then_some(header);
-                self.set_large_value(o, key(ValueKind::OmapHeader, &Bytes::new()), large);
+                self.set_large_value(o, key(ValueKind::OmapHeader, &Bytes::new()), large, later);
             }
             TxnOp::OmapRemove { o, keys } => {
                 for name in keys {
-                    self.set_large_value(o, key(ValueKind::OmapValue, name), None);
+                    self.set_large_value(o, key(ValueKind::OmapValue, name), None, later);
                 }
             }
             TxnOp::OmapRemoveRange { o, first, last } => self.remove_large_values(o, |key| {
@@ -136,11 +136,17 @@ impl Applier<'_> {
         let Some(onode) = self.core.meta.opened(o) else { return };
         let keys: Vec<_> =
             onode.large_values.keys().filter(|key| is_removed(key)).cloned().collect();
-        keys.into_iter().for_each(|key| self.set_large_value(o, key, None));
+        keys.into_iter().for_each(|key| self.set_large_value(o, key, None, &[]));
     }
 
     /// Takes `value` and writes it to free blocks of the object. `None` only gives up the old large value, if any.
-    fn set_large_value(&mut self, o: &ObjectName, key: ValueKey, value: Option<&mut Bytes>) {
+    fn set_large_value(
+        &mut self,
+        o: &ObjectName,
+        key: ValueKey,
+        value: Option<&mut Bytes>,
+        later: &[TxnOp],
+    ) {
         let Some(mut value) = value.map(std::mem::take) else {
             if self.core.meta.opened(o).is_some_and(|onode| onode.large_values.contains(&key)) {
                 self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: None });
@@ -152,7 +158,9 @@ impl Applier<'_> {
         let mut tail = BytesMut::from(&value.split_off(value.len() / BLOCK_SIZE * BLOCK_SIZE)[..]);
         tail.resize(tail.len().next_multiple_of(BLOCK_SIZE), 0);
         let parts = [value, tail.freeze()].into_iter().filter(|part| !part.is_empty());
-        self.write_blocks(o, extent.block, extent.blocks().len(), parts, 0, &[]);
+        let loses = |op: &TxnOp| matches!(op, TxnOp::LoseValue { o: of, key: lost } if (of, lost) == (o, &key));
+        let lost = later.iter().any(loses).then_some(extent.block);
+        self.write_blocks(o, extent.block, extent.blocks().len(), parts, 0, lost.as_slice());
         self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
     }
 
@@ -174,6 +182,8 @@ impl Applier<'_> {
                 self.write(&o, offset, data, false);
                 self.scratch.lost_checksum = None;
             }
+            // It has had its effect when the value was set.
+            TxnOp::LoseValue { .. } => {}
             TxnOp::Zero { o, offset, len } => self.zero(&o, offset, len),
             TxnOp::Truncate { o, size } => self.truncate(&o, size),
             TxnOp::Remove { o } => self.remove(&o),

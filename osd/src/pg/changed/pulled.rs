@@ -42,7 +42,9 @@ impl Pulled {
         for (first, last) in &chunk.omap_gone {
             changes.push(Change::OmapRemoveRange { first: copy(first), last: copy(last) });
         }
-        let keys: Vec<Bytes> = chunk.omap.iter().map(|(key, _)| copy(key)).collect();
+        let lost = chunk.lost_values.iter().map(|lost| &lost.name);
+        let keys: Vec<Bytes> =
+            chunk.omap.iter().map(|(key, _)| key).chain(lost).map(copy).collect();
         changes.extend((!keys.is_empty()).then_some(Change::OmapRemove { keys }));
         *is_complete = chunk.last;
     }

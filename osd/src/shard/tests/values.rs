@@ -167,3 +167,57 @@ fn a_deep_scrub_reads_every_large_omap_value() {
     assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 1);
     assert!(w.alarms.iter().any(|alarm| alarm.contains("osd.0 cannot read it")), "{:?}", w.alarms);
 }
+
+/// The first bytes of the large values of "o" that `w` can read, and the kinds of the others.
+fn large_values_of(w: &mut World) -> (Vec<u8>, Vec<u8>) {
+    let (mut read, mut lost) = (Vec::new(), Vec::new());
+    w.told(super::activate(&[]));
+    let mut sent = w.told(Body::Pull { object: head("o"), base: None });
+    while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
+        let pairs = chunk.xattrs.iter().chain(&chunk.omap).map(|(_, value)| value);
+        let large = pairs.chain([&chunk.omap_header]).filter(|value| value.len() >= LARGE);
+        read.extend(large.map(|value| value[0]));
+        lost.extend(chunk.lost_values.iter().map(|value| value.kind));
+        sent = w.told(Body::PushAck { object, seq, begun: false });
+    }
+    read.sort_unstable();
+    (read, lost)
+}
+
+#[test]
+fn a_push_names_a_damaged_large_value_and_copies_the_rest() {
+    for (byte, kind) in [(1, 1), (2, 1), (3, 3), (4, 2)] {
+        let mut source = World::upgraded();
+        assert_eq!(source.result_of("o", large_writes().into()), 0);
+        let mut source = source.with_rotten(byte);
+        let mut target = member(&[head("o")], 0);
+        send(&mut source, &mut target, &head("o"), true);
+
+        let others = Vec::from_iter((1..=4).filter(|other| *other != byte));
+        assert_eq!(large_values_of(&mut target), (others, vec![kind]));
+        assert_eq!(target.shard.store().omap_get(&head("o"), b"l"), Ok(Some(&b"small"[..])));
+    }
+}
+
+#[test]
+fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
+    for byte in 1..=4 {
+        let mut old = World::upgraded();
+        assert_eq!(old.result_of("o", large_writes().into()), 0);
+        let mut target = member(&[head("o")], 0);
+        send(&mut old, &mut target, &head("o"), true);
+        target.told(super::activate(&[]));
+        let mut target = target.restarted();
+        target.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
+
+        let mut source = World::upgraded();
+        let mut writes = Vec::from(large_writes());
+        writes[0] = Op::set_xattr(b"a", &[[1; LARGE - 1].as_slice(), &[9]].concat());
+        assert_eq!(source.result_of("o", writes), 0);
+        send(&mut source.with_rotten(byte), &mut target, &head("o"), true);
+
+        let expected =
+            if byte == 1 { (vec![2, 3, 4], vec![1]) } else { (vec![1, 2, 3, 4], vec![]) };
+        assert_eq!(large_values_of(&mut target), expected);
+    }
+}

@@ -243,6 +243,7 @@ fn largest_changes(op: &TxnOp, shared: bool) -> Vec<Change> {
         TxnOp::CreateCollection { pg, bits } => vec![Change::CreateCollection { pg, bits }],
         TxnOp::RemoveCollection { pg } => vec![Change::RemoveCollection { pg }],
         TxnOp::Touch { o } => vec![Change::Touch { o }],
+        TxnOp::LoseValue { .. } => Vec::new(),
         TxnOp::Lose { o, offset, len, .. } => {
             let data = Bytes::from(vec![0; len as usize]);
             largest_changes(&TxnOp::Write { o, offset, data }, shared)
