@@ -165,8 +165,20 @@ fn check_dispensable(facts: &Facts, is_up: bool) -> Result<(), String> {
             Err(format!("{why}; if no other OSD can take its PGs, add one"))
         }
         Err(why) if is_up => Err(format!("{why}; if no other OSD can take them, stop this one")),
-        Err(_) => check_all(&facts.pgs, has_all_objects).and(facts.spared.clone()),
+        Err(_) => check_all(&facts.pgs, has_all_objects)
+            .map_err(|why| advise_repair(why, &facts.pgs))
+            .and(facts.spared.clone()),
     }
+}
+
+/// Adds the way out to a reason to wait, if a PG is inconsistent. Only a clean PG can be repaired,
+/// and it may need the new disk to become clean.
+fn advise_repair(why: String, pgs: &[Pg]) -> String {
+    let Some(Pg { pgid, .. }) = pgs.iter().find(|pg| pg.is("inconsistent")) else { return why };
+    format!(
+        "{why}; run `ceph pg repair {pgid}` when that PG is clean; if no other OSD can take it, \
+         add a disk with `kermes osd add` instead, and remove this OSD with `kermes osd remove`"
+    )
 }
 
 /// Whether the PG's state shows that its acting set has every object.
@@ -242,6 +254,23 @@ mod tests {
         assert_eq!(next(&backfill), Ok(Step::Destroy));
         backfill.pgs[0].is_erasure_coded = true;
         assert!(waits(&backfill));
+    }
+
+    #[test]
+    fn the_wait_for_an_inconsistent_pg_names_the_way_out() {
+        let reason = |facts: &Facts| match next(facts) {
+            Ok(Step::Wait(why)) => why,
+            other => panic!("{other:?}"),
+        };
+        let mut facts = facts(Goal::Replace, live(false), "peering");
+        assert_eq!(reason(&facts), "PG 1.0 is peering");
+
+        let state = "active+undersized+degraded+inconsistent".into();
+        facts.pgs.push(Pg { pgid: "1.1".into(), state, ..facts.pgs[0].clone() });
+        let why = reason(&facts);
+        for part in ["PG 1.0 is peering", "`ceph pg repair 1.1`", "osd add`", "osd remove`"] {
+            assert!(why.contains(part), "{why}");
+        }
     }
 
     #[test]
