@@ -6,6 +6,7 @@
 //! * Operations of one object leave in the order of submission, resends included, and by one session:
 //!   the one with the core that serves their PG (`cores.rs`), or with the OSD at the map's address.
 //!   Plain reads may go to a replica instead (`replicas.rs`).
+//!   Pings and reconnects of watches pass the operations that wait for room.
 //! * An operation has one record (`state.rs`) in one slot (`slots.rs`), with the target of the
 //!   current map (`targets.rs`).
 //! * That record names the session on which it was sent. Otherwise it is *homeless*: it has no map, pool, primary,
@@ -380,7 +381,7 @@ impl Objecter {
         let Some(target) = op.target.clone() else { return self.on_unknown_pool(tid, out) };
         let (Some(osd), false) = (op.osd(), op.is_paused()) else { return };
         let is_first = self.throttled.first().is_none_or(|waiting| *waiting >= tid);
-        if !is_first || !self.in_flight.has_room_for(op.bytes) {
+        if (!is_first || !self.in_flight.has_room_for(op.bytes)) && !op.keeps_watch() {
             self.throttled.insert(tid);
             return;
         }

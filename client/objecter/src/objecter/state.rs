@@ -8,6 +8,7 @@ use super::targets::Target;
 use crate::notice::WatchId;
 use crate::op::{ObjectOp, wire_flags};
 use messenger::Message;
+use messenger::messages::op::{OpRequest, watch_op};
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Backoff, OsdOpHead, OsdOpRef};
 use std::rc::Rc;
@@ -94,6 +95,16 @@ impl OpState {
 
     pub fn is_paused(&self) -> bool {
         self.target.as_ref().is_some_and(|target| target.pauses(self.flags))
+    }
+
+    /// Whether it is the ping or reconnect of a watch. These need no room, because the watch could
+    /// expire before there is any. They change no object, and a watch has only one in flight.
+    pub fn keeps_watch(&self) -> bool {
+        matches!(self.owner, Owner::Standing(_))
+            && matches!(
+                self.spec.ops[0].request(),
+                Ok(OpRequest::Watch { op: watch_op::PING | watch_op::RECONNECT, .. })
+            )
     }
 
     pub fn object(&self) -> HObject {

@@ -129,6 +129,38 @@ fn a_watch_pings_each_third_of_its_timeout() {
     assert_eq!(w.lost(), None);
 }
 
+/// The operations that fill the room may wait for an inactive PG for longer than a watch lasts.
+#[test]
+fn only_what_keeps_a_watch_passes_the_operations_that_wait_for_room() {
+    let mut w = World::with_map();
+    w.o.set_limits(&[("objecter_inflight_ops".into(), "1".into())].into(), &mut w.m);
+    let (_, conn) = w.standing_watch();
+    let writes = [w.write(), w.write()];
+    // These two may rely on the writes before them.
+    w.watch();
+    w.notify();
+    let last_sent = |w: &World| {
+        let tid = *w.o.sends.last().unwrap();
+        match w.o.ops[&tid].spec.ops[0].request().unwrap() {
+            OpRequest::Watch { op, .. } => (tid, op),
+            other => panic!("{other:?}"),
+        }
+    };
+
+    w.tick();
+    let (ping, op) = last_sent(&w);
+    assert_eq!(op, watch_op::PING);
+    w.reply(conn, ping, 0);
+
+    w.lose_session(conn);
+    let (reconnect, op) = last_sent(&w);
+    assert_eq!(op, watch_op::RECONNECT);
+    let conn = w.sent(reconnect).0.unwrap();
+    w.reply(conn, reconnect, 0);
+    w.reply(conn, writes[0], 1);
+    assert_eq!(w.o.sends[1..], [writes[0], ping, writes[0], reconnect, writes[1]]);
+}
+
 #[test]
 fn a_notification_is_heard_once_the_watch_stands() {
     let mut w = World::with_map();
