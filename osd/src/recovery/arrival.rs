@@ -1,6 +1,7 @@
 //! Where a chunk that has arrived belongs among those of its object. Sessions may repeat, delay or lose chunks.
 
 /// The number of a chunk. On the wire the transfer is the high half, and the index the low half.
+/// After 65,536 chunks the index carries, so a long transfer takes several numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunkSeq {
     /// Each sender numbers its transfers itself, and the numbers wrap around.
@@ -62,9 +63,11 @@ pub fn classify(position: Position, seq: u32, place: Place) -> Arrival {
 
     let arrived = ChunkSeq::of(seq);
     let expected = ChunkSeq::of(next);
+    let is_durable = (arrived.transfer == expected.transfer && seq < durable)
+        || (seq.wrapping_add(1) == next && durable == next);
     if seq == next || (place == Place::First && arrived.is_of_later_transfer(expected)) {
         Arrival::Store
-    } else if arrived.transfer == expected.transfer && seq < durable {
+    } else if is_durable {
         Arrival::Acknowledge
     } else {
         Arrival::Ignore
@@ -99,6 +102,9 @@ mod tests {
             (third(5), seq(6, 1), Middle, Ignore),
             (third(0xffff), seq(1, 0), First, Store),
             (third(1), seq(0xffff, 0), First, Ignore),
+            (Receiving { next: seq(6, 0), durable: seq(6, 0) }, seq(5, 0xffff), Last, Acknowledge),
+            (Receiving { next: seq(6, 0), durable: seq(5, 0xffff) }, seq(5, 0xffff), Last, Ignore),
+            (Receiving { next: 0, durable: 0 }, u32::MAX, Middle, Acknowledge),
         ];
         for (position, seq, place, arrival) in table {
             assert_eq!(classify(position, seq, place), arrival, "{position:?} {seq:#x} {place:?}");

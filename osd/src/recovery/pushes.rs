@@ -352,7 +352,11 @@ impl Pushes {
         if last {
             return self.finish(cx, key);
         }
-        t.seq += 1;
+        t.seq = t.seq.wrapping_add(1);
+        if ChunkSeq::of(t.seq).is_first() {
+            // The index has carried. If this push starts again, it needs a later number than that.
+            self.last = self.last.wrapping_add(1);
+        }
         self.schedule_chunk(cx, key);
     }
 
@@ -510,6 +514,36 @@ mod tests {
         let sent = w.told(Body::Pull { object: HObject::head(PG.pool, "", "", "x"), base: None });
         assert!(matches!(sent[..], [(_, Body::Push { .. })]));
         assert!(w.with(NOW, |parts, _| parts.pushes.has_free_transfer(1)));
+    }
+
+    #[test]
+    fn a_push_of_more_than_65536_chunks_can_start_again() {
+        use crate::recovery::arrival::{Arrival, Place, Position, classify};
+
+        for last in [0, u16::MAX - 1] {
+            let mut w = World::with_acting(&[1, 0]);
+            w.told(activate(&[]));
+            let object = HObject::head(PG.pool, "", "", "x");
+            let data = Bytes::from(vec![7; 3 << 20]);
+            let write = seastore::TxnOp::Write { o: object.clone().into(), offset: 0, data };
+            w.shard.submit_raw(vec![write].into());
+            w.settle();
+            w.with(NOW, |parts, _| parts.pushes.last = last);
+            let seq_of = |sent: Vec<(OsdId, Body)>| match sent.last() {
+                Some((_, Body::Push { seq, .. })) => *seq,
+                _ => panic!("nothing is pushed"),
+            };
+            let pull = || Body::Pull { object: object.clone(), base: None };
+
+            let seq = seq_of(w.told(pull())) | 0xffff;
+            w.with(NOW, |parts, _| parts.pushes.transfers.values_mut().for_each(|t| t.seq = seq));
+            let ack = Body::PushAck { object: object.clone(), seq, begun: false };
+            let next = seq_of(w.told(ack)) + 1;
+
+            let again = seq_of(w.told(pull()));
+            let position = Position::Receiving { next, durable: next };
+            assert_eq!(classify(position, again, Place::First), Arrival::Store);
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! A chunk that has only changes needs the complete old contents of its object. If those were removed to free space, or
 //! a push of the whole object has begun, the receiver requests the whole object.
 
-use super::arrival::{self, Arrival, ChunkSeq, Place, Position};
+use super::arrival::{self, Arrival, Place, Position};
 use super::chunk_ops::{self, Zeros};
 use super::lost_values::{Obstacle, OldValues};
 use super::old_blocks::OldBlocks;
@@ -41,6 +41,7 @@ const SEARCHED_MAX: Bound = Bound { name: "osd.searched_missing_objects", value:
 /// An object that this OSD is receiving.
 #[derive(Debug)]
 struct Receiving {
+    first: u32,
     next: u32,
     /// Chunks before this one are durable; others are not acknowledged.
     stored: u32,
@@ -246,6 +247,7 @@ impl Receiver {
             return Receiving { next, is_in_step, is_complete: false, ..*before };
         };
         Receiving {
+            first: id.seq,
             next,
             stored: id.seq,
             begun: chunk_ops::accepts_offer(chunk, opening.start),
@@ -442,7 +444,7 @@ impl Receiver {
         let key = (pg, object);
         if let Some(r) = self.receiving.get_mut(&key).filter(|r| r.next == seq.wrapping_add(1)) {
             r.next = seq;
-            if ChunkSeq::of(seq).is_first() {
+            if seq == r.first {
                 self.receiving.remove(&key);
             }
         }

@@ -88,6 +88,16 @@ fn a_copy_without_room_waits_alone_and_old_contents_make_room() {
 }
 
 #[test]
+fn a_dropped_chunk_is_taken_again_although_its_index_has_wrapped() {
+    let (mut w, seq) = (World::prepared(), 2 << 16);
+    w.told(push(seq - 1, first()));
+    w.told(push(seq, data(seq)));
+    let id = crate::context::ChunkId { pg: PG, from: PRIMARY, object: named("new"), seq };
+    w.with(NOW, |parts, cx| cx.with_pg(PG, |cx| parts.receiver.on_chunk_dropped(cx, id)));
+    assert_eq!(w.told(push(seq, data(seq))).last(), ack(seq).last());
+}
+
+#[test]
 fn old_contents_make_room_when_their_metadata_have_been_fetched() {
     for rate in [1, 2, 5] {
         let mut w = World::prepared_missing(rate);
