@@ -243,6 +243,11 @@ impl Writes {
 /// Gives `op` the reply that its first attempt has logged, and returns its events.
 fn repeat_reply(cx: &PgContext<'_>, op: &mut ClientOp, record: Record) -> Vec<WatchEvent> {
     let Record { version, user_version, result, outcomes, .. } = record;
+    // Outputs that were too large for the log must not pass for empty ones.
+    let wants_outputs = op.request.flags & flag::RETURNVEC != 0 && !op.request.ops.is_empty();
+    let result =
+        if wants_outputs && outcomes.is_empty() && result >= 0 { errno::EIO } else { result };
+
     let outcome = |(result, output)| Outcome { result, output: Data::from(output) };
     let outcomes = outcomes.into_iter().map(outcome).collect();
     op.reply = Reply::executed(result, versions_of(version, user_version), outcomes);

@@ -68,6 +68,30 @@ fn a_write_that_is_resent_beyond_the_log_and_after_a_restart_is_executed_once() 
 }
 
 #[test]
+fn a_resent_write_gets_its_outputs_or_an_error() {
+    for (reads, expected) in [(900, (0, 900 * 64)), (1000, (errno::EIO, 0))] {
+        let mut w = World::new();
+        w.send(1, "x", Op::set_xattr(b"a", &[1; 64]));
+        w.flags |= messenger::messages::osd_op::flag::RETURNVEC;
+        let mut ops = vec![Op::get_xattr(b"a"); reads];
+        ops.push(Op::append("abc".into()));
+        for retry_attempt in [0, 1] {
+            let mut op = w.request(7, 2, "x", ops.clone());
+            op.retry_attempt = retry_attempt;
+            w.submit(op);
+            w.settle();
+        }
+
+        let [first, second] = [1, 2].map(|index| {
+            let reply = &w.replies[index].1;
+            (reply.result, reply.outcomes.iter().map(|it| it.output.len()).sum::<usize>())
+        });
+        assert_eq!([first, second], [(0, reads * 64), expected]);
+        assert_eq!(content(&mut w, "x"), "abc");
+    }
+}
+
+#[test]
 fn a_forgotten_write_is_refused_unless_its_object_shows_that_it_has_not_run() {
     let _shrunk = remember_few_requests();
     let mut w = World::new();
