@@ -210,13 +210,17 @@ impl<'a> Import<'a> {
         let copies = copies_of(readers, sb, pg, index)?;
         ensure!(copies.is_empty() || force, "placement group {pg} is there; --force replaces it");
         let mut writer = Writer::mount(readers, sb, index)?;
-        let mask = (1u64 << bits) as u32 - 1;
-        let is_part = |(held, _): &(PgId, u8)| {
-            *held != pg && held.pool == pg.pool && held.seed & mask == pg.seed & mask
+
+        // A copy in this shard is replaced as a whole, even if it is from before a split.
+        let held = copies.iter().find(|copy| copy.shard == index);
+        let (start, end) = range_of(pg, held.map_or(bits, |held| held.bits.min(bits)));
+        let overlaps = |(other, bits): &(PgId, u8)| {
+            let (other_start, other_end) = range_of(*other, *bits);
+            *other != pg && other_start < end && start < other_end
         };
-        if let Some((part, _)) = writer.shard(index).store.collections().find(is_part) {
+        if let Some((other, _)) = writer.shard(index).store.collections().find(overlaps) {
             bail!(
-                "the file was exported before {pg} was split, and has objects of {part}, which this store also has; import it on another OSD"
+                "{pg} overlaps {other} of this store, because one of them is from before a split or a merge; import it on another OSD"
             );
         }
         if let Some(wider) = copies.iter().find(|copy| copy.shard != index && copy.bits < bits) {
@@ -231,14 +235,11 @@ impl<'a> Import<'a> {
             writer = Writer::mount(readers, sb, index)?;
         }
 
-        let held = writer.shard(index).store.collections().find(|(held, _)| *held == pg);
         let mut this = Self::new(writer, index, Some((pg, bits)));
         if held.is_some() {
             this.push(TxnOp::RemoveCollection { pg }, 64)?;
             this.commit()?;
         }
-        let bits = held.map_or(bits, |(_, held)| held.min(bits));
-        let (start, end) = range_of(pg, bits);
         this.remove_all(&start, &end, force)?;
         Ok(this)
     }

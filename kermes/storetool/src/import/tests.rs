@@ -87,3 +87,52 @@ fn an_import_that_does_not_fit_leaves_nothing() {
     assert!(format!("{error:#}").contains("no space"), "{error:#}");
     assert_eq!(with_writer(&target, |writer| writer.shard(0).store.statfs().objects), 0);
 }
+
+/// A store whose pool has `1 << bits` PGs, with one object for each of the hashes 0 and 1.
+fn store_with_pgs(scratch: &Scratch, name: &str, bits: u8) -> DeviceArgs {
+    let store = empty_store(scratch, name, 32 * MIB);
+    let pgs = (0..1 << bits).map(|seed| TxnOp::CreateCollection { pg: PgId { seed, ..PG }, bits });
+    let touch = |hash| TxnOp::Touch { o: HObject { hash, ..(*head(name)).clone() }.into() };
+    with_writer(&store, |writer| writer.commit(0, pgs.chain([0, 1].map(touch)).collect()).unwrap());
+    store
+}
+
+fn file_of_seed(store: &DeviceArgs, seed: u32) -> std::path::PathBuf {
+    let file = store.device.with_extension(seed.to_string());
+    let what = What { pg: Some(PgId { seed, ..PG }), object: None };
+    export(store, &what, None, &file, false).unwrap();
+    file
+}
+
+fn names(store: &DeviceArgs) -> Vec<String> {
+    let (start, end) = range_of(PG, 0);
+    let list = |writer: &mut Writer<'_>| writer.shard(0).look(|store| store.list(&start, &end, 9));
+    with_writer(store, list).unwrap().iter().map(|o| shown(o)).collect()
+}
+
+#[test]
+fn an_import_removes_no_object_of_another_pg() {
+    let scratch = Scratch::new("import-split");
+    let split = store_with_pgs(&scratch, "split", 1);
+    let [parent, child] = [0, 1].map(|seed| file_of_seed(&split, seed));
+    let whole = store_with_pgs(&scratch, "whole", 0);
+    let refuses = |store: &DeviceArgs, file: &Path| {
+        let before = names(store);
+        let result = import(store, file, true);
+        assert_eq!(names(store), before);
+        assert!(format!("{:#}", result.unwrap_err()).contains("import it on another OSD"));
+    };
+    refuses(&whole, &child);
+    refuses(&split, &file_of_seed(&whole, 0));
+
+    // Release 0.5.0 imported a child beside its parent.
+    let both = store_with_pgs(&scratch, "both", 0);
+    let create = TxnOp::CreateCollection { pg: PgId { seed: 1, ..PG }, bits: 1 };
+    with_writer(&both, |writer| writer.commit(0, vec![create]).unwrap());
+    refuses(&both, &parent);
+
+    for file in [&parent, &child] {
+        import(&whole, file, true).unwrap();
+    }
+    assert_eq!(names(&whole), names(&split));
+}
