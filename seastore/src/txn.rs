@@ -113,6 +113,8 @@ pub enum TxnOp {
     LoseValue {
         o: ObjectName,
         key: ValueKey,
+        /// Those of the blocks of its true contents, by which an intact copy can be recognised.
+        checksums: Box<[u32]>,
     },
     /// Makes the range read as zeros and frees its space; the object grows to `offset + len` if it
     /// is shorter.

@@ -93,7 +93,7 @@ pub fn add_contents(
     for lost in std::mem::take(&mut chunk.lost_values) {
         let Some(key) = lost_values::key_of(&lost) else { continue };
         lost_values::insert(&mut chunk, key.clone(), vec![0; lost.len as usize].into());
-        losses.push(TxnOp::LoseValue { o: o(), key });
+        losses.push(TxnOp::LoseValue { o: o(), key, checksums: lost.checksums.into() });
     }
 
     for (first, last) in chunk.omap_gone {

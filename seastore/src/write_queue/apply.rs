@@ -13,9 +13,11 @@ use crate::meta::block_map::Run;
 use crate::meta::change::{self, Change, WrittenRun};
 use crate::meta::key;
 use crate::meta::large::{ValueKey, ValueKind};
+use crate::quarantine::LostBlock;
 use crate::relocator::Relocator;
 use crate::txn::{ObjectName, TxnOp, VALUE_BYTES_MAX, copies_bytes};
 use bytes::{Bytes, BytesMut};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use types::node::BLOCK_SIZE;
 
@@ -25,6 +27,16 @@ fn write_bytes_max(o: &ObjectName, blocks: u32, shared: bool) -> usize {
     let name = 64 + o.nspace.len() + o.key.len() + o.name.len();
     let runs = if shared { blocks } else { blocks / 1024 + 2 };
     name + 20 * runs as usize + 4 * blocks as usize
+}
+
+/// The `len` bytes to store for a lost value. None of their blocks matches its true checksum.
+fn stored_value(len: usize, checksums: &[u32]) -> Bytes {
+    let mut value = BytesMut::zeroed(len);
+    for (block, &checksum) in value.chunks_mut(BLOCK_SIZE).zip(checksums) {
+        let lost = LostBlock { checksum, candidate: Bytes::new() };
+        block.copy_from_slice(&lost.stored_bytes(block.len()));
+    }
+    value.freeze()
 }
 
 /// A write goes to the journal in pieces of at most this many blocks.
@@ -37,8 +49,8 @@ const OMAP_BYTES: usize = 48 << 10;
 pub(super) struct Scratch {
     crcs: Vec<u32>,
     runs: Vec<WrittenRun>,
-    /// The checksum of the [`TxnOp::Lose`] that is being applied.
-    lost_checksum: Option<u32>,
+    /// The true checksums of the lost blocks that are being written, by their block in the object.
+    lost_checksums: BTreeMap<u32, u32>,
     /// Blocks that leave the data cache, and those that enter it. That waits, because later operations count on it.
     replaced: Vec<StoredBlock>,
     replacing: Vec<CachedWrite>,
@@ -155,12 +167,23 @@ impl Applier<'_> {
         };
         self.core.counters.user_bytes += value.len() as u64;
         let extent = self.core.meta.ensured(o).large_values.find_space(value.len());
+        let lost = later.iter().find_map(|op| match op {
+            TxnOp::LoseValue { o: of, key: lost, checksums } if (of, lost) == (o, &key) => {
+                Some(checksums)
+            }
+            _ => None,
+        });
+        if let Some(checksums) = lost {
+            value = stored_value(value.len(), checksums);
+            self.scratch.lost_checksums.extend(extent.blocks().zip(checksums.iter().copied()));
+        }
+
         let mut tail = BytesMut::from(&value.split_off(value.len() / BLOCK_SIZE * BLOCK_SIZE)[..]);
         tail.resize(tail.len().next_multiple_of(BLOCK_SIZE), 0);
         let parts = [value, tail.freeze()].into_iter().filter(|part| !part.is_empty());
-        let loses = |op: &TxnOp| matches!(op, TxnOp::LoseValue { o: of, key: lost } if (of, lost) == (o, &key));
-        let lost = later.iter().any(loses).then_some(extent.block);
+        let lost = lost.map(|_| extent.block);
         self.write_blocks(o, extent.block, extent.blocks().len(), parts, 0, lost.as_slice());
+        self.scratch.lost_checksums.clear();
         self.core.change(Change::SetLargeValue { o: o.clone(), key, extent: Some(extent) });
     }
 
@@ -178,9 +201,10 @@ impl Applier<'_> {
                     Some(known) => known.stored_bytes(len as usize),
                     None => BytesMut::zeroed(len as usize).freeze(),
                 };
-                self.scratch.lost_checksum = known.map(|known| known.checksum);
+                let block = (offset / BLOCK) as u32;
+                self.scratch.lost_checksums.extend(known.map(|known| (block, known.checksum)));
                 self.write(&o, offset, data, false);
-                self.scratch.lost_checksum = None;
+                self.scratch.lost_checksums.clear();
             }
             // It has had its effect when the value was set.
             TxnOp::LoseValue { .. } => {}
@@ -420,8 +444,9 @@ impl Applier<'_> {
     /// Replaces the checksums of the lost ones among the blocks from `block` on, which are written from `place` on.
     fn mark_lost(&mut self, (block, place): (u32, u32), crcs: &mut [u32], lost: &[u32]) {
         for (at, crc) in (0..).zip(crcs) {
-            if lost.contains(&(block + at)) {
-                *crc = self.scratch.lost_checksum.filter(|known| known != crc).unwrap_or(!*crc);
+            let known = self.scratch.lost_checksums.get(&(block + at)).copied();
+            if known.is_some() || lost.contains(&(block + at)) {
+                *crc = known.filter(|known| known != crc).unwrap_or(!*crc);
                 self.core.incomplete.insert(place + at);
             } else {
                 self.core.incomplete.remove(&(place + at));

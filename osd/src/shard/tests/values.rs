@@ -221,3 +221,24 @@ fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
         assert_eq!(large_values_of(&mut target), expected);
     }
 }
+
+#[test]
+fn an_outdated_copy_also_supplies_a_value_to_a_copy_that_never_had_it() {
+    let written = || {
+        let mut world = World::upgraded();
+        let writes = large_writes().into_iter().chain([Op::append("data".into())]);
+        assert_eq!(world.result_of("o", writes.collect()), 0);
+        world
+    };
+    let mut outdated = member(&[head("o")], 0);
+    send(&mut written(), &mut outdated, &head("o"), true);
+    outdated.told(super::activate(&[]));
+    let mut outdated = outdated.restarted();
+    outdated.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
+
+    let mut second = member(&[head("o")], 0);
+    send(&mut written().with_rotten(1), &mut second, &head("o"), true);
+    assert_eq!(large_values_of(&mut second), (vec![2, 3, 4], vec![1]));
+    assert_eq!(send(&mut second, &mut outdated, &head("o"), true), 4);
+    assert_eq!(large_values_of(&mut outdated), (vec![1, 2, 3, 4], vec![]));
+}
