@@ -101,9 +101,16 @@ pub fn insert(chunk: &mut Chunk, key: ValueKey, value: Bytes) {
     }
 }
 
-/// The receiver's search for lost values among its old ones. It counts each object's failed reads.
+/// The receiver's search for lost values among its old ones.
 #[derive(Debug, Default)]
-pub struct OldValues(BTreeMap<(PgId, HObject), u32>);
+pub struct OldValues(BTreeMap<(PgId, HObject), Search>);
+
+/// The reads for one object. Each is of a value of the clone or head with this `SnapId`.
+#[derive(Debug, Default)]
+struct Search {
+    awaited: Option<(SnapId, ValueKey)>,
+    failures: BTreeMap<(SnapId, ValueKey), u32>,
+}
 
 /// Why a first chunk cannot be stored yet.
 #[derive(Debug)]
@@ -116,13 +123,13 @@ pub enum Obstacle {
 impl OldValues {
     /// Puts those lost values into the chunk that the outdated object has, or a clone's head.
     pub fn rescue(
-        &self,
+        &mut self,
         store: &Store,
         (pg, object): (PgId, &HObject),
         chunk: &mut Chunk,
         trusts_checksums: bool,
     ) -> Result<(), Obstacle> {
-        let waits = self.0.get(&(pg, object.clone())).is_none_or(|failures| *failures < READS);
+        let search = self.0.entry((pg, object.clone())).or_default();
         for snap in [object.snap, SnapId::HEAD] {
             let holder = HObject { snap, ..object.clone() };
             for index in (0..chunk.lost_values.len()).rev() {
@@ -136,7 +143,10 @@ impl OldValues {
                     Ok(Some(old)) if is_copy(old, lost, true) => {
                         return Err(Obstacle::Unproved(key));
                     }
-                    Err(miss) if waits => return Err(Obstacle::Miss(miss)),
+                    Err(miss) if search.failures.get(&(snap, key.clone())) < Some(&READS) => {
+                        search.awaited = Some((snap, key));
+                        return Err(Obstacle::Miss(miss));
+                    }
                     _ => {}
                 }
             }
@@ -145,7 +155,11 @@ impl OldValues {
     }
 
     pub fn on_unreadable(&mut self, pg: PgId, object: HObject) {
-        *self.0.entry((pg, object)).or_default() += 1;
+        if let Some(search) = self.0.get_mut(&(pg, object))
+            && let Some(value) = search.awaited.take()
+        {
+            *search.failures.entry(value).or_default() += 1;
+        }
     }
 
     pub fn end_interval(&mut self, id: PgId) {

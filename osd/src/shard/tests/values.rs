@@ -3,6 +3,7 @@
 use super::sharing::{member, send};
 use super::{NOW, PG, PRIMARY, World};
 use crate::ops::errno;
+use crate::recovery::unreadable::READS;
 use bytes::Bytes;
 use maps::map_flags::REQUIRE_0_3;
 use messenger::messages::op::{Op, OpCode};
@@ -202,14 +203,7 @@ fn a_push_names_a_damaged_large_value_and_copies_the_rest() {
 #[test]
 fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
     for byte in 1..=4 {
-        let mut old = World::upgraded();
-        assert_eq!(old.result_of("o", large_writes().into()), 0);
-        let mut target = member(&[head("o")], 0);
-        send(&mut old, &mut target, &head("o"), true);
-        target.told(super::activate(&[]));
-        let mut target = target.restarted();
-        target.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
-
+        let mut target = outdated_replica();
         let mut source = World::upgraded();
         let mut writes = Vec::from(large_writes());
         writes[0] = Op::set_xattr(b"a", &[[1; LARGE - 1].as_slice(), &[9]].concat());
@@ -241,4 +235,36 @@ fn an_outdated_copy_also_supplies_a_value_to_a_copy_that_never_had_it() {
     assert_eq!(large_values_of(&mut second), (vec![2, 3, 4], vec![1]));
     assert_eq!(send(&mut second, &mut outdated, &head("o"), true), 4);
     assert_eq!(large_values_of(&mut outdated), (vec![1, 2, 3, 4], vec![]));
+}
+
+/// A replica that has "o" with the values of [`large_writes`], and is about to replace it.
+fn outdated_replica() -> World {
+    let mut old = World::upgraded();
+    assert_eq!(old.result_of("o", large_writes().into()), 0);
+    let mut target = member(&[head("o")], 0);
+    send(&mut old, &mut target, &head("o"), true);
+    target.told(super::activate(&[]));
+    let mut target = target.restarted();
+    target.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
+    target
+}
+
+#[test]
+fn an_old_value_that_cannot_be_read_does_not_end_the_search_for_another() {
+    for bad in [1, 3] {
+        let mut source = World::upgraded();
+        assert_eq!(source.result_of("o", large_writes().into()), 0);
+        let mut source = source.with_rotten(1).with_rotten(3);
+        let mut target = outdated_replica().with_rotten(bad);
+
+        for _ in 0..4 * READS {
+            let mut next = Some(Body::Pull { object: head("o"), base: None });
+            while let Some((_, push)) = next.and_then(|body| source.told(body).pop()) {
+                next = target.told(push).pop().map(|(_, ack)| ack);
+            }
+        }
+
+        let others = Vec::from_iter((1..=4).filter(|other| *other != bad));
+        assert_eq!(large_values_of(&mut target), (others, vec![bad]));
+    }
 }
