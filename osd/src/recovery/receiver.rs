@@ -115,6 +115,9 @@ impl Receiver {
             }
             lost_block = self.old_blocks.rescue(&id, &mut chunk, cx.settings.trusts_checksums);
         }
+        let (now, view) = (cx.now.mono, cx.view);
+        let takes_other_source =
+            |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.on_source_damage(now, view, fx));
         if purpose == Purpose::Replace && !chunk.lost_values.is_empty() {
             // Even if the values are found here, the sender needs a repair.
             records::note_lost_block(cx);
@@ -122,6 +125,7 @@ impl Receiver {
             match self.old_values.rescue(cx.store, of, &mut chunk, trusts) {
                 Ok(()) => {}
                 Err(Obstacle::Miss(miss)) => return await_metadata(cx, &miss, id, chunk),
+                Err(Obstacle::Unproved(_)) if takes_other_source(cx) => return,
                 Err(Obstacle::Unproved(key)) => {
                     return cx.alarm(format!(
                         "pg {}: {} has lost its {key}; an older copy with the right CRC32C is \
@@ -131,8 +135,7 @@ impl Receiver {
                 }
             }
         }
-        let (now, view) = (cx.now.mono, cx.view);
-        if chunk.has_losses() && cx.update(|pg, fx| pg.on_source_damage(now, view, fx)) {
+        if chunk.has_losses() && takes_other_source(cx) {
             return;
         }
 

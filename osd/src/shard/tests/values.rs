@@ -3,15 +3,17 @@
 use super::sharing::{member, send};
 use super::{NOW, PG, PRIMARY, World};
 use crate::ops::errno;
+use crate::pg::info::{CopyInfo, CopyState};
 use crate::recovery::unreadable::READS;
 use bytes::Bytes;
 use maps::map_flags::REQUIRE_0_3;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::{Body, Look, Place};
-use seastore::VALUE_BYTES_MAX;
+use messenger::messages::peer::{Body, Chunk, Look, LostValue, Place};
+use seastore::{TxnOp, VALUE_BYTES_MAX};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
-use types::HObject;
+use types::{Epoch, HObject, OsdId};
 
 const LARGE: usize = VALUE_BYTES_MAX + 1;
 
@@ -216,27 +218,6 @@ fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
     }
 }
 
-#[test]
-fn an_outdated_copy_also_supplies_a_value_to_a_copy_that_never_had_it() {
-    let written = || {
-        let mut world = World::upgraded();
-        let writes = large_writes().into_iter().chain([Op::append("data".into())]);
-        assert_eq!(world.result_of("o", writes.collect()), 0);
-        world
-    };
-    let mut outdated = member(&[head("o")], 0);
-    send(&mut written(), &mut outdated, &head("o"), true);
-    outdated.told(super::activate(&[]));
-    let mut outdated = outdated.restarted();
-    outdated.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
-
-    let mut second = member(&[head("o")], 0);
-    send(&mut written().with_rotten(1), &mut second, &head("o"), true);
-    assert_eq!(large_values_of(&mut second), (vec![2, 3, 4], vec![1]));
-    assert_eq!(send(&mut second, &mut outdated, &head("o"), true), 4);
-    assert_eq!(large_values_of(&mut outdated), (vec![1, 2, 3, 4], vec![]));
-}
-
 /// A replica that has "o" with the values of [`large_writes`], and is about to replace it.
 fn outdated_replica() -> World {
     let mut old = World::upgraded();
@@ -267,4 +248,57 @@ fn an_old_value_that_cannot_be_read_does_not_end_the_search_for_another() {
         let others = Vec::from_iter((1..=4).filter(|other| *other != bad));
         assert_eq!(large_values_of(&mut target), (others, vec![bad]));
     }
+}
+
+#[test]
+fn an_outdated_copy_supplies_a_value_that_was_copied_as_lost() {
+    let mut source = World::upgraded();
+    assert_eq!(source.result_of("o", large_writes().into()), 0);
+    let mut copy = member(&[head("o")], 0);
+    send(&mut source.with_rotten(2), &mut copy, &head("o"), true);
+    assert_eq!(large_values_of(&mut copy), (vec![1, 3, 4], vec![1]));
+
+    let (mut copy, mut target) = (copy.restarted(), outdated_replica());
+    copy.told(super::activate(&[]));
+    send(&mut copy, &mut target, &head("o"), true);
+    assert_eq!(large_values_of(&mut target), (vec![1, 2, 3, 4], vec![]));
+}
+
+/// The primary's old value has the CRC32Cs of the one that its source has lost.
+#[test]
+fn a_primary_asks_another_whole_copy_before_it_waits_for_trust_in_checksums() {
+    let mut w = World::with_acting(&[0, 1, 2]);
+    let (o, value) = (super::entry(2, 1).object(), Bytes::from(vec![1; 2 * VALUE_BYTES_MAX]));
+    let checksums = value.chunks(4096).map(|block| types::hash::crc32c(!0, block)).collect();
+    let lost = LostValue { kind: 1, name: "_a".into(), len: value.len() as u32, checksums };
+    let set = TxnOp::SetXattr { o: o.clone().into(), name: "_a".into(), value };
+    w.shard.submit_raw(vec![set].into());
+    w.settle();
+
+    let (last, tail) = (super::entry(2, 1), Default::default());
+    let (state, last_started, past) = (CopyState::Complete, Epoch(2), Default::default());
+    let info = CopyInfo { state, last_started, head: last.version, tail, past };
+    let chunk = Box::new(Chunk { first: true, lost_values: vec![lost], ..Chunk::default() });
+    let (mut sent, mut asked) = (VecDeque::from(std::mem::take(&mut w.sent)), Vec::new());
+    while let Some((to, body)) = sent.pop_front() {
+        let reply = match body {
+            Body::Query => Body::Info { info: Some(info.clone().into()) },
+            Body::GetLog | Body::GetLogAndExecuted => Body::Log {
+                info: info.clone().into(),
+                entries: vec![last.bytes().clone()],
+                dirty: Vec::new(),
+                executed: Default::default(),
+            },
+            Body::Pull { object, .. } => {
+                asked.push(to);
+                Body::Push { object, seq: 1 << 16, chunk: chunk.clone() }
+            }
+            _ => continue,
+        };
+        sent.extend(w.told_by(to, Epoch(3), reply));
+    }
+
+    asked.sort_unstable();
+    assert_eq!(asked, [OsdId(1), OsdId(2)], "{:?}", w.alarms);
+    assert!(w.alarms.iter().any(|alarm| alarm.contains("osd_recovery_trust_checksums")));
 }
