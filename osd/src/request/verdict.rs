@@ -122,15 +122,22 @@ fn leaving(remains: &Remains, write: NewWrite) -> NewWrite {
 
 /// The other replicas recover the heads from this copy. Those are stored after the new log,
 /// because until then a returning OSD may send only the changes since the old contents.
+///
+/// A deleted head would be sent whole. So it becomes a whiteout before the log too, or a crash in
+/// between would leave its old or torn contents to be served.
 fn resume_peering(cx: &mut PgContext<'_>, judged: &Judged, heads: &Heads) {
+    for (head, remains) in heads.iter().filter(|(head, _)| judged.deleted.contains(head)) {
+        store_head(cx, head, remains);
+    }
+
     let removed = judged.deleted.iter().filter(|o| !heads.contains_key(o)).cloned().collect();
     cx.input(PgInput::Verdict { removed, changed: heads.keys().cloned().collect() });
+    heads.iter().for_each(|(head, remains)| store_head(cx, head, remains));
+}
 
-    let version = cx.pg.log().head();
-    for (head, remains) in heads {
-        let changes = remains.changes(EVersion::default(), version);
-        let name = Rc::new(head.clone());
-        let ops = changes.into_iter().map(|change| txn_op(change, name.clone()));
-        cx.store.submit_for(cx.pg.id(), ops);
-    }
+fn store_head(cx: &mut PgContext<'_>, head: &HObject, remains: &Remains) {
+    let changes = remains.changes(EVersion::default(), cx.pg.log().head());
+    let name = Rc::new(head.clone());
+    let ops = changes.into_iter().map(|change| txn_op(change, name.clone()));
+    cx.store.submit_for(cx.pg.id(), ops);
 }

@@ -1,6 +1,7 @@
 //! Requests in a PG that has an unfound object.
 
 use super::*;
+use crate::context::PgContext;
 use crate::ops::clones::{CLONES_XATTR, Clone, Clones, Overlap, Ranges};
 use crate::ops::own_xattrs;
 use crate::pg::Verdict;
@@ -94,6 +95,45 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
         }
         assert_eq!(w.results(), [(10, 0), (11, errno::ENOENT), (12, errno::ENOENT)]);
         assert_eq!(w.replies[0].1.outcomes[0].output.to_bytes(), "kept");
+    }
+}
+
+/// After the restart, the transaction of the head waits for its metadata.
+#[test]
+fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
+    let mut w = World::with_features(&[0], 0, types::features::JOINS);
+    w.next_interval();
+    for (seq, data) in (0..).zip(["kept", "head"]) {
+        w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
+        w.send(seq, "x", Op::write_full(data.into()));
+        w.settle();
+    }
+    let lack = |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(&x(), PRIMARY, fx));
+    w.with(NOW, |_, cx| cx.with_pg(PG, lack));
+    w.shard.shared.store.inner_mut().request_checkpoint();
+    w.settle();
+
+    let order_verdict = |w: &mut World| {
+        let mut out = Vec::new();
+        w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
+        w.take(out);
+    };
+    let mut w = w.restarted();
+    order_verdict(&mut w);
+    while w.step() {
+        let mut after = World::start(w.disk.clone(), w.superblock, w.view.clone(), 0);
+        after.settle();
+        after.map();
+        order_verdict(&mut after);
+        after.settle();
+
+        for (tid, snap) in (0..).zip([SnapId(1), SnapId::HEAD]) {
+            let mut read = after.request(8, tid, "x", vec![Op::read(0, 0)]);
+            read.request.snap = snap;
+            after.submit(read);
+            after.settle();
+        }
+        assert_eq!(after.results(), [(0, 0), (1, errno::ENOENT)]);
     }
 }
 
