@@ -14,7 +14,9 @@ use types::enc::{Encode, versioned};
 use types::{OsdId, PgId};
 
 /// How often the operator goes through all PGs, with the same drives, before they have to be clean.
-const ROUNDS_MAX: u32 = 3;
+/// An erasure-coded PG that is down takes two verdicts: one for its log, and one for its stripes.
+/// The third round repeats a restore that has met errors, and the last finds nothing to do.
+const ROUNDS_MAX: u32 = 4;
 /// One repair may complete only the primary's copy.
 const REPAIRS: u32 = 2;
 
