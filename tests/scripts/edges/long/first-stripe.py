@@ -88,8 +88,8 @@ def write_first_stripes():
     def entries():
         return {(pg["acting_primary"], int(pg["version"].split("'")[1])) for pg in pgs("whole")}
 
-    until("the writes are reported", lambda: all(count > 0 for _, count in entries()))
-    assert all(count > 1 for osd, count in entries() if osd in NEW_OSDS), entries()
+    # A new primary may report its first entry before the write's.
+    until("all entries are reported", lambda: all(count > (1 if osd in NEW_OSDS else 0) for osd, count in entries()))
 
 
 def interrupt_first_stripes():
@@ -128,6 +128,8 @@ layout = ["--osds", 4, "--osd-size", "512MiB", "--pool", f"whole:2+1:{PGS}", "--
 with Cluster("mixed", "--port", os.environ["PORT"], *layout, program=OLD) as cluster:
     pools = {name: cluster.client.open_ioctx(name) for name in ("whole", "cut")}
     expected = {}
+    # The steps depend on which release has each PG's primary.
+    cluster.command("balancer off")
     for number in NEW_OSDS:
         upgrade(number)
 
