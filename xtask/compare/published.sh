@@ -82,7 +82,7 @@ faults() { "${compare[@]}" faults --program "$kermes" --start kermes,ceph --out 
 # The image has about 4 MiB of metadata. The caches hold all of it, as much as Vitastor needs, and a third.
 little_cached() {
     local file
-    file=$(zeroed_file vitastor 3)
+    file=$(zeroed_file vitastor1 3)
     vitastor_on "$file"
     for bytes in 0 $((4400 << 10)) $((1300 << 10)); do
         echo "seastore_max_cache_size = $bytes"
