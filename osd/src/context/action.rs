@@ -191,7 +191,7 @@ pub enum ScrubLevel {
     Light,
     Deep,
     Repair,
-    /// The operator has ordered the repair, so blocks that cannot be read count as lost for good.
+    /// The operator has ordered the repair, so unreadable blocks count as permanently lost.
     OrderedRepair,
 }
 

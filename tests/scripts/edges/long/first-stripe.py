@@ -1,7 +1,7 @@
 """The log entry before an erasure-coded PG's first stripe, beside OSDs of 0.5.0.
 
 They get it as replicas, hold the chunks that follow it, and take the PG over, also while its first
-write is under way.
+write is in flight.
 """
 
 import os
