@@ -9,7 +9,7 @@ use super::changed::Pulled;
 use super::executed::Executed;
 use super::info::CopyState;
 use super::log::{Entry, EntryKind};
-use super::{Dirt, Effect, MapView, Pg, Role, Token, decoded, meta_object};
+use super::{Dirt, Effect, MapView, MetaChange, Pg, Role, Token, decoded, meta_object};
 use bytes::Bytes;
 use messenger::messages::peer::Body;
 use std::collections::BTreeSet;
@@ -95,11 +95,21 @@ impl Pg {
         entries: Vec<Entry>,
         fx: &mut Vec<Effect>,
     ) {
+        let meta = self.adoption(keep, reset, entries);
+        fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
+    }
+
+    /// The same, for a caller that stores the returned changes with [`Token::Activated`].
+    pub(super) fn adoption(
+        &mut self,
+        keep: EVersion,
+        reset: Option<Executed>,
+        entries: Vec<Entry>,
+    ) -> Vec<MetaChange> {
         self.local.info.last_started = self.local.info.since;
         self.local.info.past.clear();
         self.damaged = None;
-        let meta = self.local.become_whole(keep, reset, entries, &Pulled::default());
-        fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
+        self.local.become_whole(keep, reset, entries, &Pulled::default())
     }
 
     /// Adopts the primary's log after `keep` as a recovery target. The objects of `entries` become missing.

@@ -38,6 +38,7 @@ mod unfound;
 #[cfg(test)]
 mod world;
 
+use crate::ops::txn_op;
 use bytes::Bytes;
 use changed::Changed;
 use dirty::Dirty;
@@ -173,8 +174,8 @@ pub enum Input {
     Verdict {
         /// Those of them that do not keep their old contents.
         removed: BTreeSet<HObject>,
-        /// The heads that get another list of clones, even if they are not unfound themselves.
-        changed: BTreeSet<HObject>,
+        /// The changes to heads that get another list of clones, even if they are not unfound.
+        changed: BTreeMap<HObject, Vec<Change>>,
     },
     /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
@@ -213,6 +214,13 @@ pub enum MetaChange {
     /// Makes the second object a copy of the first, to create a rollback clone or to roll back to one.
     CloneObject(Box<[HObject; 2]>),
     RemoveObject(Box<HObject>),
+    ChangeObject(Box<ObjectChange>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectChange {
+    object: HObject,
+    change: Change,
 }
 
 impl MetaChange {
@@ -227,6 +235,7 @@ impl MetaChange {
                 TxnOp::Clone { o, to }
             }
             Self::RemoveObject(object) => TxnOp::Remove { o: object.into() },
+            Self::ChangeObject(of) => txn_op(of.change, of.object.into()),
         }
     }
 }

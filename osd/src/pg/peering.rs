@@ -31,11 +31,11 @@ use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::unfound::{self, Search, Source};
 use super::{
-    Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
-    meta_object,
+    Changed, Effect, LocalCopy, MapView, MetaChange, ObjectChange, Pg, PgState, Primary, Role,
+    Token, decoded, meta_object,
 };
 use bytes::Bytes;
-use messenger::messages::peer::{Body, Chunk};
+use messenger::messages::peer::{Body, Change, Chunk};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, HObject, Instant, OsdId, ReqId};
 
@@ -776,29 +776,34 @@ impl Pg {
     }
 
     /// Carries out `mark_unfound_lost` in a PG that is `down` for it, and peers again.
+    ///
+    /// The `changed` heads and the new log are one transaction. Before that log, a returning OSD
+    /// may send only the changes since a head's old contents. After it, no verdict can be repeated.
     pub(super) fn on_verdict(
         &mut self,
         now: Instant,
         view: &dyn MapView,
         removed: &BTreeSet<HObject>,
-        changed: BTreeSet<HObject>,
+        changed: BTreeMap<HObject, Vec<Change>>,
         fx: &mut Vec<Effect>,
     ) {
         if !self.awaits_verdict() {
             return;
         }
-        let objects: BTreeSet<HObject> = self.local.dirty().cloned().chain(changed).collect();
+        let objects: BTreeSet<HObject> =
+            self.local.dirty().chain(changed.keys()).cloned().collect();
         let goes = |o: &HObject| removed.contains(o);
         let remove = |o: &HObject| vec![MetaChange::RemoveObject(Box::new(o.clone()))];
         fx.extend(
             objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),
         );
         let next = self.next_version();
-        if self.local.info.state == CopyState::Incomplete {
+        let mut meta = if self.local.info.state == CopyState::Incomplete {
             // The new log overlaps with no other, so every replica is backfilled from this copy.
             let user_version = self.local.log.last_user_version();
-            self.adopt(next, Some(Executed::default()), Vec::new(), fx);
+            let meta = self.adoption(next, Some(Executed::default()), Vec::new());
             self.local.log.raise_user_version(user_version);
+            meta
         } else {
             // A log entry for each object makes the other replicas recover it from this copy.
             let entries = objects.iter().zip(next.version..).map(|(object, version)| {
@@ -814,8 +819,14 @@ impl Pg {
                 })
             });
             let entries = entries.collect();
-            self.adopt(self.local.log.head(), None, entries, fx);
+            self.adoption(self.local.log.head(), None, entries)
+        };
+
+        for (object, changes) in changed {
+            let of_head = |change| ObjectChange { object: object.clone(), change };
+            meta.extend(changes.into_iter().map(|c| MetaChange::ChangeObject(of_head(c).into())));
         }
+        fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
         self.start_interval(now, view, fx);
     }
 

@@ -514,6 +514,7 @@ fn apply(disk: &mut Disk, txn: &PgTxn) {
                 disk.objects.insert(pair[1].clone(), blocks);
             }
             MetaChange::RemoveObject(object) => drop(disk.objects.remove(object)),
+            MetaChange::ChangeObject(_) => unreachable!("these worlds have no verdicts"),
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
 use crate::context::task::Io;
 use crate::context::{OBJECTS_AT_HAND, PgContext};
-use crate::ops::{ObjectInfo, txn_op};
+use crate::ops::ObjectInfo;
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use crate::pg::{Dirt, Input as PgInput, Verdict, verdict_writes};
@@ -120,24 +120,11 @@ fn leaving(remains: &Remains, write: NewWrite) -> NewWrite {
     NewWrite { kind, prior, user_version, changes: remains.changes(prior, write.version), ..write }
 }
 
-/// The other replicas recover the heads from this copy. Those are stored after the new log,
-/// because until then a returning OSD may send only the changes since the old contents.
-///
-/// A deleted head would be sent whole. So it becomes a whiteout before the log too, or a crash in
-/// between would leave its old or torn contents to be served.
+/// The heads are stored together with the new log, which makes the other replicas recover them.
 fn resume_peering(cx: &mut PgContext<'_>, judged: &Judged, heads: &Heads) {
-    for (head, remains) in heads.iter().filter(|(head, _)| judged.deleted.contains(head)) {
-        store_head(cx, head, remains);
-    }
-
     let removed = judged.deleted.iter().filter(|o| !heads.contains_key(o)).cloned().collect();
-    cx.input(PgInput::Verdict { removed, changed: heads.keys().cloned().collect() });
-    heads.iter().for_each(|(head, remains)| store_head(cx, head, remains));
-}
-
-fn store_head(cx: &mut PgContext<'_>, head: &HObject, remains: &Remains) {
-    let changes = remains.changes(EVersion::default(), cx.pg.log().head());
-    let name = Rc::new(head.clone());
-    let ops = changes.into_iter().map(|change| txn_op(change, name.clone()));
-    cx.store.submit_for(cx.pg.id(), ops);
+    let version = cx.pg.next_version();
+    let changes = |remains: &Remains| remains.changes(EVersion::default(), version);
+    let changed = heads.iter().map(|(head, remains)| (head.clone(), changes(remains))).collect();
+    cx.input(PgInput::Verdict { removed, changed });
 }

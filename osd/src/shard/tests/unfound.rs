@@ -137,6 +137,55 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
     }
 }
 
+/// The store needs several turns for these heads.
+#[test]
+fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() {
+    let mut w = World::with_features(&[0], 0, types::features::JOINS);
+    w.next_interval();
+    let names = Vec::from_iter((0..400).map(|number| format!("x{number}")));
+    for seq in 0..2 {
+        w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
+        for (tid, name) in (1000 * seq..).zip(&names) {
+            w.send(tid, name, Op::write_full("data".into()));
+        }
+        w.settle();
+    }
+    let heads = Vec::from_iter(names.iter().map(|name| HObject::head(PG.pool, "", "", name)));
+    for head in &heads {
+        let clone = HObject { snap: SnapId(1), ..head.clone() };
+        let lack =
+            |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(&clone, PRIMARY, fx));
+        w.with(NOW, |_, cx| cx.with_pg(PG, lack));
+    }
+    w.settle();
+
+    let order_verdict = |w: &mut World| {
+        let mut out = Vec::new();
+        w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
+        w.take(out);
+    };
+    let mut w = w.restarted();
+    order_verdict(&mut w);
+    let mut checked = w.disk.clone();
+    while w.step() {
+        if w.disk == checked {
+            continue;
+        }
+        checked = w.disk.clone();
+
+        let mut after = World::start(w.disk.clone(), w.superblock, w.view.clone(), 0);
+        after.settle();
+        after.map();
+        order_verdict(&mut after);
+        after.settle();
+
+        for head in &heads {
+            let clones = own_xattrs::read::<Clones>(after.shard.store(), head).unwrap();
+            assert!(clones.unwrap_or_default().is_empty(), "{head}");
+        }
+    }
+}
+
 impl World {
     /// "x" has the clones 1 and 2, and each overlaps with the next. Then the `unfound` one is
     /// judged, which is absent if it is a clone. Returns the listed clones and their overlaps.
