@@ -56,6 +56,10 @@ class Drive:
         """Returns the offsets of some blocks that have been written."""
         return self.tell(draws=count)["drawn"]
 
+    def has_read(self, offsets):
+        """Whether one of these blocks has been read since the last call, and so may be cached."""
+        return self.tell(sought=offsets)["has_read"]
+
     def remove(self):
         ctypes.CDLL(None).umount2(bytes(self.path), MNT_DETACH)
         self.server.kill()
@@ -69,6 +73,7 @@ class Server:
         # The earlier contents of each block that is not durable.
         self.versions = {}
         self.written = set()
+        self.blocks_read = set()
         self.counts = {"failed_reads": 0, "forgotten": 0, "cuts": 0}
 
         self.unreadable = []
@@ -79,6 +84,10 @@ class Server:
         self.power = True
 
     def obey(self, orders):
+        if "sought" in orders:
+            blocks, self.blocks_read = self.blocks_read, set()
+            return {"has_read": not blocks.isdisjoint(orders["sought"])}
+
         draws = min(orders.pop("draws", 0), len(self.written))
         if self.power and orders.get("power") is False:
             self.cut()
@@ -89,6 +98,7 @@ class Server:
         if not self.power or self.reads_fail or any(at <= bad < at + size for bad in self.unreadable):
             self.counts["failed_reads"] += 1
             return None
+        self.blocks_read.update(range(at, at + size, BLOCK))
         return os.pread(self.file, size, at)
 
     def write(self, at, data, is_durable):
