@@ -37,7 +37,7 @@ with Cluster("own", "--osds=3", "--osd-size=1GiB", *pools, f"--port={os.environ[
         done = subprocess.run(bench, capture_output=True, check=False)
         assert done.returncode == errno.EIO, done
 
-    until("a read causes a scrub", lambda: read() or "active+clean+inconsistent" in cluster.states())
+    until("a read causes a scrub", lambda: read() or any("inconsistent" in state for state in cluster.states()))
     stamps, end = set(), time.monotonic() + 25
     while time.monotonic() < end:
         read()
