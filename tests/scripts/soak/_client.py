@@ -24,9 +24,10 @@ SECTOR = 512
 BLOCK_SECTORS = 8
 OBJECT_ORDER = 20
 OBJECT_SECTORS = (1 << OBJECT_ORDER) // SECTOR
-# The template, six clones and their snapshots fill the OSDs to 80%.
+# The template, eight clones and their snapshots fill the OSDs to 80%.
 IMAGE_SECTORS = 49 * OBJECT_SECTORS
-DISKS = 3
+# The pool of each disk.
+DISKS = ["rbd", "rbd", "rbd", "coded"]
 WRITES_PER_SECOND = 20
 # Lifetimes are counted in writes, so the used space does not depend on the machine's speed.
 SNAPSHOT_WRITES = 200
@@ -65,6 +66,7 @@ class Disk:
 
     def __init__(self, pool, library, number):
         self.pool, self.name = pool, f"{library}-{number}"
+        self.spec = f"{pool.name}/{self.name}"
         self.other_rbd = ["rbd"] if library == "kermes" else [KERMES, "rbd"]
         self.random = random.Random(self.name)
         # Disks take their snapshots and are replaced at different times.
@@ -72,7 +74,7 @@ class Disk:
         self.create()
 
     def create(self):
-        run(*self.other_rbd, "clone", "rbd/template@base", f"rbd/{self.name}")
+        run(*self.other_rbd, "clone", "rbd/template@base", self.spec)
         self.image = rbd.Image(self.pool, self.name)
         self.stamps = template_stamps()
         self.snapshots = collections.deque()
@@ -118,7 +120,7 @@ class Disk:
         assert export.returncode == 0, f"the export of {name} ended with {export.returncode}"
 
     def replace(self):
-        self.check_export(self.name, self.stamps)
+        self.check_export(self.spec, self.stamps)
         for snapshot, _ in self.snapshots:
             self.image.remove_snap(snapshot)
         self.image.close()
@@ -135,9 +137,9 @@ class Disk:
 
     def finish(self):
         self.image.close()
-        self.check_export(self.name, self.stamps)
+        self.check_export(self.spec, self.stamps)
         for snapshot, stamps in self.snapshots:
-            self.check_export(f"{self.name}@{snapshot}", stamps)
+            self.check_export(f"{self.spec}@{snapshot}", stamps)
 
 
 class Appends:
@@ -188,8 +190,9 @@ def main(library):
     with rados.Rados(conffile=os.environ["CEPH_CONF"], conf={"rbd_cache": "false"}) as client:
         is_ceph = any("msgr-worker" in path.read_text() for path in Path("/proc/self/task").glob("*/comm"))
         assert is_ceph == (library == "ceph"), f"this process does not run on the library of {library}"
-        pool = client.open_ioctx("rbd")
-        workloads = [Disk(pool, library, number) for number in range(DISKS)] + ([Appends(pool)] if is_ceph else [])
+        pools = {name: client.open_ioctx(name) for name in set(DISKS)}
+        workloads = [Disk(pools[name], library, number) for number, name in enumerate(DISKS)]
+        workloads += [Appends(pools["rbd"])] if is_ceph else []
         writes, stopping = {workload.name: 0 for workload in workloads}, threading.Event()
         threads = [threading.Thread(target=work, args=(workload, writes, stopping)) for workload in workloads]
         for thread in threads:
@@ -199,7 +202,8 @@ def main(library):
         stopping.set()
         for thread in threads:
             thread.join()
-        pool.close()
+        for pool in pools.values():
+            pool.close()
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ class Sample(NamedTuple):
     device_bytes: dict
     writes: int
     percent_full: float
+    percent_of_fullest: float
 
 
 def figures(before, samples):

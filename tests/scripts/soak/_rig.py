@@ -10,6 +10,7 @@ from pathlib import Path
 
 from harness import KERMES, PATIENCE, Cluster, run, until
 
+from _disk import FailingDisk
 from _levels import DESCRIPTORS, MEMORY, STORE, Sample
 from _network import Network
 
@@ -18,19 +19,23 @@ MONS = ["mon.a", "mon.b", "mon.c"]
 RESTARTED_MONS = ["mon.b", "mon.c"]
 OSDS = ["osd.0", "osd.1", "osd.2"]
 CLIENTS = ["client.ceph", "client.kermes"]
-OSD_BYTES = 512 << 20
+CORES = 2
+OSD_BYTES = 592 << 20
 PORT = int(os.environ["PORT"])
 
 
 class Rig(Cluster):
     def __init__(self, directory, release):
-        layout = ["--mons", len(MONS), "--osds", len(OSDS), "--cores-per-osd", 2, "--osd-size", f"{OSD_BYTES >> 20}MiB"]
+        layout = ["--mons", len(MONS), "--osds", len(OSDS), "--cores-per-osd", CORES, "--osd-size", f"{OSD_BYTES >> 20}MiB"]
         # Few PGs reach the bounds of their logs at a modest rate of writes.
-        super().__init__(directory, "--port", PORT, *layout, "--pool", "rbd:3:4", program=release)
+        pools = ["--pool", "rbd:3:4", "--pool", "coded:2+1:1"]
+        super().__init__(directory, "--port", PORT, *layout, *pools, program=release)
         self.network = Network(MONS + OSDS + CLIENTS)
         self.clients = {}
         # What the ended processes of each OSD have written.
         self.earlier_device_bytes = dict.fromkeys(OSDS, 0)
+        # The repairs in each PG that a failing disk explains.
+        self.repairs = {}
 
     def __exit__(self, *failure):
         for client in self.clients.values():
@@ -87,6 +92,47 @@ class Rig(Cluster):
         for name in names:
             self.network.connect(name)
 
+    def fail_disk(self, seconds, name):
+        """An OSD's disk gets bad blocks, which clients and a deep scrub meet. Then the OSD gets an empty disk."""
+        self.check_repairs()
+        self.save_counters([name])
+        command = self.stop(name)
+        with FailingDisk(self.directory / name / "block") as disk:
+            self.start_on_host(name, command)
+            self.settle()
+            disk.decay()
+            for pg in self.pgs():
+                self.command("pg deep-scrub", pgid=pg)
+            time.sleep(seconds)
+            until("a bad block is read", disk.failed_reads)
+            print(f"  {disk.failed_reads()} reads have failed")
+            self.save_counters([name])
+            self.kill(name)
+
+        dump, number = self.command("osd dump"), int(name.removeprefix("osd."))
+        ids = ["--id", str(number), "--fsid", dump["fsid"], "--osd-uuid", dump["osds"][number]["uuid"]]
+        run(KERMES, "store", "mkfs", "--device", disk.path, "--shards", str(CORES), *ids)
+        self.start_on_host(name, command)
+        self.settle()
+        self.repairs = self.repair_counts()
+        self.check_replicas()
+
+    def repair_counts(self):
+        return {name: pg["stat_sum"]["num_objects_repaired"] for name, pg in self.pgs().items()}
+
+    def check_repairs(self):
+        for name, count in self.repair_counts().items():
+            assert count <= self.repairs.get(name, 0), f"PG {name} has repaired objects on healthy disks"
+
+    def check_replicas(self):
+        for name, pg in self.pgs().items():
+            before = pg["last_deep_scrub_stamp"]
+            self.command("pg deep-scrub", pgid=name)
+            until(f"{name} is scrubbed", lambda name=name, old=before: self.pgs()[name]["last_deep_scrub_stamp"] != old)
+            errors = self.pgs()[name]["stat_sum"]["num_scrub_errors"]
+            assert errors == 0, f"PG {name} has {errors} errors"
+        self.check_repairs()
+
     def settle(self):
         """Waits until the cluster has recovered, and each workload has made enough writes to reach every PG."""
         for name, before in self.writes().items():
@@ -140,8 +186,9 @@ class Rig(Cluster):
             DESCRIPTORS: descriptors,
             STORE: {mon: int(run("du", "-sk", self.directory / mon).split()[0]) for mon in MONS},
         }
-        percent_full = self.command("osd df")["summary"]["average_utilization"]
-        return Sample(gauges, {osd: self.device_bytes(osd) for osd in OSDS}, writes, percent_full)
+        usage = self.command("osd df")
+        percents = usage["summary"]["average_utilization"], max(osd["utilization"] for osd in usage["nodes"])
+        return Sample(gauges, {osd: self.device_bytes(osd) for osd in OSDS}, writes, *percents)
 
 
 def memory_kib(pid):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""An hour of real daemons on OSDs that are 80% full: an upgrade from 0.4.0 under load, then network outages and kills.
+"""An hour of real daemons on OSDs that are 80% full: an upgrade from 0.5.0 under load, then outages, kills and bad disks.
 
 Clients must read what they have written (_client.py), and the use of resources must be level in the second half
 (_levels.py). $SOAK_MINUTES sets the length. $SOAK_DIR names a new directory in which the cluster and all samples are kept.
@@ -27,9 +27,13 @@ MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
 SAMPLE_SECONDS = 5
 PR_SET_THP_DISABLE = 41
 
-# This has no outage, because after one a late request can overwrite acknowledged data on 0.4.0.
+# Objects that keep the fullest OSD between the nearfull and the full ratio until all are upgraded.
+BALLAST_MIB = 32
+NEARFULL_PERCENT = 85
+
 UPGRADE = [
     (Rig.settle,),
+    (Rig.outage, 10, "client.kermes"),
     (Rig.crash, 3, "osd.2"),
     (Rig.upgrade, "mon.a"),
     (Rig.upgrade, "mon.b"),
@@ -47,6 +51,7 @@ UPGRADE = [
 FAULTS = [
     (Rig.outage, 15, "osd.0"),
     (Rig.crash, 40, "osd.1"),
+    (Rig.fail_disk, 20, "osd.2"),
     (Rig.outage, 40, "client.kermes"),
     (Rig.crash, 10, "mon.b", "mon.c"),
     (Rig.outage, 40, "osd.2", "mon.c"),
@@ -120,14 +125,24 @@ def unreached_bounds(rig, pg_writes_at_upgrade):
     return problems
 
 
-def check_replicas(rig):
-    for name, pg in rig.pgs().items():
-        before = pg["last_deep_scrub_stamp"]
-        rig.command("pg deep-scrub", pgid=name)
-        until(f"{name} is scrubbed", lambda name=name, old=before: rig.pgs()[name]["last_deep_scrub_stamp"] != old)
-        counts = rig.pgs()[name]["stat_sum"]
-        damaged = counts["num_scrub_errors"] + counts["num_objects_repaired"]
-        assert damaged == 0, f"PG {name} has {damaged} errors or repairs"
+def upgrade_full_stores(rig, seconds):
+    """Starts the clients, and upgrades the cluster under them. Returns a sentence if the OSDs were not full."""
+    ballast = {f"ballast-{number}": os.urandom(1 << 20) for number in range(BALLAST_MIB)}
+    with rig.client.open_ioctx("rbd") as pool:
+        create_template(pool)
+        for name, data in ballast.items():
+            pool.write_full(name, data)
+        rig.start_clients()
+        percent = statistics.median(sample.percent_of_fullest for sample in play(rig, UPGRADE, seconds))
+        until("all stores are converted", lambda: "OSD_METADATA_ONE_COPY" not in rig.checks())
+
+        for name, data in ballast.items():
+            assert pool.read(name, len(data)) == data, f"{name} has wrong bytes"
+            pool.remove_object(name)
+
+    sentence = f"the fullest OSD was {percent:.1f}% full during the upgrade"
+    print(sentence)
+    return [sentence] if percent < NEARFULL_PERCENT else []
 
 
 def check_stores(rig):
@@ -142,18 +157,15 @@ def soak(rig):
     rig.command("config set", who="osd", name="osd_mclock_profile", value="high_recovery_ops")
     rig.command("config set", who="osd", name="osd_max_backfills", value="16")
     fill_cluster_log(rig)
-    with rig.client.open_ioctx("rbd") as pool:
-        create_template(pool)
-    rig.start_clients()
 
     eighth = MINUTES / 8
-    play(rig, UPGRADE, 60 * eighth)
+    problems = upgrade_full_stores(rig, 60 * eighth)
     pg_writes_at_upgrade = pg_writes(rig)
     # The first half ends with the same faults as each quarter after it.
     play(rig, faults(eighth), 60 * eighth)
     quarter = faults(2 * eighth), 120 * eighth
     halfway = play(rig, *quarter)[-1]
-    problems = unreached_bounds(rig, pg_writes_at_upgrade)
+    problems += unreached_bounds(rig, pg_writes_at_upgrade)
     third = play(rig, *quarter)
     fourth = play(rig, *quarter)
 
@@ -162,7 +174,7 @@ def soak(rig):
     if abs(percent_full - 80) > 3:
         problems.append(f"the OSDs were {percent_full:.1f}% full instead of 80%")
     rig.finish_clients()
-    check_replicas(rig)
+    rig.check_replicas()
     check_stores(rig)
     print(f"{fourth[-1].writes} writes were checked, on OSDs that were {percent_full:.1f}% full")
     if MINUTES < 60:
