@@ -75,7 +75,30 @@ impl S3Fifo {
             Queue::Ghost => self.ghost.push_back((id, stamp)),
             Queue::None => (),
         }
+        self.drop_outdated(queue);
     }
+
+    /// Shortens a queue in which most items are out of date. Otherwise only evictions would, and a
+    /// cache that never fills has none. Two steps for each new item keep the queue bounded.
+    fn drop_outdated(&mut self, queue: Queue) {
+        let items = match queue {
+            Queue::Small => &mut self.small,
+            Queue::Main => &mut self.main,
+            Queue::None | Queue::Ghost => return,
+        };
+        if items.len() <= 2 * self.entries.len() {
+            return;
+        }
+
+        for _ in 0..2 {
+            let (id, stamp) = items.pop_front().expect("it has more than two items");
+            let entry = &self.entries[id.0 as usize];
+            if entry.stamp == stamp && entry.queue == queue {
+                items.push_back((id, stamp));
+            }
+        }
+    }
+
     fn leave(&mut self, id: PageId) -> Queue {
         let entry = self.entry(id);
         entry.is_parked = false;
@@ -282,5 +305,21 @@ mod tests {
             }
             assert_eq!(looks.get(), 2 * pinned);
         }
+    }
+
+    #[test]
+    fn a_cache_that_never_fills_does_not_grow_with_the_pages_that_it_has_had() {
+        let mut fifo = S3Fifo::default();
+        (0..100).for_each(|id| fifo.insert(PageId(id), 1));
+        for round in 0..10_000 {
+            let id = PageId(90 + round % 10);
+            fifo.remove(id);
+            fifo.insert(id, 1);
+            assert!(fifo.small.len() <= 300, "{} items in round {round}", fifo.small.len());
+        }
+
+        let mut evicted = Vec::from_iter(std::iter::from_fn(|| fifo.evict_next(|_| false)));
+        evicted.sort_by_key(|id| id.0);
+        assert_eq!(evicted, Vec::from_iter((0..100).map(PageId)));
     }
 }
