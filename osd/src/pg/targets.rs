@@ -37,7 +37,8 @@ const IDLE_MAX: u32 = 8;
 pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
-    /// The number of ticks since its last reply.
+    /// The number of ticks since its recovery has made progress. Acknowledged writes do not count,
+    /// or a refused chunk would never be repeated while clients write.
     idle: u32,
     /// It has no free space for the next write.
     short: bool,
@@ -292,6 +293,7 @@ impl Targets {
         as_of.min().unwrap_or(u64::MAX)
     }
 
+    /// Returns a target whose recovery has made progress.
     fn target(&mut self, osd: OsdId) -> Option<&mut Target> {
         let target = self.targets.iter_mut().find(|target| target.osd == osd)?;
         target.idle = 0;
@@ -376,9 +378,9 @@ impl Targets {
 
     /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
     pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
-        let Some(target) = self.target(from) else { return };
+        let Some(target) = self.targets.iter_mut().find(|t| t.osd == from) else { return };
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
-            *told = None;
+            (*told, target.idle) = (None, 0);
             copy.prepared = true;
             let counts = target.counts;
             self.step(fx);
@@ -429,6 +431,11 @@ impl Targets {
         }
     }
 
+    /// Notes that `osd` has stored a chunk. A repetition would restart a push that writes overtake.
+    pub fn on_chunk_stored(&mut self, osd: OsdId) {
+        self.target(osd);
+    }
+
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
         if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd) {
             copy.copied += copy.in_flight.remove(object) as u64;
@@ -472,7 +479,7 @@ impl Targets {
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
-    /// Repeats the requests and pushes of targets that have been silent for [`IDLE_MAX`] ticks.
+    /// Repeats the requests and pushes of targets without progress for [`IDLE_MAX`] ticks.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));

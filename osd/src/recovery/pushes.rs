@@ -340,6 +340,7 @@ impl Pushes {
         if t.seq != seq || t.sent.is_none() {
             return;
         }
+        cx.pg.targets.on_chunk_stored(from);
         if !begun && t.sent.as_ref().is_some_and(|chunk| chunk.keys_follow) {
             // A replica of an earlier release gets the whole object.
             return self.start(cx, from, key.2, None);

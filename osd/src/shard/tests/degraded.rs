@@ -18,12 +18,16 @@ struct Recovery {
 impl Recovery {
     /// The primary has "x" from request 1, its clone 1 from request 2, and "y". The target has an empty log.
     fn new() -> Self {
+        Self::with_y(write())
+    }
+
+    fn with_y(op: Op) -> Self {
         let mut w = World::with_features(&[0], 0, FEATURES);
         w.next_interval();
         w.send(1, "x", write());
         w.snap_context = SnapContext { seq: 1, snaps: vec![1] };
         w.send(2, "x", write());
-        w.send(3, "y", write());
+        w.send(3, "y", op);
         // These take the places of the first pushes.
         (4..8).for_each(|tid| w.send(tid, &format!("other{tid}"), write()));
         w.settle();
@@ -165,6 +169,38 @@ fn a_target_with_little_space_gets_the_data_of_a_write() {
         [(9, 0), (10, 0)],
         "a full target holds writes back, as a replica does"
     );
+}
+
+impl Recovery {
+    /// Lets a tick pass in which a client writes. Returns whether any chunk was sent.
+    fn tick_under_load(&mut self, tid: u64) -> bool {
+        let (before, mut out) = (self.chunks.len(), Vec::new());
+        self.send(tid, "z", Op::create(false));
+        self.w.shard.on_tick(NOW, &self.w.view, &mut out);
+        self.w.take(out);
+        self.answer();
+        self.chunks.len() > before
+    }
+}
+
+/// The target answers no chunk for which it has no space.
+#[test]
+fn an_unanswered_chunk_is_repeated_while_the_target_acknowledges_writes() {
+    let mut r = Recovery::new();
+    r.follow_without_clone();
+    assert!((100..120).any(|tid| r.tick_under_load(tid)));
+}
+
+#[test]
+fn no_chunk_is_repeated_while_the_target_stores_chunks() {
+    let mut r = Recovery::with_y(Op::write_full(vec![1; 4 << 20].into()));
+    r.follow_without_clone();
+    for round in 0..3 {
+        assert!(!(0..5).any(|tick| r.tick_under_load(100 + 5 * round + tick)), "round {round}");
+        let at = r.chunks.iter().position(|(object, _)| object.snap.0 == HEAD).unwrap();
+        let (object, seq) = r.chunks.remove(at);
+        r.hear(Body::PushAck { object, seq, begun: false });
+    }
 }
 
 #[test]
