@@ -38,7 +38,6 @@ mod unfound;
 #[cfg(test)]
 mod world;
 
-use crate::ops::txn_op;
 use bytes::Bytes;
 use changed::Changed;
 use dirty::Dirty;
@@ -175,7 +174,7 @@ pub enum Input {
         /// Those of them that do not keep their old contents.
         removed: BTreeSet<HObject>,
         /// The changes to heads that get another list of clones, even if they are not unfound.
-        changed: BTreeMap<HObject, Vec<Change>>,
+        changed: BTreeMap<HObject, Vec<TxnOp>>,
     },
     /// This replica refuses the objects that it needs for peering, for lack of space.
     TooFull(OsdId),
@@ -214,13 +213,7 @@ pub enum MetaChange {
     /// Makes the second object a copy of the first, to create a rollback clone or to roll back to one.
     CloneObject(Box<[HObject; 2]>),
     RemoveObject(Box<HObject>),
-    ChangeObject(Box<ObjectChange>),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ObjectChange {
-    object: HObject,
-    change: Change,
+    ChangeObject(Box<TxnOp>),
 }
 
 impl MetaChange {
@@ -235,7 +228,7 @@ impl MetaChange {
                 TxnOp::Clone { o, to }
             }
             Self::RemoveObject(object) => TxnOp::Remove { o: object.into() },
-            Self::ChangeObject(of) => txn_op(of.change, of.object.into()),
+            Self::ChangeObject(op) => *op,
         }
     }
 }

@@ -27,17 +27,18 @@ use super::authority::Survey;
 use super::changed::Pulled;
 use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
-use super::log::{Entry, EntryFields, EntryKind, PgLog, Repair, compare};
+use super::log::{Entry, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::unfound::{self, Search, Source};
 use super::{
-    Changed, Effect, LocalCopy, MapView, MetaChange, ObjectChange, Pg, PgState, Primary, Role,
-    Token, decoded, meta_object,
+    Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
+    meta_object,
 };
 use bytes::Bytes;
-use messenger::messages::peer::{Body, Change, Chunk};
+use messenger::messages::peer::{Body, Chunk};
+use seastore::TxnOp;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{EVersion, HObject, Instant, OsdId, ReqId};
+use types::{EVersion, HObject, Instant, OsdId};
 
 /// The state of a primary that is peering.
 #[derive(Debug, Clone, Default)]
@@ -784,7 +785,7 @@ impl Pg {
         now: Instant,
         view: &dyn MapView,
         removed: &BTreeSet<HObject>,
-        changed: BTreeMap<HObject, Vec<Change>>,
+        changed: BTreeMap<HObject, Vec<TxnOp>>,
         fx: &mut Vec<Effect>,
     ) {
         if !self.awaits_verdict() {
@@ -805,27 +806,11 @@ impl Pg {
             self.local.log.raise_user_version(user_version);
             meta
         } else {
-            // A log entry for each object makes the other replicas recover it from this copy.
-            let entries = objects.iter().zip(next.version..).map(|(object, version)| {
-                Entry::new(&EntryFields {
-                    kind: if goes(object) { EntryKind::Delete } else { EntryKind::Modify },
-                    version: EVersion { version, ..next },
-                    prior: EVersion::default(),
-                    user_version: 0,
-                    result: 0,
-                    reqid: ReqId::default(),
-                    object,
-                    outcomes: Vec::new(),
-                })
-            });
-            let entries = entries.collect();
+            let entries = unfound::verdict_entries(&objects, removed, next);
             self.adoption(self.local.log.head(), None, entries)
         };
 
-        for (object, changes) in changed {
-            let of_head = |change| ObjectChange { object: object.clone(), change };
-            meta.extend(changes.into_iter().map(|c| MetaChange::ChangeObject(of_head(c).into())));
-        }
+        meta.extend(changed.into_values().flatten().map(|op| MetaChange::ChangeObject(op.into())));
         fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
         self.start_interval(now, view, fx);
     }

@@ -231,6 +231,28 @@ pub fn verdict_writes(log: &PgLog, next: EVersion, verdict: Verdict) -> Vec<NewW
     log.marks().iter().zip(versions(next)).map(write).collect()
 }
 
+/// The entries, from version `next` on, by which a PG that is down gives up unfound objects. They
+/// make the other replicas recover each of `objects` from this copy.
+pub(super) fn verdict_entries(
+    objects: &BTreeSet<HObject>,
+    removed: &BTreeSet<HObject>,
+    next: EVersion,
+) -> Vec<Entry> {
+    let entry = |(object, version)| {
+        Entry::new(&EntryFields {
+            kind: if removed.contains(object) { EntryKind::Delete } else { EntryKind::Modify },
+            version,
+            prior: EVersion::default(),
+            user_version: 0,
+            result: 0,
+            reqid: ReqId::default(),
+            object,
+            outcomes: Vec::new(),
+        })
+    };
+    objects.iter().zip(versions(next)).map(entry).collect()
+}
+
 /// The writes, from version `next` on, that repeat the marks which keep the log from being trimmed. The more marks
 /// there are, the longer the log may grow, so that repeats are never more frequent than other writes.
 pub(super) fn renewals(log: &PgLog, next: EVersion) -> Vec<NewWrite> {

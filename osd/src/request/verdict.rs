@@ -8,7 +8,7 @@ use crate::backend::Backend;
 use crate::backend::replicated::Replicated;
 use crate::context::task::Io;
 use crate::context::{OBJECTS_AT_HAND, PgContext};
-use crate::ops::ObjectInfo;
+use crate::ops::{ObjectInfo, txn_op};
 use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use crate::pg::{Dirt, Input as PgInput, Verdict, verdict_writes};
@@ -124,7 +124,10 @@ fn leaving(remains: &Remains, write: NewWrite) -> NewWrite {
 fn resume_peering(cx: &mut PgContext<'_>, judged: &Judged, heads: &Heads) {
     let removed = judged.deleted.iter().filter(|o| !heads.contains_key(o)).cloned().collect();
     let version = cx.pg.next_version();
-    let changes = |remains: &Remains| remains.changes(EVersion::default(), version);
-    let changed = heads.iter().map(|(head, remains)| (head.clone(), changes(remains))).collect();
-    cx.input(PgInput::Verdict { removed, changed });
+    let ops_of = |(head, remains): (&HObject, &Remains)| {
+        let name = Rc::new(head.clone());
+        let changes = remains.changes(EVersion::default(), version).into_iter();
+        (head.clone(), changes.map(|change| txn_op(change, name.clone())).collect())
+    };
+    cx.input(PgInput::Verdict { removed, changed: heads.iter().map(ops_of).collect() });
 }

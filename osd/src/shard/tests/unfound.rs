@@ -98,6 +98,24 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
     }
 }
 
+impl World {
+    fn order_deletion(&mut self) {
+        let mut out = Vec::new();
+        self.shard.on_verdict(NOW, &self.view, PG, Verdict::Delete, &mut out);
+        self.take(out);
+    }
+
+    /// The operator repeats the order, which has no effect if the PG has no unfound objects.
+    fn after_power_cut_and_deletion(&self) -> Self {
+        let mut after = Self::start(self.disk.clone(), self.superblock, self.view.clone(), 0);
+        after.settle();
+        after.map();
+        after.order_deletion();
+        after.settle();
+        after
+    }
+}
+
 /// After the restart, the transaction of the head waits for its metadata.
 #[test]
 fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
@@ -113,20 +131,10 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
     w.shard.shared.store.inner_mut().request_checkpoint();
     w.settle();
 
-    let order_verdict = |w: &mut World| {
-        let mut out = Vec::new();
-        w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
-        w.take(out);
-    };
     let mut w = w.restarted();
-    order_verdict(&mut w);
+    w.order_deletion();
     while w.step() {
-        let mut after = World::start(w.disk.clone(), w.superblock, w.view.clone(), 0);
-        after.settle();
-        after.map();
-        order_verdict(&mut after);
-        after.settle();
-
+        let mut after = w.after_power_cut_and_deletion();
         for (tid, snap) in (0..).zip([SnapId(1), SnapId::HEAD]) {
             let mut read = after.request(8, tid, "x", vec![Op::read(0, 0)]);
             read.request.snap = snap;
@@ -159,13 +167,8 @@ fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() 
     }
     w.settle();
 
-    let order_verdict = |w: &mut World| {
-        let mut out = Vec::new();
-        w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
-        w.take(out);
-    };
     let mut w = w.restarted();
-    order_verdict(&mut w);
+    w.order_deletion();
     let mut checked = w.disk.clone();
     while w.step() {
         if w.disk == checked {
@@ -173,12 +176,7 @@ fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() 
         }
         checked = w.disk.clone();
 
-        let mut after = World::start(w.disk.clone(), w.superblock, w.view.clone(), 0);
-        after.settle();
-        after.map();
-        order_verdict(&mut after);
-        after.settle();
-
+        let after = w.after_power_cut_and_deletion();
         for head in &heads {
             let clones = own_xattrs::read::<Clones>(after.shard.store(), head).unwrap();
             assert!(clones.unwrap_or_default().is_empty(), "{head}");
