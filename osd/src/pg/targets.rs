@@ -293,8 +293,8 @@ impl Targets {
         as_of.min().unwrap_or(u64::MAX)
     }
 
-    /// Returns a target whose recovery has made progress.
-    fn target(&mut self, osd: OsdId) -> Option<&mut Target> {
+    /// Restarts the timer of a target whose recovery has made progress, and returns it.
+    fn note_progress(&mut self, osd: OsdId) -> Option<&mut Target> {
         let target = self.targets.iter_mut().find(|target| target.osd == osd)?;
         target.idle = 0;
         Some(target)
@@ -423,7 +423,8 @@ impl Targets {
     /// Notes that the first chunk of `object` has been sent to `osd`. Later writes arrive after that chunk, so they are
     /// sent too.
     pub fn on_begun(&mut self, osd: OsdId, object: &HObject) {
-        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd)
+        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) =
+            self.note_progress(osd)
             && copy.in_flight.contains(object)
             && !copy.queue.contains(object)
         {
@@ -433,11 +434,13 @@ impl Targets {
 
     /// Notes that `osd` has stored a chunk. A repetition would restart a push that writes overtake.
     pub fn on_chunk_stored(&mut self, osd: OsdId) {
-        self.target(osd);
+        self.note_progress(osd);
     }
 
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
-        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) = self.target(osd) {
+        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) =
+            self.note_progress(osd)
+        {
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
@@ -448,7 +451,7 @@ impl Targets {
     }
 
     pub(super) fn on_whole(&mut self, local: &LocalCopy, osd: OsdId, fx: &mut Vec<Effect>) {
-        if let Some(target) = self.target(osd).filter(|t| matches!(t.step, Step::Last)) {
+        if let Some(target) = self.note_progress(osd).filter(|t| matches!(t.step, Step::Last)) {
             target.step = Step::Whole;
             self.admit(local, fx);
         }
@@ -475,7 +478,7 @@ impl Targets {
 
     /// Repeats the unconfirmed request to a target whose session was lost. The caller resends the writes afterwards.
     pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
-        let request = self.target(osd).and_then(|target| target.request());
+        let request = self.note_progress(osd).and_then(|target| target.request());
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
