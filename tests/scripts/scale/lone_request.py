@@ -186,9 +186,12 @@ def count_requests(cluster):
     fio("--rw=write:252k --bs=4k --offset=64M --size=64M --number_ios=256")
     results |= measure("read", {"OSD": primary}, 64)
     results |= measure("write", {"primary": primary, "replica": replica}, 64)
-    # valgrind may take minutes to pass on a signal that can be caught.
+    # valgrind may take minutes to pass on a signal that can be caught. When it is killed, it leaves its pipes behind.
     for name in counted:
         cluster.kill(name)
+    for pid in primary, replica:
+        for pipe in Path(tempfile.gettempdir()).glob(f"vgdb-pipe-*-{pid}-by-*"):
+            pipe.unlink()
     return results
 
 
