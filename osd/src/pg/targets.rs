@@ -37,9 +37,12 @@ const IDLE_MAX: u32 = 8;
 pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
-    /// The number of ticks since its recovery has made progress. Acknowledged writes do not count,
-    /// or a refused chunk would never be repeated while clients write.
+    /// The number of ticks since its recovery has made progress.
     idle: u32,
+    /// The last write that was sent before the last chunk. The chunk waits behind these writes, so
+    /// their acknowledgements are progress. Later ones are not, or a refused chunk would never be
+    /// repeated while clients write.
+    chunk_behind: u64,
     /// It has no free space for the next write.
     short: bool,
     /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
@@ -276,7 +279,8 @@ impl Targets {
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
-        let target = |osd| Target { osd, step: Step::Log, idle: 0, short: false, counts };
+        let target =
+            |osd| Target { osd, step: Step::Log, idle: 0, chunk_behind: 0, short: false, counts };
         self.targets = absent.map(|m| target(m.osd)).collect();
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
@@ -377,8 +381,12 @@ impl Targets {
     }
 
     /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
-    pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
+    pub(super) fn on_ack(&mut self, from: OsdId, version: u64, fx: &mut Vec<Effect>) {
         let Some(target) = self.targets.iter_mut().find(|t| t.osd == from) else { return };
+        if version < target.chunk_behind {
+            target.idle = 0;
+        }
+
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
             (*told, target.idle) = (None, 0);
             copy.prepared = true;
@@ -432,9 +440,12 @@ impl Targets {
         }
     }
 
-    /// Notes that `osd` has stored a chunk. A repetition would restart a push that writes overtake.
-    pub fn on_chunk_stored(&mut self, osd: OsdId) {
-        self.note_progress(osd);
+    /// Notes that a chunk follows the write `as_of` to `osd`. It must not be repeated while it is on
+    /// its way, because that restarts a push that writes have overtaken.
+    pub fn on_chunk_sent(&mut self, osd: OsdId, as_of: u64) {
+        if let Some(target) = self.note_progress(osd) {
+            target.chunk_behind = as_of;
+        }
     }
 
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {

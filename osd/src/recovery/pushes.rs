@@ -141,6 +141,7 @@ impl Pushes {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let Some(chunk) = t.sent.clone() else { return };
         (t.outdated, t.overtaken) = (false, false);
+        cx.pg.targets.on_chunk_sent(to, as_of);
         let body =
             Body::Push { object: key.2, seq: t.seq, chunk: Box::new(Chunk { as_of, ..chunk }) };
         cx.send(to, body);
@@ -340,7 +341,6 @@ impl Pushes {
         if t.seq != seq || t.sent.is_none() {
             return;
         }
-        cx.pg.targets.on_chunk_stored(from);
         if !begun && t.sent.as_ref().is_some_and(|chunk| chunk.keys_follow) {
             // A replica of an earlier release gets the whole object.
             return self.start(cx, from, key.2, None);

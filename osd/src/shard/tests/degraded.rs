@@ -174,12 +174,17 @@ fn a_target_with_little_space_gets_the_data_of_a_write() {
 impl Recovery {
     /// Lets a tick pass in which a client writes. Returns whether any chunk was sent.
     fn tick_under_load(&mut self, tid: u64) -> bool {
-        let (before, mut out) = (self.chunks.len(), Vec::new());
+        let before = self.chunks.len();
         self.send(tid, "z", Op::create(false));
+        self.tick();
+        self.chunks.len() > before
+    }
+
+    fn tick(&mut self) {
+        let mut out = Vec::new();
         self.w.shard.on_tick(NOW, &self.w.view, &mut out);
         self.w.take(out);
         self.answer();
-        self.chunks.len() > before
     }
 }
 
@@ -189,6 +194,27 @@ fn an_unanswered_chunk_is_repeated_while_the_target_acknowledges_writes() {
     let mut r = Recovery::new();
     r.follow_without_clone();
     assert!((100..120).any(|tid| r.tick_under_load(tid)));
+}
+
+/// The target is behind a slow link. It acknowledges one earlier write in each tick.
+#[test]
+fn no_chunk_is_repeated_while_it_waits_behind_writes() {
+    let mut r = Recovery::with_y(Op::write_full(vec![1; 4 << 20].into()));
+    r.follow_without_clone();
+    let acknowledged = r.head();
+    (100..130).for_each(|tid| r.w.send(tid, &format!("z{tid}"), write()));
+    r.w.settle();
+    r.w.sent.clear();
+
+    let at = r.chunks.iter().position(|(object, _)| object.snap.0 == HEAD).unwrap();
+    let (object, seq) = r.chunks.remove(at);
+    r.hear(Body::PushAck { object, seq, begun: false });
+    let before = r.chunks.len();
+    for version in acknowledged + 1..acknowledged + 20 {
+        r.tick();
+        r.hear(Body::RepAck(RepAck { version, space: AMPLE }));
+    }
+    assert_eq!(r.chunks.len(), before);
 }
 
 #[test]
