@@ -777,9 +777,6 @@ impl Pg {
     }
 
     /// Carries out `mark_unfound_lost` in a PG that is `down` for it, and peers again.
-    ///
-    /// The `changed` heads and the new log are one transaction. Before that log, a returning OSD
-    /// may send only the changes since a head's old contents. After it, no verdict can be repeated.
     pub(super) fn on_verdict(
         &mut self,
         now: Instant,
@@ -798,6 +795,8 @@ impl Pg {
         fx.extend(
             objects.iter().filter(|o| goes(o)).map(|o| Effect::meta(remove(o), Token::Nothing)),
         );
+        let with_log = unfound::change_heads(&self.local, changed, fx);
+
         let next = self.next_version();
         let mut meta = if self.local.info.state == CopyState::Incomplete {
             // The new log overlaps with no other, so every replica is backfilled from this copy.
@@ -810,7 +809,7 @@ impl Pg {
             self.adoption(self.local.log.head(), None, entries)
         };
 
-        meta.extend(changed.into_values().flatten().map(|op| MetaChange::ChangeObject(op.into())));
+        meta.extend(with_log);
         fx.push(Effect::meta(meta, Token::Activated(self.local.info.since)));
         self.start_interval(now, view, fx);
     }

@@ -17,6 +17,7 @@ use super::marks::{Mark, Need};
 use super::replicate::NewWrite;
 use super::{Dirt, Effect, LocalCopy, MapView, MetaChange, Token};
 use messenger::messages::peer::Change;
+use seastore::TxnOp;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{EVersion, Epoch, HObject, OsdId, ReqId};
 
@@ -229,6 +230,28 @@ pub fn verdict_writes(log: &PgLog, next: EVersion, verdict: Verdict) -> Vec<NewW
         write_of(Mark::Settled.fields(kind, version, object), changes.clone())
     };
     log.marks().iter().zip(versions(next)).map(write).collect()
+}
+
+/// Changes the heads that a verdict concerns in a PG that is down. Returns the changes that must be
+/// in the transaction of the new log, after which no verdict can be repeated.
+///
+/// A returning OSD replaces an unfound head in full, so each of those goes first and alone, which
+/// keeps that transaction small. It would not restore the list of clones of any other head.
+pub(super) fn change_heads(
+    local: &LocalCopy,
+    changed: BTreeMap<HObject, Vec<TxnOp>>,
+    fx: &mut Vec<Effect>,
+) -> Vec<MetaChange> {
+    let mut with_log = Vec::new();
+    for (head, ops) in changed {
+        let changes = ops.into_iter().map(|op| MetaChange::ChangeObject(op.into()));
+        if local.dirt(&head).is_some() {
+            fx.push(Effect::meta(changes.collect(), Token::Nothing));
+        } else {
+            with_log.extend(changes);
+        }
+    }
+    with_log
 }
 
 /// The entries, from version `next` on, by which a PG that is down gives up unfound objects. They

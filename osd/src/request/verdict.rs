@@ -120,7 +120,7 @@ fn leaving(remains: &Remains, write: NewWrite) -> NewWrite {
     NewWrite { kind, prior, user_version, changes: remains.changes(prior, write.version), ..write }
 }
 
-/// The heads are stored together with the new log, which makes the other replicas recover them.
+/// The PG stores the heads and a new log, which makes the other replicas recover them.
 fn resume_peering(cx: &mut PgContext<'_>, judged: &Judged, heads: &Heads) {
     let removed = judged.deleted.iter().filter(|o| !heads.contains_key(o)).cloned().collect();
     let version = cx.pg.next_version();

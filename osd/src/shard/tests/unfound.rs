@@ -145,6 +145,36 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
     }
 }
 
+/// The store reserves much more space for a transaction than it uses.
+#[test]
+fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
+    let mut w = World::with_features(&[0], 0, types::features::JOINS);
+    w.next_interval();
+    let names = Vec::from_iter((0..2000).map(|number| format!("x{number}")));
+    for seq in 0..2 {
+        w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
+        for (tid, name) in (10_000 * seq..).zip(&names) {
+            w.send(tid, name, Op::write_full("data".into()));
+            w.settle();
+        }
+    }
+    let heads = Vec::from_iter(names.iter().map(|name| HObject::head(PG.pool, "", "", name)));
+    for head in &heads {
+        let lack = |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(head, PRIMARY, fx));
+        w.with(NOW, |_, cx| cx.with_pg(PG, lack));
+    }
+    w.settle();
+
+    let mut w = w.restarted();
+    w.order_deletion();
+    w.settle();
+
+    for head in &heads {
+        let info = own_xattrs::read::<crate::ops::ObjectInfo>(w.shard.store(), head).unwrap();
+        assert!(info.unwrap().is_whiteout, "{head}");
+    }
+}
+
 /// The store needs several turns for these heads.
 #[test]
 fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() {
