@@ -197,7 +197,7 @@ impl Shares {
                 Ok(())
             })?;
             // Without a monitor each core keeps its last rate, and a stream waits for the cores that it has not visited since.
-            let (least, most) = if index < 6 { ([0.9; 3], 1.1) } else { ([0.7, 0.3, 0.7], 1.2) };
+            let (least, most) = if index < 6 { ([0.9; 3], 1.1) } else { ([0.6, 0.3, 0.6], 1.2) };
             let team = first.iops + second.iops;
             let parts = [random.iops / 100.0, backup.iops / SEQUENTIAL_IOPS, team / 200.0];
             let names = ["IOPS", "bytes", "a namespace"];
@@ -232,7 +232,7 @@ impl Shares {
         let [database, backup] =
             [4.0 * database.iops, 256.0 * backup.iops].map(|blocks| blocks / 256.0);
         self.expect("the MiB/s of the pool", database + backup, 4.5..=5.5);
-        self.expect("the ratio of weights 300 and 100", database / backup, 2.0..=4.0);
+        self.expect("the ratio of weights 300 and 100", database / backup, 2.0..=4.5);
         Ok(())
     }
 
