@@ -77,3 +77,28 @@ fn a_mount_replaces_a_newer_anchor_that_it_could_not_read() {
     later.assert_consistent("when the block is readable again");
     assert!(later.contents() == contents);
 }
+
+/// Its root is encoded last, and must name the trees as they were when it began.
+#[test]
+fn a_checkpoint_does_not_see_trees_that_get_new_roots_while_it_is_written() {
+    let (mut world, mut rng) = (World::new(64 << 20, 32 << 20), Rng(5));
+    for n in 0..400 {
+        let xattr = TxnOp::SetXattr { o: name(n), name: "a".into(), value: rng.bytes(2000) };
+        world.submit(vec![xattr], n).unwrap();
+    }
+    world.run();
+
+    world.store.request_checkpoint();
+    while world.waiting.is_empty() {
+        world.turn();
+    }
+    let write = TxnOp::Write { o: name(0), offset: 0, data: rng.bytes(8192) };
+    let pairs = (0..200).map(|key| (format!("{key}").into(), rng.bytes(100))).collect();
+    world.submit(vec![write, TxnOp::OmapSet { o: name(1), pairs }], 400).unwrap();
+    world.run();
+
+    let contents = world.contents();
+    let mut world = world.remounted();
+    world.assert_consistent("after the checkpoint");
+    assert!(world.contents() == contents);
+}
