@@ -60,6 +60,7 @@ pub fn restart_to_move_pgs() -> anyhow::Error {
     if std::env::var_os(MOVE_PGS).is_some() {
         return anyhow::anyhow!("a PG is still in the wrong store shard; start the OSD again");
     }
+    runtime::stderr::flush();
     let error = match std::env::current_exe() {
         Ok(program) => {
             let mut command = std::process::Command::new(program);
