@@ -81,21 +81,24 @@ fn a_mount_replaces_a_newer_anchor_that_it_could_not_read() {
 /// Its root is encoded last, and must name the trees as they were when it began.
 #[test]
 fn a_checkpoint_does_not_see_trees_that_get_new_roots_while_it_is_written() {
-    let (mut world, mut rng) = (World::new(64 << 20, 32 << 20), Rng(5));
-    for n in 0..400 {
+    let (mut world, mut rng) = (World::new(512 << 20, 32 << 20), Rng(5));
+    let written = |world: &World| world.store.counters().checkpoint_bytes;
+    let before = written(&world);
+    for n in 0.. {
         let xattr = TxnOp::SetXattr { o: name(n), name: "a".into(), value: rng.bytes(2000) };
         world.submit(vec![xattr], n).unwrap();
+        world.step_or_wait();
+        if written(&world) > before {
+            break;
+        }
     }
-    world.run();
 
-    world.store.request_checkpoint();
-    while world.waiting.is_empty() {
-        world.turn();
-    }
+    let begun = written(&world);
     let write = TxnOp::Write { o: name(0), offset: 0, data: rng.bytes(8192) };
     let pairs = (0..200).map(|key| (format!("{key}").into(), rng.bytes(100))).collect();
-    world.submit(vec![write, TxnOp::OmapSet { o: name(1), pairs }], 400).unwrap();
+    world.submit(vec![write, TxnOp::OmapSet { o: name(1), pairs }], 9999).unwrap();
     world.run();
+    assert!(written(&world) > 3 * begun, "the first copy of the root had been submitted");
 
     let contents = world.contents();
     let mut world = world.remounted();
