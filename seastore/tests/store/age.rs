@@ -376,6 +376,19 @@ fn operations_keep_pace_with_a_slow_checkpoint() {
     assert_eq!(counters.cleaner_bytes, 0, "waiting for a checkpoint is no reason to clean");
 }
 
+/// Overwrites make groups grow until a leaf holds about seven.
+#[test]
+fn contiguous_data_pay_for_the_metadata_of_scattered_data() {
+    let mut b = Bench::new(2 << 30, 1 << 20);
+    b.fill(128 << 20);
+    let before = b.store.statfs().available;
+
+    b.fill(640 << 20);
+    let charged = before - b.store.statfs().available - (512 << 20);
+    let leaves_with_copies = 2 * (512 << 20) / (7 * 64);
+    assert!(charged >= leaves_with_copies * 4 / 3, "{charged} bytes");
+}
+
 /// What is reported as available can be written, and not much more; at full, removing is always
 /// possible, and what was removed can be written again.
 #[test]
