@@ -259,6 +259,7 @@ impl World {
     }
     fn note_wanted_turn(&mut self) {
         if self.store.wants_turn() && !self.waiting.iter().any(is_wanted_turn) {
+            assert_eq!(self.store.wake_at(), Instant::ZERO, "a driver would sleep");
             self.waiting.push(WANTED_TURN);
         }
     }
