@@ -195,9 +195,6 @@ def check_versions(cluster, old_version, daemons, last_upgraded):
     if leader in daemons[done:]:
         # A leader of an old release reports its own version for every monitor.
         return
-    if new_version in old_version:
-        # Between two releases, this build has the number of the last one.
-        return
 
     def is_reported():
         counts = cluster.command("versions")[last_upgraded[:3]]
