@@ -216,6 +216,11 @@ fn with_large_omap() -> World {
 #[test]
 fn a_long_transaction_asks_for_its_turns_and_reads_nothing() {
     let mut world = with_large_omap();
+    // Otherwise the sweep is due at once, too.
+    world.tick();
+    world.run();
+    assert!(world.store.wake_at() > Instant::ZERO);
+
     let (first, last) = (vec![0].into(), vec![1].into());
     world.store.submit(vec![TxnOp::OmapRemoveRange { o: name(1), first, last }].into(), 2).unwrap();
     let lookups = world.store.page_lookups();
@@ -231,6 +236,34 @@ fn a_long_transaction_asks_for_its_turns_and_reads_nothing() {
     assert!(!world.waiting.iter().any(|effect| matches!(effect, StoreEffect::Read { .. })));
     world.run();
     assert!(world.events.contains(&StoreEvent::Durable { token: 2 }));
+}
+
+#[test]
+fn a_long_transaction_that_a_read_has_continued_pauses_until_the_next_turn() {
+    let mut world = with_large_omap();
+    let write = |len| TxnOp::Write { o: name(2), offset: 0, data: vec![1; len].into() };
+    let remove = |first: u8, last: u8| TxnOp::OmapRemoveRange {
+        o: name(1),
+        first: vec![0, first].into(),
+        last: vec![0, last].into(),
+    };
+
+    // The block becomes durable during the first removal, so the partial write has to read it.
+    world.store.submit(vec![write(4096)].into(), 2).unwrap();
+    world.store.submit(vec![remove(0, 25), write(100), remove(25, 50)].into(), 3).unwrap();
+    world.store.end_of_turn(&mut world.waiting);
+    world.perform_requests();
+    while world.store.wants_turn() {
+        world.store.end_of_turn(&mut world.waiting);
+    }
+    assert!(world.waiting.iter().any(|effect| matches!(effect, StoreEffect::Read { .. })));
+    world.perform_requests();
+
+    let lookups = world.store.page_lookups();
+    world.store.end_of_turn(&mut world.waiting);
+    assert_eq!(world.store.page_lookups(), lookups, "a second part in the turn of the read");
+    world.run();
+    assert!(world.events.contains(&StoreEvent::Durable { token: 3 }));
 }
 
 #[test]
