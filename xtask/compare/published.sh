@@ -59,16 +59,16 @@ beside_vitastor() { # OSDS GIB OPTION...
     systems --osds "$1" --size "$1" --osd-size "$2" "${@:3}" "$work/vitastor/system.json"
 }
 
-replay() { # GIB REQUESTS LOADS
-    beside_vitastor 1 "$1" --start kermes --mib 4 --trace "$TRACE" --trace-aligned --trace-requests "$2" --loads "$3"
+replay() { # GIB REQUESTS LOADS [SYSTEMS]
+    beside_vitastor 1 "$1" --start "${4:-kermes}" --mib 4 --trace "$TRACE" --trace-aligned --trace-requests "$2" --loads "$3"
 }
 
 trace() { replay 8 113872 trace,trace-thin; }
 # Vitastor's new store aborts in this load.
-trace_clone() { META_FORMAT=2 replay 14 60000 trace-clone; }
+trace_clone() { META_FORMAT=2 replay 14 60000 trace-clone kermes,ceph; }
 guest() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --loads read,clone-read,chain-read,snapshot-write,thin-write; }
 large_thin() { beside_vitastor 1 14 --start kermes --thin-writes 80000 --thin-gib 16384 --loads thin-write; }
-database() { beside_vitastor 1 14 --start kermes --mib 3072 --no-prefill --loads clone-database --object-size "${OBJECT_SIZE:-4M}"; }
+database() { beside_vitastor 1 14 --start kermes,ceph --mib 3072 --no-prefill --loads clone-database --object-size "${OBJECT_SIZE:-4M}"; }
 database_256k() { OBJECT_SIZE=256K database; }
 database_64k() { OBJECT_SIZE=64K database; }
 aged() { beside_vitastor 1 3 --start kermes --fill 87 --precondition 1 --scatter 60000 --out "$out/aged" --loads write,first-64k,first-pass,write-4m; }
