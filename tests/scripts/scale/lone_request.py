@@ -24,9 +24,9 @@ LONG = SHORT + int(os.environ.get("REQUESTS", "800"))
 COUNTS = {
     "read: client": 14_000,
     "read: OSD": 25_600,
-    "write: client": 15_900,
-    "write: primary": 68_000,
-    "write: replica": 37_500,
+    "write: client": 15_500,
+    "write: primary": 66_500,
+    "write: replica": 37_200,
 }
 SLACK = 1.05
 UPKEEP_STAGE = "upkeep of a turn"
