@@ -440,8 +440,8 @@ impl Targets {
         }
     }
 
-    /// Notes that a chunk follows the write `as_of` to `osd`. It must not be repeated while it is on
-    /// its way, because that restarts a push that writes have overtaken.
+    /// Notes that a chunk follows the write `as_of` to `osd`. It must not be repeated while it is
+    /// in flight, because that restarts a push that writes have overtaken.
     pub fn on_chunk_sent(&mut self, osd: OsdId, as_of: u64) {
         if let Some(target) = self.note_progress(osd) {
             target.chunk_behind = as_of;
