@@ -339,7 +339,7 @@ impl Pg {
         }
         if self.is_active() {
             self.writes.on_ack(&mut self.local, &self.targets, from, version, fx);
-            self.targets.on_ack(from, version, fx);
+            self.targets.on_ack(from, fx);
         } else if self.is_replica() {
             self.tail_replies.on_ack(&self.local, from, version);
             self.advance_tail_replies(fx);

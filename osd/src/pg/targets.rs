@@ -19,6 +19,7 @@
 //! Other targets with little free space receive only log entries, so that they do not block clients. The objects that clients
 //! write are recovered when there is space.
 
+use super::in_flight::Writes;
 use super::info::{CopyInfo, CopyState};
 use super::log::{ENTRIES_MAX, Entry, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
@@ -40,8 +41,8 @@ pub(super) struct Target {
     /// The number of ticks since its recovery has made progress.
     idle: u32,
     /// The last write that was sent before the last chunk. The chunk waits behind these writes, so
-    /// their acknowledgements are progress. Later ones are not, or a refused chunk would never be
-    /// repeated while clients write.
+    /// it is not late until they are acknowledged. Later ones do not count, or a refused chunk
+    /// would never be repeated while clients write.
     chunk_behind: u64,
     /// It has no free space for the next write.
     short: bool,
@@ -381,12 +382,8 @@ impl Targets {
     }
 
     /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
-    pub(super) fn on_ack(&mut self, from: OsdId, version: u64, fx: &mut Vec<Effect>) {
+    pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
         let Some(target) = self.targets.iter_mut().find(|t| t.osd == from) else { return };
-        if version < target.chunk_behind {
-            target.idle = 0;
-        }
-
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
             (*told, target.idle) = (None, 0);
             copy.prepared = true;
@@ -494,11 +491,13 @@ impl Targets {
     }
 
     /// Repeats the requests and pushes of targets without progress for [`IDLE_MAX`] ticks.
-    pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
+    pub(super) fn on_tick(&mut self, local: &LocalCopy, writes: &Writes, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
-        for target in &mut self.targets {
-            target.idle += 1;
+        for (index, target) in (local.info.mapping.acting.len()..).zip(&mut self.targets) {
+            let is_copying = matches!(target.step, Step::Following { told: None, .. });
+            let is_queued = is_copying && writes.awaits(index, target.chunk_behind);
+            target.idle = if is_queued { 0 } else { target.idle + 1 };
             if target.idle < IDLE_MAX {
                 continue;
             }

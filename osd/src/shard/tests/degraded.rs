@@ -196,7 +196,20 @@ fn an_unanswered_chunk_is_repeated_while_the_target_acknowledges_writes() {
     assert!((100..120).any(|tid| r.tick_under_load(tid)));
 }
 
-/// The target is behind a slow link. It acknowledges one earlier write in each tick.
+#[test]
+fn an_unanswered_chunk_is_repeated_while_later_writes_are_in_flight() {
+    let mut r = Recovery::new();
+    r.follow_without_clone();
+    r.w.send(100, "z", write());
+    r.w.settle();
+    r.w.sent.clear();
+
+    let before = r.chunks.len();
+    (0..10).for_each(|_| r.tick());
+    assert!(r.chunks.len() > before);
+}
+
+/// The target is behind a slow link. Each earlier write takes longer than a chunk may.
 #[test]
 fn no_chunk_is_repeated_while_it_waits_behind_writes() {
     let mut r = Recovery::with_y(Op::write_full(vec![1; 4 << 20].into()));
@@ -210,11 +223,14 @@ fn no_chunk_is_repeated_while_it_waits_behind_writes() {
     let (object, seq) = r.chunks.remove(at);
     r.hear(Body::PushAck { object, seq, begun: false });
     let before = r.chunks.len();
-    for version in acknowledged + 1..acknowledged + 20 {
-        r.tick();
+    for version in acknowledged + 1..=r.head() {
+        (0..10).for_each(|_| r.tick());
         r.hear(Body::RepAck(RepAck { version, space: AMPLE }));
     }
     assert_eq!(r.chunks.len(), before);
+
+    (0..10).for_each(|_| r.tick());
+    assert!(r.chunks.len() > before);
 }
 
 #[test]
