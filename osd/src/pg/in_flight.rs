@@ -172,12 +172,6 @@ impl Writes {
         (self.in_flight.len(), late.map(|(_, osd)| osd).collect())
     }
 
-    /// Whether the OSD at `index` has yet to acknowledge a write up to `version`.
-    pub fn awaits(&self, index: usize, version: u64) -> bool {
-        let mut earlier = self.in_flight.iter().take_while(|write| write.version <= version);
-        earlier.any(|write| write.waiting & (1 << index) != 0)
-    }
-
     /// `osd` has everything up to `version` durably.
     pub fn on_ack(
         &mut self,

@@ -28,6 +28,7 @@ mod missing;
 pub mod peering;
 pub mod queue;
 pub mod replicate;
+mod retry_timer;
 pub mod scheme;
 pub mod scrub_record;
 mod split;

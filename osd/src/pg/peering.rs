@@ -891,7 +891,7 @@ impl Pg {
         self.ask_monitor(fx);
         self.publish_complete(fx);
         if self.is_active() {
-            self.targets.on_tick(&self.local, &self.writes, fx);
+            self.targets.on_tick(&self.local, fx);
             for write in unfound::renewals(&self.local.log, self.next_version()) {
                 self.submit(write, fx);
             }

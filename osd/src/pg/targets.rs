@@ -19,31 +19,23 @@
 //! Other targets with little free space receive only log entries, so that they do not block clients. The objects that clients
 //! write are recovered when there is space.
 
-use super::in_flight::Writes;
 use super::info::{CopyInfo, CopyState};
 use super::log::{ENTRIES_MAX, Entry, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
+use super::retry_timer::RetryTimer;
 use super::{Effect, LocalCopy, meta_object};
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
-/// The number of ticks without a reply after which a request is repeated.
-const IDLE_MAX: u32 = 8;
-
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
-    /// The number of ticks since its recovery has made progress.
-    idle: u32,
-    /// The last write that was sent before the last chunk. The chunk waits behind these writes, so
-    /// it is not late until they are acknowledged. Later ones do not count, or a refused chunk
-    /// would never be repeated while clients write.
-    chunk_behind: u64,
+    timer: RetryTimer,
     /// It has no free space for the next write.
     short: bool,
     /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
@@ -281,7 +273,7 @@ impl Targets {
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
         let target =
-            |osd| Target { osd, step: Step::Log, idle: 0, chunk_behind: 0, short: false, counts };
+            |osd| Target { osd, step: Step::Log, timer: RetryTimer::new(), short: false, counts };
         self.targets = absent.map(|m| target(m.osd)).collect();
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
@@ -301,7 +293,7 @@ impl Targets {
     /// Restarts the timer of a target whose recovery has made progress, and returns it.
     fn note_progress(&mut self, osd: OsdId) -> Option<&mut Target> {
         let target = self.targets.iter_mut().find(|target| target.osd == osd)?;
-        target.idle = 0;
+        target.timer.restart();
         Some(target)
     }
 
@@ -325,7 +317,7 @@ impl Targets {
             _ => compare(&local.log, Some(&local.changed), log),
         };
         let (as_of, head) = (local.log.head().version, log.head().version);
-        target.idle = 0;
+        target.timer.restart();
         target.step = match repair {
             Repair::Everything => {
                 Step::Preparing { copy: Copying::everything(meta_object(local.id)), as_of, head }
@@ -378,14 +370,16 @@ impl Targets {
         }
         let told = follow(local, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
-        (target.step, target.idle) = (Step::following(told, copy), 0);
+        target.step = Step::following(told, copy);
+        target.timer.restart();
     }
 
     /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
     pub(super) fn on_ack(&mut self, from: OsdId, fx: &mut Vec<Effect>) {
         let Some(target) = self.targets.iter_mut().find(|t| t.osd == from) else { return };
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
-            (*told, target.idle) = (None, 0);
+            *told = None;
+            target.timer.restart();
             copy.prepared = true;
             let counts = target.counts;
             self.step(fx);
@@ -437,11 +431,15 @@ impl Targets {
         }
     }
 
-    /// Notes that a chunk follows the write `as_of` to `osd`. It must not be repeated while it is
-    /// in flight, because that restarts a push that writes have overtaken.
-    pub fn on_chunk_sent(&mut self, osd: OsdId, as_of: u64) {
+    /// Restarts the timer, because a repeat restarts a push that writes have overtaken.
+    pub fn on_chunk_sent(&mut self, osd: OsdId) {
+        self.note_progress(osd);
+    }
+
+    /// Notes that `osd` has acknowledged a chunk for which no push waits any more.
+    pub fn on_late_ack(&mut self, osd: OsdId) {
         if let Some(target) = self.note_progress(osd) {
-            target.chunk_behind = as_of;
+            target.timer.on_late_ack();
         }
     }
 
@@ -490,18 +488,14 @@ impl Targets {
         fx.extend(request.map(|body| Effect::Send { to: osd, body }));
     }
 
-    /// Repeats the requests and pushes of targets without progress for [`IDLE_MAX`] ticks.
-    pub(super) fn on_tick(&mut self, local: &LocalCopy, writes: &Writes, fx: &mut Vec<Effect>) {
+    /// Repeats the requests and pushes of targets whose timer expires.
+    pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
-        for (index, target) in (local.info.mapping.acting.len()..).zip(&mut self.targets) {
-            let is_copying = matches!(target.step, Step::Following { told: None, .. });
-            let is_queued = is_copying && writes.awaits(index, target.chunk_behind);
-            target.idle = if is_queued { 0 } else { target.idle + 1 };
-            if target.idle < IDLE_MAX {
+        for target in &mut self.targets {
+            if !target.timer.expires() {
                 continue;
             }
-            target.idle = 0;
             let to = target.osd;
             fx.extend(target.request().map(|body| Effect::Send { to, body }));
             if let Step::Following { told: None, copy, .. } = &target.step {

@@ -5,6 +5,7 @@ use super::*;
 use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, ENTRIES_MAX, TRIM_BATCH};
 use crate::space::AMPLE;
+use std::collections::VecDeque;
 
 const TARGET: OsdId = PRIMARY;
 const HEAD: u64 = SnapId::HEAD.0;
@@ -22,6 +23,10 @@ impl Recovery {
     }
 
     fn with_y(op: Op) -> Self {
+        Self::with_min_size(2, op)
+    }
+
+    fn with_min_size(min_size: u8, op: Op) -> Self {
         let mut w = World::with_features(&[0], 0, FEATURES);
         w.next_interval();
         w.send(1, "x", write());
@@ -33,12 +38,12 @@ impl Recovery {
         w.settle();
         let mut map = (*World::with_features(&[0, 1], 0, FEATURES).view.map).clone();
         (map.epoch, map.info[0].up_from, map.info[0].up_thru) = (Epoch(9), Epoch(9), Epoch(9));
-        map.pools.get_mut(&PG.pool).unwrap().min_size = 2;
+        map.pools.get_mut(&PG.pool).unwrap().min_size = min_size;
         map.pg_upmap.insert(PG, vec![0, 1]);
         map.pg_temp.insert(PG, vec![0]);
         w.view = View::new(Rc::new(map), true, Default::default());
         w.map();
-        assert!(w.shard.shared.pgs[&PG].targets.are_needed());
+        assert_eq!(w.shard.shared.pgs[&PG].targets.are_needed(), min_size > 1);
         w.replies.clear();
         Self { w, chunks: Vec::new() }
     }
@@ -209,28 +214,25 @@ fn an_unanswered_chunk_is_repeated_while_later_writes_are_in_flight() {
     assert!(r.chunks.len() > before);
 }
 
-/// The target is behind a slow link. Each earlier write takes longer than a chunk may.
+/// Whatever delays the chunks, such as the writes of other PGs, a repeat restarts this push.
 #[test]
-fn no_chunk_is_repeated_while_it_waits_behind_writes() {
-    let mut r = Recovery::with_y(Op::write_full(vec![1; 4 << 20].into()));
-    r.follow_without_clone();
-    let acknowledged = r.head();
-    (100..130).for_each(|tid| r.w.send(tid, &format!("z{tid}"), write()));
-    r.w.settle();
-    r.w.sent.clear();
+fn an_object_that_clients_write_is_pushed_however_long_its_chunks_take() {
+    for round_trip in [9, 30, 100] {
+        let mut r = Recovery::with_min_size(1, Op::write_full(vec![1; 4 << 20].into()));
+        r.follow_without_clone();
+        assert!(r.w.shard.shared.pgs[&PG].targets.is_recovering(TARGET));
 
-    let at = r.chunks.iter().position(|(object, _)| object.snap.0 == HEAD).unwrap();
-    let (object, seq) = r.chunks.remove(at);
-    r.hear(Body::PushAck { object, seq, begun: false });
-    let before = r.chunks.len();
-    for version in acknowledged + 1..=r.head() {
-        (0..10).for_each(|_| r.tick());
-        r.hear(Body::RepAck(RepAck { version, space: AMPLE }));
+        let mut acks = VecDeque::new();
+        for now in 0..24 * round_trip {
+            r.send(100 + now, "y", Op::write(0, Bytes::from_static(b"data")));
+            r.tick();
+            acks.extend(r.chunks.drain(..).map(|chunk| (now + round_trip, chunk)));
+            while let Some((_, (object, seq))) = acks.pop_front_if(|(due, _)| *due <= now) {
+                r.hear(Body::PushAck { object, seq, begun: false });
+            }
+        }
+        assert!(!r.w.shard.shared.pgs[&PG].targets.is_recovering(TARGET), "{round_trip}");
     }
-    assert_eq!(r.chunks.len(), before);
-
-    (0..10).for_each(|_| r.tick());
-    assert!(r.chunks.len() > before);
 }
 
 #[test]
