@@ -22,7 +22,8 @@ use types::{Epoch, HObject, SnapId};
 /// Without pressure, a stripe whose old chunks may be kept is ripe at this fraction: one half.
 const RIPE_DIVISOR_IF_KEPT: u64 = 2;
 
-/// A stripe with more live ranges is ripe in any case, to keep its layout short.
+/// A stripe that writes have left with more live ranges is ripe in any case, to keep its layout
+/// short. Ranges between holes do not make it ripe, because a fold keeps them.
 const RANGES_MAX: Bound = Bound { name: "osd.erasure_live_ranges", value: 256, least: 2 };
 
 pub struct Ripe {
@@ -53,8 +54,8 @@ impl Fill {
             is_encoded: stripe.is_some(),
             dead_bytes: dead.into(),
             overlay_bytes_max: len.next_multiple_of(BLOCK).saturating_sub(live_bytes),
-            is_fragmented: stripe
-                .is_some_and(|stripe| RANGES_MAX.is_exceeded_by(stripe.live.count())),
+            is_fragmented: dead > 0
+                && stripe.is_some_and(|stripe| RANGES_MAX.is_exceeded_by(stripe.live.count())),
         }
     }
 
@@ -208,4 +209,22 @@ fn chunk_bytes(code: Code, data_bytes: u64, len: u64) -> u64 {
     let span = Encoded { id: StripeId::default(), len: len as u32 }.chunk_span(code);
     let data_bytes = data_bytes.next_multiple_of(BLOCK);
     data_bytes + code.parity_count() as u64 * data_bytes.min(span.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ops::layout::{Ranges, Stripe};
+
+    #[test]
+    fn a_sparse_stripe_is_not_fragmented_right_after_its_fold() {
+        let (len, mut live) = (4 << 20, Ranges::default());
+        (0..len).step_by(2 * BLOCK as usize).for_each(|at| live.insert(at..at + BLOCK as u32));
+        let mut layout = Layout::empty(len);
+        layout.set(Stripe::new(0, StripeId::default().tag, len, live));
+        assert!(!Fill::of((&layout, len.into()), 0).is_fragmented);
+
+        layout.shadow(&(0..1));
+        assert!(Fill::of((&layout, len.into()), 0).is_fragmented);
+    }
 }
