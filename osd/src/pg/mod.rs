@@ -55,6 +55,7 @@ use messenger::messages::peer::Change;
 use peering::Peering;
 pub use peering::{Awaited, Progress};
 use replicate::{Parked, WriteId};
+use retry_timer::RetryTimer;
 use scheme::TailReplies;
 pub use scheme::TailReply;
 use seastore::{ObjectName, TxnOp};
@@ -527,6 +528,13 @@ impl Pg {
     }
     pub fn is_primary(&self) -> bool {
         matches!(self.role, Role::Primary(_))
+    }
+    /// The timer with which this primary repeats its recovery's transfers to and from `osd`.
+    pub fn retry_timer(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
+        match &mut self.role {
+            Role::Primary(Primary::Peering(peering)) => Some(&mut peering.timer),
+            _ => self.targets.timer_of(osd),
+        }
     }
     /// Objects of this copy are being replaced.
     pub fn is_being_copied(&self) -> bool {

@@ -29,6 +29,7 @@ use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, PgLog, Repair, compare};
 use super::missing::Copying;
+use super::retry_timer::RetryTimer;
 use super::unfound::{self, Search, Source};
 use super::{
     Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
@@ -52,6 +53,8 @@ pub(super) struct Peering {
     /// When the last OSD was added to `replies`.
     pub heard_at: Instant,
     pub step: Step,
+    /// Repeats the pulls and pushes. Other requests are repeated at each tick.
+    pub timer: RetryTimer,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -898,6 +901,7 @@ impl Pg {
         }
         self.tick_surplus_scan(fx);
         let Some(p) = self.peering() else { return };
+        let has_expired = p.timer.expires();
         match &mut p.step {
             Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {
                 p.asked.clear();
@@ -919,7 +923,7 @@ impl Pg {
                 {
                     fx.push(Effect::Send { to, body: Body::List { after } });
                 }
-                for (object, base) in copy.started() {
+                for (object, base) in copy.started().filter(|_| has_expired) {
                     fx.push(Effect::Send { to, body: Body::Pull { object, base } });
                 }
             }
@@ -936,7 +940,7 @@ impl Pg {
                         {
                             fx.push(Effect::List { after });
                         }
-                        for (object, base) in copy.started() {
+                        for (object, base) in copy.started().filter(|_| has_expired) {
                             fx.push(Effect::Push { to: *osd, object, base });
                         }
                     }

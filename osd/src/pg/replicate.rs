@@ -350,8 +350,9 @@ impl Pg {
         if let Role::Primary(Primary::Active) = self.role {
             self.targets.remind(osd, fx);
             self.writes.resend(&self.local, &self.targets, osd, fx);
+        } else if let Some(timer) = self.retry_timer(osd) {
+            timer.on_session_lost();
         }
-        // Peering asks again on its timer.
     }
 
     /// Whether all writes are complete and the replicas do not know that. They usually learn it with the next write.

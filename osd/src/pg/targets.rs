@@ -272,8 +272,13 @@ impl Targets {
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
-        let target =
-            |osd| Target { osd, step: Step::Log, timer: RetryTimer::new(), short: false, counts };
+        let target = |osd| Target {
+            osd,
+            step: Step::Log,
+            timer: RetryTimer::default(),
+            short: false,
+            counts,
+        };
         self.targets = absent.map(|m| target(m.osd)).collect();
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
@@ -431,16 +436,8 @@ impl Targets {
         }
     }
 
-    /// Restarts the timer, because a repeat restarts a push that writes have overtaken.
-    pub fn on_chunk_sent(&mut self, osd: OsdId) {
-        self.note_progress(osd);
-    }
-
-    /// Notes that `osd` has acknowledged a chunk for which no push waits any more.
-    pub fn on_late_ack(&mut self, osd: OsdId) {
-        if let Some(target) = self.note_progress(osd) {
-            target.timer.on_late_ack();
-        }
+    pub(super) fn timer_of(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
+        self.targets.iter_mut().find(|target| target.osd == osd).map(|target| &mut target.timer)
     }
 
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
@@ -484,8 +481,12 @@ impl Targets {
 
     /// Repeats the unconfirmed request to a target whose session was lost. The caller resends the writes afterwards.
     pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
-        let request = self.note_progress(osd).and_then(|target| target.request());
-        fx.extend(request.map(|body| Effect::Send { to: osd, body }));
+        let Some(target) = self.note_progress(osd) else { return };
+        match target.request() {
+            Some(body) => fx.push(Effect::Send { to: osd, body }),
+            // Chunks have to follow those writes.
+            None => target.timer.on_session_lost(),
+        }
     }
 
     /// Repeats the requests and pushes of targets whose timer expires.

@@ -141,7 +141,9 @@ impl Pushes {
         let Some(t) = self.transfers.get_mut(&key) else { return };
         let Some(chunk) = t.sent.clone() else { return };
         (t.outdated, t.overtaken) = (false, false);
-        cx.pg.targets.on_chunk_sent(to);
+        if let Some(timer) = cx.pg.retry_timer(to) {
+            timer.restart();
+        }
         let body =
             Body::Push { object: key.2, seq: t.seq, chunk: Box::new(Chunk { as_of, ..chunk }) };
         cx.send(to, body);
@@ -338,7 +340,12 @@ impl Pushes {
         let ChunkId { pg, from, object, seq } = acked;
         let key = (pg, from, object);
         let awaited = self.transfers.get_mut(&key).filter(|t| t.seq == seq && t.sent.is_some());
-        let Some(t) = awaited else { return cx.pg.targets.on_late_ack(from) };
+        let Some(t) = awaited else {
+            if let Some(timer) = cx.pg.retry_timer(from) {
+                timer.on_late_reply();
+            }
+            return;
+        };
         if !begun && t.sent.as_ref().is_some_and(|chunk| chunk.keys_follow) {
             // A replica of an earlier release gets the whole object.
             return self.start(cx, from, key.2, None);

@@ -98,7 +98,11 @@ impl Receiver {
         if !is_wanted(cx, &id, &chunk, purpose, repair) {
             return;
         }
-        match arrival::classify(self.position(cx.pg, &id), id.seq, place_of(&chunk)) {
+        let arrival = arrival::classify(self.position(cx.pg, &id), id.seq, place_of(&chunk));
+        if let Some(timer) = cx.pg.retry_timer(id.from) {
+            if arrival == Arrival::Store { timer.restart() } else { timer.on_late_reply() }
+        }
+        match arrival {
             Arrival::Store => {}
             Arrival::Ignore => return,
             Arrival::Acknowledge => {

@@ -17,6 +17,7 @@ mod returning;
 mod room;
 mod scrub;
 mod sharing;
+mod slow_link;
 mod snaps;
 mod split;
 mod surplus;

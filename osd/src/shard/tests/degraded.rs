@@ -214,6 +214,18 @@ fn an_unanswered_chunk_is_repeated_while_later_writes_are_in_flight() {
     assert!(r.chunks.len() > before);
 }
 
+#[test]
+fn a_chunk_is_repeated_although_sessions_are_lost_more_often_than_it_times_out() {
+    let mut r = Recovery::new();
+    r.follow_without_clone();
+    for _ in 0..3 {
+        r.chunks.clear();
+        r.w.shard.on_peer_reset(NOW, &r.w.view, TARGET, &mut Vec::new());
+        r.tick();
+        assert!(!r.chunks.is_empty());
+    }
+}
+
 /// Whatever delays the chunks, such as the writes of other PGs, a repeat restarts this push.
 #[test]
 fn an_object_that_clients_write_is_pushed_however_long_its_chunks_take() {
