@@ -31,6 +31,8 @@ impl PgContext<'_> {
     pub(super) fn index_write(&mut self, object: &HObject, version: u64, ops: &mut Vec<TxnOp>) {
         let may_create_clone = |version| self.pg.log().get(version).is_none_or(creates_clone);
         let snaps = match object.snap {
+            // A write may meet an outdated head, whose first chunk was refused or lost.
+            SnapId::HEAD if self.pg.is_being_copied() => self.snaps_added_by(object, ops),
             // A head gets a new clone only with the entry that follows the clone's.
             SnapId::HEAD => match clones_set_by(ops) {
                 Some(clones) if may_create_clone(version - 1) => {
@@ -46,6 +48,13 @@ impl PgContext<'_> {
 
     /// Completes a transaction that stores a part of `object` which another OSD has sent.
     pub fn index_received(&mut self, object: &HObject, is_first: bool, ops: &mut Vec<TxnOp>) {
+        let mut snaps = self.snaps_added_by(object, ops);
+        snaps.extend((is_first && object.snap != SnapId::HEAD).then_some(object.snap.0));
+        ops.extend(self.index(snaps.into_iter().map(|snap| IndexKey { snap, hash: object.hash })));
+    }
+
+    /// The snapshots for which `ops` give `object` clones that its stored list lacks.
+    fn snaps_added_by(&self, object: &HObject, ops: &[TxnOp]) -> Vec<u64> {
         let mut snaps =
             clones_set_by(ops).map_or(Vec::new(), |clones| clone_index::snaps_in(&decode(clones)));
         if !snaps.is_empty() {
@@ -53,8 +62,7 @@ impl PgContext<'_> {
             let indexed = clone_index::snaps_of(self.store, object).unwrap_or_default();
             snaps.retain(|snap| indexed.binary_search(snap).is_err());
         }
-        snaps.extend((is_first && object.snap != SnapId::HEAD).then_some(object.snap.0));
-        ops.extend(self.index(snaps.into_iter().map(|snap| IndexKey { snap, hash: object.hash })));
+        snaps
     }
 
     /// Returns the change that adds `keys` to the index.

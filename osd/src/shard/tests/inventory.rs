@@ -227,6 +227,28 @@ fn a_replica_indexes_the_clones_that_are_pushed_to_it() {
     assert_eq!(w.index_keys(), primary.index_keys());
 }
 
+/// The primary sends the writes to an object once it has sent its first chunk, which may be lost.
+#[test]
+fn a_recovery_target_indexes_all_clones_that_a_write_adds_to_an_outdated_head() {
+    let mut primary = World::with_count(1);
+    primary.snap_context = SnapContext { seq: 7, snaps: vec![7, 5] };
+    primary.write_object(0);
+    primary.snap_context = SnapContext { seq: 9, snaps: vec![9, 7, 5] };
+    primary.write_object(0);
+    let head = HObject::head(PG.pool, "", "", "o0");
+    let clones = primary.look(|store| Ok(store.xattr(&head, CLONES_XATTR)?.unwrap().to_vec()));
+
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(Body::Prepare { wipe: true, objects: vec![], keep: true });
+    let (keep, executed) = (EVersion::default(), Bytes::new());
+    w.told(Body::Follow { keep, reset: true, entries: Vec::new(), executed });
+    let Body::RepOp(mut write) = rep_op(&entry(3, 1)) else { unreachable!() };
+    write.changes.push(Change::SetXattr { name: CLONES_XATTR.into(), value: clones.into() });
+    w.told(Body::RepOp(write));
+
+    assert_eq!(Vec::from_iter(w.index_keys().iter().map(|key| key.snap)), [5, 7, 9]);
+}
+
 #[test]
 fn a_store_of_an_earlier_release_gets_both_in_short_turns_while_it_is_written() {
     let mut w = World::with_count(2000);
