@@ -21,7 +21,7 @@ OBJECTS = 16
 
 def slow_down_replication():
     """Limits what daemons send to the ports of OSDs."""
-    run("tc", *"qdisc add dev lo root handle 1: htb".split())
+    run("tc", "qdisc", "add", "dev", "lo", "root", "handle", "1:", "htb")
     run("tc", *f"class add dev lo parent 1: classid 1:1 htb rate {RATE}".split())
     rule = f"meta skgid != {CLIENT_GROUP} tcp dport {PORT + 10}-{PORT + 99} meta priority set 1:1"
     run("nft", "--file", "-", input=f"table ip slow {{\nchain output {{\ntype filter hook output priority 0\n{rule}\n}}\n}}\n")
@@ -55,7 +55,7 @@ if sys.argv[1:] != ["isolated"]:
         skip("this user may not create a network namespace")
     os.execvp("unshare", ["unshare", "--net", sys.executable, __file__, "isolated"])
 
-run("ip", *"link set lo up mtu 1500".split())
+run("ip", "link", "set", "lo", "up", "mtu", 1500)
 options = "--port", PORT, "--osds", 2, "--osd-size", "256MiB", "--pool", "other:2:1"
 with Cluster("own", *options) as c, ThreadPoolExecutor() as threads:
     os.setegid(CLIENT_GROUP)
