@@ -34,6 +34,10 @@ const CHUNK_BYTES_MIN: u64 = 16 << 10;
 /// The data of one chunk for a recovery target while the core has clients, in bytes.
 const CHUNK_BYTES_BESIDE_CLIENTS: u64 = 128 << 10;
 
+/// The bytes that an OSD's pushes share if clients wait for them. Such pushes are not queued, so
+/// their chunks shrink instead: all must fit in a session's send queue, or that session is lost.
+const URGENT_BYTES: u64 = 16 << 20;
+
 #[derive(Debug, Default)]
 pub struct Pushes {
     transfers: BTreeMap<TransferKey, Transfer>,
@@ -80,7 +84,7 @@ impl Pushes {
         }
         self.last = self.last.wrapping_add(1).max(1);
         let seq = (self.last as u32) << 16;
-        let mut transfer = Transfer::new(seq, base, chunk_bytes(cx, to));
+        let mut transfer = Transfer::new(seq, base, self.chunk_bytes(cx, to));
         transfer.is_repair =
             cx.pg.is_replica() || cx.pg.is_active() && cx.pg.mapping().contains(to);
         self.transfers.insert(key.clone(), transfer);
@@ -94,6 +98,19 @@ impl Pushes {
             .iter()
             .filter(|((pg, to, _), t)| !t.is_repair && !self.too_full.contains(&(*pg, *to)));
         self.transfers.len() < most || moving.nth(most.saturating_sub(1)).is_none()
+    }
+
+    /// The data of the next chunk, in bytes. Clients wait for a chunk that no flag can hold back.
+    fn chunk_bytes(&self, cx: &PgContext<'_>, to: OsdId) -> u64 {
+        let most = CHUNK_BYTES.get() as u64;
+        match cx.pg.held_by(to) {
+            Some(_) if cx.has_clients() => most.min(CHUNK_BYTES_BESIDE_CLIENTS),
+            Some(_) => most,
+            None => {
+                let shares = u64::from(cx.store.shards) * self.transfers.len().max(1) as u64;
+                (URGENT_BYTES / shares).next_multiple_of(BLOCK).clamp(CHUNK_BYTES_MIN, most)
+            }
+        }
     }
 
     pub fn set_too_full(&mut self, pg: PgId, osd: OsdId, is_too_full: bool) {
@@ -307,11 +324,12 @@ impl Pushes {
 
     /// Sends a chunk of data, and moves the transfer past it.
     fn end_chunk(&mut self, cx: &mut PgContext<'_>, key: TransferKey, mut chunk: Chunk) {
+        let next_bytes = self.chunk_bytes(cx, key.1);
         let Some(t) = self.transfers.get_mut(&key) else { return };
         if t.chunk_bytes == CHUNK_BYTES.get() as u64 && t.offset + t.chunk_bytes < t.size {
             CHUNK_BYTES.note_reached();
         }
-        t.offset += std::mem::replace(&mut t.chunk_bytes, chunk_bytes(cx, key.1));
+        t.offset += std::mem::replace(&mut t.chunk_bytes, next_bytes);
         t.reads_failed = 0;
         chunk.last = t.is_at_end();
         t.sent = Some(chunk);
@@ -338,7 +356,7 @@ impl Pushes {
     /// Takes the acknowledgement of a chunk. `begun` is true if the receiver has used the beginning that was offered.
     pub fn on_ack(&mut self, cx: &mut PgContext<'_>, acked: ChunkId, begun: bool) {
         let ChunkId { pg, from, object, seq } = acked;
-        let key = (pg, from, object);
+        let (key, bytes_max) = ((pg, from, object), self.chunk_bytes(cx, from));
         let awaited = self.transfers.get_mut(&key).filter(|t| t.seq == seq && t.sent.is_some());
         let Some(t) = awaited else {
             if let Some(timer) = cx.pg.retry_timer(from) {
@@ -359,6 +377,7 @@ impl Pushes {
             return self.finish(cx, key);
         }
         t.seq = t.seq.wrapping_add(1);
+        t.chunk_bytes = t.chunk_bytes.min(bytes_max);
         if ChunkSeq::of(t.seq).is_first() {
             // The index has carried. If this push starts again, it needs a later number than that.
             self.last = self.last.wrapping_add(1);
@@ -490,13 +509,6 @@ impl Pushes {
     fn sort_by<R: Ord>(&mut self, rank: impl Fn(&PgId) -> R) {
         self.queued.make_contiguous().sort_by_key(|((pg, ..), _)| rank(pg));
     }
-}
-
-/// The data of the next chunk, in bytes. Clients wait for a chunk that is not for a recovery target.
-fn chunk_bytes(cx: &PgContext<'_>, to: OsdId) -> u64 {
-    let is_background = cx.pg.held_by(to).is_some();
-    let most = CHUNK_BYTES.get() as u64;
-    if is_background && cx.has_clients() { most.min(CHUNK_BYTES_BESIDE_CLIENTS) } else { most }
 }
 
 fn undecodable_xattr(object: &HObject, chunk: &Chunk) -> Option<Undecodable> {

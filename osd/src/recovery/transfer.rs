@@ -65,7 +65,7 @@ pub struct Transfer {
     pub outdated: bool,
     /// So were data of the next chunk, which are being read.
     pub overtaken: bool,
-    /// Data of the next chunk, bytes.
+    /// Data or omap of the next chunk, bytes.
     pub chunk_bytes: u64,
     /// Reads of it that have failed, one after the other.
     pub reads_failed: u32,
@@ -302,7 +302,8 @@ fn omap_chunk(store: &Store, pg: &Pg, object: &HObject, t: &mut Transfer) -> Res
     let start = start.or_else(|| t.omap_after.clone());
     let (mut bytes, mut more) = (omap.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>(), false);
     let scanned = store.omap_scan(object, start.as_deref(), b"", &mut |k, v| {
-        if CHUNK_PAIRS.is_reached_by(omap.len()) || CHUNK_OMAP_BYTES.is_exceeded_by(bytes) {
+        let is_large = CHUNK_OMAP_BYTES.is_exceeded_by(bytes) || bytes as u64 > t.chunk_bytes;
+        if CHUNK_PAIRS.is_reached_by(omap.len()) || is_large {
             more = true;
             return false;
         }
@@ -330,6 +331,7 @@ fn keys_chunk(store: &Store, object: &HObject, t: &mut Transfer) -> Result<Chunk
     let Some(keys) = &mut t.keys else { return Ok(chunk) };
     while let Some(key) = keys.single.first().cloned()
         && !CHUNK_OMAP_BYTES.is_reached_by(bytes)
+        && (bytes as u64) < t.chunk_bytes
     {
         let count = chunk.omap.len() + chunk.omap_gone.len();
         match store.omap_get(object, &key) {
@@ -360,7 +362,7 @@ mod tests {
     /// Each scan of the omap misses after at most three keys.
     #[test]
     fn omap_pairs_that_were_read_before_a_miss_are_kept_until_the_object_changes() {
-        let (mut w, mut t) = (World::missing(&[0], 1), Transfer::default());
+        let (mut w, mut t) = (World::missing(&[0], 1), Transfer::new(0, None, 1 << 20));
         let object = HObject::head(PG.pool, "", "", "x");
         for value in [1, 2] {
             let pair = |key: u8| (Bytes::from(vec![key]), Bytes::from(vec![value]));

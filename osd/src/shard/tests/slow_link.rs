@@ -1,4 +1,4 @@
-//! Recovery during peering, over a link on which a chunk takes longer than the first timeout.
+//! Recovery during peering, over a link that cannot carry its chunks as fast as they are made.
 
 use super::*;
 use crate::pg::info::{CopyInfo, CopyState};
@@ -14,7 +14,7 @@ impl World {
         (0..TICKS_PER_CHUNK).flat_map(|_| self.sent_at_tick()).collect()
     }
 
-    fn sent_at_tick(&mut self) -> Vec<(OsdId, Body)> {
+    pub(super) fn sent_at_tick(&mut self) -> Vec<(OsdId, Body)> {
         let mut out = Vec::new();
         self.shard.on_tick(NOW, &self.view, &mut out);
         self.take(out);
@@ -98,5 +98,26 @@ fn a_transfer_is_repeated_at_the_tick_after_its_session_was_lost() {
         w.shard.on_peer_reset(NOW, &w.view, PEER, &mut Vec::new());
         let sent = w.sent_at_tick();
         assert!(matches!(sent[..], [(PEER, Body::Push { .. } | Body::Pull { .. })]));
+    }
+}
+
+/// An OSD that returns has many PGs that each miss a few writes.
+#[test]
+fn chunks_shrink_so_that_many_transfers_fit_in_a_send_queue() {
+    let object = |n: usize| HObject::head(PG.pool, "", "", &n.to_string());
+    let pairs = (0..500).map(|n| (n.to_string().into(), vec![7; 2000].into())).collect();
+    let omap = TxnOp::OmapSet { o: object(0).into(), pairs };
+    let data = TxnOp::Write { o: object(0).into(), offset: 0, data: vec![7; MIB].into() };
+    for (contents, transfers) in [(&omap, 40), (&omap, 400), (&data, 40), (&data, 400)] {
+        let mut w = World::with_acting(&[1, 0]);
+        w.shard.submit_raw(vec![contents.clone()].into());
+        w.settle();
+        let pull = |n| w.told(Body::Pull { object: object(n), base: None });
+        let first_chunks = Vec::from_iter((0..transfers).flat_map(pull));
+
+        let sent = w.told(first_chunks.into_iter().find_map(ack_of).unwrap());
+        let [(PEER, Body::Push { chunk, .. })] = &sent[..] else { panic!("{sent:?}") };
+        let bytes = transfers * (chunk.data.len() + chunk.omap.len() * 2000);
+        assert!((15 * MIB..18 * MIB).contains(&bytes), "{bytes}");
     }
 }
