@@ -45,9 +45,6 @@ pub struct Pushes {
     queued: VecDeque<(TransferKey, Base)>,
     /// Transfers that continue when the store has no delayed transactions.
     stalled: Vec<TransferKey>,
-    /// Pushes that a bad block has ended while their PG peers. They start again at the next tick,
-    /// because clients should not wait for the primary's timeout.
-    interrupted: BTreeMap<TransferKey, Base>,
     /// The number of the last transfer.
     last: u16,
     /// Objects that could not be read for a push in the current interval.
@@ -60,7 +57,6 @@ impl Pushes {
     /// Pushes `object` to `to`, which has it as of version `base`, or repeats the last chunk of that push.
     pub fn start(&mut self, cx: &mut PgContext<'_>, to: OsdId, object: HObject, base: Base) {
         let key = (cx.pg.id(), to, object);
-        self.interrupted.remove(&key);
         if cx.pg.is_replica() {
             // An earlier push may have older contents.
             self.transfers.remove(&key);
@@ -142,13 +138,6 @@ impl Pushes {
             let Some(((pg, to, object), base)) = self.queued.pop_front() else { return };
             cx.with_pg(pg, |cx| self.start(cx, to, object, base));
         }
-    }
-
-    pub fn on_tick(&mut self, cx: &mut Context<'_>) {
-        for ((pg, to, object), base) in std::mem::take(&mut self.interrupted) {
-            cx.with_pg(pg, |cx| self.start(cx, to, object, base));
-        }
-        self.start_queued(cx);
     }
 
     /// Continues with transfers that waited for the store to take its delayed transactions.
@@ -439,9 +428,6 @@ impl Pushes {
             (found.offset, found.transfers) = (offset, 0);
         }
         found.transfers += 1;
-        if found.transfers < TRANSFERS && !cx.pg.is_active() {
-            self.interrupted.insert(key.clone(), t.base);
-        }
         if !found.asked && can_pull(cx) {
             found.asked = true;
             cx.defer_scrub(ScrubAction::RepairLocal(Box::new(object.clone())));
@@ -498,7 +484,6 @@ impl Pushes {
     /// Cancels the transfers in flight of the PGs that pass `test`.
     pub fn cancel_where(&mut self, test: impl Fn(PgId) -> bool) {
         self.transfers.retain(|(pg, ..), _| !test(*pg));
-        self.interrupted.retain(|(pg, ..), _| !test(*pg));
     }
 
     pub fn end_interval(&mut self, id: PgId) {

@@ -35,7 +35,7 @@ pub type Base = Option<u64>;
 pub struct Transfer {
     /// Number of the transfer in the high half, of the chunk in the low half.
     pub seq: u32,
-    pub base: Base,
+    base: Base,
     /// It is for a repair, whose receiver may give it up without notice.
     pub is_repair: bool,
     /// What is sent; `None`: everything.

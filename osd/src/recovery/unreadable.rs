@@ -10,6 +10,7 @@
 pub const BLOCK: u64 = 4096;
 
 /// Reads of one block, one after the other, and transfers that end with it, before it counts as lost.
+/// The primary's timeout lies between the transfers, so an error of some seconds loses nothing.
 pub const READS: u32 = 4;
 pub const TRANSFERS: u32 = 4;
 /// Reads of another block of an object that has a lost one: no more transfers end for that.

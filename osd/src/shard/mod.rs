@@ -294,7 +294,7 @@ impl Shard {
             self.strays_at = now.mono + STRAYS_EVERY;
         }
         self.with(now, view, out, |parts, cx| {
-            parts.pushes.on_tick(cx);
+            parts.pushes.start_queued(cx);
             parts.receiver.grant_reservations(cx);
             crate::recovery::limit_changes(cx);
             let is_busy = |pg: &Pg| {

@@ -55,22 +55,6 @@ impl World {
     }
 }
 
-/// The PG serves nothing meanwhile, and its primary repeats a request only after seconds.
-#[test]
-fn a_push_that_a_bad_block_ends_during_peering_starts_again_at_the_next_tick() {
-    let mut w = World::with_acting(&[1, 0]).with_rot_at(&[ROTTEN]);
-    let mut sent = w.told(Body::Pull { object: object(), base: None });
-    let mut complete_at = Vec::new();
-    for tick in 1..2 * TRANSFERS {
-        while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
-            complete_at.extend(chunk.last.then_some(tick));
-            sent = w.told(Body::PushAck { object, seq, begun: false });
-        }
-        sent = w.sent_at_tick();
-    }
-    assert_eq!(complete_at, [TRANSFERS]);
-}
-
 #[test]
 fn where_no_member_has_a_block_the_rest_is_copied() {
     let mut w = World::with_acting(&[1, 0]).with_rot_at(&[ROTTEN, ROTTEN_TOO]);
