@@ -35,7 +35,7 @@ const CHUNK_BYTES_MIN: u64 = 16 << 10;
 const CHUNK_BYTES_BESIDE_CLIENTS: u64 = 128 << 10;
 
 /// The bytes that an OSD's pushes share if clients wait for them. Such pushes are not queued, so
-/// their chunks shrink instead: all must fit in a session's send queue, or that session is lost.
+/// their chunks shrink instead: those that do not fit in a session wait for the timeout.
 const URGENT_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, Default)]

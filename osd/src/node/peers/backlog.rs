@@ -8,7 +8,9 @@ use types::PgId;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     messages: VecDeque<(PgId, Message)>,
-    /// The sum of their [`charge`]s.
+    /// The bytes of the pushed chunks among them.
+    push_bytes: usize,
+    /// The sum of the [`charge`]s of the others.
     bytes: usize,
 }
 
@@ -24,8 +26,14 @@ fn charge(message: &Message) -> usize {
 
 impl Backlog {
     /// Appends a message. Returns false if more than `bytes_max` wait then.
+    ///
+    /// Pushed chunks have a bound of their own, beyond which they are dropped. They are repeated
+    /// anyway, and would end the next session too.
     pub fn push(&mut self, pg: PgId, message: Message, bytes_max: usize) -> bool {
-        self.bytes += charge(&message);
+        if message.kind == kind::PG_PUSH && self.push_bytes >= bytes_max {
+            return true;
+        }
+        *self.counter_of(&message) += charge(&message);
         self.messages.push_back((pg, message));
         self.bytes <= bytes_max
     }
@@ -36,8 +44,12 @@ impl Backlog {
 
     pub fn pop(&mut self) -> Option<Message> {
         let (_, message) = self.messages.pop_front()?;
-        self.bytes -= charge(&message);
+        *self.counter_of(&message) -= charge(&message);
         Some(message)
+    }
+
+    fn counter_of(&mut self, message: &Message) -> &mut usize {
+        if message.kind == kind::PG_PUSH { &mut self.push_bytes } else { &mut self.bytes }
     }
 }
 
@@ -54,5 +66,17 @@ mod tests {
         assert_eq!(fits, [true; 4]);
         backlog.pop();
         assert_eq!([0, 0].map(|kind| backlog.push(pg, of(kind), 250)), [true, false]);
+    }
+
+    #[test]
+    fn chunks_beyond_the_bound_are_dropped_and_leave_room_for_other_messages() {
+        let (mut backlog, pg) = (Backlog::default(), PgId { pool: PoolId(1), seed: 0 });
+        let of = |kind| Message { kind, front: vec![0; 100].into(), ..Message::default() };
+        for _ in 0..2 {
+            assert!((0..10).all(|_| backlog.push(pg, of(kind::PG_PUSH), 150)));
+            assert!(backlog.push(pg, of(0), 150));
+            let kinds = std::iter::from_fn(|| backlog.pop()).map(|message| message.kind);
+            assert_eq!(Vec::from_iter(kinds), [kind::PG_PUSH, kind::PG_PUSH, 0]);
+        }
     }
 }

@@ -2,10 +2,12 @@
 
 import os
 
+import rados
 from harness import Cluster, until
 
-# Four writes for each PG, so that it is recovered during peering.
-PGS, OBJECTS = 128, 512
+# A few writes for each PG, so that it is recovered during peering.
+PGS, OBJECTS = 128, 384
+DATA = os.urandom(3 << 20)
 
 
 def is_clean():
@@ -13,21 +15,43 @@ def is_clean():
     return all(pg["state"] == "active+clean" and len(pg["acting"]) == 2 for pg in pgs)
 
 
+def write_data(name):
+    pool.write_full(name, DATA)
+
+
+def read_data(name):
+    return pool.read(name, len(DATA))
+
+
+def write_value(name):
+    """A value cannot be cut into smaller chunks."""
+    with rados.WriteOpCtx() as op:
+        pool.set_omap(op, ("key",), (DATA,))
+        pool.operate_write_op(op, name)
+
+
+def read_value(name):
+    with rados.ReadOpCtx() as op:
+        pairs, _ = pool.get_omap_vals_by_keys(op, ("key",))
+        pool.operate_read_op(op, name)
+        return dict(pairs)["key"]
+
+
 options = "--port", os.environ["PORT"], "--osds", 2, "--osd-size", "2GiB", "--pool", f"many:2:{PGS}"
-with Cluster("own", *options) as c:
-    c.command("osd primary-affinity", id=1, weight=0.0)
-    c.command("osd pool set", pool="many", var="min_size", val="1")
-    pool = c.client.open_ioctx("many")
-    command = c.stop("osd.1")
-    data = os.urandom(1 << 20)
-    for n in range(OBJECTS):
-        pool.write_full(f"o{n}", data)
-    until("the PGs are degraded", lambda: not is_clean())
+for directory, write, read in ("data", write_data, read_data), ("values", write_value, read_value):
+    with Cluster(directory, *options) as c:
+        c.command("osd primary-affinity", id=1, weight=0.0)
+        c.command("osd pool set", pool="many", var="min_size", val="1")
+        pool = c.client.open_ioctx("many")
+        command = c.stop("osd.1")
+        for n in range(OBJECTS):
+            write(f"o{n}")
+        until("the PGs are degraded", lambda: not is_clean())
 
-    c.start("osd.1", command)
-    until("the PGs are recovered", is_clean)
-    assert "osd.1 failed (reported" not in (c.directory / "log/mon.a.log").read_text()
+        c.start("osd.1", command)
+        until("the PGs are recovered", is_clean)
+        assert "osd.1 failed (reported" not in (c.directory / "log/mon.a.log").read_text()
 
-    # The returned OSD answers alone.
-    c.stop("osd.0")
-    assert all(pool.read(f"o{n}", len(data)) == data for n in range(OBJECTS))
+        # The returned OSD answers alone.
+        c.stop("osd.0")
+        assert all(read(f"o{n}") == DATA for n in range(OBJECTS))
