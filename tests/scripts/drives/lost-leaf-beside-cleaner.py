@@ -31,5 +31,6 @@ with Rig(osds=3, has_spare=True) as rig:
     large = os.urandom(256 << 10)
     overwrites = ((f"o{generator.randrange(32)}", generator.randrange(16) << 18, large) for _ in range(2000))
     write_all(pool, overwrites, depth=8)
-    assert "OSD_UNCLEANABLE" in rig.describe()
+    # A PG whose write needs the lost page leaves the OSD, which the others may then not fill.
+    assert "OSD_UNCLEANABLE" in rig.describe() or "beside a lost page" in rig.log(0)
     rig.drain()
