@@ -313,7 +313,8 @@ async fn check_allocation(image: &Image, State { id, name, data }: &State) -> Ch
     }
     ensure!(types::is_zero(&holes), "{name} has data in a hole");
     let used = async |whole_objects| Diff { image, from: None, whole_objects }.used().await;
-    let (estimate, exact) = (used(true).await?, used(false).await?);
+    // A copy-up may add an object to the snapshot meanwhile, so the estimate comes last.
+    let (exact, estimate) = (used(false).await?, used(true).await?);
     ensure!(estimate >= exact, "{name} uses {exact} bytes, and is estimated at {estimate}");
     Ok(())
 }
