@@ -12,7 +12,10 @@ use types::OsdId;
 /// Why a chunk could neither be read nor decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unavailable {
-    /// More chunks may turn up, when an OSD returns or replies.
+    /// An OSD that is up in this map has not replied. It will, or a later map shows one of the
+    /// two as down.
+    Unanswered,
+    /// More chunks may turn up, when an OSD returns or can read its metadata.
     Unfound,
     /// All OSDs have replied and they have enough chunks, but cannot read enough of them.
     Unreadable,
@@ -31,6 +34,8 @@ pub struct Gathered {
     /// Positions of which any OSD has a chunk, readable or not.
     held: Positions,
     pub has_silent_osd: bool,
+    /// A request got no reply at all, not even an error.
+    is_unanswered: bool,
     /// Some OSD cannot read a block now, which might yet disprove doubtful zeros.
     has_bad_block: bool,
 }
@@ -48,6 +53,7 @@ impl Gathered {
             doubtful: 0,
             held,
             has_silent_osd: false,
+            is_unanswered: false,
             has_bad_block: false,
         }
     }
@@ -88,11 +94,12 @@ impl Gathered {
     ) {
         let positions = all_positions(primary.code) & !distrusted;
         let sources: Vec<_> = primary.holders().into_iter().map(|osd| (osd, positions)).collect();
-        self.has_silent_osd = false;
+        (self.has_silent_osd, self.is_unanswered) = (false, false);
         self.add(primary, &sources, is_done).await;
     }
 
     pub fn take(&mut self, primary: &Primary, from: OsdId, reply: Reply) {
+        self.is_unanswered |= matches!(reply, Reply::Failed);
         let Reply::Data { chunks, mut unreadable } = reply else {
             self.has_silent_osd = true;
             return;
@@ -143,6 +150,7 @@ impl Gathered {
         let is_final = !self.has_silent_osd && primary.holes() == 0;
         match is_final && self.has_enough_chunks(primary) {
             true => Unavailable::Unreadable,
+            false if self.is_unanswered => Unavailable::Unanswered,
             false => Unavailable::Unfound,
         }
     }

@@ -247,7 +247,7 @@ impl Wait {
         }
 
         let now = primary.io.now();
-        if is_worth_waiting(primary, object, stripe).await {
+        if shortage == Unavailable::Unanswered || is_worth_waiting(primary, object, stripe).await {
             self.hopeful_at = now;
         } else if now >= self.hopeful_at + PATIENCE {
             return false;

@@ -164,3 +164,25 @@ fn without_a_spare_chunk_stripes_are_folded_only_under_pressure_and_also_after_a
     pool.wait_until("all is folded", |pool| used_percent(pool) == 100);
     assert_reads(&mut pool, &model);
 }
+
+/// The primary's map shows all OSDs as up, and the overwrite has released the stripe of the read.
+#[test]
+fn a_read_on_a_primary_that_is_cut_off_waits_although_its_object_is_overwritten() {
+    let mut pool = Scripted::new(Coding { k: 2, m: 1, tuning: patient() }, 3, 64 << 20);
+    pool.write_objects(1, OBJECT_BYTES);
+    let primary = pool.cluster.osds[pool.locate("0").1[0] as usize].host;
+    for other in Vec::from_iter(pool.cluster.hosts()).into_iter().filter(|host| *host != primary) {
+        let cut_off = [primary, pool.probe.host].into_iter();
+        pool.cluster.world.cut.extend(cut_off.flat_map(|host| [(host, other), (other, host)]));
+    }
+
+    let ops = [Op::read(0, 0), Op::write_full("new".into())];
+    pool.probe.submit(ops.map(|op| objecter::Request::Op(pool.spec("0", op))));
+    pool.cluster.world.run_for(Duration::from_secs(30));
+    assert_eq!(pool.probe.left(), 2);
+
+    pool.cluster.world.cut.clear();
+    let done = pool.probe.wait(&mut pool.cluster).unwrap();
+    let succeeds = |done| matches!(done, objecter::Completion::Op(reply) if reply.result >= 0);
+    assert!(done.into_iter().all(succeeds));
+}
