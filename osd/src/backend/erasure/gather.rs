@@ -34,8 +34,6 @@ pub struct Gathered {
     /// Positions of which any OSD has a chunk, readable or not.
     held: Positions,
     pub has_silent_osd: bool,
-    /// A request got no reply at all, not even an error.
-    is_unanswered: bool,
     /// Some OSD cannot read a block now, which might yet disprove doubtful zeros.
     has_bad_block: bool,
 }
@@ -53,7 +51,6 @@ impl Gathered {
             doubtful: 0,
             held,
             has_silent_osd: false,
-            is_unanswered: false,
             has_bad_block: false,
         }
     }
@@ -94,12 +91,11 @@ impl Gathered {
     ) {
         let positions = all_positions(primary.code) & !distrusted;
         let sources: Vec<_> = primary.holders().into_iter().map(|osd| (osd, positions)).collect();
-        (self.has_silent_osd, self.is_unanswered) = (false, false);
+        self.has_silent_osd = false;
         self.add(primary, &sources, is_done).await;
     }
 
     pub fn take(&mut self, primary: &Primary, from: OsdId, reply: Reply) {
-        self.is_unanswered |= matches!(reply, Reply::Failed);
         let Reply::Data { chunks, mut unreadable } = reply else {
             self.has_silent_osd = true;
             return;
@@ -147,11 +143,12 @@ impl Gathered {
     }
 
     pub fn shortage(&self, primary: &Primary) -> Unavailable {
-        let is_final = !self.has_silent_osd && primary.holes() == 0;
-        match is_final && self.has_enough_chunks(primary) {
-            true => Unavailable::Unreadable,
-            false if self.is_unanswered => Unavailable::Unanswered,
-            false => Unavailable::Unfound,
+        if self.has_silent_osd {
+            Unavailable::Unanswered
+        } else if primary.holes() == 0 && self.has_enough_chunks(primary) {
+            Unavailable::Unreadable
+        } else {
+            Unavailable::Unfound
         }
     }
 
