@@ -216,6 +216,12 @@ impl World {
         }
     }
 
+    pub(crate) fn tick(&mut self) {
+        let mut out = Vec::new();
+        self.shard.on_tick(NOW, &self.view, &mut out);
+        self.take(out);
+    }
+
     /// Until the device has nothing more to do.
     pub(crate) fn settle(&mut self) {
         for _ in 0..1_000_000 {

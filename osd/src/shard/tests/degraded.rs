@@ -186,9 +186,7 @@ impl Recovery {
     }
 
     fn tick(&mut self) {
-        let mut out = Vec::new();
-        self.w.shard.on_tick(NOW, &self.w.view, &mut out);
-        self.w.take(out);
+        self.w.tick();
         self.answer();
     }
 }
@@ -235,11 +233,11 @@ fn an_object_that_clients_write_is_pushed_however_long_its_chunks_take() {
         assert!(r.w.shard.shared.pgs[&PG].targets.is_recovering(TARGET));
 
         let mut acks = VecDeque::new();
-        for now in 0..24 * round_trip {
-            r.send(100 + now, "y", Op::write(0, Bytes::from_static(b"data")));
+        for tick in 0..24 * round_trip {
+            r.send(100 + tick, "y", Op::write(0, Bytes::from_static(b"data")));
             r.tick();
-            acks.extend(r.chunks.drain(..).map(|chunk| (now + round_trip, chunk)));
-            while let Some((_, (object, seq))) = acks.pop_front_if(|(due, _)| *due <= now) {
+            acks.extend(r.chunks.drain(..).map(|chunk| (tick + round_trip, chunk)));
+            while let Some((_, (object, seq))) = acks.pop_front_if(|(due, _)| *due <= tick) {
                 r.hear(Body::PushAck { object, seq, begun: false });
             }
         }

@@ -92,12 +92,6 @@ impl World {
         std::mem::take(&mut self.sent)
     }
 
-    fn tick(&mut self) {
-        let mut out = Vec::new();
-        self.shard.on_tick(NOW, &self.view, &mut out);
-        self.take(out);
-    }
-
     fn leave_acting_set(&mut self) {
         let map = Rc::make_mut(&mut self.view.map);
         map.epoch = map.epoch.next();

@@ -173,9 +173,7 @@ fn a_pg_that_cannot_be_read_now_is_loaded_later_and_not_made_anew() {
     assert_eq!(w.told(Body::Query), [], "no OSD is told that there is no copy");
     for fails in [true, true, false] {
         w.reads_fail = fails;
-        let mut out = Vec::new();
-        w.shard.on_tick(NOW, &w.view, &mut out);
-        w.take(out);
+        w.tick();
         w.settle();
         assert_eq!(w.shard.shared.pgs.is_empty(), fails);
     }
@@ -201,9 +199,7 @@ fn what_clients_ask_of_a_pg_waits_until_it_is_loaded() {
     w.send(4, "a", Op::append(Bytes::from_static(b"z")));
     w.send(5, "a", Op::read(0, 0));
     w.reads_fail = false;
-    let mut out = Vec::new();
-    w.shard.on_tick(NOW, &w.view, &mut out);
-    w.take(out);
+    w.tick();
     w.settle();
     assert_eq!((w.results(), w.dropped.len()), (vec![(4, 0), (5, 0)], 2));
     assert_eq!(w.replies[1].1.outcomes[0].output.to_bytes(), &b"xz"[..]);

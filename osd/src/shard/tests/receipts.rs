@@ -83,9 +83,7 @@ fn a_receipt_that_arrives_after_its_revocation_is_refused() {
 fn a_lost_page_ends_the_receipt_durably() {
     let mut w = World::with_lost_page(2).with_receipt();
     w.answer_scrub();
-    let mut out = Vec::new();
-    w.shard.on_tick(NOW, &w.view, &mut out);
-    w.take(out);
+    w.tick();
     w.settle();
     assert!(!w.shard.shared.store.lost.is_empty());
     assert_eq!((w.recall(), w.keep(11)), (None, Reply::Failed));

@@ -14,10 +14,8 @@ impl World {
         (0..TICKS_PER_CHUNK).flat_map(|_| self.sent_at_tick()).collect()
     }
 
-    pub(super) fn sent_at_tick(&mut self) -> Vec<(OsdId, Body)> {
-        let mut out = Vec::new();
-        self.shard.on_tick(NOW, &self.view, &mut out);
-        self.take(out);
+    fn sent_at_tick(&mut self) -> Vec<(OsdId, Body)> {
+        self.tick();
         self.settle();
         std::mem::take(&mut self.sent)
     }

@@ -290,9 +290,7 @@ fn objects_stay_unfound_while_the_log_is_trimmed() {
     let mut w = World::with_unfound();
     for tid in 0..10 * ENTRIES_KEPT as u64 {
         w.send(tid, "y", Op::create(false));
-        let mut out = Vec::new();
-        w.shard.on_tick(NOW, &w.view, &mut out);
-        w.take(out);
+        w.tick();
         w.settle();
     }
     assert!(w.shard.shared.pgs[&PG].log().len() <= ENTRIES_KEPT + 4 * TRIM_BATCH);
