@@ -32,6 +32,7 @@ mod retry_timer;
 pub mod scheme;
 pub mod scrub_record;
 mod split;
+mod stragglers;
 mod targets;
 pub mod totals;
 mod unfound;

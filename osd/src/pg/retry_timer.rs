@@ -42,6 +42,15 @@ impl RetryTimer {
         true
     }
 
+    pub fn timeout(&self) -> u32 {
+        self.timeout
+    }
+
+    /// Notes that a part of the requests is repeated after this timeout, in spite of progress.
+    pub fn on_repeat(&mut self) {
+        (self.idle, self.has_expired) = (0, true);
+    }
+
     /// Makes the timer expire at the next tick, because what was in flight may be lost.
     pub fn on_session_lost(&mut self) {
         self.is_session_lost = true;

@@ -25,6 +25,7 @@ use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
 use super::retry_timer::RetryTimer;
+use super::stragglers::Stragglers;
 use super::{Effect, LocalCopy, meta_object};
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
@@ -36,6 +37,7 @@ pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
     timer: RetryTimer,
+    stragglers: Stragglers,
     /// It has no free space for the next write.
     short: bool,
     /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
@@ -117,6 +119,18 @@ impl Target {
             copy.queue.insert(object.clone());
         }
         cannot || lacks
+    }
+    /// Counts a tick, and repeats the pushes that others have overtaken.
+    fn repeat_stragglers(&mut self, fx: &mut Vec<Effect>) {
+        let Step::Following { told: None, copy, .. } = &self.step else { return };
+        let overtaken = self.stragglers.on_tick(&copy.in_flight, self.timer.timeout());
+        if overtaken.is_empty() {
+            return;
+        }
+
+        self.timer.on_repeat();
+        let pushes = copy.started().filter(|(object, _)| overtaken.contains(object));
+        fx.extend(pushes.map(|(object, base)| Effect::Push { to: self.osd, object, base }));
     }
     /// The request that the target has not confirmed yet, if any.
     fn request(&self) -> Option<Body> {
@@ -276,6 +290,7 @@ impl Targets {
             osd,
             step: Step::Log,
             timer: RetryTimer::default(),
+            stragglers: Stragglers::default(),
             short: false,
             counts,
         };
@@ -436,14 +451,21 @@ impl Targets {
         }
     }
 
+    pub fn on_chunk_sent(&mut self, osd: OsdId, object: &HObject) {
+        if let Some(target) = self.note_progress(osd) {
+            target.stragglers.on_chunk_sent(object);
+        }
+    }
+
     pub(super) fn timer_of(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
         self.targets.iter_mut().find(|target| target.osd == osd).map(|target| &mut target.timer)
     }
 
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
-        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) =
+        if let Some(Target { step: Step::Following { copy, begun, .. }, stragglers, .. }) =
             self.note_progress(osd)
         {
+            stragglers.on_pushed(object);
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
@@ -489,14 +511,16 @@ impl Targets {
         }
     }
 
-    /// Repeats the requests and pushes of targets whose timer expires.
+    /// Repeats the requests and pushes of targets whose timer expires, and overtaken pushes.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
         for target in &mut self.targets {
             if !target.timer.expires() {
+                target.repeat_stragglers(fx);
                 continue;
             }
+            target.stragglers = Stragglers::default();
             let to = target.osd;
             fx.extend(target.request().map(|body| Effect::Send { to, body }));
             if let Step::Following { told: None, copy, .. } = &target.step {

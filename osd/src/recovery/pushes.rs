@@ -161,6 +161,7 @@ impl Pushes {
         if let Some(timer) = cx.pg.retry_timer(to) {
             timer.restart();
         }
+        cx.pg.targets.on_chunk_sent(to, &key.2);
         let body =
             Body::Push { object: key.2, seq: t.seq, chunk: Box::new(Chunk { as_of, ..chunk }) };
         cx.send(to, body);

@@ -27,14 +27,18 @@ impl Recovery {
     }
 
     fn with_min_size(min_size: u8, op: Op) -> Self {
+        // These take the places of the first pushes.
+        Self::with_objects(min_size, op, (4..8).map(|n| format!("other{n}")))
+    }
+
+    fn with_objects(min_size: u8, op: Op, others: impl Iterator<Item = String>) -> Self {
         let mut w = World::with_features(&[0], 0, FEATURES);
         w.next_interval();
         w.send(1, "x", write());
         w.snap_context = SnapContext { seq: 1, snaps: vec![1] };
         w.send(2, "x", write());
         w.send(3, "y", op);
-        // These take the places of the first pushes.
-        (4..8).for_each(|tid| w.send(tid, &format!("other{tid}"), write()));
+        (4..).zip(others).for_each(|(tid, name)| w.send(tid, &name, write()));
         w.settle();
         let mut map = (*World::with_features(&[0, 1], 0, FEATURES).view.map).clone();
         (map.epoch, map.info[0].up_from, map.info[0].up_thru) = (Epoch(9), Epoch(9), Epoch(9));
@@ -243,6 +247,30 @@ fn an_object_that_clients_write_is_pushed_however_long_its_chunks_take() {
         }
         assert!(!r.w.shard.shared.pgs[&PG].targets.is_recovering(TARGET), "{round_trip}");
     }
+}
+
+/// Returns the tick at which the first chunk is repeated, which is lost. The chunks of other
+/// objects take `round_trip` ticks.
+fn repeat_beside_other_pushes(round_trip: u64) -> Option<u64> {
+    let mut r = Recovery::with_objects(2, write(), (0..100).map(|n| n.to_string()));
+    r.follow();
+    let lost = r.chunks.remove(0);
+
+    let mut acks = VecDeque::new();
+    (0..80).find(|tick| {
+        acks.extend(r.chunks.drain(..).map(|chunk| (tick + round_trip, chunk)));
+        while let Some((_, (object, seq))) = acks.pop_front_if(|(due, _)| *due <= *tick) {
+            r.hear(Body::PushAck { object, seq, begun: false });
+        }
+        r.tick();
+        r.chunks.contains(&lost)
+    })
+}
+
+#[test]
+fn a_lost_chunk_is_repeated_when_later_pushes_have_overtaken_it() {
+    assert_eq!(repeat_beside_other_pushes(0), Some(15));
+    assert_eq!(repeat_beside_other_pushes(6), Some(27), "it waits for a complete later object");
 }
 
 #[test]
