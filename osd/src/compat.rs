@@ -22,6 +22,7 @@
 //! | 0.4.0 | reserves scrubs | it does not reply (`scrub/reserver.rs`) |
 //! | 0.5.0 | sends executed requests with its log | they have no bytes (`pg/executed.rs`) |
 //! | 0.6.0 | says from when epochs are unknown | `CopyInfo::past_unknown_from` is 0 |
+//! | 0.6.0 | declines a pull that it cannot serve | it does not reply (`scrub/pulls.rs`) |
 //! | 0.6.0 | verifies the zeros in a chunk | `Zeros::Unchecked` |
 //! | 0.6.0 | takes acknowledgements on its own sessions | its `RepOp` lacks that flag |
 //!

@@ -271,6 +271,11 @@ pub enum Body {
         object: HObject,
         seq: u32,
     },
+    /// A replica cannot send the object that its primary pulls. Releases up to 0.5.0 take this for
+    /// a `Have` of no transfer, and ignore it.
+    Declined {
+        object: HObject,
+    },
     /// Which objects follow this one?
     List {
         after: HObject,
@@ -367,7 +372,7 @@ impl Body {
             Self::Scrubbed { is_offer: false, .. } => kind::PG_SCRUBBED,
             // Older releases ignore this kind. They would store any record that came with the other.
             Self::Scrubbed { is_offer: true, .. } => kind::PG_SCRUB_OFFER,
-            Self::Have { .. } => kind::PG_HAVE,
+            Self::Have { .. } | Self::Declined { .. } => kind::PG_HAVE,
             Self::Chunks(_) => kind::PG_CHUNKS,
         }
     }
@@ -583,6 +588,10 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgObject::create(b, h, object.to_vec(), *seq, 0, false);
             finish(b, root)
         }
+        Body::Declined { object } => {
+            let root = schema::PgObject::create(b, h, object.to_vec(), 0, 0, true);
+            finish(b, root)
+        }
         Body::Push { object, seq, chunk } => {
             let c = chunk;
             let xattrs = put_pairs(b, &c.xattrs);
@@ -772,8 +781,12 @@ impl<'a> Front<'a> {
                 (t.head(), Body::PushAck { object, seq, begun: self.value(t.begun())? })
             }
             kind::PG_HAVE => {
-                let (head, object, seq) = self.about_object()?;
-                (head, Body::Have { object, seq })
+                let t: schema::PgObjectRef<'_> = self.root()?;
+                let (object, seq) = (self.hobject(t.object())?, self.value(t.sequence())?);
+                match self.value(t.begun())? {
+                    true => (t.head(), Body::Declined { object }),
+                    false => (t.head(), Body::Have { object, seq }),
+                }
             }
             kind::PG_LIST => {
                 let (head, after, _) = self.about_object()?;

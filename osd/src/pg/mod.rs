@@ -843,7 +843,11 @@ impl Pg {
             }
             // A repair that has failed leaves an object with the right version and without its data.
             Body::Pull { object, .. }
-                if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) => {}
+                if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) =>
+            {
+                let body = Body::Declined { object };
+                fx.extend(self.is_replica().then_some(Effect::Send { to: from, body }));
+            }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries, executed } => {
                 self.on_activate(from, keep, reset, entries, &executed, fx)
@@ -871,6 +875,7 @@ impl Pg {
             }
             // It also handles scrubs and the messages of back ends.
             Body::Have { .. }
+            | Body::Declined { .. }
             | Body::Look { .. }
             | Body::Seen { .. }
             | Body::Repair { .. }

@@ -470,6 +470,11 @@ impl Receiver {
             && received.unwrap_or_else(|| !cx.pg.local.is_dirty(object) && is_trusted(cx.pg, info))
     }
 
+    /// Whether a chunk of the object has been submitted, and is not durable yet.
+    pub fn is_storing(&self, key: &(PgId, HObject)) -> bool {
+        self.receiving.get(key).is_some_and(|receiving| receiving.stored != receiving.next)
+    }
+
     /// Forgets how far an object has been received. Each sender numbers its transfers itself.
     pub fn cancel(&mut self, pg: PgId, object: HObject) {
         self.receiving.remove(&(pg, object));

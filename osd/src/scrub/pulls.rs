@@ -5,6 +5,9 @@
 //!
 //! Both copies have the same version, so the other one's data are written over the local data. Nothing readable is given
 //! up, and two damaged copies can make an intact one.
+//!
+//! Each replica gets two attempts. Silence says nothing about its copy, so such an attempt is
+//! repeated with twice the patience.
 
 use super::Repairs;
 use crate::client_op::{ClientOp, Damage, Origin};
@@ -14,8 +17,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{HObject, Instant, OsdId, PgId};
 
-/// Silence after which the next replica is asked.
+/// The time without progress after which the next replica is asked, until one has been silent.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The most attempts that are repeated for one replica. Up to 0.5.0, one that cannot send the
+/// object never says so.
+const REPEATS_MAX: usize = 4;
 
 #[derive(Debug)]
 struct Pull {
@@ -24,10 +30,25 @@ struct Pull {
     from: OsdId,
     asked: usize,
     heard_at: Instant,
+    /// Since then, that replica has declined, or has sent a chunk that was not stored.
+    has_replied: bool,
+    /// The replica of each attempt that has ended in silence.
+    silent: Vec<OsdId>,
     /// That replica cannot read all of it.
     lost: bool,
     /// Some of it has come from a replica that could not.
     patched: bool,
+}
+
+impl Pull {
+    /// The number of attempts in which the replica that is asked now has been silent.
+    fn silences(&self) -> usize {
+        self.silent.iter().filter(|osd| **osd == self.from).count()
+    }
+
+    fn deadline(&self) -> Instant {
+        self.heard_at + PATIENCE * (1 << self.silences())
+    }
 }
 
 /// What the receiver of a chunk has to know about repairs of its object.
@@ -62,8 +83,16 @@ impl Pulls {
     pub fn start(&mut self, cx: &mut PgContext<'_>, repairs: &Repairs, op: Box<ClientOp>) {
         cx.hold(&op);
         let key = (op.pg, op.request.object.clone());
-        let (from, heard_at) = (cx.me, cx.now.mono);
-        let pull = Pull { op, from, asked: 0, heard_at, lost: false, patched: false };
+        let pull = Pull {
+            op,
+            from: cx.me,
+            asked: 0,
+            heard_at: cx.now.mono,
+            has_replied: false,
+            silent: Vec::new(),
+            lost: false,
+            patched: false,
+        };
         self.pulls.insert(key.clone(), pull);
         self.ask_next(cx, repairs, key);
     }
@@ -73,7 +102,6 @@ impl Pulls {
         let Some(pull) = self.pulls.get_mut(&key) else { return };
         cx.defer_recovery(RecoveryAction::CancelReceive(Box::new(object.clone())));
 
-        // Each replica is asked twice, because a request or its reply may be lost.
         let sources = repairs.sources(&key);
         let others: Vec<OsdId> = match sources {
             // A client may fail to read the copy here after the scrub has found it right.
@@ -82,8 +110,11 @@ impl Pulls {
         };
         let is_replaced = sources.is_some_and(|(_, is_verified)| is_verified)
             || cx.pg.replaced().contains(object);
-        if let Some(from) = others.iter().chain(&others).nth(pull.asked).copied() {
-            (pull.from, pull.heard_at, pull.lost) = (from, cx.now.mono, false);
+        // Each replica is asked twice, because its read error may pass.
+        let repeats = pull.silent.iter().filter(|osd| others.contains(osd));
+        if let Some(from) = others.iter().chain(&others).chain(repeats).nth(pull.asked).copied() {
+            (pull.from, pull.heard_at) = (from, cx.now.mono);
+            (pull.has_replied, pull.lost) = (false, false);
             pull.asked += 1;
             return cx.update(|pg, fx| match is_replaced {
                 true => pg.local.repair(object, from, fx),
@@ -124,8 +155,16 @@ impl Pulls {
 
     /// Asks the next replica for each pull that has stalled.
     pub fn on_tick(&mut self, cx: &mut Context<'_>, repairs: &Repairs) {
-        let silent = self.pulls.iter().filter(|(_, r)| cx.now.mono >= r.heard_at + PATIENCE);
-        for key in silent.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+        let mut stalled = Vec::new();
+        for (key, pull) in self.pulls.iter_mut().filter(|(_, pull)| cx.now.mono >= pull.deadline())
+        {
+            if !pull.has_replied && pull.silences() < REPEATS_MAX {
+                pull.silent.push(pull.from);
+            }
+            stalled.push(key.clone());
+        }
+
+        for key in stalled {
             cx.with_pg(key.0, |cx| self.ask_next(cx, repairs, key));
         }
     }
@@ -139,9 +178,16 @@ impl Pulls {
         is_last: bool,
     ) {
         let Some(pull) = self.pulls.get_mut(&key) else { return };
-        pull.heard_at = cx.now.mono;
+        (pull.heard_at, pull.has_replied) = (cx.now.mono, false);
         if is_last {
             self.finish(cx, repairs, key);
+        }
+    }
+
+    /// A replica has declined, or has sent a chunk that is not stored.
+    pub fn on_useless_reply(&mut self, key: &(PgId, HObject), from: OsdId) {
+        if let Some(pull) = self.pulls.get_mut(key).filter(|pull| pull.from == from) {
+            pull.has_replied = true;
         }
     }
 

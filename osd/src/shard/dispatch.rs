@@ -335,8 +335,13 @@ impl Parts {
         match body {
             Body::Push { object, seq, chunk } => {
                 let repair = self.pulls.state(&self.repairs, pg, &object);
-                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, *chunk, repair)
+                let pulled = repair.source.map(|_| (pg, object.clone()));
+                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, *chunk, repair);
+                if let Some(key) = pulled.filter(|key| !self.receiver.is_storing(key)) {
+                    self.pulls.on_useless_reply(&key, from);
+                }
             }
+            Body::Declined { object } => self.pulls.on_useless_reply(&(pg, object), from),
             Body::PushAck { object, seq, begun } => {
                 self.repairs.on_progress(cx.now.mono, &(pg, object.clone()), from);
                 self.pushes.on_ack(cx, ChunkId { pg, from, object, seq }, begun)

@@ -78,19 +78,13 @@ fn what_no_member_sends_is_an_error_and_keeps_the_rest() {
     let mut w = World::damaged();
     w.send(2, "x", Op::read(0, 0));
     w.settle();
-    let absent = Chunk { first: true, last: true, absent: true, ..Chunk::default() };
-    w.chunk(1 << 16, absent);
     let older = Chunk { first: true, last: true, ..Chunk::default() };
+    w.chunk(1 << 16, Chunk { absent: true, ..older.clone() });
+    w.tick_pulls(3);
     w.chunk(2 << 16, older);
     assert_eq!(w.output(2), None, "members that disagree replace nothing");
-    for seconds in [3, 6, 9] {
-        let (mut out, view) = (Vec::new(), w.view.clone());
-        let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
-        w.shard.on_tick(now, &view, &mut out);
-        w.take(out);
-        w.settle();
-    }
-    assert_eq!((w.pulls(), w.results().pop()), (1, Some((2, -5))));
+    w.tick_pulls(6);
+    assert_eq!((w.pulls(), w.results().pop()), (0, Some((2, -5))));
     assert!(!w.shard.shared.pgs[&super::PG].is_being_copied());
     w.send(3, "x", Op::read(16384, 10));
     w.settle();
@@ -98,6 +92,26 @@ fn what_no_member_sends_is_an_error_and_keeps_the_rest() {
 }
 
 /// The object's info as it is stored.
+/// The second in which a read fails, if the replica gives this reply each second.
+fn failure_of_read(reply: Option<Body>) -> Option<u64> {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::read(0, 0));
+    w.settle();
+    (1..200).find(|second| {
+        if let Some(body) = &reply {
+            w.told(body.clone());
+        }
+        w.tick_pulls(*second);
+        w.results().contains(&(2, EIO))
+    })
+}
+
+#[test]
+fn a_read_fails_soon_if_the_replica_declines_and_late_if_it_is_silent() {
+    assert_eq!(failure_of_read(Some(Body::Declined { object: x_at(SnapId::HEAD) })), Some(4));
+    assert_eq!(failure_of_read(None), Some(94));
+}
+
 fn info_of(w: &World) -> (Bytes, Bytes) {
     let object = HObject::head(super::PG.pool, "", "", "x");
     let name = crate::ops::info::INFO_XATTR;
@@ -169,11 +183,21 @@ impl World {
         self.shard.shared.pgs[&super::PG].local.dirt(&x_at(SnapId::HEAD))
     }
 
+    fn tick_pulls(&mut self, seconds: u64) {
+        let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
+        self.with(now, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
+        self.settle();
+    }
+
+    /// Lets the replica decline both requests for the head or its clone.
     fn time_pulls_out(&mut self) {
         for seconds in [3, 6] {
-            let now = Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW };
-            self.with(now, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
-            self.settle();
+            let sent = std::mem::take(&mut self.sent);
+            for snap in [SNAP, SnapId::HEAD] {
+                self.told(Body::Declined { object: x_at(snap) });
+            }
+            self.sent = sent;
+            self.tick_pulls(seconds);
         }
     }
 
@@ -254,7 +278,9 @@ fn no_head_is_rolled_back_to_a_clone_whose_repair_has_failed() {
 #[test]
 fn a_replica_does_not_send_an_object_whose_repair_has_failed() {
     let mut w = World::replica_with_torn_head();
-    assert_eq!(w.told(Body::Pull { object: x_at(SnapId::HEAD), base: None }), []);
+    let object = x_at(SnapId::HEAD);
+    let sent = w.told(Body::Pull { object: object.clone(), base: None });
+    assert_eq!(sent, [(super::PRIMARY, Body::Declined { object })]);
 }
 
 #[test]
