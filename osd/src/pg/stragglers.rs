@@ -3,6 +3,9 @@
 //! Any push's progress restarts the target's timer. A push whose chunk was dropped or refused would
 //! then wait for as long as clients need other objects. Sessions keep their order, so a push is
 //! repeated when one that has sent its last chunk later is complete. A slow link causes no repeat.
+//!
+//! A push that a read error has ended is repeated only for a client. The error may pass while the
+//! others go on, and a few more attempts would give up the block.
 
 use std::collections::BTreeSet;
 use types::HObject;
@@ -15,11 +18,18 @@ pub(super) struct Stragglers {
     age: u32,
     /// Whether a chunk that was sent after that tick has completed its object.
     are_overtaken: bool,
+    /// The pushes that a read error has ended.
+    failed: BTreeSet<HObject>,
 }
 
 impl Stragglers {
     pub fn on_chunk_sent(&mut self, object: &HObject) {
         self.objects.remove(object);
+        self.failed.remove(object);
+    }
+
+    pub fn on_failed(&mut self, object: &HObject) {
+        self.failed.insert(object.clone());
     }
 
     pub fn on_pushed(&mut self, object: &HObject) {
@@ -27,14 +37,42 @@ impl Stragglers {
     }
 
     /// Counts a tick. Returns the objects that are overtaken and silent for `timeout` ticks.
-    pub fn on_tick(&mut self, in_flight: &BTreeSet<HObject>, timeout: u32) -> BTreeSet<HObject> {
+    /// Clients wait for those in `awaited`.
+    pub fn on_tick(
+        &mut self,
+        in_flight: &BTreeSet<HObject>,
+        awaited: &BTreeSet<HObject>,
+        timeout: u32,
+    ) -> BTreeSet<HObject> {
         self.age = self.age.saturating_add(1);
         let is_due = self.age >= timeout && (self.are_overtaken || self.objects.is_empty());
         if !is_due {
             return BTreeSet::new();
         }
 
-        let next = Self { objects: in_flight.clone(), ..Self::default() };
-        std::mem::replace(self, next).objects
+        (self.age, self.are_overtaken) = (0, false);
+        let mut overtaken = std::mem::replace(&mut self.objects, in_flight.clone());
+        overtaken.retain(|object| !self.failed.contains(object) || awaited.contains(object));
+        overtaken
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::PoolId;
+
+    #[test]
+    fn a_failed_push_is_repeated_only_for_a_client() {
+        let [failed, later] =
+            ["failed", "later"].map(|name| HObject::head(PoolId(1), "", "", name));
+        let in_flight = BTreeSet::from([failed.clone()]);
+        for awaited in [BTreeSet::new(), in_flight.clone()] {
+            let mut stragglers = Stragglers::default();
+            stragglers.on_failed(&failed);
+            stragglers.on_tick(&in_flight, &awaited, 1);
+            stragglers.on_pushed(&later);
+            assert_eq!(stragglers.on_tick(&in_flight, &awaited, 1), awaited);
+        }
     }
 }

@@ -121,9 +121,9 @@ impl Target {
         cannot || lacks
     }
     /// Counts a tick, and repeats the pushes that others have overtaken.
-    fn repeat_stragglers(&mut self, fx: &mut Vec<Effect>) {
+    fn repeat_stragglers(&mut self, awaited: &BTreeSet<HObject>, fx: &mut Vec<Effect>) {
         let Step::Following { told: None, copy, .. } = &self.step else { return };
-        let overtaken = self.stragglers.on_tick(&copy.in_flight, self.timer.timeout());
+        let overtaken = self.stragglers.on_tick(&copy.in_flight, awaited, self.timer.timeout());
         if overtaken.is_empty() {
             return;
         }
@@ -457,6 +457,13 @@ impl Targets {
         }
     }
 
+    /// Notes that a read error has ended the push of `object`.
+    pub fn on_push_failed(&mut self, osd: OsdId, object: &HObject) {
+        if let Some(target) = self.targets.iter_mut().find(|target| target.osd == osd) {
+            target.stragglers.on_failed(object);
+        }
+    }
+
     pub(super) fn timer_of(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
         self.targets.iter_mut().find(|target| target.osd == osd).map(|target| &mut target.timer)
     }
@@ -517,7 +524,7 @@ impl Targets {
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
         for target in &mut self.targets {
             if !target.timer.expires() {
-                target.repeat_stragglers(fx);
+                target.repeat_stragglers(&self.awaited, fx);
                 continue;
             }
             target.stragglers = Stragglers::default();

@@ -242,6 +242,7 @@ impl Pushes {
     fn abort(&mut self, cx: &mut PgContext<'_>, key: &TransferKey, error: ReadError) {
         cx.alarm(format!("pg {}: {} cannot be copied: {error}", key.0, key.2));
         self.transfers.remove(key);
+        cx.pg.targets.on_push_failed(key.1, &key.2);
         if cx.pg.is_replica() {
             cx.send(key.1, Body::Declined { object: key.2.clone() });
         }
