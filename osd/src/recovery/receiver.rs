@@ -470,9 +470,13 @@ impl Receiver {
             && received.unwrap_or_else(|| !cx.pg.local.is_dirty(object) && is_trusted(cx.pg, info))
     }
 
-    /// Whether a chunk of the object has been submitted, and is not durable yet.
-    pub fn is_storing(&self, key: &(PgId, HObject)) -> bool {
-        self.receiving.get(key).is_some_and(|receiving| receiving.stored != receiving.next)
+    /// Whether a chunk that has arrived would begin or continue the transfer, and was not stored.
+    pub fn has_refused(&self, id: &ChunkId, is_first: bool) -> bool {
+        match self.receiving_of(id) {
+            Some(receiving) if is_first => receiving.first != id.seq,
+            Some(receiving) => receiving.next == id.seq,
+            None => is_first,
+        }
     }
 
     /// Forgets how far an object has been received. Each sender numbers its transfers itself.

@@ -30,7 +30,7 @@ struct Pull {
     from: OsdId,
     asked: usize,
     heard_at: Instant,
-    /// Since then, that replica has declined, or has sent a chunk that was not stored.
+    /// Since then, that replica has declined, or has sent a chunk that was refused.
     has_replied: bool,
     /// The replica of each attempt that has ended in silence.
     silent: Vec<OsdId>,
@@ -184,7 +184,7 @@ impl Pulls {
         }
     }
 
-    /// A replica has declined, or has sent a chunk that is not stored.
+    /// A replica has declined, or has sent a chunk that is refused.
     pub fn on_useless_reply(&mut self, key: &(PgId, HObject), from: OsdId) {
         if let Some(pull) = self.pulls.get_mut(key).filter(|pull| pull.from == from) {
             pull.has_replied = true;

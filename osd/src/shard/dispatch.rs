@@ -335,10 +335,11 @@ impl Parts {
         match body {
             Body::Push { object, seq, chunk } => {
                 let repair = self.pulls.state(&self.repairs, pg, &object);
-                let pulled = repair.source.map(|_| (pg, object.clone()));
-                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, *chunk, repair);
-                if let Some(key) = pulled.filter(|key| !self.receiver.is_storing(key)) {
-                    self.pulls.on_useless_reply(&key, from);
+                let (id, is_first) = (ChunkId { pg, from, object, seq }, chunk.first);
+                let pulled = repair.source.map(|_| id.clone());
+                self.receiver.on_chunk(cx, id, *chunk, repair);
+                if let Some(id) = pulled.filter(|id| self.receiver.has_refused(id, is_first)) {
+                    self.pulls.on_useless_reply(&(pg, id.object), from);
                 }
             }
             Body::Declined { object } => self.pulls.on_useless_reply(&(pg, object), from),

@@ -110,6 +110,10 @@ fn failure_of_read(reply: Option<Body>) -> Option<u64> {
 fn a_read_fails_soon_if_the_replica_declines_and_late_if_it_is_silent() {
     assert_eq!(failure_of_read(Some(Body::Declined { object: x_at(SnapId::HEAD) })), Some(4));
     assert_eq!(failure_of_read(None), Some(94));
+
+    let (object, chunk) = (x_at(SnapId::HEAD), Box::default());
+    let of_earlier_attempt = Body::Push { object, seq: 1 << 16 | 1, chunk };
+    assert_eq!(failure_of_read(Some(of_earlier_attempt)), Some(94));
 }
 
 fn info_of(w: &World) -> (Bytes, Bytes) {
