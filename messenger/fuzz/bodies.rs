@@ -176,7 +176,6 @@ pub fn bodies() -> Vec<Body> {
         Body::Repaired { object: object.clone(), number: 1 },
         Body::Scrubbed { record: b("record"), is_offer: false },
         Body::Have { object: object.clone(), seq: 3 },
-        Body::Declined { object: object.clone() },
         Body::Prepare { wipe: true, objects: vec![], keep: true },
         Body::Push { object: object.clone(), seq: 5, chunk: Box::new(lost) },
         Body::RepOp(RepOp {

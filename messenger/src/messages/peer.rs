@@ -267,14 +267,10 @@ pub enum Body {
         begun: bool,
     },
     /// The first part of an object has come, and the whole object is here already.
+    /// With [`DECLINED`], it answers a `Pull` instead.
     Have {
         object: HObject,
         seq: u32,
-    },
-    /// A replica cannot send the object that its primary pulls. Releases up to 0.5.0 take this for
-    /// a `Have` of no transfer, and ignore it.
-    Declined {
-        object: HObject,
     },
     /// Which objects follow this one?
     List {
@@ -372,7 +368,7 @@ impl Body {
             Self::Scrubbed { is_offer: false, .. } => kind::PG_SCRUBBED,
             // Older releases ignore this kind. They would store any record that came with the other.
             Self::Scrubbed { is_offer: true, .. } => kind::PG_SCRUB_OFFER,
-            Self::Have { .. } | Self::Declined { .. } => kind::PG_HAVE,
+            Self::Have { .. } => kind::PG_HAVE,
             Self::Chunks(_) => kind::PG_CHUNKS,
         }
     }
@@ -390,6 +386,10 @@ pub struct PeerMessage {
 /// Of the encodings here. A front that older readers must not read has a greater compatible version
 /// in the header of its message.
 const VERSION: u16 = 1;
+/// The `seq` of a [`Body::Have`] by which a replica says that it cannot send an object. No transfer
+/// begins with it, so releases up to 0.5.0 ignore the message.
+pub const DECLINED: u32 = 0;
+
 /// Of a [`Chunk`] with data that are lost.
 const VERSION_LOST: u16 = 2;
 /// Of a [`Chunk`] with values that are lost. They travel as its data.
@@ -588,10 +588,6 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgObject::create(b, h, object.to_vec(), *seq, 0, false);
             finish(b, root)
         }
-        Body::Declined { object } => {
-            let root = schema::PgObject::create(b, h, object.to_vec(), 0, 0, true);
-            finish(b, root)
-        }
         Body::Push { object, seq, chunk } => {
             let c = chunk;
             let xattrs = put_pairs(b, &c.xattrs);
@@ -781,12 +777,8 @@ impl<'a> Front<'a> {
                 (t.head(), Body::PushAck { object, seq, begun: self.value(t.begun())? })
             }
             kind::PG_HAVE => {
-                let t: schema::PgObjectRef<'_> = self.root()?;
-                let (object, seq) = (self.hobject(t.object())?, self.value(t.sequence())?);
-                match self.value(t.begun())? {
-                    true => (t.head(), Body::Declined { object }),
-                    false => (t.head(), Body::Have { object, seq }),
-                }
+                let (head, object, seq) = self.about_object()?;
+                (head, Body::Have { object, seq })
             }
             kind::PG_LIST => {
                 let (head, after, _) = self.about_object()?;

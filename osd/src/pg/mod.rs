@@ -51,8 +51,8 @@ pub use local::{KEPT_KEY, LocalCopy, sources_of};
 use log::PgLog;
 use member::SurplusScan;
 use messenger::message::Message;
-use messenger::messages::peer::Body;
 use messenger::messages::peer::Change;
+use messenger::messages::peer::{Body, DECLINED};
 use peering::Peering;
 pub use peering::{Awaited, Progress};
 use replicate::{Parked, WriteId};
@@ -845,7 +845,7 @@ impl Pg {
             Body::Pull { object, .. }
                 if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) =>
             {
-                let body = Body::Declined { object };
+                let body = Body::Have { object, seq: DECLINED };
                 fx.extend(self.is_replica().then_some(Effect::Send { to: from, body }));
             }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
@@ -875,7 +875,6 @@ impl Pg {
             }
             // It also handles scrubs and the messages of back ends.
             Body::Have { .. }
-            | Body::Declined { .. }
             | Body::Look { .. }
             | Body::Seen { .. }
             | Body::Repair { .. }

@@ -17,7 +17,7 @@ use crate::pg::Input as PgInput;
 use crate::scheduler::Class;
 use crate::scrub::{Repairs, records};
 use bytes::Bytes;
-use messenger::messages::peer::{Body, Chunk};
+use messenger::messages::peer::{Body, Chunk, DECLINED};
 use seastore::{ReadError, Undecodable};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -244,7 +244,7 @@ impl Pushes {
         self.transfers.remove(key);
         cx.pg.targets.on_push_failed(key.1, &key.2);
         if cx.pg.is_replica() {
-            cx.send(key.1, Body::Declined { object: key.2.clone() });
+            cx.send(key.1, Body::Have { object: key.2.clone(), seq: DECLINED });
         }
     }
 

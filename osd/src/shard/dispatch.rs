@@ -18,7 +18,7 @@ use crate::request::Requests;
 use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
 use crate::snaps::pruner::{self, RemovalQueues};
 use crate::snaps::trimmer;
-use messenger::messages::peer::{Body, PeerMessage, RepAck, Seen};
+use messenger::messages::peer::{Body, DECLINED, PeerMessage, RepAck, Seen};
 use seastore::{ReadData, ReadError};
 use types::{Epoch, OsdId, PgId};
 
@@ -342,7 +342,9 @@ impl Parts {
                     self.pulls.on_useless_reply(&(pg, id.object), from);
                 }
             }
-            Body::Declined { object } => self.pulls.on_useless_reply(&(pg, object), from),
+            Body::Have { object, seq: DECLINED } => {
+                self.pulls.on_useless_reply(&(pg, object), from)
+            }
             Body::PushAck { object, seq, begun } => {
                 self.repairs.on_progress(cx.now.mono, &(pg, object.clone()), from);
                 self.pushes.on_ack(cx, ChunkId { pg, from, object, seq }, begun)

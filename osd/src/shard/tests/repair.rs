@@ -8,7 +8,7 @@ use crate::pg::replicate::NewWrite;
 use crate::scrub::{Finding, Findings, Shown};
 use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
-use messenger::messages::peer::{Body, Change, Chunk, Look, PeerMessage, RepAck, RepOp};
+use messenger::messages::peer::{Body, Change, Chunk, DECLINED, Look, PeerMessage, RepAck, RepOp};
 use std::time::Duration;
 use types::errno::EIO;
 use types::time::Now;
@@ -108,7 +108,10 @@ fn failure_of_read(reply: Option<Body>) -> Option<u64> {
 
 #[test]
 fn a_read_fails_soon_if_the_replica_declines_and_late_if_it_is_silent() {
-    assert_eq!(failure_of_read(Some(Body::Declined { object: x_at(SnapId::HEAD) })), Some(4));
+    assert_eq!(
+        failure_of_read(Some(Body::Have { object: x_at(SnapId::HEAD), seq: DECLINED })),
+        Some(4)
+    );
     assert_eq!(failure_of_read(None), Some(94));
 
     let (object, chunk) = (x_at(SnapId::HEAD), Box::default());
@@ -198,7 +201,7 @@ impl World {
         for seconds in [3, 6] {
             let sent = std::mem::take(&mut self.sent);
             for snap in [SNAP, SnapId::HEAD] {
-                self.told(Body::Declined { object: x_at(snap) });
+                self.told(Body::Have { object: x_at(snap), seq: DECLINED });
             }
             self.sent = sent;
             self.tick_pulls(seconds);
@@ -284,7 +287,7 @@ fn a_replica_does_not_send_an_object_whose_repair_has_failed() {
     let mut w = World::replica_with_torn_head();
     let object = x_at(SnapId::HEAD);
     let sent = w.told(Body::Pull { object: object.clone(), base: None });
-    assert_eq!(sent, [(super::PRIMARY, Body::Declined { object })]);
+    assert_eq!(sent, [(super::PRIMARY, Body::Have { object, seq: DECLINED })]);
 }
 
 #[test]
