@@ -383,13 +383,13 @@ pub struct PeerMessage {
     pub body: Body,
 }
 
-/// Of the encodings here. A front that older readers must not read has a greater compatible version
-/// in the header of its message.
-const VERSION: u16 = 1;
 /// The `seq` of a [`Body::Have`] by which a replica says that it cannot send an object. No transfer
 /// begins with it, so releases up to 0.5.0 ignore the message.
 pub const DECLINED: u32 = 0;
 
+/// Of the encodings here. A front that older readers must not read has a greater compatible version
+/// in the header of its message.
+const VERSION: u16 = 1;
 /// Of a [`Chunk`] with data that are lost.
 const VERSION_LOST: u16 = 2;
 /// Of a [`Chunk`] with values that are lost. They travel as its data.

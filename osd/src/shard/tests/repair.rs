@@ -91,7 +91,6 @@ fn what_no_member_sends_is_an_error_and_keeps_the_rest() {
     assert_eq!(w.output(3), Some((0, Bytes::from_static(&[7; 10]))), "{:?}", w.alarms);
 }
 
-/// The object's info as it is stored.
 /// The second in which a read fails, if the replica gives this reply each second.
 fn failure_of_read(reply: Option<Body>) -> Option<u64> {
     let mut w = World::damaged();
@@ -119,6 +118,7 @@ fn a_read_fails_soon_if_the_replica_declines_and_late_if_it_is_silent() {
     assert_eq!(failure_of_read(Some(of_earlier_attempt)), Some(94));
 }
 
+/// The object's info as it is stored.
 fn info_of(w: &World) -> (Bytes, Bytes) {
     let object = HObject::head(super::PG.pool, "", "", "x");
     let name = crate::ops::info::INFO_XATTR;
