@@ -29,14 +29,14 @@ with Rig(osds=1, has_spare=True) as rig:
     rig.start_osd()
     rig.await_clean()
 
-    run(*"tc qdisc add dev lo root tbf rate 8mbit burst 128kb latency 50ms".split())
+    run("tc", "qdisc", "add", "dev", "lo", "root", "tbf", "rate", "8mbit", "burst", "128kb", "latency", "50ms")
     drive.tell(unreadable=offsets)
     rig.command("osd in", ids=["1"])
     rig.command("osd out", ids=["0"])
     until("a read fails", lambda: drive.tell()["failed_reads"], 60)
     time.sleep(20)
     drive.tell(unreadable=[])
-    run(*"tc qdisc del dev lo root".split())
+    run("tc", "qdisc", "del", "dev", "lo", "root")
 
     rig.await_states("the PG has moved", lambda state: state.startswith("active+clean") and "remapped" not in state)
     verify(pool, objects)

@@ -15,9 +15,8 @@ with Cluster("own", *options) as c:
     primary, replica = c.command("pg ls")["pg_stats"][0]["acting"]
     pool.write_full("object", DATA)
     command = c.stop(f"osd.{primary}")
-    with open(command[command.index("--device") + 1], "r+b") as file:
-        with mmap.mmap(file.fileno(), 0) as device:
-            device[device.find(DATA[:4096]) + 9] ^= 1
+    with open(command[command.index("--device") + 1], "r+b") as file, mmap.mmap(file.fileno(), 0) as device:
+        device[device.find(DATA[:4096]) + 9] ^= 1
     c.start(f"osd.{primary}", command)
     until("the PG is clean", lambda: c.command("pg ls")["pg_stats"][0]["acting"][0] == primary)
     pool.write_full("other", b"other")
