@@ -150,7 +150,7 @@ impl Copying {
 }
 
 /// Whether the two are the head or clones of the same object.
-fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
+pub(super) fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
     let has_name = one.hash == other.hash && one.name == other.name && one.key == other.key;
     has_name && one.nspace == other.nspace && one.pool == other.pool
 }

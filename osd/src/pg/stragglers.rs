@@ -7,6 +7,7 @@
 //! A push that a read error has ended is repeated only for a client. The error may pass while the
 //! others go on, and a few more attempts would give up the block.
 
+use super::missing::is_same_but_snap;
 use std::collections::BTreeSet;
 use types::HObject;
 
@@ -52,7 +53,11 @@ impl Stragglers {
 
         (self.age, self.are_overtaken) = (0, false);
         let mut overtaken = std::mem::replace(&mut self.objects, in_flight.clone());
-        overtaken.retain(|object| !self.failed.contains(object) || awaited.contains(object));
+        // A head is sent only after its clones.
+        let is_awaited = |object: &HObject| {
+            awaited.range(object..).next().is_some_and(|next| is_same_but_snap(next, object))
+        };
+        overtaken.retain(|object| !self.failed.contains(object) || is_awaited(object));
         overtaken
     }
 }
@@ -60,19 +65,21 @@ impl Stragglers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use types::PoolId;
+    use types::{PoolId, SnapId};
 
     #[test]
     fn a_failed_push_is_repeated_only_for_a_client() {
-        let [failed, later] =
-            ["failed", "later"].map(|name| HObject::head(PoolId(1), "", "", name));
-        let in_flight = BTreeSet::from([failed.clone()]);
-        for awaited in [BTreeSet::new(), in_flight.clone()] {
+        let [head, later] = ["head", "later"].map(|name| HObject::head(PoolId(1), "", "", name));
+        let clone = HObject { snap: SnapId(4), ..head.clone() };
+        for (failed, awaited, is_repeated) in
+            [(&head, &later, false), (&head, &head, true), (&clone, &head, true)]
+        {
+            let [in_flight, awaited] = [failed, awaited].map(|o| BTreeSet::from([o.clone()]));
             let mut stragglers = Stragglers::default();
-            stragglers.on_failed(&failed);
+            stragglers.on_failed(failed);
             stragglers.on_tick(&in_flight, &awaited, 1);
             stragglers.on_pushed(&later);
-            assert_eq!(stragglers.on_tick(&in_flight, &awaited, 1), awaited);
+            assert_eq!(stragglers.on_tick(&in_flight, &awaited, 1).contains(failed), is_repeated);
         }
     }
 }
