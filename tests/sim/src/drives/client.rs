@@ -1,5 +1,5 @@
-//! The client of a world with failing drives. It has one request in flight for each object, so it knows what every read
-//! must return.
+//! The client of a world with failing drives. It has one read or change in flight for each object,
+//! so it knows what every read must return. A write of an xattr that is never read may follow.
 
 use super::contents::{self, Change, Contents, SECTOR};
 use super::ledger::BLOCKS_MAX;
@@ -7,6 +7,7 @@ use crate::chance::Chance;
 use crate::cluster::{Cluster, POOL};
 use crate::plan::Drives;
 use bytes::Bytes;
+use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::{ClientNode, Completion, OpReply, OpSpec, Request, RequestId};
 use std::cell::RefCell;
@@ -25,6 +26,8 @@ const DEPTH: usize = 8;
 const SLOW: Duration = Duration::from_secs(1);
 /// One object in this many gets most small writes, so that the journal leaves other pages alone.
 const HOT_ONE_IN: usize = 8;
+/// A write follows one read in this many, while the load is mixed.
+const FOLLOWED_ONE_IN: u64 = 4;
 
 type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
 
@@ -181,6 +184,16 @@ impl Model {
         }
         Ok(())
     }
+
+    fn on_touch(&mut self, object: usize, result: i32) -> Checked {
+        self.events.push(Event::Written { object, bytes: 0..0 });
+        match result {
+            0 | ENOENT => {}
+            EIO => self.events.push(Event::WriteFailed { object, bytes: 0..0 }),
+            _ => return Err(format!("a write of an xattr fails with {result}")),
+        }
+        Ok(())
+    }
 }
 
 type Checked = Result<(), String>;
@@ -189,6 +202,8 @@ type Checked = Result<(), String>;
 enum Action {
     Read(Range<usize>),
     Write(Change),
+    /// Sets an xattr that no read asks for, if the object exists.
+    Touch,
 }
 
 #[derive(Debug)]
@@ -304,24 +319,35 @@ impl Client {
             let next = next.or_else(|| has_load.then(|| self.next_of_load(model))?);
             let Some((object, action)) = next else { break };
 
-            let ops = match &action {
-                Action::Read(range) => Contents::read_ops(range),
-                Action::Write(change) => change.ops(self.stamp),
-            };
-            let mut spec = OpSpec::new(pool, "", &name(object), ops);
-            if matches!(action, Action::Read(_)) && self.chance.once_in(3) {
-                spec.flags = flag::BALANCE_READS;
-            }
+            let is_followed = matches!(action, Action::Read(_))
+                && model.load == Load::Mixed
+                && self.stamp.is_multiple_of(FOLLOWED_ONE_IN);
             model.objects[object].is_busy = true;
-            let request = InFlight { object, action, stamp: self.stamp, began: now.mono };
-            self.in_flight.insert(self.client.submit(now, Request::Op(spec), fx), request);
+            self.submit(now, pool, object, action, fx);
+            if is_followed {
+                self.submit(now, pool, object, Action::Touch, fx);
+            }
         }
+    }
+
+    fn submit(&mut self, now: Now, pool: PoolId, object: usize, action: Action, fx: &mut Fx) {
+        let ops = match &action {
+            Action::Read(range) => Contents::read_ops(range),
+            Action::Write(change) => change.ops(self.stamp),
+            Action::Touch => vec![Op::stat(), Op::set_xattr(b"touched", b"")],
+        };
+        let mut spec = OpSpec::new(pool, "", &name(object), ops);
+        if matches!(action, Action::Read(_)) && self.chance.once_in(3) {
+            spec.flags = flag::BALANCE_READS;
+        }
+        let request = InFlight { object, action, stamp: self.stamp, began: now.mono };
+        self.in_flight.insert(self.client.submit(now, Request::Op(spec), fx), request);
     }
 
     fn on_reply(&mut self, now: Now, request: InFlight, completion: &Completion) {
         let InFlight { object, action, stamp, .. } = request;
         let mut model = self.model.borrow_mut();
-        model.objects[object].is_busy = false;
+        model.objects[object].is_busy &= matches!(action, Action::Touch);
         model.answered += 1;
 
         let checked = match (action, completion) {
@@ -329,6 +355,7 @@ impl Client {
             (Action::Write(change), Completion::Op(reply)) => {
                 model.on_write(object, &change, stamp, reply.result)
             }
+            (Action::Touch, Completion::Op(reply)) => model.on_touch(object, reply.result),
             (_, other) => Err(format!("{other:?}")),
         };
         if let Err(anomaly) = checked {
