@@ -131,6 +131,8 @@ pub struct ClientOp {
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
     pub damage: Damage,
+    /// The snapshot that a read has named, once `request` names its clone or the head instead.
+    pub resolved_snap: Option<SnapId>,
     /// The result of a write that is refused, and only has that logged.
     pub failure: Option<i32>,
     /// The request trims its object.
@@ -151,22 +153,20 @@ pub struct ClientOp {
 pub enum Damage {
     #[default]
     None,
-    /// Some of it could not be read. A read that was already executed keeps the user version that it saw, because
-    /// later writes may have run since.
-    Found(Option<u64>),
+    /// Some of it could not be read.
+    Found,
+    /// The data of a reply could not be read. Writes may have run since, so the read is executed
+    /// again, as a resent one is. That shows which object it needs now.
+    InReply,
     /// Another replica has sent it since.
-    Repaired(Option<u64>),
+    Repaired,
     /// A scrub has found copies of it that are wrong, perhaps this one.
     Wrong,
 }
 
 impl Damage {
     pub fn repaired(self) -> Self {
-        match self {
-            Self::Found(seen) => Self::Repaired(seen),
-            Self::Wrong => self,
-            _ => Self::Repaired(None),
-        }
+        if self == Self::Wrong { self } else { Self::Repaired }
     }
 }
 
@@ -280,6 +280,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            resolved_snap: None,
             failure: None,
             trims: None,
             layout: None,
@@ -332,6 +333,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            resolved_snap: None,
             failure: None,
             trims: None,
             layout: None,

@@ -444,6 +444,7 @@ impl World {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Default::default(),
+            resolved_snap: None,
             failure: None,
             trims: None,
             layout: None,

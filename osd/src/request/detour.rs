@@ -34,7 +34,7 @@ impl Detour {
             Some(Self::AwaitPg)
         } else if op.damage == Damage::Wrong {
             Some(Self::Repair)
-        } else if matches!(op.damage, Damage::Found(_)) || is_replaced(cx, op) {
+        } else if op.damage == Damage::Found || is_replaced(cx, op) {
             Some(Self::Pull)
         } else if !op.is_write() && !has_lease(cx) {
             Some(Self::AwaitLease)

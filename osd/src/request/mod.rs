@@ -254,10 +254,6 @@ impl Requests {
         }
         op.fetched.clear();
         match execution.disposition {
-            // The read has found its object before, so ENOENT would be the result of a later removal.
-            Disposition::Refused if matches!(op.damage, Damage::Repaired(Some(_))) => {
-                cx.reply(op, errno::EIO)
-            }
             // ENOENT may be the result of a removal that is not durable yet.
             Disposition::Refused if follows_writes(cx, &op) => {
                 cx.pg.queues().put_first(op.hash, op, false)
@@ -333,9 +329,8 @@ impl Requests {
         execution: Box<Execution>,
     ) {
         let Execution { result, ops, events, user_version, .. } = *execution;
-        if matches!(op.damage, Damage::Repaired(Some(seen)) if seen != user_version) {
-            // The reply would show a later write of the same client.
-            return cx.reply(op, errno::EIO);
+        if op.damage == Damage::InReply && read::data_ranges(&ops).next().is_some() {
+            return cx.pass_on(op, Next::Pull);
         }
         // Only the reply to a plain read waits for the writes before it, which a crash could still undo.
         let in_flight = cx.pg.queues().writes_in_flight(op.hash);

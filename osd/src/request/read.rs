@@ -8,6 +8,7 @@ use crate::context::{
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
+use crate::snaps;
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::Outcome;
@@ -109,12 +110,17 @@ impl Job {
             }
             return cx.redirect(op);
         }
-        if is_data && op.damage == Damage::None && cx.pg.is_active() && has_replicas {
-            let seen =
-                if let Goal::Reply { versions, .. } = goal { Some(versions.user) } else { None };
-            op.damage = Damage::Found(seen);
+        let may_pull = matches!(op.damage, Damage::None | Damage::InReply);
+        if is_data && may_pull && cx.pg.is_active() && has_replicas {
+            let is_held = !matches!(goal, Goal::Reply { .. });
+            if is_held {
+                op.damage = Damage::Found;
+            } else {
+                op.damage = Damage::InReply;
+                snaps::unresolve(&mut op);
+            }
             op.fetched.clear();
-            cx.pg.queues().put_first(hash, op, seen.is_none());
+            cx.pg.queues().put_first(hash, op, is_held);
             return cx.run_waiting(hash);
         }
         match goal {
@@ -135,12 +141,16 @@ impl Goal {
             Self::List => (&[], &[]),
             Self::Reply { ops, .. } => (&[], ops),
         };
-        let of = |piece: &Piece| match piece {
-            Piece::Object(range) => Some(*range),
-            Piece::Bytes(_) => None,
-        };
-        again.iter().copied().chain(ops.iter().flat_map(|o| &o.output).filter_map(of))
+        again.iter().copied().chain(data_ranges(ops))
     }
+}
+
+/// The ranges of the object that these outputs contain, in order.
+pub fn data_ranges(ops: &[OpOutcome]) -> impl Iterator<Item = DataRange> {
+    ops.iter().flat_map(|o| &o.output).filter_map(|piece| match piece {
+        Piece::Object(range) => Some(*range),
+        Piece::Bytes(_) => None,
+    })
 }
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];

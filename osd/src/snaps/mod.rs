@@ -68,6 +68,13 @@ pub fn resolve(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<Clie
             return None;
         }
     }
-    op.request.snap = SnapId::HEAD;
+    (op.request.snap, op.resolved_snap) = (SnapId::HEAD, Some(snap));
     Some(op)
+}
+
+/// Undoes [`resolve`] for a read that runs again behind writes, because those may make a clone.
+pub fn unresolve(op: &mut ClientOp) {
+    if let Some(snap) = op.resolved_snap.take() {
+        (op.request.snap, op.request.object.snap) = (snap, SnapId::HEAD);
+    }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use messenger::messages::op::{Op, OpCode};
 use messenger::messages::peer::{Body, Change, Chunk, DECLINED, Look, PeerMessage, RepAck, RepOp};
 use std::time::Duration;
-use types::errno::EIO;
+use types::errno::{EIO, ENOENT};
 use types::time::Now;
 use types::{EVersion, HObject, OsdId, SnapContext, SnapId};
 
@@ -323,14 +323,48 @@ fn a_clone_of_a_head_whose_repair_has_failed_is_missing_too() {
     assert!(w.restarted().shard.shared.pgs[&super::PG].local.is_dirty(&x_at(SNAP)));
 }
 
+impl World {
+    /// Lets the replica send this version of `x`, with these contents.
+    fn push_whole(&mut self, snap: SnapId, data: &Bytes) {
+        let object = x_at(snap);
+        let info = self.shard.store().xattr(&object, super::INFO_XATTR).unwrap().unwrap();
+        let xattrs = vec![(super::INFO_XATTR.into(), Bytes::copy_from_slice(info))];
+        let (size, as_of) = (BYTES as u64, self.shard.shared.pgs[&super::PG].log().head().version);
+        let first = Chunk { first: true, size, xattrs, as_of, ..Chunk::default() };
+        let last = Chunk { last: true, data: data.clone(), as_of, ..Chunk::default() };
+        for (seq, chunk) in [(1 << 16, first), (1 << 16 | 1, last)] {
+            self.told(Body::Push { object: object.clone(), seq, chunk: Box::new(chunk) });
+        }
+    }
+}
+
 #[test]
-fn a_read_that_has_met_a_rotten_block_does_not_report_a_later_removal() {
+fn a_read_of_a_bad_block_is_served_although_a_write_has_followed() {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::read(0, 8192));
+    w.send(3, "x", Op::write(8192, Bytes::from_static(&[9; 4096])));
+    w.acknowledge_all();
+    w.push_whole(SnapId::HEAD, &[&[7; 8192][..], &[9; 4096], &[7; BYTES - 12288]].concat().into());
+    assert!(w.output(2) == Some((0, Bytes::from_static(&[7; 8192]))), "{:?}", w.results());
+}
+
+#[test]
+fn a_snapshot_with_a_bad_block_is_read_from_the_clone_that_a_later_write_has_made() {
     let mut w = World::damaged();
     w.read_snapshot(2);
     w.delete_after_snapshot(3);
-    let xattrs = vec![info_of(&w)];
-    w.chunk(1 << 16, Chunk { first: true, last: true, xattrs, ..Chunk::default() });
-    assert_eq!(w.results().pop(), Some((2, EIO)));
+    let data = Bytes::from(vec![7; BYTES]);
+    w.push_whole(SNAP, &data);
+    assert!(w.output(2) == Some((0, data)), "{:?}", w.results());
+}
+
+#[test]
+fn nothing_is_pulled_for_a_read_whose_object_was_removed_meanwhile() {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::read(0, 0));
+    w.send(3, "x", Op::delete());
+    w.acknowledge_all();
+    assert_eq!((w.pulls(), w.results().pop()), (0, Some((2, ENOENT))));
 }
 
 #[test]
