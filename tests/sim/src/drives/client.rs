@@ -1,5 +1,5 @@
-//! The client of a world with failing drives. It has one read or change in flight for each object,
-//! so it knows what every read must return. A write of an xattr that is never read may follow.
+//! The client of a world with failing drives. It changes an object only while nothing else is in
+//! flight for it, so it knows what every read must return.
 
 use super::contents::{self, Change, Contents, SECTOR};
 use super::ledger::BLOCKS_MAX;
@@ -26,8 +26,8 @@ const DEPTH: usize = 8;
 const SLOW: Duration = Duration::from_secs(1);
 /// One object in this many gets most small writes, so that the journal leaves other pages alone.
 const HOT_ONE_IN: usize = 8;
-/// A write follows one read in this many, while the load is mixed.
-const FOLLOWED_ONE_IN: u64 = 4;
+/// Under a mixed load, one read in this many comes with other requests for its object.
+const CROWDED_ONE_IN: u64 = 4;
 
 type Fx = Vec<Effect<<ClientNode as Node>::Hop>>;
 
@@ -70,11 +70,16 @@ pub struct Object {
     pub is_given_up: bool,
     /// The last read of all of it has failed.
     pub is_unreadable: bool,
-    pub is_busy: bool,
+    /// The number of its requests that have no reply yet.
+    in_flight: usize,
     pub task: Option<Task>,
 }
 
 impl Object {
+    pub fn is_busy(&self) -> bool {
+        self.in_flight > 0
+    }
+
     fn may_end_before(&self, offset: usize) -> bool {
         let len = |contents: &Option<Contents>| contents.as_ref().map_or(0, |all| all.data.len());
         self.possible.iter().any(|contents| len(contents) < offset)
@@ -111,7 +116,7 @@ impl Model {
                 has_had_holes: false,
                 is_given_up: false,
                 is_unreadable: false,
-                is_busy: false,
+                in_flight: 0,
                 task: Some(Task::Replace),
             });
         }
@@ -120,7 +125,7 @@ impl Model {
 
     /// The objects with a task or a request in flight.
     pub fn waiting(&self) -> Vec<usize> {
-        let waits = |object: &Object| object.is_busy || object.task.is_some();
+        let waits = |object: &Object| object.is_busy() || object.task.is_some();
         (0..self.objects.len()).filter(|index| waits(&self.objects[*index])).collect()
     }
 
@@ -185,6 +190,25 @@ impl Model {
         Ok(())
     }
 
+    fn on_plain_read(&mut self, index: usize, bytes: Range<usize>, reply: &OpReply) -> Checked {
+        let found = match reply.result {
+            0.. => Some(reply.output(0).to_bytes()),
+            ENOENT => None,
+            EIO => {
+                self.events.push(Event::ReadFailed { object: index, bytes });
+                return Ok(());
+            }
+            result => return Err(format!("a plain read fails with {result}")),
+        };
+
+        let object = &self.objects[index];
+        let data = |contents: &Option<Contents>| contents.as_ref().map(|all| all.part(&bytes).data);
+        match object.is_given_up || object.possible.iter().any(|contents| data(contents) == found) {
+            true => Ok(()),
+            false => Err(format!("a plain read of {bytes:?} returns other data")),
+        }
+    }
+
     fn on_touch(&mut self, object: usize, result: i32) -> Checked {
         self.events.push(Event::Written { object, bytes: 0..0 });
         match result {
@@ -201,6 +225,8 @@ type Checked = Result<(), String>;
 #[derive(Debug)]
 enum Action {
     Read(Range<usize>),
+    /// Reads only data, which an OSD does beside the writes in flight.
+    PlainRead(Range<usize>),
     Write(Change),
     /// Sets an xattr that no read asks for, if the object exists.
     Touch,
@@ -265,7 +291,7 @@ impl Client {
 
     fn next_task(&self, model: &mut Model) -> Option<(usize, Action)> {
         let mut objects = model.objects.iter_mut().enumerate();
-        let (index, object) = objects.find(|(_, o)| o.task.is_some() && !o.is_busy)?;
+        let (index, object) = objects.find(|(_, o)| o.task.is_some() && !o.is_busy())?;
         let action = match object.task.take()? {
             Task::Read => Action::Read(EVERYTHING),
             Task::Replace => self.replacement(index, object.capacity),
@@ -287,7 +313,7 @@ impl Client {
             let is_large = |index: &usize| model.objects[*index].capacity == EVERYTHING.end;
             index = (index..count).chain(0..index).find(is_large)?;
         }
-        let object = Some(&model.objects[index]).filter(|object| !object.is_busy)?;
+        let object = Some(&model.objects[index]).filter(|object| !object.is_busy())?;
         let range = self.range(object.capacity);
 
         let action = match (model.load, self.chance.within(0..16)) {
@@ -319,13 +345,18 @@ impl Client {
             let next = next.or_else(|| has_load.then(|| self.next_of_load(model))?);
             let Some((object, action)) = next else { break };
 
-            let is_followed = matches!(action, Action::Read(_))
-                && model.load == Load::Mixed
-                && self.stamp.is_multiple_of(FOLLOWED_ONE_IN);
-            model.objects[object].is_busy = true;
-            self.submit(now, pool, object, action, fx);
-            if is_followed {
-                self.submit(now, pool, object, Action::Touch, fx);
+            let is_crowded = model.load == Load::Mixed && self.stamp.is_multiple_of(CROWDED_ONE_IN);
+            let actions = match &action {
+                Action::Read(range) if is_crowded => {
+                    let plain = || Action::PlainRead(range.clone());
+                    let before = [Action::Touch, plain(), plain()];
+                    before.into_iter().chain([action, Action::Touch]).collect()
+                }
+                _ => vec![action],
+            };
+            model.objects[object].in_flight = actions.len();
+            for action in actions {
+                self.submit(now, pool, object, action, fx);
             }
         }
     }
@@ -333,6 +364,7 @@ impl Client {
     fn submit(&mut self, now: Now, pool: PoolId, object: usize, action: Action, fx: &mut Fx) {
         let ops = match &action {
             Action::Read(range) => Contents::read_ops(range),
+            Action::PlainRead(range) => vec![Op::read(range.start as u64, range.len() as u64)],
             Action::Write(change) => change.ops(self.stamp),
             Action::Touch => vec![Op::stat(), Op::set_xattr(b"touched", b"")],
         };
@@ -347,13 +379,16 @@ impl Client {
     fn on_reply(&mut self, now: Now, request: InFlight, completion: &Completion) {
         let InFlight { object, action, stamp, .. } = request;
         let mut model = self.model.borrow_mut();
-        model.objects[object].is_busy &= matches!(action, Action::Touch);
+        model.objects[object].in_flight -= 1;
         model.answered += 1;
 
         let checked = match (action, completion) {
             (Action::Read(bytes), Completion::Op(reply)) => model.on_read(object, bytes, reply),
             (Action::Write(change), Completion::Op(reply)) => {
                 model.on_write(object, &change, stamp, reply.result)
+            }
+            (Action::PlainRead(bytes), Completion::Op(reply)) => {
+                model.on_plain_read(object, bytes, reply)
             }
             (Action::Touch, Completion::Op(reply)) => model.on_touch(object, reply.result),
             (_, other) => Err(format!("{other:?}")),

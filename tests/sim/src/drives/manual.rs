@@ -153,7 +153,7 @@ impl Trial<'_> {
         self.finish_tasks();
         if self.oracle.errors == errors {
             let mut model = self.oracle.model.borrow_mut();
-            for object in model.objects.iter_mut().filter(|o| !o.is_busy && o.task.is_none()) {
+            for object in model.objects.iter_mut().filter(|o| !o.is_busy() && o.task.is_none()) {
                 self.oracle.lost += u64::from(std::mem::take(&mut object.is_given_up));
             }
         }
