@@ -136,21 +136,17 @@ pub enum Action {
     Resume(Queue),
 }
 
-/// The next stage of a request.
+/// The next stage of a request. It holds its object before all but `Admit` and `List`.
 #[derive(Debug)]
 pub enum Next {
     /// Handles it as if it had just arrived.
     Admit,
-    /// Runs it, when its object's queue has let it through.
-    Run,
     /// Ends its hold on its object and runs it, and then the requests that waited behind it.
     RunHeld,
     /// Runs it as a listing of the PG.
     List,
-    /// Holds its object, fetches the metadata that it missed, and runs it again.
+    /// Fetches the metadata that it missed, and runs it again.
     AwaitMetadata(Miss),
-    /// Checks free space for the executed write, and passes it to its back end.
-    Write(Box<Execution>),
     /// Gives a version to the write, which its back end has prepared, and submits it.
     Commit(Box<Execution>),
     /// Pulls its object from another replica, and then runs it again.
@@ -159,8 +155,6 @@ pub enum Next {
     Repair,
     /// Ends that repair, because no replica has sent the object.
     RepairFailed,
-    /// Removes the clones of removed snapshots from its object.
-    Trim,
 }
 
 /// An event for which requests wait.

@@ -231,6 +231,11 @@ impl Context<'_> {
         }
     }
 
+    /// Defers the next stage of a request that holds its object already, or is not admitted yet.
+    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
+        self.defer(Action::Request(op, next));
+    }
+
     /// Takes the action that runs next.
     pub fn next_action(&mut self) -> Option<Action> {
         let Pending { actions, fresh_from, .. } = self.pending;
@@ -250,11 +255,6 @@ impl<All, One> Context<'_, All, One> {
     /// deferred, and all that one of them defers runs before the next one.
     pub fn defer(&mut self, action: Action) {
         self.pending.actions.push(action);
-    }
-
-    /// Defers the next stage of a request.
-    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
-        self.defer(Action::Request(op, next));
     }
 
     /// Logs an error.

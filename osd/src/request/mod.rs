@@ -97,7 +97,7 @@ impl Requests {
     }
 
     /// Runs a request that has waited, and that its object's queue has let through.
-    pub fn run(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
+    fn run(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, op: Box<ClientOp>) {
         if let Some(op) = pass_gate(cx, op) {
             self.start(cx, backend, op);
         }
@@ -205,7 +205,11 @@ impl Requests {
                 }
             }
             Detour::LogFailure(result) => self.write(cx, backend, op, Execution::failed(result)),
-            Detour::Trim => cx.pass_on(op, Next::Trim),
+            Detour::Trim => {
+                if let Some((op, execution)) = snaps::trimmer::trim_object(cx, op) {
+                    self.write(cx, backend, op, execution);
+                }
+            }
         }
     }
 
@@ -363,7 +367,7 @@ impl Requests {
     }
 
     /// Commits an executed write, unless it has to wait for free space, for recovery or for its back end.
-    pub fn write(
+    fn write(
         &mut self,
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,

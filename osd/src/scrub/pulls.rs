@@ -79,9 +79,8 @@ pub struct Pulls {
 }
 
 impl Pulls {
-    /// Starts to pull the object of `op`. No other request runs on it, and all its writes are complete.
+    /// Starts to pull the object of `op`. It holds that object, whose writes are complete.
     pub fn start(&mut self, cx: &mut PgContext<'_>, repairs: &Repairs, op: Box<ClientOp>) {
-        cx.hold(&op);
         let key = (op.pg, op.request.object.clone());
         let pull = Pull {
             op,
@@ -93,7 +92,8 @@ impl Pulls {
             lost: false,
             patched: false,
         };
-        self.pulls.insert(key.clone(), pull);
+        let earlier = self.pulls.insert(key.clone(), pull);
+        assert!(earlier.is_none(), "pg {}: two requests hold {}", key.0, key.1);
         self.ask_next(cx, repairs, key);
     }
 

@@ -95,20 +95,19 @@ impl Repairs {
         self.active.insert(key, repair);
         let op = Box::new(ClientOp::to_repair(pg, object, cx.now.mono));
         if let Some(op) = cx.pg.queues().admit(op.hash, false, op) {
-            cx.pass_on(op, Next::Run);
+            cx.pass_on(op, Next::RunHeld);
         }
     }
 
     /// Replaces the next wrong copy of the object, on which only `op` runs.
     pub fn step(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
         let key = (op.pg, op.request.object.clone());
-        let Some(repair) = self.active.get_mut(&key) else { return };
+        let Some(repair) = self.active.get_mut(&key) else { return cx.release(op.hash) };
         let Some(osd) = repair.wrong.first().copied() else { return self.finish(cx, op, true) };
         if osd == cx.me {
             repair.wrong.remove(0);
             return cx.pass_on(op, Next::Pull);
         }
-        cx.hold(&op);
         repair.op = Some(op);
         self.last += 1;
         let number = self.last;

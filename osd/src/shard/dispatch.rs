@@ -164,16 +164,13 @@ impl Parts {
         let (requests, backend) = (&mut self.requests, self.backends.of_mut(cx.pg));
         match next {
             Next::Admit => requests.admit(cx, backend, op),
-            Next::Run => requests.run(cx, backend, op),
             Next::RunHeld => requests.run_held(cx, backend, op),
             Next::List => requests.list(cx, op, self.scrubber.findings(cx.pg.id())),
             Next::AwaitMetadata(miss) => requests.await_metadata(cx, op, &miss),
-            Next::Write(execution) => requests.write(cx, backend, op, execution),
             Next::Commit(execution) => requests.commit(cx, backend, op, execution),
             Next::Pull => self.pulls.start(cx, &self.repairs, op),
             Next::Repair => self.repairs.step(cx, op),
             Next::RepairFailed => self.repairs.finish(cx, op, false),
-            Next::Trim => trimmer::trim_object(cx, op),
         }
     }
 

@@ -8,8 +8,8 @@ use crate::client_op::{ClientOp, Trim};
 use crate::context::task::{Answer, Io, Pending, join};
 use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
 use crate::inventory::clone_index;
-use crate::ops::Disposition;
 use crate::ops::snaps::{Trimmed, trim};
+use crate::ops::{Disposition, Execution};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
 use maps::map_flags;
@@ -50,23 +50,32 @@ pub fn start_if_needed(cx: &mut PgContext<'_>) {
     }
 }
 
-/// Trims the object of an internal request that the object's queue has let through.
-pub fn trim_object(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) {
+/// Executes an internal request that trims its object. Returns it if it has to write.
+pub fn trim_object(
+    cx: &mut PgContext<'_>,
+    mut op: Box<ClientOp>,
+) -> Option<(Box<ClientOp>, Box<Execution>)> {
     let (Some(removed), Some(Trim { seen, .. })) = (removed(cx), op.trims.as_deref()) else {
-        return cx.reply(op, 0);
+        cx.reply(op, 0);
+        return None;
     };
     let trimmed = trim(&op.reader(cx.store, 0), removed, seen);
     let Trimmed { execution, is_partial } = match trimmed {
         Ok(trimmed) => trimmed,
-        Err(miss) => return cx.pass_on(op, Next::AwaitMetadata(miss)),
+        Err(miss) => {
+            cx.pass_on(op, Next::AwaitMetadata(miss));
+            return None;
+        }
     };
+
     if let Some(trim) = &mut op.trims {
         trim.is_partial = is_partial;
     }
-    match execution.disposition {
-        Disposition::Read => cx.reply(op, 0),
-        _ => cx.pass_on(op, Next::Write(Box::new(execution))),
+    if let Disposition::Read = execution.disposition {
+        cx.reply(op, 0);
+        return None;
     }
+    Some((op, Box::new(execution)))
 }
 
 fn removed<'a>(cx: &PgContext<'a>) -> Option<&'a SnapSet> {

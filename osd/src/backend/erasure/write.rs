@@ -159,7 +159,6 @@ pub fn prepare(
 
 /// A layout that `op` needs is not at hand. The request runs again when it is, or fails.
 pub fn await_layout(cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: Miss) {
-    cx.hold(&op);
     cx.pass_on(op, Next::AwaitMetadata(miss));
 }
 

@@ -56,6 +56,15 @@ impl PgContext<'_> {
         self.pg.queues().hold(op.hash);
     }
 
+    /// Defers the next stage of a request. An admitted one holds its object from now on, because
+    /// actions that were deferred earlier may run the object's next request.
+    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
+        if !matches!(next, Next::Admit | Next::List) {
+            self.hold(&op);
+        }
+        self.defer(Action::Request(op, next));
+    }
+
     /// Ends a hold, and runs the requests that waited for the object.
     pub fn release(&mut self, hash: u32) {
         self.pg.queues().release(hash);
@@ -69,7 +78,6 @@ impl PgContext<'_> {
         if !op.note_failure(result) {
             return self.reply(op, result);
         }
-        self.hold(&op);
         self.pass_on(op, Next::RunHeld);
     }
 

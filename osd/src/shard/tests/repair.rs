@@ -358,6 +358,34 @@ fn a_snapshot_with_a_bad_block_is_read_from_the_clone_that_a_later_write_has_mad
     assert!(w.output(2) == Some((0, data)), "{:?}", w.results());
 }
 
+/// A read of the bad block follows a write, and `next` waits behind it when it fails.
+fn with_request_behind_failed_read(next: Op) -> World {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::write(8192, Bytes::from_static(&[7; 4096])));
+    w.send(3, "x", Op::read(0, 4096));
+    w.send(4, "x", next);
+    w.acknowledge_all();
+    w
+}
+
+#[test]
+fn two_reads_of_a_bad_block_behind_a_write_are_both_answered() {
+    let mut w = with_request_behind_failed_read(Op::read(0, 4096));
+    // Each of them pulls the object.
+    (0..2).for_each(|_| w.push_whole(SnapId::HEAD, &vec![7; BYTES].into()));
+    let expected = Some((0, Bytes::from_static(&[7; 4096])));
+    assert!(w.output(3) == expected && w.output(4) == expected, "{:?}", w.results());
+}
+
+#[test]
+fn no_write_runs_during_a_pull() {
+    let mut w = with_request_behind_failed_read(Op::cmpext(12288, Bytes::from_static(&[7; 8])));
+    let head = w.shard.shared.pgs[&super::PG].log().head();
+    w.send(5, "x", Op::write(12288, Bytes::from_static(&[9; 4096])));
+    w.settle();
+    assert_eq!(w.shard.shared.pgs[&super::PG].log().head(), head, "the pull would undo it");
+}
+
 #[test]
 fn nothing_is_pulled_for_a_read_whose_object_was_removed_meanwhile() {
     let mut w = World::damaged();
