@@ -131,6 +131,8 @@ pub struct ClientOp {
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
     pub damage: Damage,
+    /// How often it has pulled a complete copy of its object.
+    pub pulls: u8,
     /// The snapshot that a read has named, once `request` names its clone or the head instead.
     pub resolved_snap: Option<SnapId>,
     /// The result of a write that is refused, and only has that logged.
@@ -158,16 +160,10 @@ pub enum Damage {
     /// The data of a reply could not be read. Writes may have run since, so the read is executed
     /// again, as a resent one is. That shows which object it needs now.
     InReply,
-    /// Another replica has sent it since.
+    /// Other replicas have sent what they can, so a further failure is final.
     Repaired,
     /// A scrub has found copies of it that are wrong, perhaps this one.
     Wrong,
-}
-
-impl Damage {
-    pub fn repaired(self) -> Self {
-        if self == Self::Wrong { self } else { Self::Repaired }
-    }
 }
 
 /// When a request came, and from where.
@@ -280,6 +276,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            pulls: 0,
             resolved_snap: None,
             failure: None,
             trims: None,
@@ -333,6 +330,7 @@ impl ClientOp {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Damage::None,
+            pulls: 0,
             resolved_snap: None,
             failure: None,
             trims: None,

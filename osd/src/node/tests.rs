@@ -444,6 +444,7 @@ impl World {
             copied: BTreeMap::new(),
             input_crc: None,
             damage: Default::default(),
+            pulls: 0,
             resolved_snap: None,
             failure: None,
             trims: None,

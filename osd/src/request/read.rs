@@ -99,7 +99,7 @@ impl Job {
         }
     }
 
-    /// Has damaged object data pulled from another replica, once. Otherwise the request fails.
+    /// Has damaged object data pulled from another replica if that may help, or fails the request.
     fn fail(self, cx: &mut PgContext<'_>, is_data: bool) {
         let (Self { mut op, goal, .. }, has_replicas) = (self, cx.pg.others().next().is_some());
         let hash = op.hash;

@@ -22,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The most attempts that are repeated for one replica. Up to 0.5.0, one that cannot send the
 /// object never says so.
 const REPEATS_MAX: usize = 4;
+/// The most complete copies that one request pulls. A failing device may damage a new one too.
+const PULLS_MAX: u8 = 4;
 
 #[derive(Debug)]
 struct Pull {
@@ -128,7 +130,7 @@ impl Pulls {
             self.pulls.remove(&key).expect("the pull was just found");
         if patched && op.damage != Damage::Wrong {
             // The blocks that the request needs may be readable now.
-            op.damage = op.damage.repaired();
+            op.damage = Damage::Repaired;
             return cx.pass_on(op, Next::RunHeld);
         }
         cx.alarm(format!("pg {id}: no other replica has sent {object}"));
@@ -149,7 +151,10 @@ impl Pulls {
 
         cx.update(|pg, fx| pg.local.on_repaired(&object, fx));
         cx.alarm(format!("pg {id}: {object} is replaced by the copy of osd.{from}"));
-        op.damage = op.damage.repaired();
+        if op.damage != Damage::Wrong {
+            op.pulls = op.pulls.saturating_add(1);
+            op.damage = if op.pulls < PULLS_MAX { Damage::None } else { Damage::Repaired };
+        }
         cx.pass_on(op, Next::RunHeld);
     }
 

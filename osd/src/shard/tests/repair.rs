@@ -378,6 +378,19 @@ fn two_reads_of_a_bad_block_behind_a_write_are_both_answered() {
 }
 
 #[test]
+fn a_read_pulls_again_while_the_device_keeps_its_bad_block_and_fails_in_the_end() {
+    let mut w = World::damaged();
+    w.send(2, "x", Op::read(0, 0));
+    w.settle();
+    for _ in 0..4 {
+        assert!(w.output(2).is_none() && !w.results().contains(&(2, EIO)));
+        let xattrs = vec![info_of(&w)];
+        w.chunk(1 << 16, Chunk { first: true, last: true, xattrs, ..Chunk::default() });
+    }
+    assert_eq!(w.results().pop(), Some((2, EIO)));
+}
+
+#[test]
 fn no_write_runs_during_a_pull() {
     let mut w = with_request_behind_failed_read(Op::cmpext(12288, Bytes::from_static(&[7; 8])));
     let head = w.shard.shared.pgs[&super::PG].log().head();
