@@ -26,6 +26,7 @@ pub mod replication;
 pub mod snaps;
 mod stamp;
 pub mod text;
+pub mod upgrade;
 
 /// What placement computes in; kept by those who place many PGs.
 pub use crush::Scratch;
@@ -43,6 +44,7 @@ pub use pool::{PgPool, PoolKind, pool_flags};
 pub use release::{CephVersion, Release};
 pub use snaps::SnapSet;
 pub use stamp::MapStamp;
+pub use upgrade::KermesRelease;
 
 /// The feature bits on which the encoding of maps depends, all of which a Pacific quorum has.
 /// Encoding with other bits gives other checksums.

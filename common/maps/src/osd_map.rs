@@ -58,6 +58,8 @@ pub mod map_flags {
     pub const REQUIRE_0_4: u32 = 1 << 29;
     /// Not of Ceph: no OSD is set aside for being slow, stuck or cut off from a peer.
     pub const NOASIDE: u32 = 1 << 28;
+    /// Not of Ceph: [`super::OsdMap::all_run_this_release`]. It is never cleared.
+    pub const REQUIRE_0_7: u32 = 1 << 27;
     pub const PAUSE: u32 = PAUSERD | PAUSEWR;
     /// Older ways to say [`super::OsdMap::require_osd_release`].
     pub const LEGACY_REQUIRE: u32 = REQUIRE_JEWEL | REQUIRE_KRAKEN | REQUIRE_LUMINOUS;
