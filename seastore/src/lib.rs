@@ -83,7 +83,7 @@ pub use miss::Miss;
 pub use onode_limits::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use report::{SingleCopies, SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
-pub use store::{Apart, LargeValue, OmapPart, Store};
+pub use store::{Apart, Contents, LargeValue, OmapPart, Store, StoredPage};
 pub use sweep::RewriteInPlace;
 pub use txn::{
     LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,

@@ -47,6 +47,8 @@ impl Miss {
 pub(crate) enum MissKind {
     Page(PageId),
     Pages(Box<PageSet>),
+    /// Both copies of a page, which may be in memory.
+    Copies(PageId),
     Value(Box<MissingValue>),
     /// An edge block of a write.
     Edge(StoredBlock),

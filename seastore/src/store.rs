@@ -7,9 +7,11 @@ mod inspect;
 mod many_pages;
 mod objects;
 mod retries;
+mod scrub;
 
 pub use many_pages::OmapPart;
 pub use objects::{Apart, LargeValue};
+pub use scrub::{Contents, StoredPage};
 
 use crate::checkpointer::Checkpointer;
 use crate::config::{StoreConfig, StoreCounters};
@@ -382,6 +384,9 @@ impl Store {
             }
             MissKind::Pages(ref set) if !core.meta.pager.is_resident(set.missed) => {
                 core.fetch_set((**set).clone(), Waiter::Caller(token))
+            }
+            MissKind::Copies(id) if core.meta.pager.place_of(id).is_some() => {
+                core.fetch_copies(id, Waiter::Caller(token))
             }
             MissKind::Value(ref value) if self.reads.value(value.id).is_none() => {
                 self.reads.fetch_value(core, value, token)

@@ -148,8 +148,7 @@ impl Store {
         pager.places().filter(|(id, _)| pager.get(*id).is_ok_and(has_old_groups)).count()
     }
 
-    /// For tests: has the next turn begin a checkpoint.
-    #[doc(hidden)]
+    /// Has the next turn begin a checkpoint.
     pub fn request_checkpoint(&mut self) {
         self.phase.core_mut().checkpoint.is_requested = true;
     }

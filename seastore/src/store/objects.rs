@@ -76,7 +76,7 @@ impl Store {
     }
 
     #[inline]
-    fn onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
+    pub(super) fn onode(&self, o: &HObject) -> Result<Option<OnodeRef<'_>>, Miss> {
         self.check_not_queued(o)?;
         self.injected_misses.check(self.core(), o, Access::Onode)?;
         Ok(self.core().meta.onode_ref(o)?)

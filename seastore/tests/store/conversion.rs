@@ -434,3 +434,66 @@ fn a_replay_of_old_records_derives_no_homes() {
         assert_eq!(reads[1] == 1, is_converted, "only a block with a home is back in line");
     }
 }
+
+/// All data and large values of a store.
+fn all_contents(world: &mut World) -> Vec<(ObjectName, Contents)> {
+    let mut all = Vec::new();
+    for o in world.names() {
+        let bytes = world.read(&o, 0, u64::MAX).unwrap();
+        all.push((o.clone(), Contents::Data { offset: 0, bytes }));
+        let values = world.look(|store| store.large_values(&o)).unwrap();
+        all.extend(values.into_iter().map(|value| (o.clone(), Contents::LargeValue(value.key))));
+    }
+    all
+}
+
+fn count_old(world: &mut World) -> usize {
+    let all = all_contents(world);
+    all.iter()
+        .filter(|(o, part)| world.look(|store| store.has_old_blocks(o, part)).unwrap())
+        .count()
+}
+
+fn rehash_all(world: &mut World) {
+    for (o, contents) in all_contents(world) {
+        while let Err(miss) = world.store.rehash(&o, &contents) {
+            let miss = std::cell::Cell::new(Some(miss));
+            world.look(|_| miss.take().map_or(Ok(()), Err)).unwrap();
+        }
+        world.run();
+    }
+}
+
+#[test]
+fn old_blocks_get_their_hash_and_stay_where_they_are() {
+    for old in ["0.5.0-mixed", "0.4.0-mixed", "0.1.0-mixed"].map(OldStore::load) {
+        let mut world = old.open(4 << 20).mounted();
+        let (count, counters) = (count_old(&mut world), world.store.counters());
+        assert!(count > 0, "{}", old.name);
+        rehash_all(&mut world);
+        assert_eq!(world.store.counters().user_bytes, counters.user_bytes);
+
+        // A crash may undo it.
+        let mut crashed = World::opened(world.disk.clone(), world.config).mounted();
+        assert!(crashed.contents() == old.model, "{}", old.name);
+
+        world.store.request_checkpoint();
+        world.run();
+        let mut world = world.remounted();
+        assert_eq!(count_old(&mut world), 0, "{}", old.name);
+        assert_converted(&world, &old.model, old.name);
+    }
+}
+
+#[test]
+fn a_full_store_keeps_its_reserves_while_its_blocks_get_their_hash() {
+    for old in FULL.map(OldStore::load) {
+        let mut world = old.open(4 << 20).mounted();
+        rehash_all(&mut world);
+        world.store.request_checkpoint();
+        world.run();
+        let mut world = world.remounted();
+        world.assert_consistent(old.name);
+        assert!(world.contents() == old.model, "{}", old.name);
+    }
+}

@@ -256,3 +256,54 @@ fn either_copy_of_any_page_may_rot_and_a_read_has_it_repaired() {
         assert_eq!(repaired, all.into(), "zoned: {zoned}");
     }
 }
+
+/// Reads both copies of every page, and lets the store repair them.
+fn scrub_pages(world: &mut World) {
+    for page in Vec::from_iter(world.store.stored_pages(0)) {
+        let miss = std::cell::Cell::new(Some(page.miss));
+        world.look(|_| miss.take().map_or(Ok(()), Err)).unwrap();
+        world.run();
+    }
+    world.store.request_checkpoint();
+    world.run();
+}
+
+#[test]
+fn a_scrub_repairs_the_second_copies_of_all_pages() {
+    for zoned in [false, true] {
+        let (mut world, model) = with_inner_pages(zoned);
+        world.store.request_checkpoint();
+        world.run();
+        let mut seen = BTreeSet::new();
+        let pages = world.disk.blocks.iter().filter(|(_, bytes)| bytes.starts_with(b"KSpg"));
+        let seconds = pages.filter(|(_, bytes)| !seen.insert(bytes.to_vec()));
+        let seconds = Vec::from_iter(seconds.map(|(block, _)| *block));
+        let [_, root] = twice(&world.disk, &world.config)[0].1;
+        seconds.into_iter().chain([root]).for_each(|block| spoil(&mut world.disk, block, false));
+        assert!(findings(&world.disk, world.config, &model).len() > 50);
+
+        let config = StoreConfig { nonce: 94, ..world.config };
+        let mut world = World::opened(world.disk, config).mounted();
+        scrub_pages(&mut world);
+        assert_eq!(findings(&world.disk, world.config, &model), [], "zoned: {zoned}");
+    }
+}
+
+#[test]
+fn a_scrub_restores_both_copies_of_a_page_from_memory() {
+    let mut world = World::new(32 << 20, 4 << 20);
+    let mut model = Model::new();
+    let op = TxnOp::OmapSet { o: name(1), pairs: vec![("key".into(), "value".into())] };
+    apply_to_model(&mut model, &op);
+    world.submit(vec![op], 1).unwrap();
+    world.store.request_checkpoint();
+    world.run();
+
+    let is_of_tree = |bytes: &[u8]| bytes.starts_with(b"KSpg") && bytes[8] < 4;
+    let pages = world.disk.blocks.iter().filter(|(_, bytes)| is_of_tree(bytes));
+    let pages = Vec::from_iter(pages.map(|(block, _)| *block));
+    assert_eq!(pages.len(), 4);
+    pages.into_iter().for_each(|block| spoil(&mut world.disk, block, false));
+    scrub_pages(&mut world);
+    assert_eq!(findings(&world.disk, world.config, &model), []);
+}

@@ -1,6 +1,6 @@
 //! Reads a page from one of its copies, and has both rewritten if the first is bad.
 //!
-//! A salvaging mount reads both, so that the check can report a bad second copy too.
+//! A deep scrub reads both, and so does a salvaging mount, whose check reports a bad one.
 
 use super::{Arrival, FetchError, Waiter};
 use crate::core::Core;
@@ -18,6 +18,8 @@ use types::node::{BLOCK_SIZE, IoError};
 /// The read of a page.
 pub(super) struct PageRead {
     place: Place,
+    /// The second copy is read even if the first is intact.
+    reads_both: bool,
     /// The first copy, while the second is in flight.
     first: Option<Result<Bytes, FetchError>>,
 }
@@ -27,7 +29,15 @@ pub(super) fn fetch_page(core: &mut Core, id: PageId, waiter: Waiter) {
     if let Some(place) = core.meta.pager.place_of(id)
         && core.join_fetch(FetchKey::Page(id), place.addr[0], waiter)
     {
-        read_copy(core, id, PageRead { place, first: None });
+        read_copy(core, id, PageRead { place, reads_both: core.config.salvage, first: None });
+    }
+}
+
+impl Core {
+    /// As a fetch of the page, which verifies both its copies.
+    pub fn fetch_copies(&mut self, id: PageId, waiter: Waiter) {
+        fetch_page(self, id, waiter);
+        self.fetcher.pages.entry(id).and_modify(|read| read.reads_both = true);
     }
 }
 
@@ -51,7 +61,8 @@ pub(super) fn on_page_read(
     id: PageId,
     result: Result<Bytes, IoError>,
 ) -> Option<Arrival> {
-    let (key, PageRead { place, first }) = (FetchKey::Page(id), core.fetcher.pages.remove(&id)?);
+    let PageRead { place, reads_both, first } = core.fetcher.pages.remove(&id)?;
+    let key = FetchKey::Page(id);
     let addr = place.addr[usize::from(first.is_some())];
     core.segments.unpin(core.segments.of(addr));
     if core.has_failed() {
@@ -67,9 +78,9 @@ pub(super) fn on_page_read(
     let result =
         result.and_then(|bytes| install_page(core, id, device_offset, &bytes).map(|()| bytes));
     let error = match (first, result) {
-        (None, result) if place.copy_count() > 1 && (result.is_err() || core.config.salvage) => {
+        (None, result) if place.copy_count() > 1 && (result.is_err() || reads_both) => {
             core.segments.pin(core.segments.of(place.addr[1]));
-            read_copy(core, id, PageRead { place, first: Some(result) });
+            read_copy(core, id, PageRead { place, reads_both, first: Some(result) });
             return None;
         }
         (None, result) => result.err(),
@@ -79,6 +90,11 @@ pub(super) fn on_page_read(
             let error = install_page(core, id, device_offset, &bytes).err();
             error.is_none().then(|| on_bad_copy(core, id, place, bad));
             error
+        }
+        // The intact copy is the one in memory.
+        (Some(Err(bad)), Err(_)) if core.meta.pager.is_resident(id) => {
+            on_bad_copy(core, id, place, bad);
+            None
         }
         // An error of the device may pass, so that one counts.
         (Some(Err(FetchError::Corrupt { .. })), Err(error @ FetchError::Io { .. }))
