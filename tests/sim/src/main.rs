@@ -47,6 +47,9 @@ struct Args {
     /// Pass over seeds in which no image is backed up or mirrored.
     #[arg(long, conflicts_with_all = ["seed", "story", "drives", "full"])]
     backups: bool,
+    /// Run small worlds: one PG, two objects and dense faults.
+    #[arg(long, group = "story")]
+    small: bool,
     /// Run worlds in which objects are unfound until a lost OSD returns.
     #[arg(long, group = "story")]
     unfound: bool,
@@ -155,6 +158,7 @@ fn main() -> ExitCode {
         usual(panic)
     }));
     let run = match args {
+        Args { small: true, .. } => sim::scenario::run_small,
         Args { unfound: true, .. } => sim::unfound::run,
         Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
         Args { drain: true, .. } => sim::drain::run,
@@ -170,7 +174,7 @@ fn main() -> ExitCode {
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
     let mut campaign = sim::rare::Campaign::default();
     let count = seeds.end - seeds.start;
-    if (args.coverage || count >= sim::rare::CAMPAIGN_SEEDS_MIN)
+    if (args.coverage || count >= sim::rare::CAMPAIGN_SEEDS_MIN && !args.small)
         && let Err(error) = campaign.demand_bounds()
     {
         eprintln!("cannot list the bounds in the source: {error}");
@@ -178,7 +182,7 @@ fn main() -> ExitCode {
     }
     let seeds = (seeds.start..).filter(|seed| args.selects(&Plan::ordinary(*seed)));
     for (done, seed) in (0..count).zip(seeds) {
-        if done > 0 && done.is_multiple_of(100) {
+        if done > 0 && done.is_multiple_of(if args.small { 5000 } else { 100 }) {
             eprintln!("{done} of {count} done, {failed} failed");
         }
         SEED.store(seed, Relaxed);
@@ -212,7 +216,8 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_story = args.sick
+    let is_story = args.small
+        || args.sick
         || args.healthy
         || args.unfound
         || args.sole_replica

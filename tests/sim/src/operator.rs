@@ -1,6 +1,7 @@
 //! A client that makes the pool and watches the cluster's state.
 
 use crate::rare::Coverage;
+use crate::world::ProcessId;
 use bytes::Bytes;
 use messenger::message::Data;
 use objecter::{ClientConfig, ClientNode, Completion, Request, RequestId};
@@ -37,6 +38,10 @@ pub struct Report {
     pub is_drained: bool,
     /// The states of PGs that the monitor has shown.
     pub coverage: Coverage,
+    /// If set, the operator only gives orders, each as soon as this process of its own is woken.
+    pub driven_at: Option<ProcessId>,
+    /// An order waits for its reply.
+    pub is_ordering: bool,
 }
 pub type SharedReport = Rc<RefCell<Report>>;
 
@@ -56,6 +61,8 @@ pub struct Operator {
     is_grown: bool,
     created: bool,
     next_poll: Instant,
+    /// A driven operator repeats an order that has failed only at this time.
+    next_order: Instant,
 }
 
 impl Operator {
@@ -73,6 +80,7 @@ impl Operator {
             is_grown: true,
             created: false,
             next_poll: Instant::NEVER,
+            next_order: Instant::ZERO,
         }
     }
 
@@ -86,6 +94,14 @@ impl Operator {
         let input = input.map_or(Data::default(), |input| Bytes::from(input.to_string()).into());
         let request = Request::Command { cmd: cmd.to_string(), input };
         self.client.submit(now, request, fx)
+    }
+
+    fn give_order(&mut self, now: Now, fx: &mut Fx) {
+        if self.order.is_none() {
+            let order = self.report.borrow_mut().orders.pop_front();
+            self.order = order.map(|o| (self.command(now, o.clone(), fx), o));
+            self.report.borrow_mut().is_ordering = self.order.is_some();
+        }
     }
 
     fn collect(&mut self, now: Now, fx: &mut Fx) {
@@ -104,11 +120,13 @@ impl Operator {
                 }
             } else if let Some((_, order)) = self.order.take_if(|(id, _)| *id == request) {
                 let mut report = self.report.borrow_mut();
+                report.is_ordering = false;
                 if let Completion::Command { result: 0, output, .. } = &completion {
                     report.done.push((order, output.to_bytes()));
                 } else {
                     report.last = format!("{completion:?}");
                     report.orders.push_front(order);
+                    self.next_order = now.mono + POLL;
                 }
             } else if Some(request) == self.dump {
                 self.dump = None;
@@ -187,12 +205,14 @@ impl Node for Operator {
     fn end_of_turn(&mut self, now: Now, fx: &mut Fx) {
         self.client.end_of_turn(now, fx);
         self.collect(now, fx);
-        if now.mono >= self.next_poll {
-            self.next_poll = now.mono + POLL;
-            if self.order.is_none() {
-                let order = self.report.borrow_mut().orders.pop_front();
-                self.order = order.map(|o| (self.command(now, o.clone(), fx), o));
+        if self.report.borrow().driven_at.is_some() {
+            self.next_poll = Instant::NEVER;
+            if now.mono >= self.next_order {
+                self.give_order(now, fx);
             }
+        } else if now.mono >= self.next_poll {
+            self.next_poll = now.mono + POLL;
+            self.give_order(now, fx);
             let is_asked = self.report.borrow().pg_num_changes;
             if is_asked && self.dump.is_none() {
                 let cmd = serde_json::json!({ "prefix": "osd dump", "format": "json" });
@@ -211,6 +231,10 @@ impl Node for Operator {
 }
 
 impl Report {
+    pub fn has_orders(&self) -> bool {
+        self.is_ordering || !self.orders.is_empty()
+    }
+
     /// Ends the scrubs that some plans start every second. Where cores lag, one of them is running at all times.
     pub fn end_frequent_scrubs(&mut self) {
         if self.orders.is_empty() && self.last.contains("scrubbing") {

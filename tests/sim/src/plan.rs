@@ -7,6 +7,7 @@ mod drives;
 mod episode;
 mod ordinary;
 mod program;
+mod small;
 
 use crate::chance::Chance;
 use crate::workload::Habits;
@@ -16,6 +17,7 @@ pub use episode::Episode;
 use osd::backend::erasure::Tuning;
 pub use program::Program;
 use serde_json::{Value, json};
+pub use small::{Step, Walk};
 use std::ops::Range;
 use std::time::Duration;
 use types::zone::ZoneTraits;
@@ -275,6 +277,11 @@ impl Plan {
             has_many_snapshots: false,
             drives: None,
         }
+    }
+
+    /// The number of OSDs of a PG.
+    pub(crate) fn width(&self) -> u32 {
+        self.erasure.map_or(self.size, |coding| coding.k + coding.m)
     }
 
     /// Whether an OSD may lose all its data, which uses up the pool's redundancy.

@@ -32,6 +32,11 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
     run_plan(seed, log, chaos_of(seed), |plan| *plan = Plan::ordinary(seed))
 }
 
+/// One small world from one seed.
+pub fn run_small(seed: u64, log: LogLevel) -> Outcome {
+    run_plan(seed, log, Duration::ZERO, |plan| *plan = Plan::small(seed))
+}
+
 /// The world of [`plan_of`] a seed after `change`, with this duration of chaos.
 pub fn run_plan(
     seed: u64,
@@ -41,10 +46,10 @@ pub fn run_plan(
 ) -> Outcome {
     let mut plan = plan_of(seed);
     change(&mut plan);
+    let shrunk = plan.shrink_bounds(seed);
     if let Some(drives) = &plan.drives {
         return crate::drives::run(seed, log, &plan, drives);
     }
-    let shrunk = plan.shrink_bounds(seed);
     let mut cluster = Cluster::new(seed, log, &plan, &[]);
     cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
     let mut epochs = Epochs::default();

@@ -234,6 +234,8 @@ pub struct World {
     pub has_spoiled_block: bool,
     /// When disks have failed reads.
     pub failed_reads: Vec<Instant>,
+    /// The bytes that OSDs have sent to each other, in sends that are large enough for a block.
+    pub bulk_bytes_between_osds: u64,
     pub coverage: crate::rare::Coverage,
     /// The last lines that processes logged.
     pub tail: VecDeque<String>,
@@ -268,6 +270,7 @@ impl World {
             different: Vec::new(),
             has_spoiled_block: false,
             failed_reads: Vec::new(),
+            bulk_bytes_between_osds: 0,
             coverage: Default::default(),
             tail: VecDeque::new(),
             meter: None,
@@ -629,6 +632,15 @@ impl World {
                 };
                 self.fold(id, 7, offset);
                 Input::ReadDone { io, result }
+            }
+            Happening::WriteDone { io, id: write, .. } if self.host(id).disk.fails_write() => {
+                self.host(id).disk.complete(write, false);
+                self.note(id, LogLevel::Info, "its drive fails a write");
+                Input::WriteDone { io, result: Err(IoError::Os(-EIO)) }
+            }
+            Happening::FlushDone { io } if self.host(id).disk.fails_write() => {
+                self.note(id, LogLevel::Info, "its drive fails a flush");
+                Input::FlushDone { io, result: Err(IoError::Os(-EIO)) }
             }
             Happening::WriteDone { io, id: write, durable } => {
                 self.host(id).disk.complete(write, durable);

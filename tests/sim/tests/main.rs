@@ -11,5 +11,6 @@ mod programs;
 mod scale;
 mod shares;
 mod sick;
+mod small;
 mod strangers;
 mod unfound;

@@ -386,13 +386,14 @@ pub(crate) fn chunks_on(disk: Disk) -> Vec<u8> {
     mount_chunks(disk).1.iter().filter_map(|name| Some(chunk_of(name)?.1.position)).collect()
 }
 
-/// The bytes of object data on a disk with one shard.
-#[cfg(test)]
+/// The bytes of object data on a disk.
 pub(crate) fn data_bytes_on(disk: Disk) -> u64 {
-    mount_chunks(disk).0.store.statfs().data
+    let superblock = disk.superblock().expect("mkfs wrote it");
+    let mount = |shard| Mounted::open(disk.clone(), superblock, shard).expect("its OSD runs");
+    (0..superblock.shards).map(|shard| mount(shard).store.statfs().data).sum()
 }
 
-/// The same without chunks.
+/// The same without chunks, on a disk with one shard.
 #[cfg(test)]
 pub(crate) fn overlay_bytes_on(disk: Disk) -> u64 {
     let (mut mounted, chunks) = mount_chunks(disk);

@@ -89,6 +89,12 @@ pub struct Harm {
     pub description: String,
 }
 
+impl Harm {
+    pub fn of_whole_drive() -> Self {
+        Self { block: None, until: Instant::NEVER, description: String::new() }
+    }
+}
+
 /// The defects of one drive that its contents do not show.
 #[derive(Debug, Clone, Default)]
 pub struct Defects {
@@ -96,6 +102,8 @@ pub struct Defects {
     unreadable: BTreeMap<u64, Instant>,
     all_unreadable_until: Instant,
     traps: Vec<Trap>,
+    /// The number of writes and flushes that succeed before one fails.
+    writes_left: Option<u32>,
     /// Where each page was last written, by its ID.
     pages: BTreeMap<[u8; 4], u64>,
     /// The first blocks of the pages and roots of which a defect has hit a copy.
@@ -133,6 +141,28 @@ impl Disk {
 
     pub fn clear_traps(&mut self) {
         self.defects.traps.clear();
+        self.defects.writes_left = None;
+    }
+
+    /// Makes the write or flush fail that follows `spared` others.
+    pub fn fail_write(&mut self, spared: u32) {
+        self.defects.writes_left = Some(spared);
+    }
+
+    /// Returns whether the write or flush that ends now fails.
+    pub fn fails_write(&mut self) -> bool {
+        let left = self.defects.writes_left;
+        self.defects.writes_left = left.and_then(|left| left.checked_sub(1));
+        left == Some(0)
+    }
+
+    /// Flips a bit in the last record with data, whether or not a later one confirms it.
+    pub fn rot_last_write(&mut self, chance: &mut Chance) {
+        let Some(record) = self.last_record_with_data() else { return };
+        let blocks = Vec::from_iter(record.step_by(BLOCK_SIZE));
+        let offset = *chance.pick(&blocks);
+        self.note_harm(offset, Instant::NEVER, Defect::FlippedBit);
+        self.stable.insert(offset, flip_bit(&self.stable_block(offset), chance.word()));
     }
 
     /// Returns the harms since the last call.

@@ -26,6 +26,14 @@ impl Disk {
         unconfirmed.map(extent).collect()
     }
 
+    /// Where the newest record is that has blocks of data. The store must have one shard.
+    pub(super) fn last_record_with_data(&self) -> Option<Range<u64>> {
+        let records = self.stable.iter().filter_map(|(offset, block)| Record::at(*offset, block));
+        let with_data =
+            records.filter(|it| it.extent.end - it.extent.start > it.header_blocks * BLOCK);
+        with_data.max_by_key(|record| record.sequence).map(|record| record.extent)
+    }
+
     /// Whether a mount has to look here for the header of a record that none confirms. The store
     /// must have one shard. On a zoned disk the write pointers answer that without a read.
     pub(super) fn may_continue_journal(&self, offset: u64) -> bool {

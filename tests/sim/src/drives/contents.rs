@@ -3,7 +3,7 @@
 
 use crate::disk::DATA_MAGIC;
 use bytes::Bytes;
-use messenger::messages::Op;
+use messenger::messages::{Op, OpCode};
 use objecter::OpReply;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -79,9 +79,19 @@ fn is_zero(sector: &[u8]) -> bool {
 #[derive(Debug, Clone)]
 pub enum Change {
     Replace(Bytes),
-    Write { offset: usize, data: Bytes },
+    Write {
+        offset: usize,
+        data: Bytes,
+    },
     Zero(Range<usize>),
     Remove,
+    /// Sets an xattr that no read asks for, if the object exists.
+    Touch,
+    /// Returns to the snapshot with this ID.
+    Rollback {
+        id: u64,
+        to: Contents,
+    },
 }
 
 impl Change {
@@ -92,6 +102,12 @@ impl Change {
             Self::Write { offset, data } => vec![Op::write(*offset as u64, data.clone())],
             Self::Zero(range) => vec![Op::zero(range.start as u64, range.len() as u64)],
             Self::Remove => return vec![Op::delete()],
+            Self::Touch => return vec![Op::stat(), Op::set_xattr(b"touched", b"")],
+            Self::Rollback { id, .. } => {
+                let mut rollback = Op::new(OpCode::ROLLBACK);
+                rollback.args[..8].copy_from_slice(&id.to_le_bytes());
+                return vec![rollback];
+            }
         };
         ops.push(Op::set_xattr(XATTR, &value(stamp)));
         ops.push(Op::omap_set_vals(&[(key(stamp), value(stamp))]));
@@ -101,7 +117,8 @@ impl Change {
     /// The bytes that it changes.
     pub fn range(&self) -> Range<usize> {
         match self {
-            Self::Replace(_) | Self::Remove => 0..usize::MAX,
+            Self::Replace(_) | Self::Remove | Self::Rollback { .. } => 0..usize::MAX,
+            Self::Touch => 0..0,
             Self::Write { offset, data } => *offset..offset + data.len(),
             Self::Zero(range) => range.clone(),
         }
@@ -111,7 +128,9 @@ impl Change {
     pub fn apply(&self, stamp: u64, before: Option<&Contents>) -> Option<Contents> {
         let mut after = match self {
             Self::Remove => return None,
-            Self::Replace(data) => Contents { data: data.clone(), ..Contents::default() },
+            Self::Touch => return before.cloned(),
+            Self::Rollback { to, .. } => return Some(to.clone()),
+            Self::Replace(data) => Contents::of_data(data.clone()),
             Self::Write { offset, data } => Contents::edited(before, |bytes| {
                 bytes.resize(bytes.len().max(offset + data.len()), 0);
                 bytes[*offset..][..data.len()].copy_from_slice(data);
@@ -145,6 +164,10 @@ pub struct Contents {
 }
 
 impl Contents {
+    pub fn of_data(data: Bytes) -> Self {
+        Self { data, ..Self::default() }
+    }
+
     fn edited(before: Option<&Self>, edit: impl FnOnce(&mut Vec<u8>)) -> Self {
         let before = before.cloned().unwrap_or_default();
         let mut data = before.data.to_vec();
@@ -174,7 +197,9 @@ impl Contents {
         let mut sectors = self.data.chunks(SECTOR).zip(right.data.chunks(SECTOR));
         match sectors.find(|(found, right)| found != right) {
             Some((found, _)) if is_zero(found) => "zeros".into(),
-            Some(_) => "wrong data".into(),
+            Some((found, right)) => {
+                format!("data of write {} instead of {}", stamp_of(found), stamp_of(right))
+            }
             None if self.data.len() != right.data.len() => "a wrong length".into(),
             None if self.xattr != right.xattr => "a wrong xattr".into(),
             None => "a wrong omap".into(),

@@ -1,9 +1,10 @@
 //! Injects the faults of a world with failing drives.
 
 use super::Trial;
-use super::client::Load;
 use super::contents::{Address, stamp_of};
 use super::ledger::Ledger;
+use super::model::Load;
+use super::status;
 use crate::chance::Chance;
 use crate::disk::{Defect, Disk, Harm, Kind, Trap};
 use crate::plan::DriveFault;
@@ -18,8 +19,16 @@ const CHAOS: Duration = Duration::from_secs(15);
 const ABSENCE: Duration = Duration::from_secs(2);
 
 impl Trial<'_> {
-    /// The first OSDs are as good as any, because CRUSH places at random.
+    /// The drives of the first PG fail first, so that they matter even if it is the only one.
     pub(super) fn choose_failing_drives(&mut self) {
+        let map = status::map(&self.cluster).expect("a monitor leads");
+        let mapping = map.pg_to_up_acting(types::PgId { pool: self.probe.pool, seed: 0 });
+        let mut osds = Vec::from_iter(mapping.acting_osds().map(|osd| osd.0));
+        let first = self.cluster.world.chance.within(0..osds.len() as u64);
+        osds.rotate_left(first as usize);
+        osds.extend((0..self.plan.osds).filter(|osd| mapping.acting_osds().all(|it| it.0 != *osd)));
+        self.failing = osds[..self.drives.failing as usize].to_vec();
+
         for host in self.failing_hosts() {
             self.cluster.world.host(host).disk.keep_overwritten_blocks();
         }
@@ -67,7 +76,12 @@ impl Trial<'_> {
     }
 
     fn failing_hosts(&self) -> Vec<ProcessId> {
-        self.cluster.osds[..self.drives.failing as usize].iter().map(|osd| osd.host).collect()
+        self.failing.iter().map(|osd| self.host_of(*osd)).collect()
+    }
+
+    pub(super) fn some_failing_host(&mut self) -> ProcessId {
+        let osd = *self.cluster.world.chance.pick(&self.failing);
+        self.host_of(osd)
     }
 
     /// Drives fail and lose power, so that their traps meet a mount.
@@ -78,9 +92,14 @@ impl Trial<'_> {
     }
 
     /// Stops these OSDs in order, so that their PGs go on at once.
-    fn stop(&mut self, hosts: &[ProcessId]) {
+    pub(super) fn stop(&mut self, hosts: &[ProcessId]) {
         hosts.iter().for_each(|host| self.cluster.world.stop(*host));
-        self.cluster.run_until(ABSENCE, |c| !hosts.iter().any(|host| c.world.is_running(*host)));
+        let end = self.cluster.world.now() + ABSENCE;
+        while hosts.iter().any(|host| self.cluster.world.is_running(*host))
+            && self.cluster.world.now() < end
+        {
+            self.run_for(super::STEP);
+        }
     }
 
     pub(super) fn restart(&mut self, hosts: &[ProcessId]) {
@@ -92,8 +111,8 @@ impl Trial<'_> {
     fn fail_scrub(&mut self) {
         self.set_load(Load::None);
         self.restart(&self.failing_hosts());
-        let reported = self.cluster.world.now() + ABSENCE;
-        self.wait(3 * ABSENCE, |trial| trial.is_whole_after(reported));
+        self.step();
+        self.wait(3 * ABSENCE, Self::is_settled);
 
         self.fail_drives();
         self.order_scrub();
@@ -113,12 +132,12 @@ impl Trial<'_> {
         self.cluster.away.insert(away, Instant::NEVER);
         self.wait(ABSENCE / 2, |_| false);
         self.set_load(Load::None);
-        self.step();
+        self.wait(ABSENCE / 8, |_| false);
 
         // A primary that has restarted sends whole objects.
         if !self.cluster.world.chance.once_in(3) {
             self.restart(&self.failing_hosts());
-            self.step();
+            self.wait(ABSENCE / 8, |_| false);
         }
         self.fail_drives();
         self.cluster.away.remove(&away);
@@ -128,14 +147,16 @@ impl Trial<'_> {
     }
 
     /// One of the failing drives gets a fault, or all get the same.
-    fn fail_drives(&mut self) {
+    pub(super) fn fail_drives(&mut self) {
         let chance = &mut Chance::new(self.cluster.world.chance.word());
         let fault = *chance.pick(&self.drives.faults);
-        let a_while = Duration::from_millis(*chance.pick(&[50, 2_000, 8_000, 15_000]));
-        let first = chance.within(0..self.drives.failing.into()) as u32;
-        let is_common = chance.once_in(2) && fault != DriveFault::Dies;
-        let osds = if is_common { 0..self.drives.failing } else { first..first + 1 };
-        osds.for_each(|osd| self.fail_drive(osd, fault, a_while, chance));
+        let a_while = Duration::from_millis(*chance.pick(self.drives.whiles_ms));
+        let osds = match chance.once_in(2) && fault != DriveFault::Dies {
+            true => self.failing.clone(),
+            false => vec![*chance.pick(&self.failing)],
+        };
+        osds.into_iter().for_each(|osd| self.fail_drive(osd, fault, a_while, chance));
+        self.observe();
     }
 
     fn fail_drive(&mut self, id: u32, fault: DriveFault, a_while: Duration, chance: &mut Chance) {
@@ -151,11 +172,9 @@ impl Trial<'_> {
             DriveFault::LostWrite => Defect::LostWrite,
             DriveFault::MisdirectedWrite => Defect::MisdirectedWrite,
             DriveFault::AllUnreadableForAWhile => return disk.fail_all_reads(now, a_while),
+            DriveFault::WritesFail => return disk.fail_write(chance.within(0..4) as u32),
             DriveFault::Dies => {
-                let description = String::new();
-                self.oracle
-                    .ledger
-                    .on_harm(id, &Harm { block: None, until: Instant::NEVER, description });
+                self.oracle.ledger.on_harm(now, id, &Harm::of_whole_drive());
                 self.cluster.world.note(host, LogLevel::Info, "its drive dies");
                 self.cluster.crash(host);
                 self.oracle.on_death(id);

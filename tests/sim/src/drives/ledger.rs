@@ -35,6 +35,14 @@ pub struct Redundancy {
     pub uses_outdated_copies: bool,
 }
 
+/// A write that has got its reply.
+#[derive(Debug, Clone)]
+pub struct Write {
+    pub object: usize,
+    pub bytes: Range<usize>,
+    pub began: Instant,
+}
+
 /// The OSDs whose drives are harmed.
 #[derive(Debug, Clone)]
 struct Harmed {
@@ -65,6 +73,8 @@ pub struct Ledger {
     /// The harms that pass, and the lasting ones too.
     current: Harmed,
     passing_until: Instant,
+    /// When the last lasting harm was seen.
+    harmed_at: Instant,
     /// The OSDs that have been down, hung or outside an acting set since all PGs were last clean.
     absent: Osds,
     /// The OSDs that were absent at a write since then.
@@ -82,6 +92,7 @@ impl Ledger {
             lasting: Harmed::none(objects),
             current: Harmed::none(objects),
             passing_until: Instant::ZERO,
+            harmed_at: Instant::ZERO,
             absent: 0,
             missed: vec![ByBlock::default(); objects],
             destroyed: 0,
@@ -89,12 +100,16 @@ impl Ledger {
         }
     }
 
-    pub fn on_harm(&mut self, osd: u32, harm: &Harm) {
+    pub fn on_harm(&mut self, now: Instant, osd: u32, harm: &Harm) {
         let address = harm.block.as_deref().and_then(Address::named_by);
         self.current.add(1 << osd, address);
         if harm.until == Instant::NEVER {
             self.lasting.add(1 << osd, address);
-            (0..self.missed.len()).for_each(|object| self.count(object));
+            self.harmed_at = now;
+            match address.filter(|at| at.object < self.missed.len()) {
+                Some(at) => self.count_blocks(at.object, at.block..at.block + 1),
+                None => (0..self.missed.len()).for_each(|object| self.count(object)),
+            }
         } else {
             self.passing_until = self.passing_until.max(harm.until);
         }
@@ -104,19 +119,23 @@ impl Ledger {
         self.absent |= 1 << osd;
     }
 
-    pub fn on_write(&mut self, object: usize, bytes: &Range<usize>) {
+    /// A write to a block that was bad before allows no loss: it either replaces the whole block, or
+    /// needs the rest of it.
+    pub fn on_write(&mut self, write: &Write) {
         let blocks = match self.redundancy.uses_outdated_copies {
-            true => blocks_of(bytes),
+            true => blocks_of(&write.bytes),
             false => 0..BLOCKS_MAX,
         };
-        self.missed[object][blocks].iter_mut().for_each(|missed| *missed |= self.absent);
-        self.count(object);
+        self.missed[write.object][blocks].iter_mut().for_each(|missed| *missed |= self.absent);
+        if self.lasting.anywhere != 0 || self.harmed_at > write.began {
+            self.count(write.object);
+        }
     }
 
     /// The operator gives up what only this OSD has.
-    pub fn on_destroyed(&mut self, osd: u32) {
+    pub fn on_destroyed(&mut self, now: Instant, osd: u32) {
         self.destroyed |= 1 << osd;
-        self.on_harm(osd, &Harm { block: None, until: Instant::NEVER, description: String::new() });
+        self.on_harm(now, osd, &Harm::of_whole_drive());
     }
 
     /// All PGs are clean, so all OSDs have all writes.
@@ -143,7 +162,13 @@ impl Ledger {
     }
 
     fn count(&mut self, object: usize) {
-        self.may_be_lost[object] |= self.exceeds_tolerance(&self.lasting, 0, object, 0..BLOCKS_MAX);
+        self.count_blocks(object, 0..BLOCKS_MAX);
+    }
+
+    fn count_blocks(&mut self, object: usize, blocks: Range<usize>) {
+        // A block is decoded from others, which an absent OSD may have missed.
+        let blocks = if self.redundancy.is_coded { 0..BLOCKS_MAX } else { blocks };
+        self.may_be_lost[object] |= self.exceeds_tolerance(&self.lasting, 0, object, blocks);
     }
 
     fn exceeds_tolerance(
@@ -202,6 +227,15 @@ impl Ledger {
         self.lasting.osds() & 1 << osd != 0
     }
 
+    /// Whether a drive has a lasting harm to anything but a client's data.
+    pub fn has_harmed_store(&self) -> bool {
+        self.lasting.anywhere != 0
+    }
+
+    pub fn has_any_lasting_harm(&self) -> bool {
+        self.lasting.osds() != 0
+    }
+
     pub fn passing_until(&self) -> Instant {
         self.passing_until
     }
@@ -213,6 +247,7 @@ mod tests {
     use super::*;
 
     const ALL: Range<usize> = 0..usize::MAX;
+    const NOW: Instant = Instant(1);
 
     fn two_replicas() -> Ledger {
         Ledger::new(Redundancy { tolerance: 1, is_coded: false, uses_outdated_copies: true }, 2)
@@ -230,19 +265,30 @@ mod tests {
     #[test]
     fn only_the_same_block_on_too_many_drives_may_be_lost() {
         let mut ledger = two_replicas();
-        ledger.on_harm(0, &harm(0, Instant::NEVER));
-        ledger.on_harm(1, &harm(1, Instant::NEVER));
+        ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
+        ledger.on_harm(NOW, 1, &harm(1, Instant::NEVER));
         assert!(!ledger.allows_error(0, &ALL));
 
-        ledger.on_harm(1, &harm(0, Instant::NEVER));
+        ledger.on_harm(NOW, 1, &harm(0, Instant::NEVER));
         assert!(ledger.allows_loss(0) && !ledger.allows_silent_loss(0));
         assert!(!ledger.allows_error(1, &ALL));
     }
 
     #[test]
+    fn a_write_to_a_bad_block_allows_a_loss_only_if_it_began_before_the_harm() {
+        for (began, allows_loss) in [(NOW, false), (Instant::ZERO, true)] {
+            let mut ledger = two_replicas();
+            ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
+            ledger.on_absence(1);
+            ledger.on_write(&Write { object: 0, bytes: 0..512, began });
+            assert_eq!(ledger.allows_loss(0), allows_loss);
+        }
+    }
+
+    #[test]
     fn faults_that_pass_allow_errors_and_no_loss() {
         let mut ledger = two_replicas();
-        (0..2).for_each(|osd| ledger.on_harm(osd, &harm(0, Instant::ZERO)));
+        (0..2).for_each(|osd| ledger.on_harm(NOW, osd, &harm(0, Instant::ZERO)));
         assert!(ledger.allows_error(0, &ALL) && !ledger.allows_any_loss());
 
         ledger.forget_passing_faults();
@@ -253,11 +299,11 @@ mod tests {
     fn an_absent_osd_counts_for_the_blocks_that_were_not_written_meanwhile() {
         let mut ledger = two_replicas();
         ledger.on_absence(1);
-        ledger.on_write(0, &bytes_of(1));
-        ledger.on_harm(0, &harm(0, Instant::NEVER));
+        ledger.on_write(&Write { object: 0, bytes: bytes_of(1), began: NOW });
+        ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
         assert!(ledger.allows_error(0, &ALL) && !ledger.allows_loss(0));
 
-        ledger.on_harm(0, &harm(1, Instant::NEVER));
+        ledger.on_harm(NOW, 0, &harm(1, Instant::NEVER));
         assert!(ledger.allows_loss(0));
     }
 }

@@ -1,11 +1,14 @@
 //! An operator who does what docs/troubleshooting.md and docs/operating.md say about failing drives. It acts on what
 //! commands show, and the oracle judges each loss that they name.
 
-use super::client::{Task, name};
-use super::{Checked, PATIENCE, Trial};
+use super::model::{Loss, Task, name};
+use super::status::{self, PgRow};
+use super::{Checked, PATIENCE, REPORT_DELAY, STEP, Trial};
+use crate::check::monitors::have_snapshots_to_trim;
 use crate::rare::Rare;
 use crate::tell::tell;
 use messenger::messages::{Op, OpCode};
+use mon::pg_stats::pg_state;
 use objecter::{Completion, OpSpec, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -45,7 +48,6 @@ impl Health {
     /// Whether it gives a reason why a request for this PG on these OSDs waits.
     pub fn names(&self, pg: PgId, mut osds: impl Iterator<Item = OsdId>) -> bool {
         self.mentions("PG_AVAILABILITY", &pg.to_string())
-            || self.has("OBJECT_UNFOUND")
             || osds.any(|osd| self.damaged_osds().contains(&osd.0))
     }
 }
@@ -59,14 +61,6 @@ impl fmt::Display for Health {
     }
 }
 
-/// One row of `ceph pg ls`.
-struct PgRow {
-    id: PgId,
-    state: String,
-    primary: Option<OsdId>,
-    deep_scrubbed_at: Value,
-}
-
 impl Trial<'_> {
     /// Applies remedies until all PGs are clean and all objects can be read.
     pub(super) fn follow_manual(&mut self) -> Checked {
@@ -74,12 +68,13 @@ impl Trial<'_> {
         let mut rounds = 0;
         while rounds < ROUNDS_MAX && replaced.len() <= 2 * self.cluster.osds.len() {
             self.settle();
+            self.undo_moves()?;
             let not_starting = self.oracle.not_starting();
             if !not_starting.is_empty() {
                 not_starting.iter().try_for_each(|osd| self.replace_undrained(*osd))?;
                 replaced.extend(not_starting);
                 rounds = 0;
-            } else if let Some(&osd) = self.health()?.damaged_osds().first() {
+            } else if let Some(&osd) = self.damaged_osds()?.first() {
                 self.drain_and_replace(osd)?;
                 replaced.push(osd);
                 rounds = 0;
@@ -98,7 +93,7 @@ impl Trial<'_> {
             (0..model.objects.len()).filter(|index| model.objects[*index].is_unreadable);
         Err(format!(
             "the manual does not help: {health}{}; objects {waiting:?} wait, and {:?} are unreadable",
-            self.report.borrow().last,
+            status::summary(&self.cluster),
             Vec::from_iter(unreadable),
         ))
     }
@@ -106,14 +101,28 @@ impl Trial<'_> {
     fn is_all_well(&mut self) -> Checked<bool> {
         let is_readable = self.read_all()
             && !self.oracle.model.borrow().objects.iter().any(|object| object.is_unreadable);
-        Ok(is_readable
-            && self.settle()
-            && self.report.borrow().clean
-            && self.health()?.damaged_osds().is_empty())
+        Ok(is_readable && self.settle() && self.is_clean() && self.damaged_osds()?.is_empty())
+    }
+
+    /// The OSDs that health names as damaged.
+    pub(super) fn damaged_osds(&mut self) -> Checked<Vec<u32>> {
+        Ok(self.health()?.damaged_osds())
+    }
+
+    /// Lets CRUSH place the PG again, so that OSDs can be drained.
+    fn undo_moves(&mut self) -> Checked {
+        if self.has_upmap && self.oracle.ledger.has_harmed_store() {
+            self.has_upmap = false;
+            let pgid = PgId { pool: self.probe.pool, seed: 0 }.to_string();
+            self.command(json!({ "prefix": "osd rm-pg-upmap", "pgid": pgid }))?;
+            self.settle();
+        }
+        Ok(())
     }
 
     /// Gives up the unfound objects, repairs all PGs, and restores what is lost. Returns whether nothing was.
     fn remedy_objects(&mut self) -> Checked<bool> {
+        self.recreate_lost_pgs()?;
         self.give_up_unfound()?;
         let mut damaged = BTreeSet::new();
         for _ in 0..REPAIRS {
@@ -123,7 +132,7 @@ impl Trial<'_> {
             }
         }
         // An OSD that health has named meanwhile is the cause, and is replaced first.
-        if self.health()?.damaged_osds().is_empty() {
+        if !damaged.is_empty() && self.damaged_osds()?.is_empty() {
             damaged.into_iter().for_each(|object| self.give_up(object, "is damaged after repairs"));
         }
         Ok(!self.restore_objects())
@@ -135,75 +144,111 @@ impl Trial<'_> {
         if !self.oracle.ledger.allows_loss(object) {
             self.oracle.failures.push(format!("{text}, within the tolerance"));
         }
-        self.oracle.model.borrow_mut().objects[object].is_given_up = true;
+        self.oracle.model.borrow_mut().objects[object].give_up(Loss::Object);
     }
 
     /// Restores the objects that were given up, and returns whether there were any.
     fn restore_objects(&mut self) -> bool {
-        let mut count = 0;
-        for object in self.oracle.model.borrow_mut().objects.iter_mut().filter(|o| o.is_given_up) {
-            object.task = Some(Task::Restore);
-            count += 1;
-        }
-        if count == 0 {
+        let given_up = |trial: &Self| {
+            let objects = &trial.oracle.model.borrow().objects;
+            Vec::from_iter((0..objects.len()).filter(|it| objects[*it].loss != Loss::None))
+        };
+        if given_up(self).is_empty() {
             return false;
         }
 
+        // What is left of them must be of their writes.
+        self.read_all();
         let errors = self.oracle.errors;
+        given_up(self).into_iter().for_each(|object| self.give_task(object, Task::Restore));
         self.finish_tasks();
-        if self.oracle.errors == errors {
-            let mut model = self.oracle.model.borrow_mut();
-            for object in model.objects.iter_mut().filter(|o| !o.is_busy() && o.task.is_none()) {
-                self.oracle.lost += u64::from(std::mem::take(&mut object.is_given_up));
+        self.wait(PATIENCE / 2, |trial| !have_snapshots_to_trim(&trial.cluster));
+
+        for index in given_up(self).into_iter().filter(|_| self.oracle.errors == errors) {
+            let object = &mut self.oracle.model.borrow_mut().objects[index];
+            if !object.is_busy() && object.task.is_none() {
+                object.loss = Loss::None;
+                self.oracle.lost += 1;
             }
         }
         true
     }
 
-    fn give_up_unfound(&mut self) -> Checked {
-        for pg in self.pgs()? {
-            let has_unfound = ["unfound", "down"].iter().any(|state| pg.state.contains(state));
-            let Some(primary) = pg.primary.filter(|_| has_unfound) else { continue };
+    fn objects_of(&self, pg: PgId) -> Vec<usize> {
+        let map = crate::erasure::map_of(&self.cluster);
+        let locator = types::ObjectLocator::new(self.probe.pool, "");
+        let is_in_pg = |object: &usize| map.object_to_pg(&locator, &name(*object)).ok() == Some(pg);
+        (0..self.oracle.model.borrow().objects.len()).filter(is_in_pg).collect()
+    }
+
+    /// Gives up the PGs that have lost all copies.
+    fn recreate_lost_pgs(&mut self) -> Checked {
+        for pg in status::pgs(&self.cluster).into_iter().filter(|pg| pg.is(pg_state::INCOMPLETE)) {
+            self.objects_of(pg.id).into_iter().for_each(|it| self.give_up(it, "is in a lost PG"));
             let pgid = pg.id.to_string();
-
-            let list = json!({ "prefix": "list_unfound", "pgid": pgid });
-            let Some(listed) = tell(&mut self.cluster, primary, list) else { continue };
-            self.step();
-            for object in self.objects_named_in(&listed.output.to_bytes()) {
-                self.give_up(object, "is unfound");
-                self.cluster.world.coverage.note(Rare::UnfoundGivenUp);
-            }
-
-            let mark = json!({ "prefix": "mark_unfound_lost", "pgid": pgid, "mulcmd": "delete" });
-            let status = tell(&mut self.cluster, primary, mark).map(|reply| reply.status);
-            self.note(&format!("pg {pgid} mark_unfound_lost: {status:?}"));
+            self.command(
+                json!({ "prefix": "osd force-create-pg", "pgid": pgid, "yes_i_really_mean_it": true }),
+            )?;
             self.settle();
         }
         Ok(())
     }
 
+    fn give_up_unfound(&mut self) -> Checked {
+        let unfound = pg_state::RECOVERY_UNFOUND | pg_state::BACKFILL_UNFOUND | pg_state::DOWN;
+        for pg in status::pgs(&self.cluster).into_iter().filter(|pg| pg.is(unfound)) {
+            let Some(primary) = pg.stat.as_ref().and_then(|stat| stat.acting_primary) else {
+                continue;
+            };
+            let pgid = pg.id.to_string();
+            for object in self.list_unfound(pg.id, primary) {
+                self.give_up(object, "is unfound");
+                self.cluster.world.coverage.note(Rare::UnfoundGivenUp);
+            }
+
+            let verdict = *self.cluster.world.chance.pick(&["delete", "revert"]);
+            let mark = json!({ "prefix": "mark_unfound_lost", "pgid": pgid, "mulcmd": verdict });
+            let status = tell(&mut self.cluster, primary, mark).map(|reply| reply.status);
+            self.note(&format!("pg {pgid} mark_unfound_lost {verdict}: {status:?}"));
+            // The best copy of a PG that is down may not know which objects it lacks.
+            if pg.is(pg_state::DOWN) && self.plan.erasure.is_none() {
+                let mut objects = self.objects_of(pg.id);
+                objects.retain(|object| self.oracle.ledger.allows_loss(*object));
+                objects.into_iter().for_each(|object| self.give_up(object, "may be missing"));
+            }
+            self.settle();
+        }
+        Ok(())
+    }
+
+    pub(super) fn list_unfound(&mut self, pg: PgId, primary: OsdId) -> Vec<usize> {
+        let list = json!({ "prefix": "list_unfound", "pgid": pg.to_string() });
+        let listed = tell(&mut self.cluster, primary, list);
+        self.step();
+        listed.map_or(Vec::new(), |listed| self.objects_named_in(&listed.output.to_bytes()))
+    }
+
     /// Runs `pg repair` for all PGs, and returns the objects that `rados list-inconsistent-obj` names afterwards.
-    fn repair_all(&mut self) -> Checked<BTreeSet<usize>> {
-        let mut before = self.pgs()?;
-        before.retain(|pg| pg.state.contains("clean"));
+    pub(super) fn repair_all(&mut self) -> Checked<BTreeSet<usize>> {
+        let mut before = status::pgs(&self.cluster);
+        before.retain(|pg| pg.is(pg_state::CLEAN));
         for pg in &before {
             // It is refused if the primary has just gone down, and the next round repeats it.
             _ = self.try_command(json!({ "prefix": "pg repair", "pgid": pg.id.to_string() }))?;
         }
 
-        let end = self.cluster.world.now() + PATIENCE;
+        let scrubbed = |pg: &PgRow| (pg.id, pg.stat.as_ref().map(|stat| stat.scrubbed.deep));
         let is_repaired = |pg: &PgRow| {
-            let is_as_before =
-                |old: &PgRow| old.id == pg.id && old.deep_scrubbed_at == pg.deep_scrubbed_at;
-            !before.iter().any(is_as_before) && !pg.state.contains("scrubbing")
+            !pg.is(pg_state::SCRUBBING) && before.iter().all(|old| scrubbed(old) != scrubbed(pg))
         };
-        while !self.pgs()?.iter().all(is_repaired) && self.cluster.world.now() < end {
-            self.wait(PATIENCE / 40, |_| false);
-        }
+        self.wait(PATIENCE, |trial| status::pgs(&trial.cluster).iter().all(is_repaired));
+        // The scrub that checks a repair follows by itself.
+        let has_errors = |pg: &PgRow| pg.is(pg_state::INCONSISTENT | pg_state::SCRUBBING);
+        self.wait(REPORT_DELAY, |trial| !status::pgs(&trial.cluster).iter().any(has_errors));
 
         let mut damaged = BTreeSet::new();
-        for pg in self.pgs()? {
-            if pg.state.contains("clean") && pg.state.contains("inconsistent") {
+        for pg in status::pgs(&self.cluster) {
+            if pg.is(pg_state::CLEAN) && pg.is(pg_state::INCONSISTENT) {
                 damaged.extend(self.list_inconsistent(pg.id)?);
             }
         }
@@ -221,7 +266,7 @@ impl Trial<'_> {
         let mut spec = OpSpec { timeout: Some(PATIENCE), ..OpSpec::new(pg.pool, "", "", vec![op]) };
         spec.locator.hash = pg.seed.into();
 
-        Ok(match self.probe.run(&mut self.cluster, [Request::Op(spec)])?.pop() {
+        Ok(match self.request([Request::Op(spec)])?.pop() {
             Some(Completion::Op(reply)) if reply.result >= 0 => {
                 self.objects_named_in(&reply.output(0).to_bytes())
             }
@@ -272,6 +317,8 @@ impl Trial<'_> {
 
     fn becomes_safe_to_destroy(&mut self, osd: u32) -> Checked<bool> {
         self.settle();
+        // A stray is emptied some seconds later, and its OSD reports that later still.
+        self.wait(PATIENCE / 5, |_| false);
         let question = json!({ "prefix": "osd safe-to-destroy", "ids": [osd.to_string()] });
         Ok(self.command(question)?["safe_to_destroy"] == json!([osd]))
     }
@@ -293,9 +340,11 @@ impl Trial<'_> {
         self.oracle.on_death(osd);
         self.step();
 
-        self.oracle.ledger.on_destroyed(osd);
+        self.oracle.ledger.on_destroyed(self.cluster.world.now(), osd);
         for (index, object) in self.oracle.model.borrow_mut().objects.iter_mut().enumerate() {
-            object.is_given_up |= self.oracle.ledger.allows_silent_loss(index);
+            if self.oracle.ledger.allows_silent_loss(index) {
+                object.give_up(Loss::Writes);
+            }
         }
         self.command(json!({ "prefix": "osd down", "ids": [osd.to_string()] }))?;
         self.command(json!({ "prefix": "osd lost", "id": osd, "yes_i_really_mean_it": true }))?;
@@ -321,43 +370,47 @@ impl Trial<'_> {
 
     pub(super) fn mark_all_in(&mut self) {
         self.cluster.restart_some(1);
-        self.report.borrow_mut().orders.clear();
-        let ids = Vec::from_iter((0..self.plan.osds).map(|osd| osd.to_string()));
-        // It follows an order that is still in flight.
-        self.report.borrow_mut().orders.push_back(json!({ "prefix": "osd in", "ids": ids }));
+        let is_of_pool = |order: &Value| order["prefix"] == "osd pool set";
+        self.report.borrow_mut().orders.retain(is_of_pool);
+
+        let is_in = |map: &maps::OsdMap| (0..self.plan.osds).all(|osd| map.is_in(OsdId(osd)));
+        if self.drives.moves_pgs || !status::map(&self.cluster).is_some_and(is_in) {
+            let ids = Vec::from_iter((0..self.plan.osds).map(|osd| osd.to_string()));
+            // It follows an order that is still in flight.
+            self.report.borrow_mut().orders.push_back(json!({ "prefix": "osd in", "ids": ids }));
+        }
     }
 
     pub(super) fn health(&mut self) -> Checked<Health> {
         self.command(json!({ "prefix": "health", "detail": "detail" })).map(Health)
     }
 
-    fn pgs(&mut self) -> Checked<Vec<PgRow>> {
-        let listing = self.command(json!({ "prefix": "pg ls" }))?;
-        let ids = (0..self.plan.pg_num).map(|seed| PgId { pool: self.probe.pool, seed });
-        let row = |pg: &Value| PgRow {
-            id: ids.clone().find(|id| pg["pgid"] == id.to_string()).expect("the pool has this PG"),
-            state: pg["state"].to_string(),
-            primary: pg["acting_primary"].as_u64().map(|osd| OsdId(osd as u32)),
-            deep_scrubbed_at: pg["last_deep_scrub_stamp"].clone(),
-        };
-        Ok(listing["pg_stats"].as_array().into_iter().flatten().map(row).collect())
-    }
-
     /// Runs a command that has to succeed, and returns its output.
-    fn command(&mut self, command: Value) -> Checked<Value> {
+    pub(super) fn command(&mut self, command: Value) -> Checked<Value> {
         self.try_command(command.clone())?.map_err(|refusal| format!("{command}: {refusal}"))
     }
 
     /// Returns the output of a command, or the monitor's refusal.
-    fn try_command(&mut self, mut command: Value) -> Checked<Result<Value, String>> {
-        self.cluster.restart_some(1);
+    pub(super) fn try_command(&mut self, mut command: Value) -> Checked<Result<Value, String>> {
         command["format"] = "json".into();
         let request = Request::Command { cmd: command.to_string(), input: Default::default() };
-        Ok(match self.probe.run(&mut self.cluster, [request])?.pop() {
+        Ok(match self.request([request])?.pop() {
             Some(Completion::Command { result: 0, output, .. }) => {
                 Ok(serde_json::from_slice(&output.to_bytes()).unwrap_or_default())
             }
             other => Err(format!("{other:?}")),
         })
+    }
+
+    /// Has the operator's client send requests together, and waits for their completions.
+    pub(super) fn request(
+        &mut self,
+        requests: impl IntoIterator<Item = Request>,
+    ) -> Checked<Vec<Completion>> {
+        self.probe.submit(requests);
+        self.cluster.world.wake(self.probe.host);
+        self.run_for(STEP / 10);
+        self.wait(crate::cluster::HEAL_PATIENCE, |trial| trial.probe.left() == 0);
+        self.probe.wait(&mut self.cluster)
     }
 }

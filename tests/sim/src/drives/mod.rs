@@ -1,33 +1,41 @@
-//! The ordinary worlds whose drives fail freely, also beyond what their pool tolerates. One oracle judges them:
+//! The worlds whose drives fail freely, also beyond what their pool tolerates: some ordinary ones
+//! (`faults.rs`), and all small ones (`small.rs`). One oracle judges them:
 //!
-//! 1. A read returns the right bytes (`client.rs`), or an error that the count of `ledger.rs` allows.
+//! 1. A read returns the right bytes (`model.rs`), or an error that the count of `ledger.rs` allows.
 //! 2. When the faults that pass have ended, all that the others have spared is back without an operator.
 //! 3. Every request and mount ends, or health or the log names what it waits for.
 //! 4. An operator who follows the manual (`manual.rs`) gets clean PGs, and loses only the objects that were named.
+//! 5. What a repair moves and stores follows the damage (`costs.rs`).
 
 mod client;
 mod contents;
+mod costs;
 mod faults;
 mod ledger;
 mod manual;
+mod model;
 mod oracle;
+mod small;
+mod status;
 
+use crate::check::monitors::have_snapshots_to_trim;
 use crate::check::stores;
-use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome};
+use crate::cluster::{Cluster, HEAL_PATIENCE, Outcome, POOL};
 use crate::operator::SharedReport;
 use crate::plan::{Drives, Plan};
 use crate::probe::Probe;
 use crate::rare::Rare;
-use crate::world::Weather;
-use client::{Load, Task, name};
+use crate::world::{ProcessId, Weather};
+use model::{Load, Task, name};
 use oracle::Oracle;
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::Instant;
 use types::node::LogLevel;
+use types::{Instant, OsdId, PoolId};
 
 /// The time between two looks of the oracle.
-const STEP: Duration = Duration::from_millis(250);
+const STEP: Duration = Duration::from_millis(50);
 /// How long a cluster may take to do what it does by itself.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long it takes until the monitor's status shows a change.
@@ -43,26 +51,70 @@ struct Trial<'a> {
     /// The operator's client.
     probe: Probe,
     oracle: Oracle,
+    /// The OSDs whose drives fail.
+    failing: Vec<u32>,
+    /// What the walk of a small world has ordered.
+    has_upmap: bool,
+    holds_recovery: bool,
+    is_too_full: bool,
+}
+
+/// Has the operator create the pool, and returns its ID once it is clean.
+fn create_pool(cluster: &mut Cluster, plan: &Plan, report: &SharedReport) -> Checked<PoolId> {
+    let is_up = |cluster: &Cluster| {
+        status::map(cluster).is_some_and(|map| (0..plan.osds).all(|osd| map.is_up(OsdId(osd))))
+    };
+    cluster.run_until(HEAL_PATIENCE, is_up);
+
+    let mut create = json!({ "prefix": "osd pool create", "pool": POOL, "pg_num": plan.pg_num });
+    if plan.erasure.is_some() {
+        create["pool_type"] = "erasure".into();
+        create["erasure_code_profile"] = crate::plan::PROFILE.into();
+    }
+    report.borrow_mut().orders.push_back(create);
+    cluster.world.wake(report.borrow().driven_at.expect("the operator is driven"));
+
+    let is_clean = |cluster: &Cluster| status::is_clean(cluster, plan.pg_num, 0);
+    let is_clean = cluster.run_until(HEAL_PATIENCE, is_clean);
+    let pool = status::map(cluster).and_then(|map| map.pool_id(POOL)).filter(|_| is_clean);
+    pool.ok_or_else(|| format!("a new cluster is not clean: {}", status::summary(cluster)))
 }
 
 pub(crate) fn run(seed: u64, log: LogLevel, plan: &Plan, drives: &Drives) -> Outcome {
     let mut cluster = Cluster::new(seed, log, plan, &[]);
     cluster.world.note(cluster.mons[0].host, LogLevel::Info, &format!("{plan:?}"));
+    let operator = ProcessId(cluster.world.hosts.len() as u32);
     let report = cluster.add_operator(plan);
-    cluster.run_until(HEAL_PATIENCE, |_| report.borrow().clean);
-    let probe = match Probe::start(&mut cluster) {
-        Ok(probe) => probe,
+    report.borrow_mut().driven_at = Some(operator);
+    let mut probe = Probe::connect(&mut cluster, PoolId(0));
+    match create_pool(&mut cluster, plan, &report).and_then(|pool| {
+        probe.pool = pool;
+        probe.wait(&mut cluster)
+    }) {
+        Ok(_) => {}
         Err(failure) => return cluster.outcome(seed, 0, vec![failure]),
-    };
+    }
     let oracle = Oracle::start(&mut cluster, plan, drives);
 
-    let mut trial = Trial { plan, drives, cluster, report, probe, oracle };
+    let mut trial = Trial {
+        plan,
+        drives,
+        cluster,
+        report,
+        probe,
+        oracle,
+        failing: Vec::new(),
+        has_upmap: false,
+        holds_recovery: false,
+        is_too_full: false,
+    };
     let ended = trial.run(seed);
 
     let Trial { mut cluster, mut oracle, .. } = trial;
     let mut failures = std::mem::take(&mut oracle.failures);
     failures.append(&mut cluster.world.different);
     match ended {
+        Ok(()) if !failures.is_empty() => {}
         Ok(()) => {
             let disks = cluster.disks_after_crash(seed);
             let disks = Vec::from_iter(disks.iter().map(|(osd, disk)| (*osd, disk)));
@@ -82,29 +134,62 @@ impl Trial<'_> {
     fn run(&mut self, seed: u64) -> Checked {
         self.choose_failing_drives();
         if !self.finish_tasks() {
-            return Err(format!("a new cluster takes no writes: {}", self.report.borrow().last));
+            return Err(format!(
+                "a new cluster takes no writes: {}",
+                status::summary(&self.cluster)
+            ));
         }
         if self.plan.erasure.is_none() {
             crate::replication::Schemes::start(seed, &self.report);
         }
+        self.settle();
 
         self.note("the faults begin");
-        self.inject_faults();
+        match &self.drives.walk {
+            Some(walk) => self.walk(walk)?,
+            None => self.inject_faults(),
+        }
+        if !self.oracle.failures.is_empty() {
+            return Ok(());
+        }
         self.note("the faults end");
         self.end_passing_faults();
         self.read_without_operator()?;
         self.note("the operator begins");
         self.follow_manual()?;
 
-        self.note("the stores are overwritten");
-        self.overwrite_stores()?;
-        self.note("the power is cut");
-        crate::faults::power_cut(&mut self.cluster);
-        self.follow_manual()?;
-
-        // A stray that was kept for the errors of its PG reports again only after some seconds.
-        self.wait(PATIENCE / 3, |_| false);
+        if self.drives.walk.is_none() {
+            self.note("the stores are overwritten");
+            self.overwrite_stores()?;
+        }
+        if self.drives.walk.is_none() || self.oracle.ledger.has_harmed_store() {
+            self.note("the power is cut");
+            crate::faults::power_cut(&mut self.cluster);
+            self.follow_manual()?;
+        }
+        if self.drives.measures_costs && !self.oracle.ledger.has_any_lasting_harm() {
+            self.check_cost_of_repair()?;
+        }
+        self.come_to_rest();
         Ok(())
+    }
+
+    /// Waits until the strays and the garbage are gone.
+    fn come_to_rest(&mut self) {
+        // A stray that was kept for the errors of its PG reports again only after some seconds.
+        self.wait(PATIENCE / 2, |trial| trial.cluster.unclean().is_empty());
+        let is_trimmed = |trial: &Self| !have_snapshots_to_trim(&trial.cluster);
+        let rest = match self.plan.erasure {
+            _ if self.drives.walk.is_none() => PATIENCE / 3,
+            Some(_) if !is_trimmed(self) || self.has_upmap => PATIENCE / 4,
+            Some(_) => REPORT_DELAY / 2,
+            None => 4 * STEP,
+        };
+        self.wait(rest, |_| false);
+    }
+
+    fn host_of(&self, osd: u32) -> ProcessId {
+        self.cluster.osds[osd as usize].host
     }
 
     fn note(&mut self, text: &str) {
@@ -113,13 +198,32 @@ impl Trial<'_> {
 
     fn set_load(&mut self, load: Load) {
         self.oracle.model.borrow_mut().load = load;
+        self.cluster.world.wake(self.cluster.clients[0]);
+    }
+
+    fn give_task(&mut self, object: usize, task: Task) {
+        self.oracle.model.borrow_mut().objects[object].task = Some(task);
+        self.cluster.world.wake(self.cluster.clients[0]);
+    }
+
+    fn observe(&mut self) {
+        let report = self.report.borrow();
+        if let Some(operator) = report.driven_at.filter(|_| report.has_orders()) {
+            self.cluster.world.wake(operator);
+            self.oracle.unsettle(self.cluster.world.now());
+        }
+        self.oracle.observe(&mut self.cluster, report.pg_num);
+    }
+
+    fn run_for(&mut self, duration: Duration) {
+        self.cluster.world.run_for(duration);
+        self.observe();
     }
 
     /// Runs the world for a moment, and starts the daemons that have ended, as systemd does.
     fn step(&mut self) {
-        self.cluster.world.run_for(STEP);
-        self.oracle.observe(&mut self.cluster, &self.report);
-        self.cluster.restart_some(4);
+        self.run_for(STEP);
+        self.cluster.restart_some(10);
     }
 
     /// Runs the world until `holds`. Returns false if that has not happened within `patience`.
@@ -133,13 +237,24 @@ impl Trial<'_> {
 
     /// Waits until all OSDs are up and all PGs are recovered, if that happens.
     fn settle(&mut self) -> bool {
-        let reported = self.cluster.world.now() + REPORT_DELAY;
-        self.wait(PATIENCE, |trial| trial.is_whole_after(reported))
+        self.oracle.unsettle(self.cluster.world.now());
+        // No PG of a dead OSD becomes clean. In a small world the others have soon recovered.
+        let hopeless = self.cluster.world.now() + PATIENCE / 5;
+        let is_hopeless = |trial: &Self| {
+            trial.drives.walk.is_some()
+                && trial.cluster.world.now() > hopeless
+                && !trial.oracle.not_starting().is_empty()
+        };
+        self.wait(PATIENCE, |trial| trial.is_settled() || is_hopeless(trial));
+        self.is_settled()
     }
 
-    fn is_whole_after(&self, time: Instant) -> bool {
-        let report = self.report.borrow();
-        report.whole && report.at > time
+    fn is_settled(&self) -> bool {
+        self.oracle.is_settled(self.cluster.world.now())
+    }
+
+    fn is_clean(&self) -> bool {
+        self.oracle.is_clean(self.cluster.world.now())
     }
 
     fn finish_tasks(&mut self) -> bool {
@@ -151,6 +266,7 @@ impl Trial<'_> {
         for object in &mut self.oracle.model.borrow_mut().objects {
             object.task.get_or_insert(Task::Read);
         }
+        self.cluster.world.wake(self.cluster.clients[0]);
         self.finish_tasks()
     }
 
@@ -158,6 +274,10 @@ impl Trial<'_> {
         self.set_load(Load::None);
         self.cluster.world.weather = Weather::calm();
         self.cluster.world.mend_slow_parts();
+        self.cluster.world.cut.clear();
+        self.cluster.end_core_lag();
+        self.cluster.refusals = None;
+        self.cluster.cancel_refusals();
         self.cluster.away.retain(|_, until| *until == Instant::NEVER);
         for osd in &self.cluster.osds {
             self.cluster.world.host(osd.host).disk.clear_traps();
@@ -166,41 +286,52 @@ impl Trial<'_> {
         self.mark_all_in();
 
         let hangs = self.cluster.world.hosts.iter().map(|host| host.disk_hung_until);
-        let ended = hangs.fold(self.oracle.ledger.passing_until(), Ord::max) + REPORT_DELAY;
+        let passed = self.oracle.ledger.passing_until().max(self.cluster.world.stalled_until);
+        let passed = hangs.fold(passed, Ord::max);
+        let ended = if passed == Instant::ZERO { passed } else { passed + REPORT_DELAY };
         self.wait(HEAL_PATIENCE, |trial| trial.cluster.world.now() >= ended);
         self.oracle.forget_exits();
 
         // An OSD that was set aside for its slow drive returns in stages otherwise, which takes minutes.
         let map = crate::erasure::map_of(&self.cluster);
-        let aside = self.cluster.osds.iter().filter(|osd| map.is_aside(types::OsdId(osd.id)));
+        let aside = self.cluster.osds.iter().filter(|osd| map.is_aside(OsdId(osd.id)));
         self.restart(&Vec::from_iter(aside.map(|osd| osd.host)));
         self.settle();
+        // Their errors are judged by the faults that they have met.
+        self.wait(PATIENCE / 5, |trial| trial.oracle.model.borrow().waiting().is_empty());
         self.oracle.ledger.forget_passing_faults();
     }
 
     /// Checks the second and the third rule. The oracle judges the errors.
     fn read_without_operator(&mut self) -> Checked {
         self.read_all();
-        let health = self.health()?;
-        let ledger = &self.oracle.ledger;
-        if !self.cluster.osds.iter().any(|osd| ledger.has_lasting_harm(osd.id)) {
+        if !self.oracle.ledger.has_any_lasting_harm() {
             let is_back = self.settle() && self.oracle.model.borrow().waiting().is_empty();
             if !is_back || !self.is_no_osd_named()? {
+                let (health, pgs) = (self.health()?, status::summary(&self.cluster));
                 return Err(format!(
-                    "all faults have passed, and the cluster is not back: {health}"
+                    "all faults have passed, and the cluster is not back: {health}{pgs}"
                 ));
             }
             self.cluster.world.coverage.note(Rare::DrivesRecovered);
         }
 
-        let map = crate::erasure::map_of(&self.cluster);
-        let locator = types::ObjectLocator::new(self.probe.pool, "");
-        for object in self.oracle.model.borrow().waiting() {
+        let waiting = self.oracle.model.borrow().waiting();
+        for object in waiting {
+            let map = crate::erasure::map_of(&self.cluster);
+            let locator = types::ObjectLocator::new(self.probe.pool, "");
+            let pg = map.object_to_pg(&locator, &name(object)).expect("the pool exists");
+            let mapping = map.pg_to_up_acting(pg);
+
+            let health = self.health()?;
             let needs_absent_osd = self.oracle.ledger.allows_error(object, &(0..usize::MAX));
+            let is_named = health.names(pg, mapping.named_osds())
+                || needs_absent_osd && health.has("OSD_DOWN")
+                || health.has("OBJECT_UNFOUND")
+                    && mapping
+                        .primary()
+                        .is_some_and(|it| self.list_unfound(pg, it).contains(&object));
             let object = name(object);
-            let pg = map.object_to_pg(&locator, &object).expect("the pool exists");
-            let is_named = health.names(pg, map.pg_to_up_acting(pg).named_osds())
-                || needs_absent_osd && health.has("OSD_DOWN");
             if !is_named {
                 return Err(format!("{object} of pg {pg} waits, and health is silent: {health}"));
             }
@@ -232,8 +363,7 @@ impl Trial<'_> {
             self.set_load(Load::Overwrites);
             let end = self.cluster.world.now() + PATIENCE;
             while written(self) < goal && self.cluster.world.now() < end {
-                self.cluster.world.run_for(STEP / 25);
-                self.oracle.observe(&mut self.cluster, &self.report);
+                self.run_for(STEP / 5);
                 self.cluster.restart_some(100);
             }
             self.set_load(Load::None);

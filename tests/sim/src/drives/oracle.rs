@@ -1,24 +1,35 @@
 //! Watches the drives, the OSDs and the client, keeps the [`Ledger`], and judges each error by it.
 
-use super::client::{Client, Event, SharedModel, name};
+use super::client::Client;
 use super::ledger::{Ledger, Redundancy};
-use super::{PATIENCE, REPORT_DELAY};
+use super::model::{Event, Object, SharedModel, name};
+use super::{PATIENCE, REPORT_DELAY, status};
 use crate::cluster::{Cluster, POOL};
-use crate::operator::SharedReport;
 use crate::plan::{Drives, Plan};
 use crate::rare::Rare;
 use maps::OsdMap;
+use mon::pg_stats::pg_state;
+use std::time::Duration;
 use types::node::LogLevel;
 use types::{Epoch, Instant, OsdId};
 
 /// An OSD that has exited this often "keeps exiting", as the manual puts it.
 const EXITS_MAX: u32 = 4;
 
+/// How long the PGs have to be reported as clean before that is believed. A report takes some time.
+const CLEAN_FOR: Duration = Duration::from_millis(100);
+/// How long the connections that a partition has hit may stay silent after its end.
+const AFTERMATH: Duration = Duration::from_secs(5);
+
 /// What the oracle last saw of one OSD.
 #[derive(Debug, Default, Clone)]
 struct Seen {
     life: u64,
     up_from: Epoch,
+    /// It has been started, and the map still shows its earlier process.
+    is_booting: bool,
+    /// When a partition last separated it from anybody.
+    cut_at: Option<Instant>,
     exits: u32,
     /// When it last was up, started, or had an excuse.
     fine_at: Instant,
@@ -35,7 +46,10 @@ pub struct Oracle {
     /// The objects that the operator has restored.
     pub lost: u64,
     osds: Vec<Seen>,
-    last_absence: Instant,
+    /// When an OSD was last absent, or a PG neither clean nor only inconsistent.
+    unsettled_at: Instant,
+    /// When a PG was last in any state but clean.
+    unclean_at: Instant,
     /// The newest map that was seen, and the OSDs that it leaves out of acting sets.
     epoch: Epoch,
     outside: Vec<u32>,
@@ -59,16 +73,18 @@ impl Oracle {
             errors: 0,
             lost: 0,
             osds: vec![Seen::default(); cluster.osds.len()],
-            last_absence: Instant::ZERO,
+            unsettled_at: Instant::ZERO,
+            unclean_at: Instant::ZERO,
             epoch: Epoch::default(),
             outside: Vec::new(),
         };
         oracle.absent_osds(cluster);
+        oracle.osds.iter_mut().for_each(|seen| seen.is_booting = false);
         oracle
     }
 
     /// Takes in all that has happened since the last call. Faults are counted before the errors of that time are judged.
-    pub fn observe(&mut self, cluster: &mut Cluster, report: &SharedReport) {
+    pub fn observe(&mut self, cluster: &mut Cluster, pg_num: u32) {
         let now = cluster.world.now();
         for osd in &cluster.osds {
             for description in cluster.world.host(osd.host).disk.take_harmless() {
@@ -76,22 +92,42 @@ impl Oracle {
             }
             for harm in cluster.world.host(osd.host).disk.take_harms() {
                 cluster.world.note(osd.host, LogLevel::Info, &harm.description);
-                self.ledger.on_harm(osd.id, &harm);
+                self.ledger.on_harm(now, osd.id, &harm);
             }
         }
         self.watch_starts(cluster);
         for osd in self.absent_osds(cluster) {
             self.ledger.on_absence(osd);
-            self.last_absence = now;
+            self.unsettled_at = now;
         }
 
         self.judge_replies(cluster);
 
-        let report = report.borrow();
-        let disturbed = self.last_absence.max(self.ledger.passing_until());
-        if report.clean && report.at > disturbed + REPORT_DELAY {
-            self.ledger.on_clean();
+        if !status::is_clean(cluster, pg_num, pg_state::INCONSISTENT) {
+            self.unsettled_at = now;
         }
+        if self.unsettled_at == now || !status::is_clean(cluster, pg_num, 0) {
+            self.unclean_at = now;
+        }
+        if self.is_clean(now) && now > self.ledger.passing_until() {
+            self.ledger.on_clean();
+            self.model.borrow_mut().objects.iter_mut().for_each(Object::on_clean);
+        }
+    }
+
+    /// Whether all OSDs are up and all PGs recovered. A scrub may have found errors.
+    pub fn is_settled(&self, now: Instant) -> bool {
+        now >= self.unsettled_at + CLEAN_FOR
+    }
+
+    pub fn is_clean(&self, now: Instant) -> bool {
+        now >= self.unclean_at + CLEAN_FOR
+    }
+
+    /// Something has been ordered that the reports do not show yet.
+    pub fn unsettle(&mut self, now: Instant) {
+        self.unsettled_at = now;
+        self.unclean_at = now;
     }
 
     fn judge_replies(&mut self, cluster: &mut Cluster) {
@@ -99,8 +135,8 @@ impl Oracle {
         let mut failures = std::mem::take(&mut model.anomalies);
         for event in model.events.drain(..) {
             let (request, object, bytes) = match event {
-                Event::Written { object, bytes } => {
-                    self.ledger.on_write(object, &bytes);
+                Event::Written(write) => {
+                    self.ledger.on_write(&write);
                     continue;
                 }
                 Event::ReadFailed { object, bytes } => ("read", object, bytes),
@@ -127,17 +163,19 @@ impl Oracle {
     /// Finds the OSDs that keep exiting, and those whose mount does not end.
     fn watch_starts(&mut self, cluster: &mut Cluster) {
         let now = cluster.world.now();
-        // No OSD comes up before the only monitor has stored the map that says so.
-        let monitor_hung_until = cluster.world.host(cluster.mons[0].host).disk_hung_until;
-        let excused_until = monitor_hung_until.max(self.ledger.passing_until());
+        // No OSD comes up before the monitors have stored the map that says so.
+        let monitors = cluster.mons.iter().map(|mon| &cluster.world.hosts[mon.host.0 as usize]);
+        let hangs = monitors.map(|host| host.disk_hung_until);
+        let excused_until = hangs.fold(self.ledger.passing_until(), Ord::max);
+        let is_delayed = !cluster.world.cut.is_empty() || now < cluster.world.stalled_until;
         for (osd, seen) in cluster.osds.iter().zip(&mut self.osds) {
             let id = OsdId(osd.id);
-            let is_up = map_of(cluster).is_none_or(|map| map.is_up(id) || map.is_aside(id));
+            let is_up = status::map(cluster).is_none_or(|map| map.is_up(id) || map.is_aside(id));
             let is_running = cluster.world.is_running(osd.host);
             let host = cluster.world.host(osd.host);
             seen.exits += u32::from(host.exit.take().is_some_and(|code| code != 0));
 
-            let is_excused = now < host.disk_hung_until.max(excused_until);
+            let is_excused = is_delayed || now < host.disk_hung_until.max(excused_until);
             if is_up || !is_running || is_excused || seen.life != host.life {
                 seen.fine_at = now;
             }
@@ -155,7 +193,8 @@ impl Oracle {
 
     /// The OSDs that may have missed a write, or failed to reply, since the last call.
     fn absent_osds(&mut self, cluster: &Cluster) -> Vec<u32> {
-        let map = map_of(cluster);
+        let now = cluster.world.now();
+        let map = status::map(cluster);
         if let Some(map) = map.filter(|map| map.epoch != self.epoch) {
             self.epoch = map.epoch;
             self.outside = outside_acting_sets(map);
@@ -167,13 +206,21 @@ impl Oracle {
             let info = map.and_then(|map| map.info_of(OsdId(osd.id)));
             let up_from = info.map_or(seen.up_from, |info| info.up_from);
             let has_restarted = seen.life != host.life || seen.up_from != up_from;
+            seen.is_booting =
+                (seen.is_booting || seen.life != host.life) && seen.up_from == up_from;
             seen.life = host.life;
             seen.up_from = up_from;
 
+            if cluster.world.cut.iter().any(|(from, to)| [*from, *to].contains(&osd.host)) {
+                seen.cut_at = Some(now);
+            }
+
             if has_restarted
+                || seen.is_booting
+                || seen.cut_at.is_some_and(|at| now < at + AFTERMATH)
                 || !cluster.world.is_running(osd.host)
                 || map.is_some_and(|map| map.is_down(OsdId(osd.id)))
-                || cluster.world.now() < host.disk_hung_until + REPORT_DELAY
+                || host.disk_hung_until > Instant::ZERO && now < host.disk_hung_until + REPORT_DELAY
             {
                 absent.push(osd.id);
             }
@@ -199,11 +246,6 @@ impl Oracle {
         let osds = (0..).zip(&self.osds);
         osds.filter(|(_, seen)| seen.is_dead || seen.exits >= EXITS_MAX).map(|(id, _)| id).collect()
     }
-}
-
-fn map_of(cluster: &Cluster) -> Option<&OsdMap> {
-    let monitor = cluster.world.node::<mon::Monitor>(cluster.mons[0].host)?;
-    Some(monitor.services().osd.map())
 }
 
 /// The OSDs that should serve a PG, and do not.

@@ -1,10 +1,11 @@
 //! The plan of a world whose drives fail freely. `drives/` runs it.
 
-use super::{Coding, Fault, Plan};
+use super::{Coding, Fault, Plan, Walk};
 use crate::chance::Chance;
 use crate::disk::{Copies, Kind};
 use osd::backend::erasure::Tuning;
 use std::time::Duration;
+use types::node::BLOCK_SIZE;
 
 /// A kind of fault of a drive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +16,8 @@ pub enum DriveFault {
     FlippedBit,
     LostWrite,
     MisdirectedWrite,
+    /// One of the next writes or flushes reports an error, and may have reached the media.
+    WritesFail,
     /// Its OSD never starts again.
     Dies,
 }
@@ -45,20 +48,27 @@ pub struct Drives {
     pub failing: u32,
     /// One that is listed twice is twice as frequent.
     pub faults: Vec<DriveFault>,
+    /// How long a fault that passes may last, in milliseconds.
+    pub whiles_ms: &'static [u64],
     pub aim: &'static [Kind],
     pub copies: &'static [Copies],
     /// The most blocks that one fault hits.
     pub blocks_max: u64,
-    /// The bytes of all objects.
-    pub data_bytes: u64,
+    /// The most blocks of each object.
+    pub object_blocks: Vec<usize>,
     /// The percentage of the client's requests that are writes.
     pub write_percent: u64,
     /// Blocks end in their own CRC32C.
     pub seals_blocks: bool,
+    pub has_snapshots: bool,
     /// The operator marks OSDs out and in during the faults.
     pub moves_pgs: bool,
     /// A drive that has failed takes this many times as long for each request.
     pub slowness: u32,
+    /// The cost of a repair is measured in the end, unless a drive has a lasting harm.
+    pub measures_costs: bool,
+    /// The faults of a small world.
+    pub walk: Option<Walk>,
 }
 
 /// The other faults, all of which the checker can count as the absence of an OSD.
@@ -103,10 +113,18 @@ impl Plan {
         self.osds = data_chunks.unwrap_or(1) + size;
         self.pg_num = 4;
         self.mons = 1;
-        self.has_cephx = false;
         self.splits = false;
+        self = self.with_smallest_stores(chance);
+        self.faults = OTHER_FAULTS.into_iter().filter(|_| chance.once_in(2)).collect();
+        self.calm_ms_max = *chance.pick(&[600, 1_200, 2_400]);
 
-        // The smallest devices and caches, so that pages are read, and segments are soon reused.
+        let drives = Drives::draw(&self, chance);
+        Self { drives: Some(drives), ..self }
+    }
+
+    /// The smallest devices and caches, so that pages are read, and segments are soon reused.
+    pub(super) fn with_smallest_stores(mut self, chance: &mut Chance) -> Self {
+        self.has_cephx = false;
         self.shards = 1;
         self.disk_bytes = 26 << 20;
         self.zoned_one_in = 8;
@@ -122,12 +140,8 @@ impl Plan {
 
         self.habits.full = false;
         self.weather.read_error_once_in = 0;
-        self.faults = OTHER_FAULTS.into_iter().filter(|_| chance.once_in(2)).collect();
-        self.calm_ms_max = *chance.pick(&[600, 1_200, 2_400]);
         self.scrubs = false;
-
-        let drives = Drives::draw(&self, chance);
-        Self { drives: Some(drives), ..self }
+        self
     }
 }
 
@@ -136,6 +150,7 @@ impl Drives {
         use DriveFault::*;
         let mut faults = vec![BlockUnreadableForAWhile, BlockUnreadableForAWhile];
         faults.extend(chance.once_in(2).then_some(AllUnreadableForAWhile));
+        faults.extend(chance.once_in(4).then_some(WritesFail));
         // In the other worlds all faults pass, so nothing may be lost.
         let has_lasting_faults = !chance.once_in(3);
         if has_lasting_faults {
@@ -149,6 +164,12 @@ impl Drives {
         // The most is 60% of a store. An erasure-coded pool needs space for its overlay too.
         let most = if plan.erasure.is_some() { 2 << 20 } else { 8 << 20 };
         let bytes_per_osd: u64 = *chance.pick(&[3 << 19, 2 << 20, most]);
+        let data_bytes = bytes_per_osd * plan.erasure.map_or(1, |coding| u64::from(coding.k));
+        let mut object_blocks = Vec::new();
+        while ((object_blocks.iter().sum::<usize>() * BLOCK_SIZE) as u64) < data_bytes {
+            object_blocks.push(*chance.pick(&[2, 3, 4, 16, 16, 32]));
+        }
+
         let seals_blocks = chance.once_in(3);
         let few = if has_lasting_faults { 1 } else { plan.osds };
         Self {
@@ -156,12 +177,16 @@ impl Drives {
             faults,
             aim: chance.pick::<&[Kind]>(&AIMS),
             blocks_max: *chance.pick(&[1, 2, 8]),
-            data_bytes: bytes_per_osd * plan.erasure.map_or(1, |coding| u64::from(coding.k)),
+            object_blocks,
+            whiles_ms: &[50, 2_000, 8_000, 15_000],
             write_percent: *chance.pick(&[0, 5, 30, 60]),
             seals_blocks,
             moves_pgs: chance.once_in(3),
             slowness: *chance.pick(&[1, 10, 30]),
             copies: chance.pick::<&[Copies]>(&COPIES),
+            has_snapshots: false,
+            measures_costs: false,
+            walk: None,
         }
     }
 }

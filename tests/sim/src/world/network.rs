@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 use types::errno::ECONNRESET;
-use types::node::{CloseReason, ConnId, Input, LogLevel, recv_room};
+use types::node::{BLOCK_SIZE, CloseReason, ConnId, Input, LogLevel, recv_room};
 use types::time::Instant;
 
 /// What a connection between frames receives into.
@@ -252,6 +252,9 @@ impl World {
         let target = self.links[&number].ends[1 - side].process;
         self.wiretap.iter_mut().for_each(|tap| tap.on_send((number, side), [id, target], &bytes));
         let hosts = [id, target].map(|end| &self.hosts[end.0 as usize]);
+        if total >= BLOCK_SIZE && hosts.iter().all(|host| host.disk.size() > 0) {
+            self.bulk_bytes_between_osds += total as u64;
+        }
         let slowness = hosts[0].link_slowness.max(hosts[1].link_slowness);
         let reply_delay = if conn.is_accepted() { hosts[1].reply_delay } else { Duration::ZERO };
         let is_too_large = total > SMALL_MTU
