@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, RequestId};
 use messenger::messages::peer::{
-    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Look, OsdCores, PastInterval, PeerMessage,
-    Place, RepAck, RepOp, Seen, SeenObject,
+    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Excerpt, Look, OsdCores, Part,
+    PastInterval, PeerMessage, Place, Remedy, RepAck, RepOp, Seen, SeenObject, Wanted,
 };
 use types::{EVersion, EntityAddr, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
@@ -111,6 +111,10 @@ pub fn bodies() -> Vec<Body> {
     };
     let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2] };
     let absent = Chunk { last: true, absent: true, ..Chunk::default() };
+    let (block, value) = (Part::Block(4096), Part::Value { kind: 1, name: b("name") });
+    let wanted = Wanted { number: 9, parts: vec![block.clone(), value.clone()] };
+    let found = vec![(block, Some(b("data"))), (value, None)];
+    let excerpt = Excerpt { number: 9, info: Some(b("info")), parts: found, may_pass: true };
     vec![
         Body::RepOp(RepOp {
             session: None,
@@ -146,7 +150,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Prepared,
         Body::Pull { object: object.clone(), base: None },
         Body::Push { object: object.clone(), seq: 3, chunk: Box::new(chunk) },
-        Body::Push { object: object.clone(), seq: u32::MAX, chunk: Box::new(absent) },
+        Body::Push { object: object.clone(), seq: u32::MAX.into(), chunk: Box::new(absent) },
         Body::PushAck { object: object.clone(), seq: 3, begun: false },
         Body::List { after: HObject::min() },
         Body::Listed { after: object.clone(), objects, done: true },
@@ -172,7 +176,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Look { number: 5, look: Box::new(look) },
         Body::Seen { number: 5, seen },
         Body::Seen { number: 5, seen: Seen::default() },
-        Body::Repair { object: object.clone(), number: 1 },
+        Body::Repair { object: object.clone(), number: 1, remedy: Remedy::Replace },
         Body::Repaired { object: object.clone(), number: 1 },
         Body::Scrubbed { record: b("record"), is_offer: false },
         Body::Have { object: object.clone(), seq: 3 },
@@ -191,7 +195,7 @@ pub fn bodies() -> Vec<Body> {
             chunk: Box::new(begins(Some((SnapId(7), b("info"))))),
         },
         Body::Push { object: object.clone(), seq: 7, chunk: Box::new(begins(None)) },
-        Body::PushAck { object, seq: 6, begun: true },
+        Body::PushAck { object: object.clone(), seq: 6, begun: true },
         Body::Chunks(ChunkMessage::Reply(
             RequestId { epoch: Epoch(3), number: 4 },
             Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
@@ -201,6 +205,9 @@ pub fn bodies() -> Vec<Body> {
         Body::Unreadable,
         Body::Kept { head: 7 },
         Body::Answer { version: 8 },
+        Body::Fetch { object: object.clone(), wanted: Box::new(wanted) },
+        Body::Excerpt { object: object.clone(), excerpt: Box::new(excerpt) },
+        Body::Repair { object, number: 2, remedy: Remedy::Mend },
     ]
 }
 

@@ -241,7 +241,7 @@ pub fn peer_message(bytes: &[u8]) -> Option<Message> {
     let len = u16::from_le_bytes([*len_low, *len_high]) as usize;
     let (front, data) = rest.split_at(len.min(rest.len()));
     Some(Message {
-        kind: 0x6b10 + (*kind % 0x38) as u16,
+        kind: 0x6b10 + (*kind % 0x39) as u16,
         front: Bytes::copy_from_slice(front),
         data: Bytes::copy_from_slice(data).into(),
         ..Message::default()

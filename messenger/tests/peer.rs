@@ -251,3 +251,16 @@ fn executed_requests_travel_in_the_data_segment_which_earlier_releases_ignore() 
         assert_eq!(PeerMessage::decode(&sent.encode()).unwrap(), sent);
     }
 }
+
+#[test]
+fn the_number_of_a_chunk_has_64_bits() {
+    let (object, seq) = (types::HObject::min(), 0x1234_5678_9abc_def0);
+    for body in [
+        Body::Push { object: object.clone(), seq, chunk: Box::default() },
+        Body::PushAck { object: object.clone(), seq, begun: false },
+        Body::Have { object, seq },
+    ] {
+        let sent = message(body);
+        assert_eq!(PeerMessage::decode(&sent.encode()), Ok(sent));
+    }
+}

@@ -1,4 +1,4 @@
-//! A client's request as the OSD keeps it from its arrival to its reply. The OSD's own repairs and trims are requests too,
+//! A client's request as the OSD keeps it from its arrival to its reply. The OSD's own trims are requests too,
 //! so that they wait in the same queues.
 
 use crate::observe::{Kept, Kind, Stage, Track};
@@ -6,6 +6,7 @@ use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};
 use crate::ops::layout::Layout;
 use crate::ops::{Caller, Change, DataRange, OpRequest, StoreReader, copy::Copied};
 use crate::pg::TailReply;
+use crate::pg::queue::ObjectLock;
 use crate::scheduler::Ticket;
 use bytes::Bytes;
 use messenger::messages::op::{OpCode, op_flag};
@@ -130,9 +131,10 @@ pub struct ClientOp {
     pub copied: BTreeMap<usize, Copied>,
     /// Checksum of the message's data ([`messenger::message::Data::crc`]), verified, where all of it is one op's input.
     pub input_crc: Option<u32>,
-    pub damage: Damage,
-    /// How often it has pulled a complete copy of its object.
-    pub pulls: u8,
+    /// It has failed to read the data of its reply, so it locks its object for the next read.
+    pub has_failed_read: bool,
+    /// How often what it needs has been repaired.
+    pub repairs: u8,
     /// The snapshot that a read has named, once `request` names its clone or the head instead.
     pub resolved_snap: Option<SnapId>,
     /// The result of a write that is refused, and only has that logged.
@@ -150,20 +152,11 @@ pub struct ClientOp {
     pub reply: Reply,
 }
 
-/// What a request has learned about damage to its object.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Damage {
-    #[default]
-    None,
-    /// Some of it could not be read.
-    Found,
-    /// The data of a reply could not be read. Writes may have run since, so the read is executed
-    /// again, as a resent one is. That shows which object it needs now.
-    InReply,
-    /// Other replicas have sent what they can, so a further failure is final.
-    Repaired,
-    /// A scrub has found copies of it that are wrong, perhaps this one.
-    Wrong,
+/// A request that waits, and keeps later ones off its object.
+#[derive(Debug)]
+pub struct Locked {
+    pub op: Box<ClientOp>,
+    pub lock: ObjectLock,
 }
 
 /// When a request came, and from where.
@@ -275,8 +268,8 @@ impl ClientOp {
             fetched: BTreeMap::new(),
             copied: BTreeMap::new(),
             input_crc: None,
-            damage: Damage::None,
-            pulls: 0,
+            has_failed_read: false,
+            repairs: 0,
             resolved_snap: None,
             failure: None,
             trims: None,
@@ -292,11 +285,6 @@ impl ClientOp {
     /// Whether an OSD reads the source of a copy with it. That OSD repeats it until it has a reply.
     pub fn is_fetch(&self) -> bool {
         self.request.caller.name.kind == types::EntityKind::Osd as u8 && !self.is_write()
-    }
-
-    /// An internal request that holds an object while its wrong copies are replaced.
-    pub fn to_repair(pg: PgId, object: HObject, now: Instant) -> Self {
-        Self { damage: Damage::Wrong, ..Self::own(pg, object, now) }
     }
 
     /// An internal request that trims the removed snapshots of an object.
@@ -329,8 +317,8 @@ impl ClientOp {
             fetched: BTreeMap::new(),
             copied: BTreeMap::new(),
             input_crc: None,
-            damage: Damage::None,
-            pulls: 0,
+            has_failed_read: false,
+            repairs: 0,
             resolved_snap: None,
             failure: None,
             trims: None,
@@ -410,6 +398,10 @@ impl ClientOp {
     /// It only reads data, which has no effect before its reply.
     pub fn is_plain_read(&self) -> bool {
         matches!(&self.request.ops[..], [op] if matches!(op.code, OpCode::READ | OpCode::SPARSE_READ))
+    }
+    /// Whether no later write may run before this read has its data.
+    pub fn reads_under_lock(&self) -> bool {
+        self.has_failed_read || self.request.flags & flag::RWORDERED != 0
     }
     /// A read that its client may have sent to any OSD that has a copy.
     pub fn is_for_any_replica(&self) -> bool {

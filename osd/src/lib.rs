@@ -23,6 +23,7 @@ pub mod observe;
 pub mod ops;
 pub mod pg;
 mod recovery;
+mod repair;
 mod request;
 pub mod scheduler;
 mod scrub;

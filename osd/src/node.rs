@@ -698,7 +698,9 @@ impl OsdNode {
         self.peers_tick(now, fx);
         self.receipts.on_tick(now.mono);
         self.each_shard(now, fx, |shard, now, view, out| shard.on_tick(now, view, out));
-        let active = |s: &Shard| s.shared.pgs.values().all(|p| p.is_settled());
+        let active = |s: &Shard| {
+            s.shared.pgs.values().all(|p| p.is_settled()) && s.shared.tasks.exchanges().is_empty()
+        };
         let quiet =
             self.core.booted() && self.shards.iter().all(active) && !self.peers.any_waiting();
         self.core.tick_at = now.mono + if quiet { TICK_IDLE } else { TICK_BUSY };

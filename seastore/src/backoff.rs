@@ -9,7 +9,7 @@ const LASTING_FAILURES: u8 = 5;
 const DOUBLINGS_MAX: u8 = 9;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     failures: u8,
     due: Instant,
 }
@@ -25,6 +25,13 @@ impl Backoff {
             None if self.is_lasting() => Instant::NEVER,
             None => Instant::ZERO,
         };
+    }
+
+    /// The pause before the next try, for a caller that only counts. `None`: the error lasts.
+    pub fn pause_after(failures: u8) -> Option<Duration> {
+        let mut backoff = Self::default();
+        (0..failures).for_each(|_| backoff.fail(Some(Instant::ZERO)));
+        (!backoff.is_lasting()).then(|| backoff.due.since(Instant::ZERO))
     }
 
     pub fn failures(&self) -> u8 {

@@ -3,8 +3,9 @@
 //! The blocks that are asked for in one turn are read at its end, and neighbours share a request. So the writes of an
 //! unaligned stream that are in flight together cost about one read.
 
-use crate::core::{Core, FetchError, StoredBlock, Waiter};
+use crate::core::{Core, StoredBlock, Waiter};
 use crate::device::{FetchKey, Io};
+use crate::event::ReadError;
 use crate::miss::{Miss, MissKind};
 use crate::reads::GAP_BLOCKS_MAX;
 use bytes::Bytes;
@@ -24,8 +25,8 @@ const REQUEST_BLOCKS_MAX: usize = 64;
 pub enum EdgeMiss {
     /// They, or the metadata that lead to them, have yet to be read.
     Unread(Miss),
-    /// The device has refused to read them, so the write would lose them. The fetch of this miss fails with that error.
-    Refused(Miss),
+    /// The block at `offset` is unreadable or corrupt, so the write would lose them.
+    Bad { offset: u64, error: Box<ReadError> },
 }
 
 #[derive(Default)]
@@ -43,26 +44,29 @@ impl EdgeReads {
         }
     }
 
-    /// Begins to read the first block that a write of `range` keeps a part of, and that is not in memory.
+    /// Begins to read the blocks that a write of `range` keeps a part of, and that are not in memory.
     pub fn load_kept(
         &mut self,
         core: &mut Core,
         o: &HObject,
         range: Range<u64>,
     ) -> Result<(), EdgeMiss> {
-        let mut unread = None;
-        for block in kept_blocks(core, o, range).map_err(EdgeMiss::Unread)?.into_iter().flatten() {
-            let error = core.fetcher.staged.get(block).and_then(|staged| staged.error);
-            if let Some(error @ FetchError::Io { .. }) = error {
-                let error = core.read_error(Some(Rc::new(o.clone())), &error);
-                return Err(EdgeMiss::Refused(Miss(MissKind::RefusedEdge(Box::new(error)))));
-            }
-            unread = unread.or((!core.has_block(block)).then_some(block));
-        }
+        let edges = [range.start, range.end].map(|edge| edge / BLOCK * BLOCK);
+        let blocks = kept_blocks(core, o, range).map_err(EdgeMiss::Unread)?;
 
-        let Some(block) = unread else { return Ok(()) };
-        self.fetch(core, block, Waiter::Nobody);
-        Err(EdgeMiss::Unread(Miss(MissKind::Edge(block))))
+        let mut result = Ok(());
+        for (offset, block) in edges.into_iter().zip(blocks) {
+            let Some(block) = block else { continue };
+            if let Some(error) = core.fetcher.staged.get(block).and_then(|staged| staged.error) {
+                let error = Box::new(core.read_error(Some(Rc::new(o.clone())), &error));
+                return Err(EdgeMiss::Bad { offset, error });
+            }
+            if !core.has_block(block) {
+                self.fetch(core, block, Waiter::Nobody);
+                result = Err(EdgeMiss::Unread(Miss(MissKind::Edge(block))));
+            }
+        }
+        result
     }
 
     pub fn submit(&mut self, core: &mut Core) {

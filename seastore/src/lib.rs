@@ -67,6 +67,7 @@ mod tree;
 pub mod txn;
 mod write_queue;
 
+pub use backoff::Backoff;
 pub use check::{Check, CheckStep, Finding};
 pub use config::{StoreConfig, StoreCounters};
 pub use edge_reads::EdgeMiss;

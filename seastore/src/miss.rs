@@ -1,7 +1,7 @@
 //! [`Miss`]: the answer to an access that needs something which is not in memory.
 
 use crate::core::StoredBlock;
-use crate::event::{ReadError, Undecodable};
+use crate::event::Undecodable;
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId, PageSet};
 use types::HObject;
@@ -52,8 +52,6 @@ pub(crate) enum MissKind {
     Value(Box<MissingValue>),
     /// An edge block of a write.
     Edge(StoredBlock),
-    /// One that the device has refused to read. Its fetch fails with this error.
-    RefusedEdge(Box<ReadError>),
     /// A transaction on the object is in the write queue.
     Queue,
     /// The page does not fit into its tree.

@@ -369,6 +369,27 @@ impl Store {
         }
     }
 
+    /// Gives writes the old contents of the block at `offset`, if `data` have its checksum.
+    pub fn supply_edge(&mut self, o: &HObject, offset: u64, data: &[u8]) {
+        let core = self.phase.core_mut();
+        let mut block = data.to_vec();
+        block.resize(BLOCK as usize, 0);
+        if let Some(stored) = block_at(core, o, offset)
+            && crate::checksum::matches(&block, stored.crc)
+        {
+            core.stage_block(stored.place, stored.crc, Ok(block.into()));
+        }
+    }
+
+    /// Lets the next write to a part of the block at `offset` lose the rest, without waiting for
+    /// the device. The caller has the new block from elsewhere, or knows that the error lasts.
+    pub fn give_up_edge(&mut self, o: &HObject, offset: u64) {
+        let core = self.phase.core_mut();
+        if let Some(stored) = block_at(core, o, offset) {
+            core.stage_block(stored.place, stored.crc, Err(types::node::IoError::Os(5)));
+        }
+    }
+
     /// Reads what an access has missed. [`StoreEvent::Fetched`] with `token` follows.
     pub fn fetch(&mut self, miss: &Miss, token: u64, fx: &mut Vec<StoreEffect>) {
         let core = self.phase.core_mut();
@@ -393,9 +414,6 @@ impl Store {
             }
             MissKind::Edge(block) if core.fetcher.is_reading_block(block.place) => {
                 self.edge_reads.fetch(core, block, Waiter::Caller(token))
-            }
-            MissKind::RefusedEdge(ref error) => {
-                core.events.push(StoreEvent::Fetched { token, result: Err((**error).clone()) })
             }
             MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),

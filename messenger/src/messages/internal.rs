@@ -60,6 +60,7 @@ pub mod kind {
     pub const PG_HAVE: u16 = 0x6b45;
     pub const PG_SCRUB_OFFER: u16 = 0x6b46;
     pub const PG_UNREADABLE: u16 = 0x6b47;
+    pub const PG_EXCERPT: u16 = 0x6b48;
     pub const SCRUB_SLOT: u16 = 0x6b4f;
     pub const MON_LOG: u16 = 0x6b50;
     pub const MON_STANDING: u16 = 0x6b51;

@@ -5,10 +5,12 @@
 //! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
 pub mod chunks;
+mod excerpt;
 mod losses;
 
 pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Look, Place, Seen, SeenObject};
+pub use excerpt::{Excerpt, Part, Wanted};
 pub use losses::LostValue;
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};
@@ -203,6 +205,15 @@ pub struct Beginning {
     pub holes: Vec<(u64, u64)>,
 }
 
+/// How a replica is to repair its copy of an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Remedy {
+    /// It pulls the whole object. Release 0.6.0 always does that.
+    Replace,
+    /// It fetches the parts that it cannot read.
+    Mend,
+}
+
 /// What one OSD says to another about a PG. The large parts are boxed, because every replicated
 /// write and its acknowledgements are moved through each layer at the size of the largest variant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -254,15 +265,25 @@ pub enum Body {
         /// The sender has it as it was in this version of the PG.
         base: Option<u64>,
     },
-    /// `seq` tells the chunks of one transfer apart.
+    /// Send me these parts of the object. Release 0.6.0 takes it for a `Pull`.
+    Fetch {
+        object: HObject,
+        wanted: Box<Wanted>,
+    },
+    Excerpt {
+        object: HObject,
+        excerpt: Box<Excerpt>,
+    },
+    /// No two chunks that one OSD sends for a PG in one interval have the same `seq`. Release 0.6.0
+    /// sends and repeats only its low half.
     Push {
         object: HObject,
-        seq: u32,
+        seq: u64,
         chunk: Box<Chunk>,
     },
     PushAck {
         object: HObject,
-        seq: u32,
+        seq: u64,
         /// The object has the beginning that its first chunk offers.
         begun: bool,
     },
@@ -270,7 +291,7 @@ pub enum Body {
     /// With [`DECLINED`], it answers a `Pull` instead.
     Have {
         object: HObject,
-        seq: u32,
+        seq: u64,
     },
     /// Which objects follow this one?
     List {
@@ -315,13 +336,14 @@ pub enum Body {
         number: u32,
         seen: Seen,
     },
-    /// The primary orders a replica to pull its damaged copy of an object again. No request runs on the object until
+    /// The primary orders a replica to repair its copy of an object. No request runs on the object until
     /// [`Body::Repaired`] follows, and later orders have greater numbers.
     ///
     /// With the number 0, a replica reports to the primary that a part of its copy is lost.
     Repair {
         object: HObject,
         number: u32,
+        remedy: Remedy,
     },
     Repaired {
         object: HObject,
@@ -351,7 +373,8 @@ impl Body {
             Self::Log { .. } => kind::PG_LOG,
             Self::Prepare { .. } => kind::PG_PREPARE,
             Self::Prepared | Self::Kept { .. } => kind::PG_PREPARED,
-            Self::Pull { .. } => kind::PG_PULL,
+            Self::Pull { .. } | Self::Fetch { .. } => kind::PG_PULL,
+            Self::Excerpt { .. } => kind::PG_EXCERPT,
             Self::Push { .. } => kind::PG_PUSH,
             Self::PushAck { .. } => kind::PG_PUSH_ACK,
             Self::List { .. } => kind::PG_LIST,
@@ -383,9 +406,8 @@ pub struct PeerMessage {
     pub body: Body,
 }
 
-/// The `seq` of a [`Body::Have`] by which a replica says that it cannot send an object. No transfer
-/// begins with it, so releases up to 0.5.0 ignore the message.
-pub const DECLINED: u32 = 0;
+/// The `seq` of a [`Body::Have`] by which a replica says that it cannot send an object.
+pub const DECLINED: u64 = 0;
 
 /// Of the encodings here. A front that older readers must not read has a greater compatible version
 /// in the header of its message.
@@ -400,7 +422,7 @@ const HAS_CHECKSUM: u64 = 1 << 32;
 impl PeerMessage {
     /// Whether messages of this number are about a PG.
     pub fn is_kind(kind: u16) -> bool {
-        let known = kind::PG_LOOK..=kind::PG_UNREADABLE;
+        let known = kind::PG_LOOK..=kind::PG_EXCERPT;
         matches!(kind, kind::REP_OP | kind::REP_ACK | kind::PG_QUERY..=kind::PG_WHOLE)
             || known.contains(&kind)
             || kind == kind::PG_CHUNKS
@@ -425,6 +447,8 @@ impl PeerMessage {
                         data.push(Bytes::from(Encode::to_vec(&chunk.lost_values)))
                     }
                     Body::Push { chunk, .. } => data.push(chunk.data.clone()),
+                    Body::Fetch { wanted, .. } => data.push(Bytes::from(wanted.to_vec())),
+                    Body::Excerpt { excerpt, .. } => data.push(Bytes::from(excerpt.to_vec())),
                     Body::Log { executed, .. }
                     | Body::Activate { executed, .. }
                     | Body::Follow { executed, .. } => data.push(executed.clone()),
@@ -436,6 +460,11 @@ impl PeerMessage {
         let mut message = message(self.body.kind(), front, data);
         if let Body::Push { chunk, .. } = &self.body {
             (message.version, message.compat) = (chunk.version(), chunk.version());
+        }
+        if let Body::Push { seq, .. } | Body::PushAck { seq, .. } | Body::Have { seq, .. } =
+            self.body
+        {
+            message.tid = seq >> 32;
         }
         message
     }
@@ -480,7 +509,16 @@ impl PeerMessage {
                 let (head, message) = ChunkMessage::decode(front, message.data.to_bytes())?;
                 (head, Body::Chunks(message))
             }
-            kind => Front { bytes: front, left: front.len() }.body(kind, &message.data)?,
+            kind => {
+                let front = Front { bytes: front, left: front.len() };
+                let (head, mut body) = front.body(kind, &message.data)?;
+                if let Body::Push { seq, .. } | Body::PushAck { seq, .. } | Body::Have { seq, .. } =
+                    &mut body
+                {
+                    *seq |= message.tid << 32;
+                }
+                (head, body)
+            }
         };
         if let Body::Push { chunk, .. } = &mut body
             && message.compat == VERSION_LOST_VALUES
@@ -572,20 +610,23 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgObject::create(b, h, object.to_vec(), 0, base, false);
             finish(b, root)
         }
-        Body::List { after } => {
-            let root = schema::PgObject::create(b, h, after.to_vec(), 0, 0, false);
+        Body::List { after: object }
+        | Body::Fetch { object, .. }
+        | Body::Excerpt { object, .. } => {
+            let root = schema::PgObject::create(b, h, object.to_vec(), 0, 0, false);
             finish(b, root)
         }
-        Body::Repair { object, number } | Body::Repaired { object, number } => {
-            let root = schema::PgObject::create(b, h, object.to_vec(), *number, 0, false);
+        Body::Repair { object, number, .. } | Body::Repaired { object, number } => {
+            let mends = matches!(body, Body::Repair { remedy: Remedy::Mend, .. });
+            let root = schema::PgObject::create(b, h, object.to_vec(), *number, 0, mends);
             finish(b, root)
         }
         Body::PushAck { object, seq, begun } => {
-            let root = schema::PgObject::create(b, h, object.to_vec(), *seq, 0, *begun);
+            let root = schema::PgObject::create(b, h, object.to_vec(), *seq as u32, 0, *begun);
             finish(b, root)
         }
         Body::Have { object, seq } => {
-            let root = schema::PgObject::create(b, h, object.to_vec(), *seq, 0, false);
+            let root = schema::PgObject::create(b, h, object.to_vec(), *seq as u32, 0, false);
             finish(b, root)
         }
         Body::Push { object, seq, chunk } => {
@@ -607,7 +648,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
                 b,
                 h,
                 object,
-                *seq,
+                *seq as u32,
                 first,
                 last,
                 absent,
@@ -765,6 +806,15 @@ impl<'a> Front<'a> {
                 let keep = self.value(t.keep())?;
                 (t.head(), Body::Prepare { wipe: self.value(t.wipe())?, objects, keep })
             }
+            kind::PG_PULL if !data.is_empty() => {
+                let (head, object, _) = self.about_object()?;
+                (head, Body::Fetch { object, wanted: Wanted::from_slice(&data.to_bytes())?.into() })
+            }
+            kind::PG_EXCERPT => {
+                let (head, object, _) = self.about_object()?;
+                let excerpt = Excerpt::from_slice(&data.to_bytes())?.into();
+                (head, Body::Excerpt { object, excerpt })
+            }
             kind::PG_PULL => {
                 let t: schema::PgObjectRef<'_> = self.root()?;
                 let base = Some(self.value(t.base())?).filter(|base| *base > 0);
@@ -774,11 +824,11 @@ impl<'a> Front<'a> {
             kind::PG_PUSH_ACK => {
                 let t: schema::PgObjectRef<'_> = self.root()?;
                 let (object, seq) = (self.hobject(t.object())?, self.value(t.sequence())?);
-                (t.head(), Body::PushAck { object, seq, begun: self.value(t.begun())? })
+                (t.head(), Body::PushAck { object, seq: seq.into(), begun: self.value(t.begun())? })
             }
             kind::PG_HAVE => {
                 let (head, object, seq) = self.about_object()?;
-                (head, Body::Have { object, seq })
+                (head, Body::Have { object, seq: seq.into() })
             }
             kind::PG_LIST => {
                 let (head, after, _) = self.about_object()?;
@@ -786,7 +836,9 @@ impl<'a> Front<'a> {
             }
             kind::PG_REPAIR => {
                 let (head, object, number) = self.about_object()?;
-                (head, Body::Repair { object, number })
+                let mends = self.value(self.root::<schema::PgObjectRef<'_>>()?.begun())?;
+                let remedy = if mends { Remedy::Mend } else { Remedy::Replace };
+                (head, Body::Repair { object, number, remedy })
             }
             kind::PG_REPAIRED => {
                 let (head, object, number) = self.about_object()?;
@@ -894,7 +946,7 @@ impl<'a> Front<'a> {
         };
         Ok((
             t.head(),
-            Body::Push { object, seq: self.value(t.sequence())?, chunk: Box::new(chunk) },
+            Body::Push { object, seq: self.value(t.sequence())?.into(), chunk: Box::new(chunk) },
         ))
     }
 

@@ -49,7 +49,7 @@ pub(crate) trait Backend {
     ) -> Option<ReadResult>;
 
     /// Adapts an executed write before it gets its version. A back end that has to store data first keeps the write,
-    /// holds its object, and passes it on to `Next::Commit` later.
+    /// locks its object, and passes it on to `Next::Commit` later.
     fn prepare(
         &mut self,
         _: &mut PgContext<'_>,
@@ -59,7 +59,7 @@ pub(crate) trait Backend {
         Some((op, execution))
     }
 
-    /// A write that was passed on to `Next::Commit` will not be logged. Releases its object, which has this hash.
+    /// A write that was passed on to `Next::Commit` will not be logged. Its object has this hash.
     fn abandon(&mut self, _: &mut PgContext<'_>, _hash: u32, _: types::ReqId) {}
 
     /// Logs, stores and replicates a write. `Progress::Replicated` follows when it is durable on the whole acting set.

@@ -2,9 +2,7 @@
 
 use super::Backend;
 use crate::client_op::ClientOp;
-use crate::context::{
-    BackendScrub, PgContext, ReadId, ReadResult, ReadTarget, RecoveryAction, ScrubAction,
-};
+use crate::context::{BackendScrub, PgContext, ReadId, ReadResult, ReadTarget, ScrubAction};
 use crate::map::View;
 use crate::ops::usage::Usage;
 use crate::ops::{Change, DataRange};
@@ -30,9 +28,9 @@ impl Backend for Replicated {
 
     /// A push of the same object that is in flight must not overwrite the write, and is informed.
     fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite) {
-        if cx.pg.targets.osds().next().is_some() {
-            let ranges = write.changes.iter().filter_map(written_range).collect();
-            cx.defer_recovery(RecoveryAction::Written(Box::new(write.object.clone()), ranges));
+        if cx.pg.transfers().has_pushes() {
+            let ranges = Vec::from_iter(write.changes.iter().filter_map(written_range));
+            cx.pg.transfers().on_written(&write.object, &ranges);
         }
         cx.submit(write);
     }

@@ -1,10 +1,13 @@
 //! The effects of a shard's parts: [`Out`] for the core, and [`Action`] for one another.
 
-use super::{ReadId, ScanRequest, TransferKey};
+use super::{ReadId, ScanRequest};
 use crate::client_op::{ClientOp, Origin};
 use crate::ops::copy::CopySource;
 use crate::ops::{Execution, Op};
 use crate::pg;
+use crate::pg::queue::ObjectLock;
+use crate::repair::edges::Edge;
+use crate::request::Repaired;
 use crate::scheduler::Class;
 use crate::watch::WatchMessage;
 use messenger::message::Message;
@@ -12,10 +15,9 @@ use messenger::messages::OsdOpReply;
 use messenger::messages::peer::{Place, Seen};
 use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
-use std::ops::Range;
 use std::rc::Rc;
 use types::node::{ConnId, CoreId};
-use types::{DecodeError, Epoch, HObject, OsdId, PgId, ReqId};
+use types::{DecodeError, Epoch, OsdId, PgId, ReqId};
 
 /// The number of a `Body::Repair` that is a replica's report of damage. The primary's orders have all other numbers.
 pub const DAMAGE_REPORT: u32 = 0;
@@ -100,8 +102,6 @@ pub enum Out {
 /// A step of background work, which runs when the scheduler allows it. The work may have ended by then.
 #[derive(Debug)]
 pub enum Step {
-    /// Sends the chunk with this sequence number.
-    Chunk(Box<TransferKey>, u32),
     /// Sends the scrub request that follows the one with this number.
     Scrub(PgId, u32),
     Wipe(PgId),
@@ -129,32 +129,27 @@ pub enum Action {
     /// No other action carries a request, so only one place has to handle a request whose PG is gone.
     Request(Box<ClientOp>, Next),
     Progress(PgId, Progress),
-    Recovery(PgId, RecoveryAction),
+    /// Routes the messages that have waited for an edge block.
+    Release(PgId, Option<Box<Edge>>),
     Scrub(PgId, ScrubAction),
     Backend(PgId, BackendScrub),
     Step(Step),
     Resume(Queue),
 }
 
-/// The next stage of a request. It holds its object before all but `Admit` and `List`.
+/// The next stage of a request, with the lock that keeps other requests off its object until then.
 #[derive(Debug)]
 pub enum Next {
     /// Handles it as if it had just arrived.
     Admit,
-    /// Ends its hold on its object and runs it, and then the requests that waited behind it.
-    RunHeld,
+    /// Runs it, and then the requests that waited behind it.
+    Run(ObjectLock),
     /// Runs it as a listing of the PG.
     List,
-    /// Fetches the metadata that it missed, and runs it again.
-    AwaitMetadata(Miss),
+    /// Fetches the metadata that it missed, and runs it again. A read at a replica has no lock.
+    AwaitMetadata(Option<ObjectLock>, Miss),
     /// Gives a version to the write, which its back end has prepared, and submits it.
-    Commit(Box<Execution>),
-    /// Pulls its object from another replica, and then runs it again.
-    Pull,
-    /// Takes the next step of the repair that it stands for.
-    Repair,
-    /// Ends that repair, because no replica has sent the object.
-    RepairFailed,
+    Commit(ObjectLock, Box<Execution>),
 }
 
 /// An event for which requests wait.
@@ -166,17 +161,8 @@ pub enum Progress {
     Read(ReadId, Box<Result<ReadData, ReadError>>),
     /// A write is durable on the whole acting set.
     Replicated(pg::replicate::WriteId),
-}
-
-#[derive(Debug)]
-pub enum RecoveryAction {
-    /// These bytes of an object have changed, while its PG has recovery targets.
-    Written(Box<HObject>, Vec<Range<u64>>),
-    /// The next chunk of a push cannot be read.
-    PushUnreadable(Box<(TransferKey, ReadError)>),
-    CancelPush(Box<TransferKey>),
-    /// Forgets how far an object has been received, because another replica will send it.
-    CancelReceive(Box<HObject>),
+    /// The repair for this job of a request has ended.
+    Repaired(u64, Box<Repaired>),
 }
 
 /// What a scrub does. Each includes those before it.
@@ -206,16 +192,6 @@ pub enum ScrubAction {
     RepairFindings {
         is_ordered: bool,
     },
-    /// Repairs the primary's own copy of an object from any other replica.
-    RepairLocal(Box<HObject>),
-    /// A chunk of an object from another OSD is durable. After the last one, the object is complete.
-    ChunkStored {
-        object: Box<HObject>,
-        from: OsdId,
-        is_last: bool,
-    },
-    /// The replica that sends a pulled object cannot read all of it.
-    PullIncomplete(Box<HObject>),
 }
 
 /// Work of all PGs that waits in one queue of a part.
@@ -225,5 +201,4 @@ pub enum Queue {
     Copies,
     Pushes,
     Reservations,
-    Repairs,
 }

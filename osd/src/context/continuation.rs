@@ -62,7 +62,6 @@ pub struct ReadId {
 #[derive(Debug)]
 pub enum ReadTarget {
     Request(PgId, ReadId),
-    Transfer(TransferKey),
     /// A block that the sender of a chunk has lost.
     OldBlock(Box<OldBlockRead>),
     /// The data of the object with this index in the result of a scan.
@@ -87,7 +86,7 @@ impl ReadTarget {
     pub fn as_failed(&self) -> FailedRead {
         let pg = match self {
             Self::Probe(_) => return FailedRead::Probe,
-            Self::Request(pg, _) | Self::Transfer((pg, ..)) | Self::HeldMessages(pg) => Some(*pg),
+            Self::Request(pg, _) | Self::HeldMessages(pg) => Some(*pg),
             Self::Scan { pg, .. } => Some(*pg),
             Self::OldBlock(read) => Some(read.id.pg),
             Self::Task(task) => task.work.pg(),
@@ -184,11 +183,8 @@ pub struct ChunkId {
     /// The other OSD.
     pub from: OsdId,
     pub object: HObject,
-    pub seq: u32,
+    pub seq: u64,
 }
-
-/// The PG, the OSD that receives the object, and the object.
-pub type TransferKey = (PgId, OsdId, HObject);
 
 /// A PG that is being loaded into memory.
 #[derive(Debug)]

@@ -9,10 +9,13 @@
 
 mod action;
 mod continuation;
+pub mod exchange;
+pub mod faults;
 mod hints;
 mod images;
 mod lost_pages;
 mod objects;
+mod pg_task;
 mod range;
 mod slot;
 mod store;
@@ -23,6 +26,7 @@ use crate::gate::Gate;
 use crate::map::View;
 use crate::observe::Recorder;
 use crate::ops::{Limits, errno};
+use crate::pg::queue::Unlocked;
 use crate::pg::scrub_record::Policy;
 use crate::pg::{Effect as PgEffect, Pg};
 use crate::scheduler::Class;
@@ -33,6 +37,7 @@ pub use images::Images;
 pub use lost_pages::{FailedRead, LostPages, acting_without};
 use messenger::messages::peer::{Body, PeerMessage};
 pub use objects::{OBJECTS_AT_HAND, objects_in};
+pub use pg_task::PgTask;
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::StoreConfig;
 pub use slot::{Blocked, PgSlot};
@@ -108,6 +113,7 @@ struct Pending {
     /// A PG has had an input, and may have used space.
     has_pg_input: bool,
     pg_effects: Vec<PgEffect>,
+    unlocked: Unlocked,
 }
 
 impl Shared {
@@ -231,22 +237,18 @@ impl Context<'_> {
         }
     }
 
-    /// Defers the next stage of a request that holds its object already, or is not admitted yet.
-    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
-        self.defer(Action::Request(op, next));
-    }
-
-    /// Takes the action that runs next.
+    /// Takes the action that runs next. Objects that have been unlocked come last.
     pub fn next_action(&mut self) -> Option<Action> {
-        let Pending { actions, fresh_from, .. } = self.pending;
+        let Pending { actions, fresh_from, unlocked, .. } = self.pending;
         actions[*fresh_from..].reverse();
         let action = actions.pop();
         *fresh_from = actions.len();
-        action
+        let wake = |(pg, hash)| Action::Progress(pg, Progress::ObjectFree(hash));
+        action.or_else(|| unlocked.pop().map(wake))
     }
 
     pub fn has_actions(&self) -> bool {
-        !self.pending.actions.is_empty()
+        !self.pending.actions.is_empty() || !self.pending.unlocked.is_empty()
     }
 }
 
@@ -255,6 +257,11 @@ impl<All, One> Context<'_, All, One> {
     /// deferred, and all that one of them defers runs before the next one.
     pub fn defer(&mut self, action: Action) {
         self.pending.actions.push(action);
+    }
+
+    /// Defers the next stage of a request.
+    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
+        self.defer(Action::Request(op, next));
     }
 
     /// Logs an error.

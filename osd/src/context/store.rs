@@ -1,6 +1,7 @@
 //! One store shard as the OSD uses it: transactions are queued while the store is busy, and each transaction and read
 //! has a continuation.
 
+use super::faults::Faults;
 use super::{FailedRead, LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::replicate::WriteId;
 use crate::pg::{MetaChange, Token};
@@ -35,6 +36,7 @@ pub struct LocalStore {
     pub index: u16,
     pub shards: u16,
     pub lost: LostPages,
+    pub faults: Faults,
     /// The ratios of the newest map.
     pub ratios: FullRatios,
     /// The device's fullness state and free space, as last reported to all primaries.
@@ -44,6 +46,8 @@ pub struct LocalStore {
     submitted: VecDeque<(u64, OnDurable)>,
     /// The last of those transactions, which the store has not accepted yet.
     delayed: VecDeque<(Transaction, u64)>,
+    /// The calls of tasks that wait until none is delayed.
+    awaiting_current: Vec<u64>,
     /// No transaction is submitted to the store while this is set.
     refusal: Option<Refusal>,
     /// For tests: the store is taken to be full for the transaction of a PG with this number, counted down.
@@ -73,11 +77,13 @@ impl LocalStore {
             shards: config.superblock.shards,
             store: Store::open(config),
             lost: LostPages::default(),
+            faults: Faults::default(),
             ratios: FullRatios::default(),
             space_reported: (0, AMPLE),
             next_token: 1,
             submitted: VecDeque::new(),
             delayed: VecDeque::new(),
+            awaiting_current: Vec::new(),
             refusal: None,
             refuse_in: 0,
             reads: Slots::default(),
@@ -200,7 +206,19 @@ impl LocalStore {
         }
     }
 
+    /// Has the call with this token answered when the delayed transactions have been submitted.
+    pub fn wake_when_current(&mut self, token: u64) {
+        self.awaiting_current.push(token);
+    }
+
+    #[inline]
     pub fn retry_delayed(&mut self) {
+        if !self.is_current() {
+            self.submit_delayed();
+        }
+    }
+
+    fn submit_delayed(&mut self) {
         while let Some((txn, token)) = self.delayed.pop_front() {
             // The store may have filled up since a chunk was queued.
             let added = added_bytes(&txn);
@@ -211,6 +229,7 @@ impl LocalStore {
                 return self.delayed.push_front((txn, token));
             }
         }
+        self.dropped.extend(self.awaiting_current.drain(..).map(OnDurable::Call));
     }
 
     pub fn refusal(&self) -> Option<Refusal> {
@@ -307,11 +326,6 @@ impl LocalStore {
         };
         self.refusal = Some(Refusal { token, error });
         true
-    }
-
-    /// The token of the next read, by which its caller can recognise the completion.
-    pub fn next_read_token(&self) -> u64 {
-        self.reads.next()
     }
 
     /// Reads object data. Returns `None` if it has to come from the device: then it goes to `target`.

@@ -6,7 +6,9 @@
 //! which their answers arrive, so a run in the simulator is repeatable. Dropping a task cancels it,
 //! and the shard drops the tasks of a PG at the end of its interval.
 
+use super::exchange::Exchanges;
 use super::{Action, Context, OnDurable, Out, PgContext, Queue, ReadTarget, Step};
+use crate::pg::queue::ObjectLock;
 use crate::scheduler::Class;
 pub use executor::Token;
 use executor::{Calls, Executor};
@@ -31,8 +33,8 @@ pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// Any other request counts as failed after this long.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause of a task that waits until the store has accepted all delayed transactions.
-const DELAYED_PAUSE: Duration = Duration::from_millis(50);
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TaskId(u64);
 
 #[derive(Debug)]
 pub enum Answer {
@@ -45,6 +47,7 @@ pub enum Answer {
     /// Data, or nothing for metadata that were fetched.
     Read(Result<ReadData, ReadError>),
     Reply(Reply),
+    Locked(ObjectLock),
 }
 
 /// What a task asks of its shard.
@@ -103,6 +106,7 @@ struct Shared {
     /// A task's key is the PG with whose interval it ends, and its position in the order of spawning.
     tasks: Executor<(Option<PgId>, u64)>,
     answers: Calls<Answer>,
+    exchanges: Exchanges,
     state: RefCell<State>,
 }
 
@@ -147,8 +151,14 @@ impl Pending {
 /// The tasks' side.
 impl Io {
     /// Starts a task, which ends at the latest with the current interval of `pg`.
-    pub fn spawn(&self, pg: Option<PgId>, future: impl Future<Output = ()> + 'static) {
-        self.0.tasks.spawn((pg, self.next_number()), future);
+    pub fn spawn(&self, pg: Option<PgId>, future: impl Future<Output = ()> + 'static) -> TaskId {
+        let number = self.next_number();
+        self.0.tasks.spawn((pg, number), future);
+        TaskId(number)
+    }
+
+    pub fn exchanges(&self) -> &Exchanges {
+        &self.0.exchanges
     }
 
     /// A number that this shard has not used since it started.
@@ -206,9 +216,20 @@ impl Io {
             });
             match attempt.await? {
                 Some(found) => return Ok(found),
-                None => self.sleep(DELAYED_PAUSE).await,
+                None => self.await_current_store(pg).await,
             }
         }
+    }
+
+    async fn await_current_store(&self, pg: PgId) {
+        let woken = self.pending();
+        let token = woken.token();
+        self.with(move |cx| match cx.store.is_current() && cx.pgs.contains_key(&pg) {
+            true => cx.tasks.answer(token, Answer::Done),
+            false => cx.store.wake_when_current(token),
+        })
+        .await;
+        woken.await;
     }
 
     fn fetch(&self, cx: &mut Context<'_>, miss: &Miss) -> Pending {
@@ -349,6 +370,10 @@ impl Io {
     /// Cancels the tasks of a PG.
     pub fn cancel(&self, pg: PgId) {
         self.0.tasks.cancel(|(of, _)| *of == Some(pg));
+    }
+
+    pub fn cancel_task(&self, task: TaskId) {
+        self.0.tasks.cancel(|(_, number)| *number == task.0);
     }
 
     /// Drops all tasks and calls. They hold handles of their own, and would never be freed.

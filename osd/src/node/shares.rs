@@ -135,7 +135,7 @@ mod tests {
 
     fn attempt(tid: u64) -> ClientOp {
         let pg = PgId { pool: PoolId(1), seed: 0 };
-        let mut op = ClientOp::to_repair(pg, crate::pg::meta_object(pg), Instant::ZERO);
+        let mut op = ClientOp::own(pg, crate::pg::meta_object(pg), Instant::ZERO);
         op.request.reqid.tid = tid;
         op
     }

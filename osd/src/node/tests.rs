@@ -443,8 +443,8 @@ impl World {
             fetched: BTreeMap::new(),
             copied: BTreeMap::new(),
             input_crc: None,
-            damage: Default::default(),
-            pulls: 0,
+            has_failed_read: false,
+            repairs: 0,
             resolved_snap: None,
             failure: None,
             trims: None,
@@ -606,8 +606,10 @@ fn a_failed_read_and_a_rotten_block_fail_one_operation() {
         w.send(10 + pg as u64, pg, Op::read(0, 0));
         w.settle();
     }
-    assert_eq!(w.results(), [(10, 0), (11, 0), (12, -5), (13, 0)]);
-    let said = w.errors.pop().unwrap();
+    assert_eq!(w.results(), [(10, 0), (11, 0), (13, 0)], "the error may pass");
+    w.pass(Duration::from_secs(16));
+    assert_eq!(w.results()[3..], [(12, -5)]);
+    let said = w.errors.split_off(w.errors.len() - 2).remove(0);
     assert!(said.contains("object") && said.contains(&format!("{at:#x}")), "{said}");
     assert!(said.contains("os error 5"), "{said}");
     w.fault = None;
@@ -617,7 +619,7 @@ fn a_failed_read_and_a_rotten_block_fail_one_operation() {
     w.send(21, 2, Op::read(0, 0));
     w.settle();
     assert_eq!(w.results()[4..], [(20, 0), (21, -5)]);
-    let said = w.errors.pop().unwrap();
+    let said = std::mem::take(&mut w.errors).pop().unwrap();
     assert!(said.contains(&format!("{at:#x}")) && said.contains("checksum"), "{said}");
     // Neither is a reason to go.
     w.send(22, 2, Op::write_full(pattern(1)));

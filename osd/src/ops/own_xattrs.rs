@@ -11,6 +11,9 @@ use super::watch::{WATCHERS_XATTR, Watcher};
 use seastore::{Miss, Store, Undecodable};
 use types::{Decode, HObject};
 
+pub const NAMES: [&[u8]; 6] =
+    [INFO_XATTR, CLONES_XATTR, OVERLAP_XATTR, LAYOUT_XATTR, USAGE_XATTR, WATCHERS_XATTR];
+
 /// The value of the xattr with this name.
 pub trait OwnXattr: Decode {
     const NAME: &'static [u8];

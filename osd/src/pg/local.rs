@@ -414,22 +414,16 @@ pub fn sources_of(object: &HObject, changes: &[Change]) -> impl Iterator<Item = 
     })
 }
 
-/// The repair of objects that an active copy cannot read. The copy cannot be authoritative while an object is being
-/// replaced, but it can while an object is only overwritten with data of the same version.
+/// The replacement of an active copy's objects, during which it cannot be authoritative.
 impl LocalCopy {
-    /// Requests the object from `from`, to overwrite the local data with the same version.
-    pub fn pull(&self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
-        let body = Body::Pull { object: object.clone(), base: None };
-        fx.push(Effect::Send { to: from, body });
-    }
-
-    /// Requests the object from `from`, to replace the local one.
-    pub fn repair(&mut self, object: &HObject, from: OsdId, fx: &mut Vec<Effect>) {
+    /// Records that `object` is about to be replaced. Returns whether it was dirty already.
+    pub fn begin_repair(&mut self, object: &HObject, fx: &mut Vec<Effect>) -> bool {
+        let was_dirty = self.dirty.contains(object);
         let mut meta = self.dirty.add([object.clone()], Dirt::Lacking);
         self.info.state = CopyState::Recovering;
         meta.push(self.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));
-        self.pull(object, from, fx);
+        was_dirty
     }
 
     /// Marks `object` as dirty if `changes` make it a copy of one whose repair has not ended.

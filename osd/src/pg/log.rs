@@ -309,6 +309,10 @@ impl PgLog {
     pub fn last_of(&self, reqid: &ReqId) -> Option<&Entry> {
         self.get(*self.requests.get(reqid)?)
     }
+    /// Whether `object` has an entry after `version`, or the log is too short to tell.
+    pub fn may_have_changed(&self, object: &HObject, version: u64) -> bool {
+        version < self.tail.version || self.after(version).any(|entry| entry.object() == *object)
+    }
     /// The entries after `version`.
     pub fn after(&self, version: u64) -> impl DoubleEndedIterator<Item = &Entry> {
         let skip = version.saturating_sub(self.tail.version) as usize;

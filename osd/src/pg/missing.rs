@@ -143,14 +143,10 @@ impl Copying {
         let base = self.base_of(&object);
         Some((object, base))
     }
-    /// The objects in flight, each with the version at which the replica has it.
-    pub fn started(&self) -> impl Iterator<Item = (HObject, Option<u64>)> {
-        self.in_flight.iter().map(|object| (object.clone(), self.base_of(object)))
-    }
 }
 
 /// Whether the two are the head or clones of the same object.
-pub(super) fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
+fn is_same_but_snap(one: &HObject, other: &HObject) -> bool {
     let has_name = one.hash == other.hash && one.name == other.name && one.key == other.key;
     has_name && one.nspace == other.nspace && one.pool == other.pool
 }

@@ -28,11 +28,9 @@ mod missing;
 pub mod peering;
 pub mod queue;
 pub mod replicate;
-mod retry_timer;
 pub mod scheme;
 pub mod scrub_record;
 mod split;
-mod stragglers;
 mod targets;
 pub mod totals;
 mod unfound;
@@ -56,7 +54,6 @@ use messenger::messages::peer::{Body, DECLINED};
 use peering::Peering;
 pub use peering::{Awaited, Progress};
 use replicate::{Parked, WriteId};
-use retry_timer::RetryTimer;
 use scheme::TailReplies;
 pub use scheme::TailReply;
 use seastore::{ObjectName, TxnOp};
@@ -267,7 +264,14 @@ pub enum Effect {
     PgTemp {
         acting: Vec<OsdId>,
     },
-    /// Pushes an object from the local store to another OSD.
+    /// Pulls an object from another OSD, until [`Input::Received`] or the end of the interval.
+    Pull {
+        from: OsdId,
+        object: HObject,
+        /// This OSD has the object as of this version.
+        base: Option<u64>,
+    },
+    /// Pushes a local object to another OSD, until [`Input::Pushed`] or the end of the interval.
     Push {
         to: OsdId,
         object: HObject,
@@ -529,13 +533,6 @@ impl Pg {
     }
     pub fn is_primary(&self) -> bool {
         matches!(self.role, Role::Primary(_))
-    }
-    /// The timer with which this primary repeats its recovery's transfers to and from `osd`.
-    pub fn retry_timer(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
-        match &mut self.role {
-            Role::Primary(Primary::Peering(peering)) => Some(&mut peering.timer),
-            _ => self.targets.timer_of(osd),
-        }
     }
     /// Objects of this copy are being replaced.
     pub fn is_being_copied(&self) -> bool {
@@ -846,7 +843,7 @@ impl Pg {
                 if (self.is_replica() || self.is_active()) && self.local.is_dirty(&object) =>
             {
                 let body = Body::Have { object, seq: DECLINED };
-                fx.extend(self.is_replica().then_some(Effect::Send { to: from, body }));
+                fx.push(Effect::Send { to: from, body });
             }
             Body::Pull { object, base } => fx.push(Effect::Push { to: from, object, base }),
             Body::Activate { keep, reset, entries, executed } => {
@@ -875,6 +872,8 @@ impl Pg {
             }
             // It also handles scrubs and the messages of back ends.
             Body::Have { .. }
+            | Body::Fetch { .. }
+            | Body::Excerpt { .. }
             | Body::Look { .. }
             | Body::Seen { .. }
             | Body::Repair { .. }

@@ -29,7 +29,6 @@ use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, PgLog, Repair, compare};
 use super::missing::Copying;
-use super::retry_timer::RetryTimer;
 use super::unfound::{self, Search, Source};
 use super::{
     Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
@@ -53,8 +52,6 @@ pub(super) struct Peering {
     /// When the last OSD was added to `replies`.
     pub heard_at: Instant,
     pub step: Step,
-    /// Repeats the pulls and pushes. Other requests are repeated at each tick.
-    pub timer: RetryTimer,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -489,7 +486,7 @@ impl Pg {
             fx.push(Effect::Send { to: *from, body: Body::List { after } });
         }
         while let Some((object, base)) = copy.next() {
-            fx.push(Effect::Send { to: *from, body: Body::Pull { object, base } });
+            fx.push(Effect::Pull { from: *from, object, base });
         }
         if !copy.done() {
             return;
@@ -901,7 +898,6 @@ impl Pg {
         }
         self.tick_surplus_scan(fx);
         let Some(p) = self.peering() else { return };
-        let has_expired = p.timer.expires();
         match &mut p.step {
             Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {
                 p.asked.clear();
@@ -923,9 +919,6 @@ impl Pg {
                 {
                     fx.push(Effect::Send { to, body: Body::List { after } });
                 }
-                for (object, base) in copy.started().filter(|_| has_expired) {
-                    fx.push(Effect::Send { to, body: Body::Pull { object, base } });
-                }
             }
             Step::Members(members) => {
                 for (osd, step) in members.iter() {
@@ -934,15 +927,10 @@ impl Pg {
                     } else if let Some(body) = prepare_body(step) {
                         fx.push(Effect::Send { to: *osd, body });
                     }
-                    if let MemberStep::Copy { copy, .. } = step {
-                        if copy.listing
-                            && let Some(after) = copy.cursor.clone()
-                        {
-                            fx.push(Effect::List { after });
-                        }
-                        for (object, base) in copy.started().filter(|_| has_expired) {
-                            fx.push(Effect::Push { to: *osd, object, base });
-                        }
+                    if let MemberStep::Copy { copy, .. } = step
+                        && let Some(after) = copy.cursor.clone().filter(|_| copy.listing)
+                    {
+                        fx.push(Effect::List { after });
                     }
                 }
             }

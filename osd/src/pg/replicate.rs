@@ -350,8 +350,6 @@ impl Pg {
         if let Role::Primary(Primary::Active) = self.role {
             self.targets.remind(osd, fx);
             self.writes.resend(&self.local, &self.targets, osd, fx);
-        } else if let Some(timer) = self.retry_timer(osd) {
-            timer.on_session_lost();
         }
     }
 

@@ -5,7 +5,7 @@
 //! records which objects will be replaced (`Prepare`): those changed since it left, or all if their names are
 //! unknown. From then on it receives and acknowledges every write like an acting replica, so that its log cannot fall
 //! behind; for an object that it is missing, it receives only the log entry. Missing objects are pushed meanwhile; one that
-//! is written while its push is in flight gets the write too (`recovery/pushes.rs` keeps the order). When nothing is
+//! is written while its push is in flight gets the write too (`recovery/push.rs` keeps the order). When nothing is
 //! left, the primary notifies the target (`Whole`) and asks the monitor to let it serve.
 //!
 //! A target never has the authoritative log: it was last activated before it was left out, and remembers the later
@@ -24,20 +24,21 @@ use super::log::{ENTRIES_MAX, Entry, EntryKind, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::peering::Progress;
 use super::replicate::NewWrite;
-use super::retry_timer::RetryTimer;
-use super::stragglers::Stragglers;
 use super::{Effect, LocalCopy, meta_object};
 use maps::map_flags;
 use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
+/// The number of ticks without progress after which a request to a target is repeated.
+const IDLE_MAX: u32 = 8;
+
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub osd: OsdId,
     step: Step,
-    timer: RetryTimer,
-    stragglers: Stragglers,
+    /// The ticks since its last step.
+    idle: u32,
     /// It has no free space for the next write.
     short: bool,
     /// It counts towards `min_size`, or will unless its log shows that it needs a backfill.
@@ -119,18 +120,6 @@ impl Target {
             copy.queue.insert(object.clone());
         }
         cannot || lacks
-    }
-    /// Counts a tick, and repeats the pushes that others have overtaken.
-    fn repeat_stragglers(&mut self, awaited: &BTreeSet<HObject>, fx: &mut Vec<Effect>) {
-        let Step::Following { told: None, copy, .. } = &self.step else { return };
-        let overtaken = self.stragglers.on_tick(&copy.in_flight, awaited, self.timer.timeout());
-        if overtaken.is_empty() {
-            return;
-        }
-
-        self.timer.on_repeat();
-        let pushes = copy.started().filter(|(object, _)| overtaken.contains(object));
-        fx.extend(pushes.map(|(object, base)| Effect::Push { to: self.osd, object, base }));
     }
     /// The request that the target has not confirmed yet, if any.
     fn request(&self) -> Option<Body> {
@@ -286,14 +275,7 @@ impl Targets {
         let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
-        let target = |osd| Target {
-            osd,
-            step: Step::Log,
-            timer: RetryTimer::default(),
-            stragglers: Stragglers::default(),
-            short: false,
-            counts,
-        };
+        let target = |osd| Target { osd, step: Step::Log, idle: 0, short: false, counts };
         self.targets = absent.map(|m| target(m.osd)).collect();
         let ask = |target: &Target| Effect::Send { to: target.osd, body: Body::GetLog };
         fx.extend(self.targets.iter().map(ask));
@@ -313,7 +295,7 @@ impl Targets {
     /// Restarts the timer of a target whose recovery has made progress, and returns it.
     fn note_progress(&mut self, osd: OsdId) -> Option<&mut Target> {
         let target = self.targets.iter_mut().find(|target| target.osd == osd)?;
-        target.timer.restart();
+        target.idle = 0;
         Some(target)
     }
 
@@ -337,7 +319,7 @@ impl Targets {
             _ => compare(&local.log, Some(&local.changed), log),
         };
         let (as_of, head) = (local.log.head().version, log.head().version);
-        target.timer.restart();
+        target.idle = 0;
         target.step = match repair {
             Repair::Everything => {
                 Step::Preparing { copy: Copying::everything(meta_object(local.id)), as_of, head }
@@ -391,7 +373,7 @@ impl Targets {
         let told = follow(local, tail, true);
         fx.push(Effect::Send { to: from, body: told.clone() });
         target.step = Step::following(told, copy);
-        target.timer.restart();
+        target.idle = 0;
     }
 
     /// Handles a target's acknowledgement of writes, which also confirms that it has adopted our log.
@@ -399,7 +381,7 @@ impl Targets {
         let Some(target) = self.targets.iter_mut().find(|t| t.osd == from) else { return };
         if let Step::Following { told: told @ Some(_), copy, .. } = &mut target.step {
             *told = None;
-            target.timer.restart();
+            target.idle = 0;
             copy.prepared = true;
             let counts = target.counts;
             self.step(fx);
@@ -451,28 +433,10 @@ impl Targets {
         }
     }
 
-    pub fn on_chunk_sent(&mut self, osd: OsdId, object: &HObject) {
-        if let Some(target) = self.note_progress(osd) {
-            target.stragglers.on_chunk_sent(object);
-        }
-    }
-
-    /// Notes that a read error has ended the push of `object`.
-    pub fn on_push_failed(&mut self, osd: OsdId, object: &HObject) {
-        if let Some(target) = self.targets.iter_mut().find(|target| target.osd == osd) {
-            target.stragglers.on_failed(object);
-        }
-    }
-
-    pub(super) fn timer_of(&mut self, osd: OsdId) -> Option<&mut RetryTimer> {
-        self.targets.iter_mut().find(|target| target.osd == osd).map(|target| &mut target.timer)
-    }
-
     pub(super) fn on_pushed(&mut self, osd: OsdId, object: &HObject, fx: &mut Vec<Effect>) {
-        if let Some(Target { step: Step::Following { copy, begun, .. }, stragglers, .. }) =
+        if let Some(Target { step: Step::Following { copy, begun, .. }, .. }) =
             self.note_progress(osd)
         {
-            stragglers.on_pushed(object);
             copy.copied += copy.in_flight.remove(object) as u64;
             begun.remove(object);
             self.step(fx);
@@ -511,33 +475,25 @@ impl Targets {
     /// Repeats the unconfirmed request to a target whose session was lost. The caller resends the writes afterwards.
     pub(super) fn remind(&mut self, osd: OsdId, fx: &mut Vec<Effect>) {
         let Some(target) = self.note_progress(osd) else { return };
-        match target.request() {
-            Some(body) => fx.push(Effect::Send { to: osd, body }),
-            // Chunks have to follow those writes.
-            None => target.timer.on_session_lost(),
-        }
+        fx.extend(target.request().map(|body| Effect::Send { to: osd, body }));
     }
 
-    /// Repeats the requests and pushes of targets whose timer expires, and overtaken pushes.
+    /// Repeats the requests of targets that have made no progress. A push repeats its own chunks.
     pub(super) fn on_tick(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let lacks = |t: &Target, o: &HObject| t.counts && !t.has(std::slice::from_ref(o));
         self.awaited.retain(|object| self.targets.iter().any(|target| lacks(target, object)));
         for target in &mut self.targets {
-            if !target.timer.expires() {
-                target.repeat_stragglers(&self.awaited, fx);
+            target.idle += 1;
+            if target.idle < IDLE_MAX {
                 continue;
             }
-            target.stragglers = Stragglers::default();
-            let to = target.osd;
-            fx.extend(target.request().map(|body| Effect::Send { to, body }));
-            if let Step::Following { told: None, copy, .. } = &target.step {
-                if copy.listing
-                    && let Some(after) = copy.cursor.clone()
-                {
-                    fx.push(Effect::List { after });
-                }
-                let started = copy.started();
-                fx.extend(started.map(|(object, base)| Effect::Push { to, object, base }));
+
+            target.idle = 0;
+            fx.extend(target.request().map(|body| Effect::Send { to: target.osd, body }));
+            if let Step::Following { told: None, copy, .. } = &target.step
+                && let Some(after) = copy.cursor.clone().filter(|_| copy.listing)
+            {
+                fx.push(Effect::List { after });
             }
         }
         self.admit(local, fx);

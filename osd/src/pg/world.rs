@@ -189,6 +189,9 @@ impl World {
                 Effect::Persist { txn, token } => {
                     self.pending[osd].push_back((txn, Then::Tell(token)));
                 }
+                Effect::Pull { from, object, base } => {
+                    self.post(osd, from, Body::Pull { object, base })
+                }
                 Effect::Push { to, .. } if self.damaged == Some(osd) => {
                     let (primary, mut fx) = (self.map.1.primary.unwrap(), Vec::new());
                     let pg = self.pgs[primary.0 as usize].as_mut().unwrap();

@@ -1,26 +1,49 @@
 //! Where a chunk that has arrived belongs among those of its object. Sessions may repeat, delay or lose chunks.
 
-/// The number of a chunk. On the wire the transfer is the high half, and the index the low half.
-/// After 65,536 chunks the index carries, so a long transfer takes several numbers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ChunkSeq {
-    /// Each sender numbers its transfers itself, and the numbers wrap around.
-    transfer: u16,
-    index: u16,
+/// The low bits of a chunk's number are its index, and the others the number of its transfer. The
+/// index of a long transfer carries, so that takes several numbers.
+const INDEX_BITS: u32 = 16;
+
+/// Release 0.6.0 sends and repeats only the low half of a number, in which transfers wrap around.
+const LOW_HALF: u64 = u32::MAX as u64;
+
+/// The numbers of the chunks that one OSD sends for one PG. None is used twice.
+#[derive(Debug)]
+pub struct ChunkNumbers {
+    highest: u64,
 }
 
-impl ChunkSeq {
-    pub fn of(seq: u32) -> Self {
-        Self { transfer: (seq >> 16) as u16, index: seq as u16 }
+impl Default for ChunkNumbers {
+    /// The low half wraps soon, so that every test crosses that point.
+    fn default() -> Self {
+        Self { highest: 0x1_fff0 << INDEX_BITS }
+    }
+}
+
+impl ChunkNumbers {
+    /// The number of the first chunk of a new transfer.
+    pub fn next_transfer(&mut self) -> u64 {
+        self.highest = (transfer_of(self.highest) + 1) << INDEX_BITS;
+        self.highest
     }
 
-    pub fn is_first(self) -> bool {
-        self.index == 0
+    pub fn note_used(&mut self, seq: u64) {
+        self.highest = self.highest.max(seq);
     }
+}
 
-    fn is_of_later_transfer(self, than: Self) -> bool {
-        (1..0x8000).contains(&self.transfer.wrapping_sub(than.transfer))
-    }
+fn transfer_of(seq: u64) -> u64 {
+    seq >> INDEX_BITS
+}
+
+/// Whether an acknowledgement with the number `acked` is that of the chunk `sent`.
+pub fn acknowledges(acked: u64, sent: u64) -> bool {
+    acked == sent || acked == sent & LOW_HALF
+}
+
+fn is_of_later_transfer(seq: u64, than: u64) -> bool {
+    let ahead = transfer_of(seq).wrapping_sub(transfer_of(than));
+    if seq <= LOW_HALF { ahead as i16 > 0 } else { ahead as i64 > 0 }
 }
 
 /// How far the receiver has come with an object.
@@ -31,7 +54,7 @@ pub enum Position {
     /// The same, and it may be here in full, because a backfill target forgets complete objects.
     MaybeComplete,
     /// The chunks before `next` are submitted, and those before `durable` are durable.
-    Receiving { next: u32, durable: u32 },
+    Receiving { next: u64, durable: u64 },
 }
 
 /// Which chunk of its object a chunk says that it is.
@@ -53,7 +76,7 @@ pub enum Arrival {
     Ignore,
 }
 
-pub fn classify(position: Position, seq: u32, place: Place) -> Arrival {
+pub fn classify(position: Position, seq: u64, place: Place) -> Arrival {
     let (next, durable) = match (position, place) {
         (Position::Receiving { next, durable }, _) => (next, durable),
         (_, Place::First) => return Arrival::Store,
@@ -61,11 +84,9 @@ pub fn classify(position: Position, seq: u32, place: Place) -> Arrival {
         _ => return Arrival::Ignore,
     };
 
-    let arrived = ChunkSeq::of(seq);
-    let expected = ChunkSeq::of(next);
-    let is_durable = (arrived.transfer == expected.transfer && seq < durable)
+    let is_durable = (transfer_of(seq) == transfer_of(next) && seq < durable)
         || (seq.wrapping_add(1) == next && durable == next);
-    if seq == next || (place == Place::First && arrived.is_of_later_transfer(expected)) {
+    if seq == next || (place == Place::First && is_of_later_transfer(seq, next)) {
         Arrival::Store
     } else if is_durable {
         Arrival::Acknowledge
@@ -83,7 +104,7 @@ mod tests {
 
     #[test]
     fn only_the_next_chunk_or_a_later_transfer_is_stored() {
-        let seq = |transfer: u32, index: u32| transfer << 16 | index;
+        let seq = |transfer: u64, index: u64| transfer << 16 | index;
         let third = |transfer| Receiving { next: seq(transfer, 2), durable: seq(transfer, 1) };
         let table = [
             (Unknown, seq(5, 0), First, Store),
@@ -104,7 +125,9 @@ mod tests {
             (third(1), seq(0xffff, 0), First, Ignore),
             (Receiving { next: seq(6, 0), durable: seq(6, 0) }, seq(5, 0xffff), Last, Acknowledge),
             (Receiving { next: seq(6, 0), durable: seq(5, 0xffff) }, seq(5, 0xffff), Last, Ignore),
-            (Receiving { next: 0, durable: 0 }, u32::MAX, Middle, Acknowledge),
+            (third(0x1_0005), seq(0x1_8006, 0), First, Store),
+            (third(0x1_0005), seq(0x2_0005, 0), First, Store),
+            (third(0x2_0005), seq(0x1_0005, 0), First, Ignore),
         ];
         for (position, seq, place, arrival) in table {
             assert_eq!(classify(position, seq, place), arrival, "{position:?} {seq:#x} {place:?}");

@@ -2,11 +2,11 @@
 
 use super::start::Start;
 use super::{lost_values, old_blocks, sharing};
-use crate::ops::{own_xattrs, sparse_write, txn_op};
+use crate::ops::{sparse_write, txn_op};
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
 use seastore::quarantine::LostBlock;
-use seastore::{Miss, ObjectName, Store, TxnOp, VALUE_BYTES_MAX};
+use seastore::{Miss, ObjectName, Store, TxnOp};
 
 /// A longer lost range is invalid, because a sender reports single blocks.
 const LOST_BYTES_MAX: u64 = 1 << 20;
@@ -36,7 +36,7 @@ pub fn of_start(
     let o = || object.clone();
     let resize = TxnOp::Truncate { o: o(), size: chunk.size };
     Ok(match start {
-        Start::Decline | Start::RequestWhole | Start::Patch => Vec::new(),
+        Start::Decline | Start::RequestWhole => Vec::new(),
         Start::Update => {
             let holes = chunk.kept_holes().unwrap_or_default().iter();
             let holes = holes.map(|&(offset, len)| TxnOp::Zero { o: o(), offset, len });
@@ -64,20 +64,8 @@ pub fn accepts_offer(chunk: &Chunk, start: Start) -> bool {
         Start::ShareClone => true,
         Start::Update => chunk.keys_follow || (offer.is_some() && chunk.kept_holes().is_some()),
         Start::Overwrite | Start::Recreate => offer.is_some_and(|offer| offer.clone.is_none()),
-        Start::Decline | Start::RequestWhole | Start::Patch | Start::Remove => false,
+        Start::Decline | Start::RequestWhole | Start::Remove => false,
     }
-}
-
-/// Leaves in a chunk only what the store keeps in data blocks: data, large omap values, and any xattr, which may not fit
-/// in the onode. What the sender has lost may be intact here, and stays.
-pub fn keep_blocks_only(object: &ObjectName, chunk: &mut Chunk) {
-    chunk.xattrs.retain(|(name, value)| own_xattrs::check(object, name, value).is_ok());
-    chunk.omap.retain(|(_, value)| value.len() > VALUE_BYTES_MAX);
-    if chunk.omap_header.len() <= VALUE_BYTES_MAX {
-        chunk.omap_header.clear();
-    }
-    chunk.lost.clear();
-    chunk.lost_values.clear();
 }
 
 /// Adds the changes that store the contents of a [valid](is_valid) chunk. `lost_block` is what is known of its lost range.

@@ -1,12 +1,13 @@
 //! Large xattr and omap values that the sender of a push cannot read.
 //!
-//! They are treated as bad blocks of data are (`unreadable.rs`): the rest of the object is copied,
+//! They are treated as bad blocks of data are (`push.rs`): the rest of the object is copied,
 //! and the value cannot be read in the new copy either. The receiver's outdated copy may have it
 //! intact, and the first chunk gives that up. So the sender reads all large values before it makes
 //! that chunk, and names the lost ones there with their checksums.
 
-use super::old_blocks::counts_as_equal;
-use super::unreadable::{BLOCK, READS};
+use super::BLOCK;
+use super::old_blocks::{READS, counts_as_equal};
+use crate::context::faults::Lost;
 use bytes::Bytes;
 use messenger::messages::peer::{Chunk, LostValue};
 use seastore::txn::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
@@ -22,6 +23,8 @@ pub struct ValueCheck {
     /// The value that is being fetched.
     awaited: Option<LargeValue>,
     lost: Vec<LargeValue>,
+    /// The last value that has been repaired.
+    repaired: Option<ValueKey>,
 }
 
 impl ValueCheck {
@@ -55,16 +58,17 @@ impl ValueCheck {
         self.lost.iter().map(describe).collect()
     }
 
-    pub fn is_reading(&self) -> bool {
-        self.awaited.is_some()
+    pub fn awaited(&self) -> Option<ValueKey> {
+        self.awaited.as_ref().map(|value| value.key.clone())
     }
 
-    pub fn on_fetched(&mut self) {
-        self.awaited = None;
+    /// Returns false if the value has just been repaired already, which has not helped.
+    pub fn note_repair(&mut self, key: ValueKey) -> bool {
+        self.repaired.replace(key.clone()) != Some(key)
     }
 
     /// Takes the value whose fetch has failed as lost.
-    pub fn give_up(&mut self) {
+    pub fn give_up(&mut self, _: &Lost) {
         let Some(value) = self.awaited.take() else { return };
         self.done = Some(value.key.clone());
         self.lost.push(value);
@@ -81,10 +85,15 @@ impl ValueCheck {
     }
 }
 
+/// The kind of value that has this number in messages.
+pub fn kind_of(number: u8) -> Option<ValueKind> {
+    let kinds = [ValueKind::Xattr, ValueKind::OmapHeader, ValueKind::OmapValue];
+    kinds.into_iter().find(|kind| *kind as u8 == number)
+}
+
 /// Returns `None` if `lost` describes no large value.
 pub fn key_of(lost: &LostValue) -> Option<ValueKey> {
-    let kinds = [ValueKind::Xattr, ValueKind::OmapHeader, ValueKind::OmapValue];
-    let kind = kinds.into_iter().find(|kind| *kind as u8 == lost.kind)?;
+    let kind = kind_of(lost.kind)?;
     let len = lost.len as usize;
     let is_valid = (VALUE_BYTES_MAX + 1..=LARGE_VALUE_BYTES_MAX).contains(&len)
         && lost.checksums.len() == len.div_ceil(BLOCK as usize)

@@ -8,7 +8,7 @@
 //! which is the same for all blocks that end in their own. An old block with an equal CRC32C is therefore
 //! [quarantined](seastore::quarantine), unless the operator trusts such checksums.
 
-use super::unreadable::{BLOCK, READS};
+use super::BLOCK;
 use crate::context::{ChunkId, OldBlockRead, ReadResult};
 use bytes::Bytes;
 use messenger::messages::peer::{Beginning, Chunk};
@@ -16,6 +16,9 @@ use seastore::quarantine::LostBlock;
 use seastore::{Corrupt, Miss, ObjectName, Piece, ReadData, ReadError, Store, TxnOp, checksum};
 use std::collections::BTreeMap;
 use types::{HObject, PgId, SnapId};
+
+/// The reads of an outdated block or value before its search goes on without it.
+pub const READS: u32 = 4;
 
 /// The changes that begin to replace `object` by this first chunk, and leave its data.
 pub fn begin_in_place(
@@ -98,7 +101,6 @@ impl OldBlocks {
         let ([(offset, len)], Some(checksum)) = (&chunk.lost[..], chunk.lost_checksum) else {
             return None;
         };
-        // A range of an earlier release may straddle two blocks.
         if !offset.is_multiple_of(BLOCK) || *len > BLOCK {
             return None;
         }

@@ -10,20 +10,20 @@ use super::arrival::{self, Arrival, Place, Position};
 use super::chunk_ops::{self, Zeros};
 use super::lost_values::{Obstacle, OldValues};
 use super::old_blocks::OldBlocks;
+use super::pull::{Pull, Trust};
 use super::reservations::{Held, Reservations, SENDERS};
-use super::start::{self, Offered, Old, Purpose, Room, Sent, Situation, Start};
-use super::unreadable::BLOCK;
-use super::{pushes_max, sharing};
+use super::start::{self, Offered, Old, Room, Sent, Situation, Start};
+use super::{BLOCK, pushes_max, sharing};
 use crate::context::{
-    Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, PgSlot, Queue, REMOVALS_MAX,
-    ReadResult, ReadTarget, ScrubAction, Work,
+    Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult,
+    ReadTarget, Work,
 };
 use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
-use crate::scrub::{RepairState, records};
+use crate::scrub::records;
 use crate::space::{Transfer, added_bytes};
-use messenger::messages::peer::{Body, Chunk};
+use messenger::messages::peer::{Body, Chunk, DECLINED};
 use seastore::quarantine::LostBlock;
 use seastore::{Miss, ObjectName, Transaction, TxnOp};
 use std::collections::BTreeMap;
@@ -41,10 +41,12 @@ const SEARCHED_MAX: Bound = Bound { name: "osd.searched_missing_objects", value:
 /// An object that this OSD is receiving.
 #[derive(Debug)]
 struct Receiving {
-    first: u32,
-    next: u32,
+    /// Each sender numbers its chunks itself.
+    from: OsdId,
+    first: u64,
+    next: u64,
     /// Chunks before this one are durable; others are not acknowledged.
-    stored: u32,
+    stored: u64,
     /// It has begun with what the first chunk offered.
     begun: bool,
     /// The newest chunk has no write that is missing from this copy's log.
@@ -68,7 +70,6 @@ struct Opening {
 struct Accepted {
     id: ChunkId,
     chunk: Chunk,
-    purpose: Purpose,
     /// For a first chunk.
     opening: Option<Opening>,
     lost_block: Option<Box<LostBlock>>,
@@ -87,20 +88,14 @@ pub struct Receiver {
 
 impl Receiver {
     /// Stores a chunk, if it is the one that is expected next and there is space for it.
-    pub fn on_chunk(
-        &mut self,
-        cx: &mut PgContext<'_>,
-        id: ChunkId,
-        mut chunk: Chunk,
-        repair: RepairState,
-    ) {
-        let purpose = purpose_of(cx.pg, &id.object, repair);
-        if !is_wanted(cx, &id, &chunk, purpose, repair) {
+    pub fn on_chunk(&mut self, cx: &mut PgContext<'_>, id: ChunkId, mut chunk: Chunk) {
+        if !is_wanted(cx, &id, &chunk) {
             return;
         }
         let arrival = arrival::classify(self.position(cx.pg, &id), id.seq, place_of(&chunk));
-        if let Some(timer) = cx.pg.retry_timer(id.from) {
-            if arrival == Arrival::Store { timer.restart() } else { timer.on_late_reply() }
+        let restarts = chunk.first && self.receiving_of(&id).is_some_and(|r| !r.is_complete);
+        if (arrival != Arrival::Store || restarts) && pull_from(cx, id.from, &id.object).is_some() {
+            cx.tasks.exchanges().on_late_reply(id.from);
         }
         match arrival {
             Arrival::Store => {}
@@ -111,18 +106,14 @@ impl Receiver {
             }
         }
 
-        let mut lost_block = None;
-        if purpose == Purpose::Replace {
-            if let Some(snap) = self.old_blocks.search(&id, &chunk) {
-                let read = OldBlockRead { id, chunk, since: cx.pg.since(), snap };
-                return self.read_old_block(cx, read, repair);
-            }
-            lost_block = self.old_blocks.rescue(&id, &mut chunk, cx.settings.trusts_checksums);
+        if let Some(snap) = self.old_blocks.search(&id, &chunk) {
+            return self.read_old_block(cx, OldBlockRead { id, chunk, since: cx.pg.since(), snap });
         }
+        let lost_block = self.old_blocks.rescue(&id, &mut chunk, cx.settings.trusts_checksums);
         let (now, view) = (cx.now.mono, cx.view);
         let takes_other_source =
             |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.on_source_damage(now, view, fx));
-        if purpose == Purpose::Replace && !chunk.lost_values.is_empty() {
+        if !chunk.lost_values.is_empty() {
             // Even if the values are found here, the sender needs a repair.
             records::note_lost_block(cx);
             let (of, trusts) = ((id.pg, &id.object), cx.settings.trusts_checksums);
@@ -143,23 +134,23 @@ impl Receiver {
             return;
         }
 
-        let opening = chunk.first.then(|| self.open(cx, &id.object, &chunk, purpose, repair));
+        let opening = chunk.first.then(|| self.open(cx, &id.object, &chunk));
         match opening.transpose() {
             Err(miss) => await_metadata(cx, &miss, id, chunk),
             Ok(Some(Opening { start: Start::Decline, .. })) => {
                 cx.send(id.from, Body::Have { object: id.object.clone(), seq: id.seq });
-                cx.input(PgInput::Received { object: id.object })
+                on_received(cx, id.object)
             }
             Ok(Some(Opening { start: Start::RequestWhole, .. })) => {
                 cx.send(id.from, Body::Pull { object: id.object, base: None })
             }
             Ok(Some(Opening { dirt: None, .. })) => cx.note_chunk_refused(&id.object, true),
-            Ok(opening) => self.store(cx, Accepted { id, chunk, purpose, opening, lost_block }),
+            Ok(opening) => self.store(cx, Accepted { id, chunk, opening, lost_block }),
         }
     }
 
     fn receiving_of(&self, id: &ChunkId) -> Option<&Receiving> {
-        self.receiving.get(&(id.pg, id.object.clone()))
+        self.receiving.get(&(id.pg, id.object.clone())).filter(|r| r.from == id.from)
     }
 
     fn position(&self, pg: &Pg, id: &ChunkId) -> Position {
@@ -173,25 +164,17 @@ impl Receiver {
     }
 
     /// Looks at what is here of the object of a first chunk, and decides how its transfer begins.
-    fn open(
-        &self,
-        cx: &PgContext<'_>,
-        object: &HObject,
-        chunk: &Chunk,
-        purpose: Purpose,
-        repair: RepairState,
-    ) -> Result<Opening, Miss> {
+    fn open(&self, cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Opening, Miss> {
         let sent = Sent::of(chunk);
         let old = old_of(cx, object, chunk, sent)?;
         // What is wrong with an object that this primary repairs may be wrong with its clones too.
-        let is_usable =
-            |clone: &_, info: &_| !repair.is_active() && self.is_usable(cx, clone, info);
+        let is_usable = |clone: &_, info: &_| !cx.pg.is_active() && self.is_usable(cx, clone, info);
         let offered = match sharing::has_offered(cx.store, object, chunk, is_usable)? {
             true => Offered::Usable,
             false => Offered::Unusable,
         };
         let room = if cx.store.space().fits(chunk.size) { Room::ForBoth } else { Room::Short };
-        let start = start::choose(Situation { purpose, sent, old, offered, room });
+        let start = start::choose(Situation { sent, old, offered, room });
 
         let dirt = match start {
             Start::Decline | Start::RequestWhole => None,
@@ -203,18 +186,14 @@ impl Receiver {
 
     /// Submits the transaction of a chunk, unless there is no space for it.
     fn store(&mut self, cx: &mut PgContext<'_>, accepted: Accepted) {
-        let Accepted { id, mut chunk, purpose, mut opening, lost_block } = accepted;
+        let Accepted { id, chunk, mut opening, lost_block } = accepted;
         let object: ObjectName = Rc::new(id.object.clone());
         let receiving = self.after(cx.pg, &id, &chunk, opening.as_ref());
         let pulled = (cx.pg.source() == Some(id.from)).then(|| chunk.clone());
         let last = chunk.last;
 
         let mut ops = opening.as_mut().map_or(Vec::new(), |o| std::mem::take(&mut o.ops));
-        note_lost_ranges(cx, &id, &chunk, purpose, lost_block.as_deref());
-        if purpose == Purpose::FillBadBlocks {
-            chunk_ops::keep_blocks_only(&object, &mut chunk);
-            ops.push(TxnOp::Touch { o: object.clone() });
-        }
+        note_lost_ranges(cx, &id, &chunk, lost_block.as_deref());
         chunk_ops::add_contents(&mut ops, &object, chunk, lost_block, zeros_of(cx.pg));
         let txn = Transaction::from(ops);
         if !self.admit_chunk(cx, &object, &txn, last) {
@@ -254,6 +233,7 @@ impl Receiver {
             return Receiving { next, is_in_step, is_complete: false, ..*before };
         };
         Receiving {
+            from: id.from,
             first: id.seq,
             next,
             stored: id.seq,
@@ -265,25 +245,19 @@ impl Receiver {
     }
 
     /// Reads the block that a chunk names as lost. The chunk is sent again if that cannot be done now.
-    fn read_old_block(&mut self, cx: &mut PgContext<'_>, read: OldBlockRead, repair: RepairState) {
+    fn read_old_block(&mut self, cx: &mut PgContext<'_>, read: OldBlockRead) {
         if !cx.store.is_current() {
             return;
         }
         let object = HObject { snap: read.snap, ..read.id.object.clone() };
         let target = ReadTarget::OldBlock(Box::new(read.clone()));
         if let Some(result) = cx.store.read(&object, read.chunk.offset, BLOCK, target, cx.out) {
-            self.on_old_block(cx, read, result, repair);
+            self.on_old_block(cx, read, result);
         }
     }
 
     /// Continues with a chunk that names a lost block, after a read of the old block.
-    pub fn on_old_block(
-        &mut self,
-        cx: &mut PgContext<'_>,
-        read: OldBlockRead,
-        result: ReadResult,
-        repair: RepairState,
-    ) {
+    pub fn on_old_block(&mut self, cx: &mut PgContext<'_>, read: OldBlockRead, result: ReadResult) {
         // Even if the block is found here, the sender needs a repair.
         records::note_lost_block(cx);
         let is_in_place = self.old_blocks.on_read(&read, result, cx.settings.trusts_checksums);
@@ -293,29 +267,24 @@ impl Receiver {
             chunk.lost.clear();
             chunk.as_of = chunk.as_of.max(cx.pg.log().head().version);
         }
-        self.on_metadata(cx, id, chunk, repair);
+        self.on_metadata(cx, id, chunk);
     }
 
     /// Resumes a push whose metadata is in memory. If writes have overtaken it, the object is requested again.
-    pub fn on_metadata(
-        &mut self,
-        cx: &mut PgContext<'_>,
-        id: ChunkId,
-        chunk: Chunk,
-        repair: RepairState,
-    ) {
+    pub fn on_metadata(&mut self, cx: &mut PgContext<'_>, id: ChunkId, chunk: Chunk) {
         if chunk.as_of < cx.pg.log().head().version {
             let body = Body::Pull { object: id.object, base: None };
             return cx.send(id.from, body);
         }
-        self.on_chunk(cx, id, chunk, repair);
+        self.on_chunk(cx, id, chunk);
     }
 
     /// Acknowledges a chunk that has become durable in the interval in which it arrived.
     pub fn on_chunk_stored(&mut self, cx: &mut PgContext<'_>, chunk: ChunkId, is_last: bool) {
         let (key, from) = ((chunk.pg, chunk.object.clone()), chunk.from);
         let mut begun = false;
-        let current = self.receiving.get_mut(&key).filter(|r| r.next == chunk.seq.wrapping_add(1));
+        let is_next = |r: &&mut Receiving| (r.from, r.next) == (from, chunk.seq.wrapping_add(1));
+        let current = self.receiving.get_mut(&key).filter(is_next);
         // A transfer that was given up completes nothing, because its successor may have emptied the object again.
         let is_complete = is_last && current.is_some();
         if let Some(r) = current {
@@ -325,8 +294,9 @@ impl Receiver {
             }
         }
         self.acknowledge_chunk(cx, chunk, begun, is_last);
-        let object = Box::new(key.1.clone());
-        cx.defer_scrub(ScrubAction::ChunkStored { object, from, is_last: is_complete });
+        if let Some(pull) = pull_from(cx, from, &key.1) {
+            cx.tasks.exchanges().note_progress(pull.exchange, from);
+        }
         if !is_complete {
             return;
         }
@@ -342,7 +312,7 @@ impl Receiver {
         {
             self.receiving.remove(&key);
         }
-        cx.defer(Action::PgInput(key.0, Box::new(PgInput::Received { object: key.1 })));
+        on_received(cx, key.1);
     }
 
     /// Acknowledges a durable chunk: at once if clients wait for its object, and otherwise when that has a reservation.
@@ -470,20 +440,6 @@ impl Receiver {
             && received.unwrap_or_else(|| !cx.pg.local.is_dirty(object) && is_trusted(cx.pg, info))
     }
 
-    /// Whether a chunk that has arrived would begin or continue the transfer, and was not stored.
-    pub fn has_refused(&self, id: &ChunkId, is_first: bool) -> bool {
-        match self.receiving_of(id) {
-            Some(receiving) if is_first => receiving.first != id.seq,
-            Some(receiving) => receiving.next == id.seq,
-            None => is_first,
-        }
-    }
-
-    /// Forgets how far an object has been received. Each sender numbers its transfers itself.
-    pub fn cancel(&mut self, pg: PgId, object: HObject) {
-        self.receiving.remove(&(pg, object));
-    }
-
     pub fn end_interval(&mut self, id: PgId) {
         self.receiving.retain(|(pg, _), _| *pg != id);
         self.old_blocks.end_interval(id);
@@ -498,11 +454,17 @@ impl Receiver {
     }
 }
 
-fn purpose_of(pg: &PgSlot, object: &HObject, repair: RepairState) -> Purpose {
-    match repair.is_unverified_pull() && !pg.replaced().contains(object) {
-        true => Purpose::FillBadBlocks,
-        false => Purpose::Replace,
+fn pull_from(cx: &PgContext<'_>, from: OsdId, object: &HObject) -> Option<Pull> {
+    cx.pg.transfers().pulls.get(object).copied().filter(|pull| pull.from == from)
+}
+
+/// Ends the pull of an object that is complete here, if there is one.
+fn on_received(cx: &mut PgContext<'_>, object: HObject) {
+    if let Some(pull) = cx.pg.transfers_mut().pulls.remove(&object) {
+        cx.tasks.exchanges().complete(pull.exchange);
+        cx.run_tasks_soon();
     }
+    cx.defer(Action::PgInput(cx.pg.id(), Box::new(PgInput::Received { object })));
 }
 
 fn place_of(chunk: &Chunk) -> Place {
@@ -514,30 +476,26 @@ fn place_of(chunk: &Chunk) -> Place {
 }
 
 /// Whether a chunk is valid, comes from the OSD that is to send it, and undoes no write.
-fn is_wanted(
-    cx: &mut PgContext<'_>,
-    id: &ChunkId,
-    chunk: &Chunk,
-    purpose: Purpose,
-    repair: RepairState,
-) -> bool {
+fn is_wanted(cx: &mut PgContext<'_>, id: &ChunkId, chunk: &Chunk) -> bool {
     if !chunk_ops::is_valid(chunk) {
         let value = chunk.data.len() as u64;
         cx.undecodable(id.from, DecodeError::Invalid { what: "data length of a push", value });
         return false;
     }
 
-    let is_other_version =
-        chunk.first && repair.is_unverified_pull() && !is_as_ours(cx, &id.object, chunk);
-    is_sender(cx.pg, id.from, repair)
-        && !is_other_version
-        && (purpose == Purpose::FillBadBlocks || may_replace(cx.pg, &id.object))
-        && !is_late(cx.pg, &id.object, chunk)
-}
+    let pull = pull_from(cx, id.from, &id.object);
+    let needs_same_version = pull.is_some_and(|pull| pull.trust == Trust::SameVersion);
+    if chunk.first && needs_same_version && !is_as_ours(cx, &id.object, chunk) {
+        // That is as if the replica had declined.
+        let refusal = Body::Have { object: id.object.clone(), seq: DECLINED };
+        cx.tasks.exchanges().offer(id.pg, id.from, refusal);
+        cx.run_tasks_soon();
+        return false;
+    }
 
-fn is_sender(pg: &Pg, from: OsdId, repair: RepairState) -> bool {
-    let primary = pg.mapping().primary.filter(|_| !pg.is_primary());
-    [pg.source(), primary, repair.source].contains(&Some(from))
+    let primary = cx.pg.mapping().primary.filter(|_| !cx.pg.is_primary());
+    let is_sender = pull.is_some() || [cx.pg.source(), primary].contains(&Some(id.from));
+    is_sender && may_replace(cx.pg, &id.object) && !is_late(cx.pg, &id.object, chunk)
 }
 
 /// What is here of the object of a first chunk.
@@ -554,7 +512,7 @@ fn old_of(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk, sent: Sent) -> Re
         // The logs say that it is. A wait for its onode would let writes overtake the chunk, and cost a whole push.
         Sent::Changes => cx.store.exists(object) != Ok(false),
         Sent::Whole => chunk.size > 0 && cx.store.stat(object)?.is_some_and(|stat| stat.size > 0),
-        Sent::Absence | Sent::WholeWithUnnamedHoles => false,
+        Sent::Absence => false,
     };
     Ok(match (is_there, is_mixed) {
         (false, _) => Old::Nothing,
@@ -572,7 +530,7 @@ fn zeros_of(pg: &Pg) -> Zeros {
 /// Records that a first chunk is about to be submitted.
 fn begin_transfer(cx: &mut PgContext<'_>, object: &HObject, start: Start, dirt: Dirt) {
     assert!(
-        start == Start::Patch || may_replace(cx.pg, object),
+        may_replace(cx.pg, object),
         "pg {}: {object} is not recorded as missing before {start:?}",
         cx.pg.id()
     );
@@ -584,19 +542,15 @@ fn begin_transfer(cx: &mut PgContext<'_>, object: &HObject, start: Start, dirt: 
     cx.update(|pg, fx| pg.local.on_first_chunk(object, dirt, is_target, fx));
 }
 
-/// Has the ranges that the sender cannot read requested from the next replica, or repaired by a later scrub.
+/// Has the ranges that the sender cannot read repaired by a later scrub.
 fn note_lost_ranges(
     cx: &mut PgContext<'_>,
     id: &ChunkId,
     chunk: &Chunk,
-    purpose: Purpose,
     lost_block: Option<&LostBlock>,
 ) {
     if !chunk.has_losses() {
         return;
-    }
-    if purpose == Purpose::FillBadBlocks {
-        return cx.defer_scrub(ScrubAction::PullIncomplete(Box::new(id.object.clone())));
     }
 
     if lost_block.is_some_and(|block| !block.candidate.is_empty()) {
@@ -620,8 +574,7 @@ fn may_replace(pg: &Pg, object: &HObject) -> bool {
 fn is_late(pg: &Pg, object: &HObject, chunk: &Chunk) -> bool {
     let log = pg.log();
     if pg.is_replica() && chunk.as_of > 0 {
-        let is_written = log.after(chunk.as_of).any(|entry| entry.object() == *object);
-        return is_written || chunk.as_of < log.tail().version;
+        return log.may_have_changed(object, chunk.as_of);
     }
     pg.is_recovery_target() && chunk.as_of < log.head().version
 }

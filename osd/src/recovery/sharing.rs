@@ -7,10 +7,8 @@
 //!
 //! A member that was away has an outdated head. A clone that was made meanwhile begins as a copy of that head, which is
 //! sent after it. An object that keeps its old contents gets the changed blocks that are holes now as holes.
-//!
-//! Members of earlier releases do not know of this, and get the whole object.
 
-use super::unreadable::BLOCK;
+use super::BLOCK;
 use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{self, INFO_XATTR};
 use crate::pg::Pg;
@@ -25,6 +23,10 @@ use types::{Decode, HObject, OsdId, SnapId};
 /// Older clones that are compared with an object, the newest ones: after a rollback it may share more with one
 /// further back than with its neighbour.
 const COMPARED_MAX: Bound = Bound { name: "osd.compared_clones", value: 16, least: 1 };
+
+/// The most holes that a first chunk names. An object of 128 MiB cannot have more, and those of a
+/// larger one are sent as zeros.
+const HOLES_MAX: usize = 16_384;
 
 /// A clone with more omap than this is not copied for its data: the store copies the omap too, which then goes.
 const OMAP_KEYS_MAX: usize = 100;
@@ -43,6 +45,8 @@ fn is_costly(stat: &ObjectInfo) -> bool {
 pub struct Offer {
     pub beginning: Beginning,
     pub parts: Parts,
+    /// The object has holes.
+    pub is_sparse: bool,
     /// Of `parts`.
     bytes: u64,
 }
@@ -50,22 +54,46 @@ pub struct Offer {
 impl Offer {
     /// To begin with `clone`, or with nothing.
     fn new(store: &Store, object: &HObject, clone: Option<&HObject>) -> Result<Self, Miss> {
-        let mut offer = Self::default();
-        store.apart(object, clone, &mut |apart| {
-            if apart.is_hole {
-                offer.beginning.holes.push((apart.offset, apart.len));
-            } else {
-                offer.parts.insert(apart.offset, apart.len);
-                offer.bytes += apart.len;
-            }
+        let (mut offer, mut mapped) = (Self::default(), Vec::new());
+        store.apart(object, clone, &mut |apart| match apart.is_hole {
+            true => offer.beginning.holes.push((apart.offset, apart.len)),
+            false => mapped.push((apart.offset, apart.offset + apart.len)),
         })?;
+        offer.add(store, object, mapped)?;
         Ok(offer)
+    }
+
+    /// Adds each of these ranges to what is sent, or as far as it has no blocks to the holes.
+    fn add(
+        &mut self,
+        store: &Store,
+        object: &HObject,
+        mut ranges: Vec<(u64, u64)>,
+    ) -> Result<(), Miss> {
+        while let Some((offset, end)) = ranges.pop() {
+            let (len, holes) = (end - offset, &mut self.beginning.holes);
+            match store.allocated_bytes(object, offset, len)? {
+                allocated if allocated >= len || holes.len() >= HOLES_MAX => {
+                    self.parts.insert(offset, len);
+                    self.bytes += len;
+                }
+                0 => match holes.last_mut().filter(|(later, _)| *later == end) {
+                    Some(hole) => *hole = (offset, len + hole.1),
+                    None => holes.push((offset, len)),
+                },
+                _ => {
+                    let middle = offset + (len / 2).next_multiple_of(BLOCK);
+                    ranges.extend([(offset, middle), (middle, end)]);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// To begin with the member's outdated contents.
     fn outdated(parts: Parts, holes: Vec<(u64, u64)>, size: u64) -> Self {
         let beginning = Beginning { clone: Some((SnapId::HEAD, Bytes::new())), holes };
-        Self { beginning, bytes: parts.bytes(size), parts }
+        Self { beginning, bytes: parts.bytes(size), parts, is_sparse: false }
     }
 
     /// To keep the old contents, if some of the `changed` parts are holes now.
@@ -75,19 +103,9 @@ impl Offer {
         changed: &Parts,
         size: u64,
     ) -> Result<Option<Self>, Miss> {
-        let (mut parts, mut holes) = (Parts::default(), Vec::new());
-        let mut ranges: Vec<(u64, u64)> = changed.ranges(size).collect();
-        while let Some((offset, end)) = ranges.pop() {
-            let len = end - offset;
-            match store.allocated_bytes(object, offset, len)? {
-                0 => holes.push((offset, len)),
-                allocated if allocated >= len => parts.insert(offset, len),
-                _ => {
-                    let middle = offset + (len / 2).next_multiple_of(BLOCK);
-                    ranges.extend([(offset, middle), (middle, end)]);
-                }
-            }
-        }
+        let mut offer = Self::default();
+        offer.add(store, object, changed.ranges(size).collect())?;
+        let Self { parts, beginning: Beginning { holes, .. }, .. } = offer;
         Ok((!holes.is_empty()).then(|| Self::outdated(parts, holes, size)))
     }
 
@@ -155,7 +173,7 @@ pub fn find(
     // A clone may have a new version for its xattrs alone, and differ in more than the member is missing.
     best.take_if(|best| kept.is_some_and(|(_, changed)| best.bytes > changed.bytes(size)));
     match kept {
-        _ if best.is_some() => Ok(best),
+        _ if best.is_some() => Ok(best.map(|best| Offer { is_sparse: stored < size, ..best })),
         Some((_, changed)) => Offer::punched(store, object, changed, size),
         None => Ok((stored < size).then(|| whole.with_all_holes(size))),
     }

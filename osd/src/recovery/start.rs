@@ -3,16 +3,7 @@
 //! Old data are overwritten and not removed first, because the sender may turn out to have lost a block that is intact
 //! here (`old_blocks.rs`).
 
-use messenger::messages::peer::{Beginning, Chunk};
-
-/// Why this OSD gets the object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
-    /// The copy here has the sender's version, and some of its blocks cannot be read.
-    FillBadBlocks,
-    /// The copy here is missing, outdated or wrong.
-    Replace,
-}
+use messenger::messages::peer::Chunk;
 
 /// What the sender is going to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,18 +14,13 @@ pub enum Sent {
     Changes,
     /// All of the object, except for the holes that it names.
     Whole,
-    /// The same from an earlier release, which does not name the holes.
-    WholeWithUnnamedHoles,
 }
 
 impl Sent {
     pub fn of(first: &Chunk) -> Self {
-        match first.beginning.as_deref() {
-            _ if first.absent => Self::Absence,
-            Some(Beginning { clone: None, holes }) if holes.is_empty() || first.keep => {
-                Self::WholeWithUnnamedHoles
-            }
-            _ if first.keep => Self::Changes,
+        match first {
+            Chunk { absent: true, .. } => Self::Absence,
+            Chunk { keep: true, .. } => Self::Changes,
             _ => Self::Whole,
         }
     }
@@ -70,7 +56,6 @@ pub enum Room {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Situation {
-    pub purpose: Purpose,
     pub sent: Sent,
     pub old: Old,
     pub offered: Offered,
@@ -83,8 +68,6 @@ pub enum Start {
     Decline,
     /// Nothing is stored, and the sender is asked for all of the object.
     RequestWhole,
-    /// The object stays, and readable data are written over it.
-    Patch,
     /// The object stays, and gets the changes.
     Update,
     /// The object becomes a copy of the one that is offered.
@@ -103,16 +86,15 @@ impl Start {
     }
 }
 
-pub fn choose(Situation { purpose, sent, old, offered, room }: Situation) -> Start {
-    match (purpose, sent, old, offered, room) {
-        (Purpose::FillBadBlocks, ..) => Start::Patch,
-        (_, Sent::Absence, ..) => Start::Remove,
-        (_, _, Old::Current, ..) => Start::Decline,
-        (_, _, _, Offered::Usable, _) => Start::ShareClone,
-        (_, Sent::Changes, Old::Outdated, ..) => Start::Update,
-        (_, Sent::Changes, ..) => Start::RequestWhole,
-        (_, Sent::Whole, Old::Outdated | Old::Mixed, _, Room::ForBoth) => Start::Overwrite,
-        _ => Start::Recreate,
+pub fn choose(Situation { sent, old, offered, room }: Situation) -> Start {
+    match (sent, old, offered, room) {
+        (Sent::Absence, ..) => Start::Remove,
+        (_, Old::Current, ..) => Start::Decline,
+        (_, _, Offered::Usable, _) => Start::ShareClone,
+        (Sent::Changes, Old::Outdated, ..) => Start::Update,
+        (Sent::Changes, ..) => Start::RequestWhole,
+        (Sent::Whole, Old::Outdated | Old::Mixed, _, Room::ForBoth) => Start::Overwrite,
+        (Sent::Whole, ..) => Start::Recreate,
     }
 }
 
@@ -121,7 +103,7 @@ mod tests {
     use super::Offered::{Unusable, Usable};
     use super::Old::{Current, Mixed, Nothing, Outdated};
     use super::Room::{ForBoth, Short};
-    use super::Sent::{Absence, Changes, Whole, WholeWithUnnamedHoles};
+    use super::Sent::{Absence, Changes, Whole};
     use super::Start::{Decline, Overwrite, Recreate, Remove, RequestWhole, ShareClone, Update};
     use super::*;
 
@@ -129,34 +111,27 @@ mod tests {
 
     /// Each row has the start for each of [`OLD`].
     #[rustfmt::skip]
-    const TABLE: [(Sent, Offered, Room, [Start; 4]); 16] = [
-        (Absence,               Unusable, ForBoth, [Remove; 4]),
-        (Absence,               Unusable, Short,   [Remove; 4]),
-        (Absence,               Usable,   ForBoth, [Remove; 4]),
-        (Absence,               Usable,   Short,   [Remove; 4]),
-        (Changes,               Unusable, ForBoth, [RequestWhole, RequestWhole, Update, Decline]),
-        (Changes,               Unusable, Short,   [RequestWhole, RequestWhole, Update, Decline]),
-        (Changes,               Usable,   ForBoth, [ShareClone, ShareClone, ShareClone, Decline]),
-        (Changes,               Usable,   Short,   [ShareClone, ShareClone, ShareClone, Decline]),
-        (Whole,                 Unusable, ForBoth, [Recreate, Overwrite, Overwrite, Decline]),
-        (Whole,                 Unusable, Short,   [Recreate, Recreate, Recreate, Decline]),
-        (Whole,                 Usable,   ForBoth, [ShareClone, ShareClone, ShareClone, Decline]),
-        (Whole,                 Usable,   Short,   [ShareClone, ShareClone, ShareClone, Decline]),
-        (WholeWithUnnamedHoles, Unusable, ForBoth, [Recreate, Recreate, Recreate, Decline]),
-        (WholeWithUnnamedHoles, Unusable, Short,   [Recreate, Recreate, Recreate, Decline]),
-        (WholeWithUnnamedHoles, Usable,   ForBoth, [ShareClone, ShareClone, ShareClone, Decline]),
-        (WholeWithUnnamedHoles, Usable,   Short,   [ShareClone, ShareClone, ShareClone, Decline]),
+    const TABLE: [(Sent, Offered, Room, [Start; 4]); 12] = [
+        (Absence, Unusable, ForBoth, [Remove; 4]),
+        (Absence, Unusable, Short,   [Remove; 4]),
+        (Absence, Usable,   ForBoth, [Remove; 4]),
+        (Absence, Usable,   Short,   [Remove; 4]),
+        (Changes, Unusable, ForBoth, [RequestWhole, RequestWhole, Update, Decline]),
+        (Changes, Unusable, Short,   [RequestWhole, RequestWhole, Update, Decline]),
+        (Changes, Usable,   ForBoth, [ShareClone, ShareClone, ShareClone, Decline]),
+        (Changes, Usable,   Short,   [ShareClone, ShareClone, ShareClone, Decline]),
+        (Whole,   Unusable, ForBoth, [Recreate, Overwrite, Overwrite, Decline]),
+        (Whole,   Unusable, Short,   [Recreate, Recreate, Recreate, Decline]),
+        (Whole,   Usable,   ForBoth, [ShareClone, ShareClone, ShareClone, Decline]),
+        (Whole,   Usable,   Short,   [ShareClone, ShareClone, ShareClone, Decline]),
     ];
 
     #[test]
     fn every_situation_has_the_start_of_the_table() {
         for (sent, offered, room, starts) in TABLE {
             for (old, start) in OLD.into_iter().zip(starts) {
-                let situation = Situation { purpose: Purpose::Replace, sent, old, offered, room };
+                let situation = Situation { sent, old, offered, room };
                 assert_eq!(choose(situation), start, "{situation:?}");
-
-                let filling = Situation { purpose: Purpose::FillBadBlocks, ..situation };
-                assert_eq!(choose(filling), Start::Patch, "{filling:?}");
             }
         }
     }

@@ -2,9 +2,10 @@
 //!
 //! If the other OSD has an older version of the object, only what has changed since is sent (`pg/changed.rs`).
 
+use super::BLOCK;
 use super::lost_values::ValueCheck;
-use super::precheck::Precheck;
 use super::sharing::{self, Offer};
+use crate::context::faults::Lost;
 use crate::ops::info::is_client_xattr;
 use crate::pg::Pg;
 use crate::pg::changed::{Keys, Parts};
@@ -30,21 +31,36 @@ const CHUNK_XATTR_BYTES: Bound = Bound { name: "osd.push_xattr_bytes", value: 1 
 /// The version of which the member has the object, if it does.
 pub type Base = Option<u64>;
 
+/// Whether the first chunk may offer to make the object from a clone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Sharing {
+    /// It may, and what would be sent with that offer has not been read.
+    #[default]
+    Unchecked,
+    On,
+    /// Some of that cannot be read. An outdated head may still be offered, because it stays as it is.
+    Off,
+    /// The receiver has declined an offer.
+    Declined,
+}
+
 /// An object that this OSD is sending.
 #[derive(Debug, Default)]
 pub struct Transfer {
-    /// Number of the transfer in the high half, of the chunk in the low half.
-    pub seq: u32,
+    /// The number of the current chunk.
+    pub seq: u64,
     base: Base,
-    /// It is for a repair, whose receiver may give it up without notice.
-    pub is_repair: bool,
+    /// The head of the log when the transfer began.
+    pub began_at: u64,
+    pub sharing: Sharing,
+    /// Something has been sent as lost.
+    pub has_losses: bool,
     /// What is sent; `None`: everything.
-    pub parts: Option<Parts>,
+    parts: Option<Parts>,
     /// The member keeps what it has of the rest.
     pub keeps: bool,
     /// The first chunk offers this, and the member has yet to say whether it begins so.
-    pub offer: Option<Offer>,
-    pub precheck: Precheck,
+    offer: Option<Offer>,
     pub values: ValueCheck,
     pub size: u64,
     pub offset: u64,
@@ -60,22 +76,18 @@ pub struct Transfer {
     keys: Option<Box<Keys>>,
     pub sent: Option<Chunk>,
     /// The first chunk, with everything but omap and data, has been made.
-    pub begun: bool,
+    begun: bool,
     /// The object was written after the last chunk was sent.
     pub outdated: bool,
     /// So were data of the next chunk, which are being read.
     pub overtaken: bool,
     /// Data or omap of the next chunk, bytes.
     pub chunk_bytes: u64,
-    /// Reads of it that have failed, one after the other.
-    pub reads_failed: u32,
-    /// What the next chunk waits for.
-    pub token: Option<u64>,
 }
 
 impl Transfer {
-    pub fn new(seq: u32, base: Base, chunk_bytes: u64) -> Self {
-        Self { seq, base, chunk_bytes, ..Self::default() }
+    pub fn new(seq: u64, base: Base, began_at: u64, chunk_bytes: u64, sharing: Sharing) -> Self {
+        Self { seq, base, began_at, chunk_bytes, sharing, ..Self::default() }
     }
 
     /// Makes the next chunk if it has only metadata. Returns `None` if data has to be read for it.
@@ -88,6 +100,7 @@ impl Transfer {
         if !self.begun {
             self.parts = self.base.and_then(|base| pg.local.changed().parts(object, base));
             let from_head = self.base.and_then(|base| sharing::from_head(pg, to, object, base));
+            let from_head = from_head.filter(|_| self.sharing != Sharing::Declined);
             Some(first_chunk(store, object, self, from_head))
         } else if !self.xattrs_left.is_empty() {
             Some(xattrs_chunk(store, object, self))
@@ -98,23 +111,82 @@ impl Transfer {
         }
     }
 
-    /// Takes back a first chunk that offers a clone, to read the rest of the object first. Returns whether it has.
-    pub fn start_precheck(&mut self) -> bool {
-        let is_due = matches!(self.precheck, Precheck::NotStarted) && !self.is_repair;
-        let is_of_clone = |offer: &Offer| {
-            offer.beginning.clone.as_ref().is_some_and(|(snap, _)| *snap != SnapId::HEAD)
-        };
-        let Some(offer) = self.offer.take_if(|offer| is_due && is_of_clone(offer)) else {
-            return false;
-        };
-        let precheck = Precheck::Reading { parts: offer.parts, offset: 0, size: self.size };
-        let values = std::mem::take(&mut self.values);
-        *self = Self { precheck, values, ..Self::new(self.seq, self.base, self.chunk_bytes) };
-        true
+    /// Whether the first chunk offers a clone, and what would be sent with that has not been read.
+    pub fn has_unchecked_offer(&self) -> bool {
+        let clone = self.offer.as_ref().and_then(|offer| offer.beginning.clone.as_ref());
+        self.sharing == Sharing::Unchecked && clone.is_some_and(|(snap, _)| *snap != SnapId::HEAD)
     }
 
-    pub fn is_between_chunks(&self) -> bool {
-        self.sent.is_none() && self.token.is_none()
+    /// What would be sent if the receiver took the offer.
+    pub fn take_offered_parts(&mut self) -> Parts {
+        self.offer.take().expect("the first chunk has an offer").parts
+    }
+
+    pub fn take_back_first_chunk(&mut self, sharing: Sharing) {
+        let (values, has_losses) = (std::mem::take(&mut self.values), self.has_losses);
+        let new = Self::new(self.seq, self.base, self.began_at, self.chunk_bytes, sharing);
+        *self = Self { values, has_losses, ..new };
+    }
+
+    /// Whether the holes would be sent as zeros if the receiver declined the offer of a clone.
+    pub fn needs_offer(&self) -> bool {
+        !self.keeps
+            && self
+                .offer
+                .as_ref()
+                .is_some_and(|offer| offer.is_sparse && offer.beginning.clone.is_some())
+    }
+
+    /// Moves on from the chunk in flight, and returns it. With `begun` the receiver has taken the offer.
+    pub fn on_stored(&mut self, begun: bool, bytes_max: u64) -> Chunk {
+        if let Some(offer) = self.offer.take().filter(|_| begun) {
+            (self.parts, self.keeps) = (Some(offer.parts), false);
+        }
+        self.seq += 1;
+        self.chunk_bytes = self.chunk_bytes.min(bytes_max);
+        self.sent.take().expect("a chunk is in flight")
+    }
+
+    /// Returns the range to read for the next chunk, which is empty if no data are left. It ends
+    /// before the next of the `lost` blocks, or is that block.
+    pub fn begin_data_chunk(&mut self, lost: &[u64]) -> Range<u64> {
+        self.overtaken = false;
+        if self.is_at_end() {
+            return self.offset..self.offset;
+        }
+
+        self.look_for_parts();
+        if let Some(next) = lost.iter().find(|offset| **offset >= self.offset) {
+            self.chunk_bytes = self.chunk_bytes.min(BLOCK.max(next - self.offset));
+        }
+        self.offset..self.offset + self.chunk_bytes
+    }
+
+    /// Whether the block at `offset` is to be sent, and is not only read with its neighbours.
+    pub fn sends(&self, offset: u64) -> bool {
+        self.parts.as_ref().is_none_or(|parts| parts.next(offset, offset + BLOCK).is_some())
+    }
+
+    pub fn data_chunk(&self, data: Bytes) -> Chunk {
+        let mut chunk = Chunk { offset: self.offset, data, ..Chunk::default() };
+        if let Some(parts) = &self.parts {
+            keep_parts(&mut chunk, parts);
+        }
+        chunk
+    }
+
+    /// The chunk that reports the next block of an object of this size as lost.
+    pub fn lost_chunk(&self, lost: &Lost, size: u64) -> Chunk {
+        let (offset, len) = (self.offset, BLOCK.min(size.saturating_sub(self.offset)));
+        // A push of changes alone sends only blocks that were written, so the receiver has no copy to look for.
+        let lost_checksum = lost.error.checksum().filter(|_| len > 0 && !self.keeps);
+        Chunk { offset, lost: vec![(offset, len)], lost_checksum, ..Chunk::default() }
+    }
+
+    /// Makes `chunk`, which covers `len` bytes, the one in flight.
+    pub fn end_data_chunk(&mut self, chunk: Chunk, len: u64, next_bytes: u64) {
+        (self.offset, self.chunk_bytes) = (self.offset + len, next_bytes);
+        self.sent = Some(Chunk { last: self.is_at_end(), ..chunk });
     }
 
     fn has_metadata_left(&self) -> bool {
@@ -131,7 +203,7 @@ impl Transfer {
     }
 
     /// No data are left to be sent.
-    pub fn is_at_end(&self) -> bool {
+    fn is_at_end(&self) -> bool {
         match &self.parts {
             Some(parts) => parts.next(self.offset, self.size).is_none(),
             None => self.offset >= self.size,
@@ -139,7 +211,7 @@ impl Transfer {
     }
 
     /// Goes to what has changed next, and to the end of what lies close behind it.
-    pub fn look_for_parts(&mut self) {
+    fn look_for_parts(&mut self) {
         let Some(parts) = &self.parts else { return };
         let Some((offset, mut end)) = parts.next(self.offset, self.size) else { return };
         let most = (offset + self.chunk_bytes).min(self.size);
@@ -161,7 +233,7 @@ impl Transfer {
 }
 
 /// Leaves only these parts of the data of `chunk`.
-pub fn keep_parts(chunk: &mut Chunk, parts: &Parts) {
+fn keep_parts(chunk: &mut Chunk, parts: &Parts) {
     let (start, end) = (chunk.offset, chunk.offset + chunk.data.len() as u64);
     let mut from = start;
     while let Some((offset, behind)) = parts.next(from, end) {
@@ -216,7 +288,7 @@ fn first_chunk(
             }
             if stat.size > 0 && !chunk.keys_follow && !(t.keeps && sharing::has_omap(&stat)) {
                 let kept = t.base.zip(t.parts.as_ref());
-                let uses_clones = !matches!(t.precheck, Precheck::Failed);
+                let uses_clones = matches!(t.sharing, Sharing::Unchecked | Sharing::On);
                 t.offer = sharing::find(store, object, &stat, kept, from_head, uses_clones)?;
                 chunk.beginning = t.offer.as_ref().map(|offer| Box::new(offer.beginning.clone()));
             }
@@ -362,7 +434,8 @@ mod tests {
     /// Each scan of the omap misses after at most three keys.
     #[test]
     fn omap_pairs_that_were_read_before_a_miss_are_kept_until_the_object_changes() {
-        let (mut w, mut t) = (World::missing(&[0], 1), Transfer::new(0, None, 1 << 20));
+        let (mut w, mut t) =
+            (World::missing(&[0], 1), Transfer::new(0, None, 0, 1 << 20, Sharing::On));
         let object = HObject::head(PG.pool, "", "", "x");
         for value in [1, 2] {
             let pair = |key: u8| (Bytes::from(vec![key]), Bytes::from(vec![value]));

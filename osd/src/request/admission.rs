@@ -128,7 +128,7 @@ impl Admission {
         for op in ready.into_iter().flat_map(Line::into_ops).rev() {
             let slot =
                 cx.pgs.get_mut(&op.pg).expect("the end of its interval drops a waiting write");
-            slot.queues().put_first(op.hash, op, false);
+            slot.queues().put_first(op.hash, op);
         }
         objects.into_iter().for_each(|(pg, hash)| cx.with_pg(pg, |cx| cx.run_waiting(hash)));
     }

@@ -3,7 +3,7 @@
 //! A write waits until enough targets that count have every object that it changes or copies from. A removal needs no
 //! object, because its log entry says all, so a target that is too full for the object does not keep clients from freeing space.
 
-use crate::client_op::ClientOp;
+use crate::client_op::{ClientOp, Locked};
 use crate::context::PgContext;
 use crate::ops::{Change, Disposition, Execution};
 use crate::pg::log::{Entry, EntryKind};
@@ -54,6 +54,7 @@ fn pass(cx: &mut PgContext<'_>, op: Box<ClientOp>, objects: &[HObject]) -> Optio
     if !cx.update(|pg, fx| pg.await_targets(objects, fx)) {
         return Some(op);
     }
-    cx.pg.await_recovery(op);
+    let lock = cx.lock(op.hash);
+    cx.pg.await_recovery(Locked { op, lock });
     None
 }

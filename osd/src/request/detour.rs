@@ -4,7 +4,7 @@
 //! meets none. `Requests::take_detour` acts on the answer.
 
 use super::{has_lease, is_readable_beside_unfound};
-use crate::client_op::{ClientOp, Damage};
+use crate::client_op::ClientOp;
 use crate::context::PgContext;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,9 +13,7 @@ pub enum Detour {
     Replica,
     /// The PG is not active.
     AwaitPg,
-    /// A scrub has found wrong copies of the object.
-    Repair,
-    /// This copy of the object is damaged, or is being replaced.
+    /// A repair has left this copy of the object torn.
     Pull,
     AwaitLease,
     AwaitStore,
@@ -32,9 +30,7 @@ impl Detour {
             Some(Self::Replica)
         } else if !cx.pg.is_active() && !is_readable_beside_unfound(cx, op) {
             Some(Self::AwaitPg)
-        } else if op.damage == Damage::Wrong {
-            Some(Self::Repair)
-        } else if op.damage == Damage::Found || is_replaced(cx, op) {
+        } else if is_replaced(cx, op) {
             Some(Self::Pull)
         } else if !op.is_write() && !has_lease(cx) {
             Some(Self::AwaitLease)
@@ -65,5 +61,5 @@ impl Detour {
 }
 
 fn is_replaced(cx: &PgContext<'_>, op: &ClientOp) -> bool {
-    cx.pg.replaced().contains(&op.request.object)
+    cx.pg.replaced().contains(&op.request.object) && op.failure.is_none()
 }

@@ -1,14 +1,15 @@
 //! An unaligned write needs the old contents of its first and last block. They are read when it arrives, together with
 //! those of the other writes to its object, and only that object waits for them.
 //!
-//! The store gives up an edge block that it cannot read, although the error may pass. So the primary does not commit such
-//! a write, and treats the error like that of a read.
+//! The store gives up the rest of an edge block that is unreadable or corrupt. So no OSD submits such a
+//! write: the primary has the block repaired first, and a replica [fetches it](crate::repair::edges).
 
 use crate::client_op::ClientOp;
 use crate::context::PgContext;
 use crate::ops::Change;
 use messenger::messages::op::OpCode;
-use seastore::{EdgeMiss, Miss};
+use seastore::{EdgeMiss, Miss, Store};
+use types::HObject;
 use types::node::BLOCK_SIZE;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
@@ -35,10 +36,16 @@ pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
     miss
 }
 
-/// Returns a miss unless the old bytes that `changes` leave in their edge blocks are in memory. Its fetch fails if the
-/// device cannot read them.
-pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> Result<(), Miss> {
-    let object = &op.request.object;
+/// Fails unless the old bytes that `changes` leave in their edge blocks are in memory, and then begins
+/// to read all of them. It ignores the blocks at the offsets `given_up`. `waits` counts how often the write has waited for that.
+pub fn check(
+    store: &mut Store,
+    object: &HObject,
+    changes: &[Change],
+    given_up: &[u64],
+    waits: &mut u8,
+) -> Result<(), EdgeMiss> {
+    let mut unread = None;
     let is_aligned = |offset: u64| offset.is_multiple_of(BLOCK);
     // The stored bytes from here on have been cut off.
     let mut kept_end = u64::MAX;
@@ -48,6 +55,14 @@ pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> R
             Change::Zero { offset, len } => *offset..offset.saturating_add(*len),
             Change::Truncate { size } => {
                 let is_rewritten = rewrites_end(&changes[index + 1..], *size);
+                if is_rewritten && *size < kept_end {
+                    // The store would wait for a bad block, although nothing of it stays.
+                    match store.load_kept_edges(object, *size..*size) {
+                        Ok(()) => {}
+                        Err(EdgeMiss::Unread(miss)) => unread = Some(miss),
+                        Err(EdgeMiss::Bad { offset, .. }) => store.give_up_edge(object, offset),
+                    }
+                }
                 let end = if is_rewritten { size - size % BLOCK } else { *size };
                 kept_end = kept_end.min(end);
                 end..end
@@ -60,19 +75,21 @@ pub fn check(cx: &mut PgContext<'_>, op: &mut ClientOp, changes: &[Change]) -> R
         // An edge at 0 needs no block.
         let start = if range.start - range.start % BLOCK < kept_end { range.start } else { 0 };
         let end = if range.end < kept_end { range.end } else { 0 };
-        let range = start..end;
+        let unless_given_up =
+            |edge: u64| if given_up.contains(&(edge - edge % BLOCK)) { 0 } else { edge };
+        let range = unless_given_up(start)..unless_given_up(end);
         if !is_aligned(range.start | range.end) {
-            match cx.store.inner_mut().load_kept_edges(object, range) {
-                Err(EdgeMiss::Refused(miss)) => return Err(miss),
-                Err(EdgeMiss::Unread(miss)) if op.edge_waits < WAITS_MAX => {
-                    op.edge_waits += 1;
-                    return Err(miss);
-                }
-                _ => {}
+            match store.load_kept_edges(object, range) {
+                Ok(()) => {}
+                Err(EdgeMiss::Unread(miss)) => unread = Some(miss),
+                bad => return bad,
             }
         }
     }
-    Ok(())
+
+    let Some(miss) = unread.filter(|_| *waits < WAITS_MAX) else { return Ok(()) };
+    *waits += 1;
+    Err(EdgeMiss::Unread(miss))
 }
 
 /// Whether one of `changes` replaces all of the last block of an object of this size, as in a `write_full`.

@@ -8,12 +8,13 @@ mod admission;
 mod copy_from;
 mod degraded;
 mod detour;
-mod edges;
+pub mod edges;
 mod fence;
 mod full_waits;
 mod listing;
 mod read;
 mod refused;
+mod repair;
 #[cfg(test)]
 mod tests;
 mod value_limits;
@@ -22,12 +23,14 @@ mod watchers;
 mod write;
 
 use crate::backend::Backend;
-use crate::client_op::{ClientOp, Damage, Origin, ReplyVersions};
+use crate::client_op::{ClientOp, Locked, Origin, ReplyVersions};
+use crate::context::task::Answer;
 use crate::context::{Context, Next, Out, PgContext};
 use crate::gate::Rejection;
 use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
+use crate::pg::queue::{ObjectLock, Waiter};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Pg, sources_of};
 use crate::scrub::Findings;
@@ -36,7 +39,8 @@ use admission::Admission;
 use copy_from::Copies;
 use detour::Detour;
 use read::{EarlierWrites, Goal, Reads};
-use seastore::{Miss, SubmitError};
+pub use repair::Repaired;
+use seastore::{EdgeMiss, Miss, SubmitError};
 use std::collections::VecDeque;
 use std::time::Duration;
 use types::bound::Bound;
@@ -58,8 +62,8 @@ pub struct Requests {
     pub reads: Reads,
     pub writes: Writes,
     admission: Admission,
-    /// Writes that wait for the store to accept transactions again. Each holds its object.
-    store_busy: VecDeque<Box<ClientOp>>,
+    /// Writes that wait for the store to accept transactions again.
+    store_busy: VecDeque<Locked>,
     /// A request was blocked in this turn.
     has_blocked: bool,
 }
@@ -87,7 +91,7 @@ impl Requests {
             return cx.out.push(Out::Dropped { origin: op.origin });
         }
         let Some(op) = self.copies.pass(cx.pg, op) else { return };
-        if cx.pg.queues().is_held(op.hash) {
+        if cx.pg.queues().is_locked(op.hash) {
             edges::prefetch(cx, &op);
         }
         let overlaps = op.is_plain_read() || op.is_write();
@@ -149,7 +153,7 @@ impl Requests {
         op: Box<ClientOp>,
     ) -> Option<Box<ClientOp>> {
         if follows_writes(cx, &op) && !may_overlap_writes(cx, &op) {
-            cx.pg.queues().put_first(op.hash, op, false);
+            cx.pg.queues().put_first(op.hash, op);
             return None;
         }
         self.admission.pass(op)
@@ -195,13 +199,14 @@ impl Requests {
         match detour {
             Detour::Replica => self.read_at_replica(cx, backend, op),
             Detour::AwaitPg => self.block(cx, op),
-            Detour::Repair => cx.pass_on(op, Next::Repair),
-            Detour::Pull => cx.pass_on(op, Next::Pull),
-            Detour::AwaitLease => cx.pg.await_lease(op),
+            Detour::Pull => self.reads.repair_first(cx, op, repair::Need::Object),
+            Detour::AwaitLease => {
+                let lock = cx.lock(op.hash);
+                cx.pg.await_lease(op, Some(lock))
+            }
             Detour::AwaitStore => {
                 if let Some(op) = self.admission.admit_unexecuted(cx, &self.writes, op) {
-                    cx.hold(&op);
-                    self.store_busy.push_back(op);
+                    self.store_busy.push_back(Locked { lock: cx.lock(op.hash), op });
                 }
             }
             Detour::LogFailure(result) => self.write(cx, backend, op, Execution::failed(result)),
@@ -231,9 +236,8 @@ impl Requests {
         }) {
             Ok(execution) => execution,
             Err(Need::Data(need)) => {
-                cx.hold(&op);
-                let goal = Goal::Again { ranges: need.ranges };
-                return self.reads.start(cx, backend, op, goal, EarlierWrites::NONE);
+                let (lock, goal) = (Some(cx.lock(op.hash)), Goal::Again { ranges: need.ranges });
+                return self.reads.start(cx, backend, op, lock, goal, EarlierWrites::NONE);
             }
             Err(Need::Metadata(miss)) => return self.await_metadata(cx, op, &miss),
             Err(Need::Copy { op_index, source }) => {
@@ -252,15 +256,21 @@ impl Requests {
                 Ok(Some(result)) => return cx.refuse_write(op, result),
                 Err(miss) => return self.await_metadata(cx, op, &miss),
             }
-            if let Err(miss) = edges::check(cx, &mut op, mutation.changes()) {
-                return self.await_metadata(cx, op, &miss);
+            let (store, waits) = (cx.store.inner_mut(), &mut op.edge_waits);
+            match edges::check(store, &op.request.object, mutation.changes(), &[], waits) {
+                Ok(()) => {}
+                Err(EdgeMiss::Unread(miss)) => return self.await_metadata(cx, op, &miss),
+                Err(EdgeMiss::Bad { offset, error }) => {
+                    cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
+                    return self.reads.repair_first(cx, op, repair::Need::Edge(offset));
+                }
             }
         }
         op.fetched.clear();
         match execution.disposition {
             // ENOENT may be the result of a removal that is not durable yet.
             Disposition::Refused if follows_writes(cx, &op) => {
-                cx.pg.queues().put_first(op.hash, op, false)
+                cx.pg.queues().put_first(op.hash, op)
             }
             // A request that is wrong in itself fails again, and its name may not fit in the log.
             Disposition::Refused if ops::check_request(&op.request, &limits).is_ok() => {
@@ -272,24 +282,33 @@ impl Requests {
         }
     }
 
-    /// Runs a request that holds its object, and then those that waited behind it.
-    pub fn run_held(
+    /// Runs a request that has its object's lock, ahead of those that waited behind it.
+    pub fn run_locked(
         &mut self,
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
-        op: Box<ClientOp>,
+        Locked { op, lock }: Locked,
     ) {
-        let hash = op.hash;
-        cx.pg.queues().release(hash);
+        if !cx.pg.queues().has_made(&lock) {
+            return cx.drop_all(vec![op.origin]);
+        }
+        drop(lock);
         self.run(cx, backend, op);
-        cx.run_waiting(hash);
     }
 
-    /// Runs the requests that wait for an object, as far as they may run.
+    /// Runs the requests and tasks that wait for an object, as far as they may run.
     pub fn run_next(&mut self, cx: &mut PgContext<'_>, backend: &mut dyn Backend, hash: u32) {
-        let Some(op) = cx.pg.queues().next(hash) else { return };
-        self.run(cx, backend, op);
-        cx.run_waiting(hash);
+        match cx.pg.queues().next(hash) {
+            None => {}
+            Some(Waiter::Request(op)) => {
+                self.run(cx, backend, op);
+                cx.run_waiting(hash);
+            }
+            Some(Waiter::Task(token)) => {
+                cx.tasks.answer(token, Answer::Locked(cx.lock(hash)));
+                cx.run_tasks_soon();
+            }
+        }
     }
 
     /// Serves a read at a replica, or sends its client to the primary.
@@ -316,10 +335,12 @@ impl Requests {
                 match backend.plan_replica_read(cx, &op, &mut done.ops) {
                     Ok(true) => self.read(cx, backend, op, done),
                     Ok(false) => cx.redirect(op),
-                    Err(miss) => self.reads.await_metadata(cx, op, &miss, Goal::AGAIN),
+                    Err(miss) => self.reads.await_metadata(cx, op, None, &miss, Goal::AGAIN),
                 }
             }
-            Err(Need::Metadata(miss)) => self.reads.await_metadata(cx, op, &miss, Goal::AGAIN),
+            Err(Need::Metadata(miss)) => {
+                self.reads.await_metadata(cx, op, None, &miss, Goal::AGAIN)
+            }
             _ => cx.redirect(op),
         }
     }
@@ -333,9 +354,6 @@ impl Requests {
         execution: Box<Execution>,
     ) {
         let Execution { result, ops, events, user_version, .. } = *execution;
-        if op.damage == Damage::InReply && read::data_ranges(&ops).next().is_some() {
-            return cx.pass_on(op, Next::Pull);
-        }
         // Only the reply to a plain read waits for the writes before it, which a crash could still undo.
         let in_flight = cx.pg.queues().writes_in_flight(op.hash);
         let may_overlap = op.is_plain_read() || op.is_write();
@@ -350,7 +368,8 @@ impl Requests {
         self.watchers.apply(cx, &op, versions.user, events);
         let count = if op.is_plain_read() { in_flight } else { 0 };
         let earlier = EarlierWrites { count, before: self.writes.next_order() };
-        self.reads.start(cx, backend, op, Goal::Reply { result, ops, versions }, earlier);
+        let lock = (op.reads_under_lock() && cx.pg.is_primary()).then(|| cx.lock(op.hash));
+        self.reads.start(cx, backend, op, lock, Goal::Reply { result, ops, versions }, earlier);
     }
 
     /// Replies to a write that is durable on the whole acting set, and continues the requests behind it.
@@ -397,19 +416,29 @@ impl Requests {
         }
     }
 
-    /// Holds the object, fetches the metadata that `op` has missed, and runs it again.
-    pub fn await_metadata(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: &Miss) {
-        cx.hold(&op);
-        self.reads.await_metadata(cx, op, miss, Goal::AGAIN);
+    /// Locks the object, fetches the metadata that `op` has missed, and runs it again.
+    fn await_metadata(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: &Miss) {
+        let lock = Some(cx.lock(op.hash));
+        self.fetch_metadata(cx, op, lock, miss);
+    }
+
+    pub fn fetch_metadata(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: Box<ClientOp>,
+        lock: Option<ObjectLock>,
+        miss: &Miss,
+    ) {
+        self.reads.await_metadata(cx, op, lock, miss, Goal::AGAIN);
     }
 
     /// Lists a PG for a client. `findings` are those of its last scrub.
     pub fn list(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, findings: Option<&Findings>) {
         if !has_lease(cx) {
-            return cx.pg.await_lease(op);
+            return cx.pg.await_lease(op, None);
         }
         if let Err((op, miss)) = listing::run(cx, op, findings) {
-            self.reads.await_metadata(cx, op, &miss, Goal::List);
+            self.reads.await_metadata(cx, op, None, &miss, Goal::List);
         }
     }
 
@@ -449,15 +478,16 @@ impl Requests {
     pub fn on_lease(cx: &mut Context<'_>) {
         let reads: Vec<_> =
             cx.pgs.values_mut().flat_map(|slot| slot.take_lease_waiters()).collect();
-        for op in reads {
-            let next = if op.is_pg_op() { Next::Admit } else { Next::RunHeld };
-            cx.pass_on(op, next);
+        for (op, lock) in reads {
+            cx.pass_on(op, lock.map_or(Next::Admit, Next::Run));
         }
     }
 
     /// Runs the requests that waited for recovery targets: those of one placement hash, or all.
     pub fn on_recovered(cx: &mut PgContext<'_>, hash: Option<u32>) {
-        cx.pg.take_degraded(hash).into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
+        for Locked { op, lock } in cx.pg.take_degraded(hash) {
+            cx.pass_on(op, Next::Run(lock));
+        }
         if hash.is_none() {
             Self::unblock(cx);
         }
@@ -465,7 +495,7 @@ impl Requests {
 
     /// Runs the writes that waited for the store.
     pub fn on_store_ready(&mut self, cx: &mut Context<'_>) {
-        self.store_busy.drain(..).for_each(|op| cx.pass_on(op, Next::RunHeld));
+        self.store_busy.drain(..).for_each(|Locked { op, lock }| cx.pass_on(op, Next::Run(lock)));
     }
 
     pub fn waits_for_store(&self) -> bool {
@@ -498,8 +528,9 @@ impl Requests {
 
     /// Forgets the requests of a PG whose interval has ended, and adds their origins to `origins`.
     pub fn end_interval(&mut self, pg: PgId, backend: &mut dyn Backend, origins: &mut Vec<Origin>) {
-        origins.extend(self.store_busy.iter().filter(|op| op.pg == pg).map(|op| op.origin));
-        self.store_busy.retain(|op| op.pg != pg);
+        let busy = self.store_busy.iter().map(|write| &write.op);
+        origins.extend(busy.filter(|op| op.pg == pg).map(|op| op.origin));
+        self.store_busy.retain(|write| write.op.pg != pg);
         origins.extend(self.admission.take_all(pg).map(|op| op.origin));
         backend.end_interval(pg, origins);
         self.writes.end_interval(pg, origins);
@@ -514,7 +545,10 @@ impl Requests {
 
     /// The other requests that wait here, each with the reason.
     pub fn waiting(&self) -> impl Iterator<Item = (&ClientOp, &'static str)> {
-        (self.store_busy.iter().map(|op| (&**op, "waiting for the store's queue")))
+        (self.store_busy.iter().map(|write| (&*write.op, "waiting for the store's queue")))
+            .chain(
+                self.reads.repaired_ops().map(|op| (op, "waiting for repair from another replica")),
+            )
             .chain(self.admission.ops().map(|op| (&**op, "waiting for free space")))
             .chain(self.copies.ops().map(|op| (op, "waiting for the source of a copy")))
     }
@@ -545,7 +579,7 @@ fn may_overlap_writes(cx: &PgContext<'_>, op: &ClientOp) -> bool {
     cx.store.is_current()
         && cx.pg.is_active()
         && op.request.snap == SnapId::HEAD
-        && op.damage == Damage::None
+        && !op.has_failed_read
         && !cx.pg.mapping().is_erasure_coded()
         && !cx.pg.replaced().contains(&op.request.object)
 }

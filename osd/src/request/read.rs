@@ -1,18 +1,22 @@
 //! Requests that wait for reads: for data or metadata that they need to execute, or for the data of their reply.
 
+use super::repair::{self, Need, Repaired};
 use super::write::Acknowledged;
 use crate::backend::Backend;
-use crate::client_op::{ClientOp, Damage, Origin, Reply, ReplyVersions};
+use crate::client_op::{ClientOp, Origin, Reply, ReplyVersions};
+use crate::context::faults::Outlook;
 use crate::context::{
     Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, acting_without,
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};
+use crate::pg::queue::ObjectLock;
 use crate::snaps;
 use bytes::Bytes;
 use messenger::message::Data;
 use messenger::messages::osd_op::Outcome;
 use seastore::{Miss, ReadData, ReadError};
+use std::ops::Range;
 use types::slots::Slots;
 use types::{FixedMap, PgId};
 
@@ -49,6 +53,7 @@ struct Follower {
 #[derive(Debug)]
 struct Job {
     op: Box<ClientOp>,
+    lock: Option<ObjectLock>,
     /// The reads that have not ended, and one more while it waits for earlier writes.
     pending: usize,
     parts: Vec<Option<ReadResult>>,
@@ -58,7 +63,7 @@ struct Job {
 /// What follows when all reads of a job have completed.
 #[derive(Debug)]
 pub enum Goal {
-    /// The request, which holds its object, runs again with these ranges or with the metadata that it missed.
+    /// The request runs again with these ranges or with the metadata that it missed.
     Again { ranges: Vec<DataRange> },
     /// The listing runs again with the metadata that it missed.
     List,
@@ -71,25 +76,25 @@ impl Job {
         self.parts.iter().flatten().find_map(|part| part.as_ref().err())
     }
 
+    fn failed_ranges(&self) -> impl Iterator<Item = Range<u64>> {
+        let failed =
+            self.goal.ranges().zip(&self.parts).filter(|(_, part)| matches!(part, Some(Err(_))));
+        failed.map(|(range, _)| range.offset..range.offset + range.len)
+    }
+
+    fn awaits_repair(&self) -> bool {
+        self.pending == 0 && self.op.repairs > 0
+    }
+
+    /// Continues with the goal. No read has failed.
     fn finish(self, cx: &mut PgContext<'_>) {
-        if let Some(error) = self.error() {
-            cx.alarm(format!("pg {}: {}: {error}", self.op.pg, self.op.request.object));
-            let is_data = match error {
-                // A pull brings only the request's own object, and a trim can wait for the scrub that follows.
-                ReadError::Undecodable(what) => {
-                    *what.object == self.op.request.object && self.op.trims.is_none()
-                }
-                error => matches!(error, ReadError::Corrupt(_) | ReadError::Io { .. }),
-            };
-            return self.fail(cx, is_data);
-        }
-        let Self { mut op, parts, goal, .. } = self;
+        let Self { mut op, lock, parts, goal, .. } = self;
         let mut datas = parts.into_iter().flatten().filter_map(Result::ok);
         match goal {
             Goal::Again { ranges } => {
                 let fetched = ranges.into_iter().zip(datas);
                 op.fetched.extend(fetched.map(|(range, data)| (range, data.into_bytes())));
-                cx.pass_on(op, Next::RunHeld);
+                cx.pass_on(op, lock.map_or(Next::Admit, Next::Run));
             }
             Goal::List => cx.pass_on(op, Next::List),
             Goal::Reply { result, ops, versions } => {
@@ -99,35 +104,9 @@ impl Job {
         }
     }
 
-    /// Has damaged object data pulled from another replica if that may help, or fails the request.
-    fn fail(self, cx: &mut PgContext<'_>, is_data: bool) {
-        let (Self { mut op, goal, .. }, has_replicas) = (self, cx.pg.others().next().is_some());
-        let hash = op.hash;
-        if !cx.pg.is_primary() {
-            if is_data {
-                // The primary reads its own copy, and would not notice this one before the next deep scrub.
-                cx.hints.add_suspect(cx.store, &op.request.object);
-            }
-            return cx.redirect(op);
-        }
-        let may_pull = matches!(op.damage, Damage::None | Damage::InReply);
-        if is_data && may_pull && cx.pg.is_active() && has_replicas {
-            let is_held = !matches!(goal, Goal::Reply { .. });
-            if is_held {
-                op.damage = Damage::Found;
-            } else {
-                op.damage = Damage::InReply;
-                snaps::unresolve(&mut op);
-            }
-            op.fetched.clear();
-            cx.pg.queues().put_first(hash, op, is_held);
-            return cx.run_waiting(hash);
-        }
-        match goal {
-            Goal::Again { .. } => cx.fail_unreadable(op),
-            // An executed read holds nothing, and another request may hold the object now.
-            _ => cx.reply_with(op, Reply::io_error()),
-        }
+    fn fail(self, cx: &mut PgContext<'_>) {
+        let is_unexecuted = matches!(self.goal, Goal::Again { .. });
+        cx.fail_unreadable(self.op, self.lock.filter(|_| is_unexecuted));
     }
 }
 
@@ -146,7 +125,7 @@ impl Goal {
 }
 
 /// The ranges of the object that these outputs contain, in order.
-pub fn data_ranges(ops: &[OpOutcome]) -> impl Iterator<Item = DataRange> {
+fn data_ranges(ops: &[OpOutcome]) -> impl Iterator<Item = DataRange> {
     ops.iter().flat_map(|o| &o.output).filter_map(|piece| match piece {
         Piece::Object(range) => Some(*range),
         Piece::Bytes(_) => None,
@@ -193,10 +172,11 @@ impl Reads {
         &mut self,
         cx: &mut PgContext<'_>,
         op: Box<ClientOp>,
+        lock: Option<ObjectLock>,
         miss: &Miss,
         goal: Goal,
     ) {
-        let job = self.wait(cx, Job { op, pending: 1, parts: vec![None], goal });
+        let job = self.wait(cx, Job { op, lock, pending: 1, parts: vec![None], goal });
         cx.store.fetch(miss, ReadTarget::Request(cx.pg.id(), ReadId { job, part: 0 }), cx.out);
     }
 
@@ -206,6 +186,7 @@ impl Reads {
         cx: &mut PgContext<'_>,
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
+        lock: Option<ObjectLock>,
         goal: Goal,
         earlier: EarlierWrites,
     ) {
@@ -219,7 +200,7 @@ impl Reads {
             self.followers.entry((op.pg, op.hash)).or_default().push(Follower { job: id, earlier });
             pending += 1;
         }
-        let job = Job { op, pending, parts, goal };
+        let job = Job { op, lock, pending, parts, goal };
         match pending {
             0 => self.on_complete(cx, job),
             _ => assert_eq!(self.wait(cx, job), id, "another job has begun meanwhile"),
@@ -280,6 +261,84 @@ impl Reads {
             if cx.pg.is_primary() && may_fail_over(cx, error) {
                 return self.failed_over.push((job.op.pg, self.jobs.insert(job)));
             }
+            return self.on_failed(cx, job);
+        }
+        job.finish(cx);
+    }
+
+    /// Has what a job could not read repaired if that may help, or fails its request.
+    #[cold]
+    fn on_failed(&mut self, cx: &mut PgContext<'_>, mut job: Job) {
+        let (error, op) = (job.error().expect("a read has failed"), &job.op);
+        cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
+        let is_repairable = match error {
+            // A repair concerns only the request's own object, and a trim can wait for the scrub that follows.
+            ReadError::Undecodable(what) => *what.object == op.request.object && op.trims.is_none(),
+            error => Outlook::of(error).is_some(),
+        };
+        let is_refused_page = repair::is_refused_page(error);
+
+        if !cx.pg.is_primary() {
+            if is_repairable {
+                // The primary reads its own copy, and would not notice this one before the next deep scrub.
+                cx.hints.add_suspect(cx.store, &op.request.object);
+            }
+            cx.redirect(job.op);
+        } else if !(is_repairable || is_refused_page) || matches!(job.goal, Goal::List) {
+            job.fail(cx);
+        } else if is_refused_page && job.lock.is_some() {
+            self.repair(cx, job, Need::Page);
+        } else if job.lock.is_some() {
+            let ranges = Vec::from_iter(job.failed_ranges());
+            self.repair(
+                cx,
+                job,
+                if ranges.is_empty() { Need::Values } else { Need::Ranges(ranges) },
+            );
+        } else {
+            // Writes may have run since, so the read is executed again, as a resent one is.
+            let hash = op.hash;
+            job.op.has_failed_read = true;
+            job.op.fetched.clear();
+            snaps::unresolve(&mut job.op);
+            cx.pg.queues().put_first(hash, job.op);
+            cx.run_waiting(hash);
+        }
+    }
+
+    /// Locks the object of `op`, has what it needs repaired, and runs it again.
+    pub fn repair_first(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, need: Need) {
+        let lock = Some(cx.lock(op.hash));
+        self.repair(cx, Job { op, lock, pending: 0, parts: Vec::new(), goal: Goal::AGAIN }, need);
+    }
+
+    fn repair(&mut self, cx: &mut PgContext<'_>, mut job: Job, need: Need) {
+        let (object, repairs) = (job.op.request.object.clone(), job.op.repairs);
+        job.op.repairs += 1;
+        let id = self.jobs.insert(job);
+        repair::start(cx, id, object, need, repairs);
+    }
+
+    pub fn on_repaired(&mut self, cx: &mut PgContext<'_>, id: u64, repaired: Repaired) {
+        let Some(mut job) = self.jobs.remove(id) else { return };
+        let datas = match repaired {
+            Repaired::Failed => return job.fail(cx),
+            Repaired::Data(datas) => datas,
+            Repaired::Edge => {
+                (job.op.repairs, job.op.edge_waits) = (0, 1);
+                Vec::new()
+            }
+        };
+
+        // Where stripes are encoded, the object's own blocks are only a part of its data.
+        let layout = job.op.layout.as_deref();
+        let is_encoded = |range| layout.is_some_and(|layout| layout.is_any_live(&range));
+        if datas.is_empty() || job.failed_ranges().any(is_encoded) {
+            (job.parts, job.goal) = (Vec::new(), Goal::AGAIN);
+        }
+        let failed = job.parts.iter_mut().flatten().filter(|part| part.is_err());
+        for (part, data) in failed.zip(datas) {
+            *part = Ok(ReadData { pieces: vec![seastore::Piece::Data(data)], crc: None });
         }
         job.finish(cx);
     }
@@ -299,7 +358,10 @@ impl Reads {
             if cx.store.lost.is_lost(error).is_none() && job.goal.ranges().next().is_none() {
                 job.parts.clear();
             }
-            job.finish(&mut cx);
+            match job.error() {
+                Some(_) => self.on_failed(&mut cx, job),
+                None => job.finish(&mut cx),
+            }
         }
     }
 
@@ -309,7 +371,11 @@ impl Reads {
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
-        self.jobs.values().map(|job| &*job.op)
+        self.jobs.values().filter(|job| !job.awaits_repair()).map(|job| &*job.op)
+    }
+
+    pub fn repaired_ops(&self) -> impl Iterator<Item = &ClientOp> {
+        self.jobs.values().filter(|job| job.awaits_repair()).map(|job| &*job.op)
     }
 }
 

@@ -38,8 +38,9 @@ fn a_prepared_write_whose_pg_is_gone_goes_back_to_its_client() {
     let op = w.request(7, 1, "x", vec![append("a")]);
     w.with(NOW, |_, cx| {
         let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
+        let lock = cx.resolve(PG).unwrap().lock(op.hash);
         cx.pgs.remove(&PG);
-        cx.pass_on(op, Next::Commit(execution.unwrap()));
+        cx.pass_on(op, Next::Commit(lock, execution.unwrap()));
     });
     w.settle();
     assert_eq!((w.results(), &w.dropped[..], w.resets), (vec![], &[1][..], 1));
@@ -410,8 +411,10 @@ fn a_write_whose_client_is_fenced_while_it_waits_is_refused() {
         w.fence();
         w.with(NOW, |_, cx| {
             let execution = ops::execute(&op.request, &op.reader(cx.store, 0), &cx.settings.limits);
-            let commit = Next::Commit(execution.unwrap());
-            cx.pass_on(op, if is_prepared { commit } else { Next::RunHeld });
+            let lock = cx.resolve(PG).unwrap().lock(op.hash);
+            let next =
+                if is_prepared { Next::Commit(lock, execution.unwrap()) } else { Next::Run(lock) };
+            cx.pass_on(op, next);
         });
         assert_refused(&mut w);
     }

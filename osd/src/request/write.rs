@@ -3,7 +3,7 @@
 use super::{Watchers, fence};
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, Reply, ReplyVersions};
-use crate::context::{Next, PgContext};
+use crate::context::PgContext;
 use crate::observe::{Recorder, Stage};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::watch::{WatchEvent, connected_again};
@@ -78,7 +78,7 @@ impl Writes {
                     cx.alarm(format!("pg {pg} refuses the resent write {reqid}, which it may have executed and forgotten"));
                     cx.reply(op, errno::EIO)
                 }
-                Err(miss) => cx.pass_on(op, Next::AwaitMetadata(miss)),
+                Err(miss) => cx.await_metadata(op, miss),
             },
         }
         None

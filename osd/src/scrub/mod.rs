@@ -2,7 +2,7 @@
 //!
 //! * [`Scrubber`] leads a scrub on the primary, and [`Scanner`] reads each replica for it.
 //! * [`Slots`] limits the scrubs of an OSD, and [`reserver`] gets the slots for one.
-//! * [`Repairs`] has wrong copies replaced, and [`Pulls`] fetches the primary's own copy of an object.
+//! * [`crate::repair::orders`] repairs what it has found.
 //!
 //! The replicas scan a few objects at a time, and no client waits for that. The primary's request follows the writes that
 //! came before it, so all replicas scan the same version ([`compare`]).
@@ -10,18 +10,14 @@
 mod compare;
 pub mod inconsistent;
 mod large_omap;
-mod pulls;
 pub mod records;
-mod repairs;
 mod reserver;
 mod scanner;
 mod scrubber;
 mod slots;
 
-pub use compare::{Finding, Shown, compare};
+pub use compare::{Finding, Shown, compare, shard_error};
 pub use large_omap::LargeOmaps;
-pub use pulls::{Pulls, RepairState};
-pub use repairs::Repairs;
 pub use scanner::Scanner;
 #[cfg(test)]
 pub(crate) use scanner::{LOOK_BYTES, look_at};

@@ -143,9 +143,14 @@ impl Scrubber {
             match &mut cx.resolve(id) {
                 Some(cx) => match cx.pg.mapping().primary {
                     Some(primary) if primary == cx.me => self.on_suspect(cx),
-                    Some(primary) => {
-                        cx.send(primary, Body::Repair { object, number: DAMAGE_REPORT })
-                    }
+                    Some(primary) => cx.send(
+                        primary,
+                        Body::Repair {
+                            object,
+                            number: DAMAGE_REPORT,
+                            remedy: messenger::messages::peer::Remedy::Mend,
+                        },
+                    ),
                     None => {}
                 },
                 None => cx.hints.clear_suspects(cx.store, |suspect| *suspect == object),

@@ -6,19 +6,21 @@ use super::loader::Loader;
 use super::reshape;
 use crate::audit;
 use crate::backend::{Backends, Event};
-use crate::client_op::ClientOp;
+use crate::client_op::{ClientOp, Locked};
 use crate::context::task::{Answer, Call};
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, FailedRead, Next, OnDurable, Out, Page, PgContext,
-    Progress, Queue, ReadResult, ReadTarget, RecoveryAction, ScrubAction, Step, Task, Work,
+    Progress, Queue, ReadResult, ReadTarget, ScrubAction, Step, Task, Work,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
-use crate::recovery::{Damage, Pushes, Receiver, damage, scan};
+use crate::recovery::{Damage, PushQueue, Receiver, damage, pull, push, scan};
+use crate::repair::edges::Edge;
+use crate::repair::{orders, serve};
 use crate::request::Requests;
-use crate::scrub::{Pulls, Repairs, Scanner, Scrubber, records};
+use crate::scrub::{Scanner, Scrubber, records};
 use crate::snaps::pruner::{self, RemovalQueues};
 use crate::snaps::trimmer;
-use messenger::messages::peer::{Body, DECLINED, PeerMessage, RepAck, Seen};
+use messenger::messages::peer::{Body, Excerpt, PeerMessage, RepAck, Seen};
 use seastore::{ReadData, ReadError};
 use types::{Epoch, OsdId, PgId};
 
@@ -28,13 +30,11 @@ pub struct Parts {
     pub held: HeldMessages,
     pub requests: Requests,
     pub backends: Backends,
-    pub pushes: Pushes,
+    pub pushes: PushQueue,
     pub receiver: Receiver,
     pub damage: Damage,
     pub scrubber: Scrubber,
     pub scanner: Scanner,
-    pub repairs: Repairs,
-    pub pulls: Pulls,
     pub removal_queues: RemovalQueues,
     pub bench: Option<Bench>,
 }
@@ -90,24 +90,20 @@ impl Parts {
             Action::PgInput(pg, input) => cx.with_pg(pg, |cx| cx.input(*input)),
             Action::Request(op, next) => self.on_request(cx, op, next),
             Action::Progress(pg, progress) => cx.with_pg(pg, |cx| self.on_progress(cx, progress)),
-            Action::Recovery(pg, action) => cx.with_pg(pg, |cx| self.on_recovery(cx, action)),
+            Action::Release(pg, edge) => self.on_edge(cx, pg, edge),
             Action::Scrub(pg, action) => cx.with_pg(pg, |cx| self.on_scrub(cx, action)),
             Action::Backend(pg, order) => {
                 cx.with_pg(pg, |cx| self.backends.of_mut(cx.pg).scrub(cx, order))
             }
 
-            Action::Step(Step::Chunk(key, seq)) => {
-                cx.with_pg(key.0, |cx| self.pushes.on_step(cx, *key, seq))
-            }
             Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
             Action::Step(Step::Call(token)) => self.answer(cx, token, Answer::Done),
 
             Action::Resume(Queue::Tasks) => self.run_tasks(cx),
             Action::Resume(Queue::Copies) => self.requests.copies.send_copies(cx),
-            Action::Resume(Queue::Pushes) => self.pushes.start_queued(cx),
+            Action::Resume(Queue::Pushes) => self.pushes.admit(cx),
             Action::Resume(Queue::Reservations) => self.receiver.grant_reservations(cx),
-            Action::Resume(Queue::Repairs) => self.repairs.start_next(cx),
         }
     }
 
@@ -164,13 +160,10 @@ impl Parts {
         let (requests, backend) = (&mut self.requests, self.backends.of_mut(cx.pg));
         match next {
             Next::Admit => requests.admit(cx, backend, op),
-            Next::RunHeld => requests.run_held(cx, backend, op),
+            Next::Run(lock) => requests.run_locked(cx, backend, Locked { op, lock }),
             Next::List => requests.list(cx, op, self.scrubber.findings(cx.pg.id())),
-            Next::AwaitMetadata(miss) => requests.await_metadata(cx, op, &miss),
-            Next::Commit(execution) => requests.commit(cx, backend, op, execution),
-            Next::Pull => self.pulls.start(cx, &self.repairs, op),
-            Next::Repair => self.repairs.step(cx, op),
-            Next::RepairFailed => self.repairs.finish(cx, op, false),
+            Next::AwaitMetadata(lock, miss) => requests.fetch_metadata(cx, op, lock, &miss),
+            Next::Commit(_lock, execution) => requests.commit(cx, backend, op, execution),
         }
     }
 
@@ -180,17 +173,7 @@ impl Parts {
             Progress::ObjectFree(hash) => requests.run_next(cx, backend, hash),
             Progress::Read(id, result) => requests.reads.on_read(cx, id, *result),
             Progress::Replicated(id) => requests.on_replicated(cx, backend, id),
-        }
-    }
-
-    fn on_recovery(&mut self, cx: &mut PgContext<'_>, action: RecoveryAction) {
-        match action {
-            RecoveryAction::Written(object, ranges) => self.pushes.on_written(cx, &object, &ranges),
-            RecoveryAction::PushUnreadable(failure) => {
-                self.pushes.on_unreadable(cx, failure.0, failure.1, &self.repairs)
-            }
-            RecoveryAction::CancelPush(key) => self.pushes.cancel(&key),
-            RecoveryAction::CancelReceive(object) => self.receiver.cancel(cx.pg.id(), *object),
+            Progress::Repaired(job, repaired) => requests.reads.on_repaired(cx, job, *repaired),
         }
     }
 
@@ -205,23 +188,16 @@ impl Parts {
             }
             ScrubAction::RepairFindings { is_ordered } => {
                 if let Some(findings) = self.scrubber.findings(pg) {
-                    self.repairs.plan(cx, findings, is_ordered);
+                    orders::start(cx, findings, is_ordered);
                 }
             }
-            ScrubAction::RepairLocal(object) => self.repairs.plan_local(cx, *object),
-            ScrubAction::ChunkStored { object, from, is_last } => {
-                self.pulls.on_progress(cx, &self.repairs, (pg, (*object).clone()), is_last);
-                if is_last {
-                    self.repairs.on_replaced(cx, (pg, *object), from);
-                }
-            }
-            ScrubAction::PullIncomplete(object) => self.pulls.on_incomplete(&(pg, *object)),
         }
     }
 
     fn on_pg_effect(&mut self, cx: &mut PgContext<'_>, effect: PgEffect) {
         match effect {
-            PgEffect::Push { to, object, base } => self.pushes.start(cx, to, object, base),
+            PgEffect::Push { to, object, base } => push::start(cx, &self.pushes, to, object, base),
+            PgEffect::Pull { from, object, base } => pull::start(cx, from, object, base),
             PgEffect::List { after } => scan::list(cx, after, None),
             PgEffect::Wipe => scan::wipe_step(cx, false),
             PgEffect::RemoveSurplus { after, objects, done, as_of } => {
@@ -252,11 +228,9 @@ impl Parts {
         }
         self.requests.end_interval(pg, self.backends.of_mut(cx.pg), &mut origins);
         cx.tasks.cancel(pg);
-        self.pushes.end_interval(pg);
+        self.held.end_interval(cx);
         self.receiver.end_interval(pg);
         self.scrubber.end_interval(pg);
-        self.pulls.end_interval(pg, &mut origins);
-        self.repairs.end_interval(pg, &mut origins);
         cx.drop_all(origins);
         cx.out.push(Out::IntervalEnded(pg));
     }
@@ -271,14 +245,19 @@ impl Parts {
 
     /// Routes the messages that have waited for a fetch. If that has failed, the store meets the error again.
     fn on_held_messages(&mut self, cx: &mut Context<'_>, pg: PgId, has_failed: bool) {
-        for (index, (from, message)) in self.held.take(pg).into_iter().enumerate() {
-            let is_hopeless = index == 0 && has_failed;
-            match !is_hopeless && self.held.must_wait_again(cx, &message) {
-                true => self.held.hold(from, message),
-                false => self.route_message(cx, from, message),
-            }
+        let mut is_unchecked = has_failed;
+        while let Some((from, message)) = self.held.next(cx, pg, is_unchecked) {
+            is_unchecked = false;
+            self.route_message(cx, from, message);
             self.settle(cx);
+            self.held.on_routed(cx, pg);
         }
+    }
+
+    fn on_edge(&mut self, cx: &mut Context<'_>, pg: PgId, edge: Option<Box<Edge>>) {
+        let has_failed = edge.is_none();
+        self.held.add_edge(pg, edge.map(|edge| *edge));
+        self.on_held_messages(cx, pg, has_failed);
     }
 
     fn route_message(&mut self, cx: &mut Context<'_>, from: OsdId, message: PeerMessage) {
@@ -288,6 +267,10 @@ impl Parts {
         }
         if let Some(cx) = &mut cx.resolve(pg) {
             return self.on_pg_message(cx, (from, epoch), body);
+        }
+        if let Body::Fetch { object, wanted } = body {
+            let excerpt = Box::new(Excerpt { number: wanted.number, ..Excerpt::default() });
+            return cx.send_as_of(cx.view.map.epoch, pg, from, Body::Excerpt { object, excerpt });
         }
         if matches!(body, Body::Query) {
             // A copy that exists and is not loaded must not be reported as absent.
@@ -310,55 +293,41 @@ impl Parts {
             Body::RepOp(op) => cx.recorder.on_subop(op.data_bytes()),
             // The state machine ignores the messages of an earlier interval too.
             _ if epoch < cx.pg.since() => return cx.input(PgInput::Message { from, epoch, body }),
-            Body::RepAck(RepAck { space, .. })
-                if cx.pg.is_primary() && cx.on_space_report(from, *space) =>
-            {
-                self.pushes.set_too_full(pg, from, space.refuses_transfers)
+            Body::RepAck(RepAck { space, .. }) if cx.pg.is_primary() => {
+                cx.on_space_report(from, *space);
             }
-            // A push to a replica could undo writes, unless a repair holds the object. That may have timed out.
-            Body::Pull { object, .. }
-                if cx.pg.is_active()
-                    && cx.pg.mapping().contains(from)
-                    && !self.repairs.holds_for(&(pg, object.clone()), from) =>
-            {
-                return;
-            }
+            Body::Pull { object, base } if !push::on_pull(cx, from, object, *base) => return,
+            Body::Info { info: Some(_) } => cx.pg.transfers_mut().note_holder(from),
             Body::Prepare { .. } | Body::Drop if damage::declines(cx, &body) => return,
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.
-            Body::Prepare { .. } | Body::Activate { .. } => self.pushes.cancel_where(|of| of == pg),
+            Body::Prepare { .. } | Body::Activate { .. } => cx.cancel_pushes_to_primary(),
             _ => {}
         }
         match body {
+            // Release 0.6.0 answers a fetch with a push.
+            Body::Push { ref object, .. }
+                if cx.pg.is_primary() && !cx.pg.transfers().is_pulling(object) =>
+            {
+                on_reply(cx, from, body)
+            }
             Body::Push { object, seq, chunk } => {
-                let repair = self.pulls.state(&self.repairs, pg, &object);
-                let (id, is_first) = (ChunkId { pg, from, object, seq }, chunk.first);
-                let pulled = repair.source.map(|_| id.clone());
-                self.receiver.on_chunk(cx, id, *chunk, repair);
-                if let Some(id) = pulled.filter(|id| self.receiver.has_refused(id, is_first)) {
-                    self.pulls.on_useless_reply(&(pg, id.object), from);
-                }
+                self.receiver.on_chunk(cx, ChunkId { pg, from, object, seq }, *chunk)
             }
-            Body::Have { object, seq: DECLINED } => {
-                self.pulls.on_useless_reply(&(pg, object), from)
-            }
-            Body::PushAck { object, seq, begun } => {
-                self.repairs.on_progress(cx.now.mono, &(pg, object.clone()), from);
-                self.pushes.on_ack(cx, ChunkId { pg, from, object, seq }, begun)
-            }
-            Body::Have { object, seq } => {
-                self.pushes.on_have(cx, ChunkId { pg, from, object, seq })
-            }
+            Body::PushAck { .. }
+            | Body::Have { .. }
+            | Body::Excerpt { .. }
+            | Body::Repaired { .. } => on_reply(cx, from, body),
+            Body::Fetch { object, wanted } => serve::on_fetch(cx, from, object, *wanted),
             Body::List { after } => scan::list(cx, after, Some(from)),
             Body::Look { number, look } => self.scanner.on_request(cx, number, *look),
             Body::Seen { number, seen } => self.scrubber.on_seen(cx, from, number, seen),
-            Body::Repair { number: DAMAGE_REPORT, object } if object.name.is_empty() => {
+            Body::Repair { number: DAMAGE_REPORT, object, .. } if object.name.is_empty() => {
                 cx.note_lost_page()
             }
             Body::Repair { number: DAMAGE_REPORT, .. } => self.scrubber.on_suspect(cx),
-            Body::Repair { object, number } => self.repairs.on_order(cx, (from, number), object),
-            Body::Repaired { object, number } => {
-                self.repairs.on_repaired(cx, (from, number), object)
+            Body::Repair { object, number, remedy } => {
+                orders::on_order(cx, from, object, number, remedy)
             }
             Body::Scrubbed { record, is_offer } => records::on_record(cx, from, &record, is_offer),
             body => cx.input(PgInput::Message { from, epoch, body }),
@@ -407,15 +376,9 @@ impl Parts {
             Some(ReadTarget::Request(pg, id)) => {
                 cx.with_pg(pg, |cx| self.requests.reads.on_read(cx, id, result))
             }
-            Some(ReadTarget::Transfer(key)) => {
-                cx.with_pg(key.0, |cx| self.pushes.on_read(cx, key, token, result))
-            }
-            Some(ReadTarget::OldBlock(read)) => {
-                let repair = self.pulls.state(&self.repairs, read.id.pg, &read.id.object);
-                cx.with_interval(read.id.pg, read.since, |cx| {
-                    self.receiver.on_old_block(cx, *read, result, repair)
-                })
-            }
+            Some(ReadTarget::OldBlock(read)) => cx.with_interval(read.id.pg, read.since, |cx| {
+                self.receiver.on_old_block(cx, *read, result)
+            }),
             Some(ReadTarget::Scan { id, index, .. }) => {
                 self.scanner.on_read(cx, (id, index), result)
             }
@@ -429,7 +392,6 @@ impl Parts {
     pub fn on_metadata(
         &mut self,
         cx: &mut Context<'_>,
-        token: u64,
         target: ReadTarget,
         result: Result<(), ReadError>,
     ) {
@@ -441,9 +403,6 @@ impl Parts {
             },
             ReadTarget::Request(pg, id) => {
                 cx.with_pg(pg, |cx| self.requests.reads.on_read(cx, id, result.map(no_data)))
-            }
-            ReadTarget::Transfer(key) => {
-                cx.with_pg(key.0, |cx| self.pushes.on_metadata(cx, key, token, result))
             }
             ReadTarget::Call(token) => self.on_task_read(cx, token, result.map(no_data)),
             ReadTarget::HeldMessages(pg) => self.on_held_messages(cx, pg, result.is_err()),
@@ -466,10 +425,7 @@ impl Parts {
             }
             Work::Chunk(waiting) => {
                 let (id, chunk, since) = *waiting;
-                let repair = self.pulls.state(&self.repairs, id.pg, &id.object);
-                cx.with_interval(id.pg, since, |cx| {
-                    self.receiver.on_metadata(cx, id, chunk, repair)
-                })
+                cx.with_interval(id.pg, since, |cx| self.receiver.on_metadata(cx, id, chunk))
             }
             Work::Scan(request) => cx.with_pg(request.pg, |cx| self.scanner.scan(cx, *request)),
             Work::Scrub { pg, number } if self.scrubber.is_scrubbing(pg, number) => {
@@ -537,6 +493,22 @@ impl Parts {
         if !is_logged {
             cx.alarm(format!("{failure}: {error}"));
         }
+    }
+}
+
+/// Gives a reply to the task that waits for it.
+fn on_reply(cx: &mut PgContext<'_>, from: OsdId, body: Body) {
+    let exchanges = cx.tasks.exchanges();
+    if let Body::PushAck { object, .. } = &body
+        && let Some(order) = cx.pg.orders().given_to(from, object)
+    {
+        exchanges.note_progress(order, from);
+    }
+
+    match exchanges.offer(cx.pg.id(), from, body) {
+        None => cx.run_tasks_soon(),
+        Some(Body::PushAck { .. } | Body::Excerpt { .. }) => exchanges.on_late_reply(from),
+        Some(_) => {}
     }
 }
 

@@ -20,7 +20,9 @@ impl Parts {
         self.removal_queues.on_map(cx);
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
-            self.pushes.cancel_where(|_| true);
+            for id in cx.pgs.keys().copied().collect::<Vec<_>>() {
+                cx.with_pg(id, |cx| cx.cancel_pushes_to_primary());
+            }
         }
         self.merge_all(cx);
         for id in cx.pgs.keys().copied().collect::<Vec<_>>() {

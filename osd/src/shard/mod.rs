@@ -180,6 +180,7 @@ impl Shard {
                 parts.with_pg(cx, id, |_, cx| cx.input(PgInput::PeerReset(osd)));
             }
             cx.ack_again(osd);
+            cx.tasks.exchanges().on_session_lost(osd);
             parts.on_backend_event(cx, Event::PeerReset(osd));
         });
     }
@@ -269,7 +270,7 @@ impl Shard {
                     cx.report_soon();
                 }
             }
-            parts.pushes.start_queued(cx)
+            parts.pushes.admit(cx)
         });
     }
 
@@ -294,7 +295,7 @@ impl Shard {
             self.strays_at = now.mono + STRAYS_EVERY;
         }
         self.with(now, view, out, |parts, cx| {
-            parts.pushes.start_queued(cx);
+            parts.pushes.admit(cx);
             parts.receiver.grant_reservations(cx);
             crate::recovery::limit_changes(cx);
             let is_busy = |pg: &Pg| {
@@ -305,7 +306,7 @@ impl Shard {
             };
             for id in pgs_where(cx, is_busy) {
                 parts.with_pg(cx, id, |parts, cx| {
-                    cx.pg.set_queued(parts.pushes.is_waiting(id));
+                    cx.pg.set_queued(parts.pushes.holds_back(id));
                     cx.input(PgInput::Tick)
                 });
                 parts.with_pg(cx, id, |_, cx| {
@@ -328,9 +329,9 @@ impl Shard {
         }
         self.on_lease(now, view, out);
         self.with(now, view, out, |parts, cx| parts.requests.on_tick(cx));
+        self.shared.store.faults.on_tick(now.mono);
+        self.shared.tasks.exchanges().on_tick();
         self.with(now, view, out, |parts, cx| parts.on_backend_event(cx, Event::Tick));
-        self.with(now, view, out, |parts, cx| parts.pulls.on_tick(cx, &parts.repairs));
-        self.with(now, view, out, |parts, cx| parts.repairs.on_tick(cx));
         self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
         self.with(now, view, out, |parts, cx| parts.on_damage_tick(cx));
         self.with(now, view, out, |parts, cx| parts.start_chores(cx));
@@ -383,7 +384,6 @@ impl Shard {
                 parts.settle(cx);
                 cx.send_acks();
                 cx.store.retry_delayed();
-                parts.pushes.run_stalled(cx);
                 parts.settle(cx);
                 if parts.requests.waits_for_store() && cx.store.is_current() && cx.store.accepting()
                 {
@@ -540,7 +540,7 @@ impl Shard {
             target => Some(target),
         };
         if let (Some(target), Some(view)) = (left, view) {
-            self.with(now, view, out, |parts, cx| parts.on_metadata(cx, token, target, result));
+            self.with(now, view, out, |parts, cx| parts.on_metadata(cx, target, result));
         }
     }
 

@@ -46,8 +46,7 @@ impl Shard {
         let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
             .chain(self.shared.pgs.values().flat_map(PgSlot::waiting))
             .chain(parts.requests.waiting())
-            .chain(parts.backends.waiting())
-            .chain(parts.pulls.ops().map(|op| (op, "waiting for repair from another replica")));
+            .chain(parts.backends.waiting());
         parts
             .requests
             .executing()
@@ -106,7 +105,7 @@ impl Shard {
         };
         let mut lines: Vec<String> = unclean.map(text).collect();
         if !lines.is_empty() || !self.shared.store.is_current() {
-            let (in_flight, queued) = self.parts.pushes.counts();
+            let (in_flight, queued) = (self.parts.pushes.running(), self.parts.pushes.waiting());
             lines.push(format!("{in_flight} objects in flight, {queued} queued; {} changes wait for the store in {:?}",
                 self.shared.store.delayed_count(),
                 self.shared.store.statfs(),

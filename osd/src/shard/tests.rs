@@ -5,8 +5,10 @@ mod cold_omap;
 mod degraded;
 mod edges;
 mod force;
+mod group;
 mod inventory;
 mod lost_pages;
+mod mend;
 mod miss;
 mod receipts;
 mod receiving;
@@ -29,7 +31,6 @@ mod values;
 
 use super::*;
 use crate::client_op::{ClientId, Origin, Sender};
-use crate::context::ChunkId;
 use crate::observe::{Kind, Track};
 use crate::ops::copy::CopySource;
 use crate::ops::errno;
@@ -69,6 +70,10 @@ pub(crate) struct World {
     pub(crate) disk: Vec<u8>,
     /// The device refuses reads.
     pub(crate) reads_fail: bool,
+    /// It also refuses those that cover one of these offsets, until that is written.
+    dead_sectors: Vec<usize>,
+    /// The time, which stands still unless a test moves it.
+    now: Now,
     pub(crate) alarms: Vec<String>,
     /// Why the shard has ended its OSD.
     failure: Option<StoreError>,
@@ -166,6 +171,8 @@ impl World {
             superblock,
             disk,
             reads_fail: false,
+            dead_sectors: Vec::new(),
+            now: NOW,
             alarms: Vec::new(),
             failure: None,
             reloads: 0,
@@ -218,7 +225,7 @@ impl World {
 
     pub(crate) fn tick(&mut self) {
         let mut out = Vec::new();
-        self.shard.on_tick(NOW, &self.view, &mut out);
+        self.shard.on_tick(self.now, &self.view, &mut out);
         self.take(out);
     }
 
@@ -236,19 +243,23 @@ impl World {
     pub(crate) fn step(&mut self) -> bool {
         let has_run_task = self.shard.shared.tasks.give_turn();
         if has_run_task {
-            self.with(NOW, |parts, cx| parts.run_tasks(cx));
+            self.with(self.now, |parts, cx| parts.run_tasks(cx));
         }
         let mut out = Vec::new();
-        self.shard.end_of_turn(NOW, Some(&self.view), &mut out);
+        self.shard.end_of_turn(self.now, Some(&self.view), &mut out);
         self.take(out);
         self.one() || has_run_task || self.shard.shared.store.wants_turn()
+    }
+
+    fn fails_read(&self, offset: usize, len: usize) -> bool {
+        self.reads_fail || self.dead_sectors.iter().any(|at| (offset..offset + len).contains(at))
     }
 
     /// Completes the oldest device request, if there is one.
     fn one(&mut self) -> bool {
         let Some(effect) = self.due.pop_front() else { return false };
         let done = match effect {
-            StoreEffect::Read { io, .. } if self.reads_fail => {
+            StoreEffect::Read { io, offset, len } if self.fails_read(offset as usize, len) => {
                 IoCompletion::Read { io, result: Err(types::node::IoError::Os(5)) }
             }
             StoreEffect::Read { io, offset, len } => {
@@ -257,7 +268,9 @@ impl World {
                 IoCompletion::Read { io, result: Ok(buf.freeze()) }
             }
             StoreEffect::Write { io, offset, buf, .. } => {
-                self.disk[offset as usize..offset as usize + buf.len()].copy_from_slice(&buf);
+                let written = offset as usize..offset as usize + buf.len();
+                self.dead_sectors.retain(|at| !written.contains(at));
+                self.disk[written].copy_from_slice(&buf);
                 IoCompletion::Write { io, result: Ok(()) }
             }
             StoreEffect::Flush { io } => IoCompletion::Flush { io, result: Ok(()) },
@@ -267,7 +280,7 @@ impl World {
             }
         };
         let mut out = Vec::new();
-        self.shard.on_io(NOW, Some(&self.view), done, &mut out);
+        self.shard.on_io(self.now, Some(&self.view), done, &mut out);
         self.take(out);
         true
     }
@@ -283,7 +296,7 @@ impl World {
     pub(crate) fn submit(&mut self, op: Box<ClientOp>) {
         let mut out = Vec::new();
         self.shard.shared.gate.on_request(NOW.mono, &op);
-        self.shard.on_client_op(NOW, &self.view, op, &mut out);
+        self.shard.on_client_op(self.now, &self.view, op, &mut out);
         self.take(out);
     }
 
@@ -355,8 +368,8 @@ impl World {
             fetched: BTreeMap::new(),
             copied: BTreeMap::new(),
             input_crc: None,
-            damage: Default::default(),
-            pulls: 0,
+            has_failed_read: false,
+            repairs: 0,
             resolved_snap: None,
             failure: None,
             trims: None,
@@ -431,6 +444,24 @@ impl World {
         self.told_in(Epoch(3), body)
     }
 
+    /// What we say when the PG has us push an object.
+    fn start_push(&mut self, to: OsdId, object: HObject) -> Vec<(OsdId, Body)> {
+        self.start_push_since(to, object, None)
+    }
+
+    fn start_push_since(
+        &mut self,
+        to: OsdId,
+        object: HObject,
+        base: Option<u64>,
+    ) -> Vec<(OsdId, Body)> {
+        self.with(self.now, |parts, cx| {
+            cx.with_pg(PG, |cx| crate::recovery::push::start(cx, &parts.pushes, to, object, base))
+        });
+        self.settle();
+        std::mem::take(&mut self.sent)
+    }
+
     fn told_in(&mut self, epoch: Epoch, body: Body) -> Vec<(OsdId, Body)> {
         self.told_by(PRIMARY, epoch, body)
     }
@@ -438,7 +469,7 @@ impl World {
     fn told_by(&mut self, from: OsdId, epoch: Epoch, body: Body) -> Vec<(OsdId, Body)> {
         let message = PeerMessage { pg: PG, epoch, body };
         let mut out = Vec::new();
-        self.shard.on_peer(NOW, &self.view, from, message, &mut out);
+        self.shard.on_peer(self.now, &self.view, from, message, &mut out);
         self.take(out);
         self.settle();
         std::mem::take(&mut self.sent)

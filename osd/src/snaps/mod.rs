@@ -8,7 +8,7 @@ mod tests;
 pub mod trimmer;
 
 use crate::client_op::ClientOp;
-use crate::context::{Next, PgContext};
+use crate::context::PgContext;
 use crate::ops::clones::At;
 use crate::ops::errno;
 use crate::ops::snaps::find;
@@ -64,7 +64,7 @@ pub fn resolve(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<Clie
         Ok(At::Head) => {}
         Ok(At::Clone(id)) => op.request.object.snap = SnapId(id),
         Err(miss) => {
-            cx.pass_on(op, Next::AwaitMetadata(miss));
+            cx.await_metadata(op, miss);
             return None;
         }
     }

@@ -131,7 +131,7 @@ fn a_snapshot_is_not_purged_by_a_pass_in_which_an_object_has_failed() {
     let (mut w, head) = with_removed_snapshot();
     w.with(NOW, |parts, cx| parts.start_chores(cx));
     // The trim waits for its object, and fails there.
-    w.with(NOW, |_, cx| cx.with_pg(PG, |cx| cx.pg.queues().hold(head.hash)));
+    let _lock = w.with(NOW, |_, cx| cx.resolve(PG).unwrap().lock(head.hash));
     w.settle();
     w.with(NOW, |_, cx| {
         cx.with_pg(PG, |cx| {

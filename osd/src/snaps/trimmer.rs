@@ -63,7 +63,7 @@ pub fn trim_object(
     let Trimmed { execution, is_partial } = match trimmed {
         Ok(trimmed) => trimmed,
         Err(miss) => {
-            cx.pass_on(op, Next::AwaitMetadata(miss));
+            cx.await_metadata(op, miss);
             return None;
         }
     };

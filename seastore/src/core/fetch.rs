@@ -298,7 +298,7 @@ impl Core {
     }
 
     /// Stages a data block. A bad one is staged too, with its error, because the partial write to it must succeed.
-    fn stage_block(&mut self, place: u32, expected: u32, result: Result<Bytes, IoError>) {
+    pub fn stage_block(&mut self, place: u32, expected: u32, result: Result<Bytes, IoError>) {
         let (key, device_offset) = (FetchKey::Block(place, expected), self.device_offset(place));
         let staged = match result {
             Ok(block) => {

@@ -163,7 +163,7 @@ impl Backend for Erasure {
         match Layout::load(cx.store, &op.request.object, self.tuning.stripe_bytes) {
             Ok(layout) => op.layout = Some(Box::new(layout)),
             Err(miss) => {
-                write::await_layout(cx, op, miss);
+                cx.await_metadata(op, miss);
                 return None;
             }
         }
@@ -217,10 +217,8 @@ impl Backend for Erasure {
     }
 
     fn abandon(&mut self, cx: &mut PgContext<'_>, hash: u32, reqid: types::ReqId) {
-        if let Some(primary) = self.primaries.get(&cx.pg.id())
-            && primary.staged.borrow_mut().remove(hash, reqid)
-        {
-            cx.release(hash);
+        if let Some(primary) = self.primaries.get(&cx.pg.id()) {
+            primary.staged.borrow_mut().remove(hash, reqid);
             run_if_ready(cx);
         }
     }
@@ -235,9 +233,7 @@ impl Backend for Erasure {
                 // A new clone has the overlay of its head.
                 policy::on_write(cx, primary, &write.object, 0);
             }
-            if primary.staged.borrow_mut().remove(write.object.hash, write.reqid) {
-                cx.release(write.object.hash);
-            }
+            primary.staged.borrow_mut().remove(write.object.hash, write.reqid);
             run_if_ready(cx);
         }
         Replicated.submit(cx, write);

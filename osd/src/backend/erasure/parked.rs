@@ -1,11 +1,11 @@
 //! Writes that wait until their PG's back end takes them: for folds, or for the PG's first survey.
 //!
-//! Each holds its object, so that later requests keep their order. It is executed again when it is
+//! Each has its object's lock, so that later requests keep their order. It is executed again when it is
 //! resumed, so a fold may change the object meanwhile.
 
 use super::policy;
 use super::primary::Primary;
-use crate::client_op::{ClientOp, Origin};
+use crate::client_op::{ClientOp, Locked, Origin};
 use crate::context::{Context, Next, PgContext};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,16 +16,15 @@ pub struct Parked(BTreeMap<PgId, Queue>);
 
 struct Queue {
     primary: Rc<Primary>,
-    #[allow(clippy::vec_box)] // Requests are boxed everywhere else.
-    ops: Vec<Box<ClientOp>>,
+    ops: Vec<Locked>,
 }
 
 impl Parked {
     pub fn add(&mut self, cx: &mut PgContext<'_>, primary: &Rc<Primary>, op: Box<ClientOp>) {
-        cx.hold(&op);
+        let lock = cx.lock(op.hash);
         primary.parked.borrow_mut().insert(op.hash);
         let new = || Queue { primary: primary.clone(), ops: Vec::new() };
-        self.0.entry(op.pg).or_insert_with(new).ops.push(op);
+        self.0.entry(op.pg).or_insert_with(new).ops.push(Locked { op, lock });
     }
 
     /// Runs the writes that need not wait any longer, in the order of their arrival.
@@ -35,16 +34,17 @@ impl Parked {
         };
         for (_, Queue { primary, ops }) in self.0.extract_if(.., is_ready) {
             primary.parked.borrow_mut().clear();
-            ops.into_iter().for_each(|op| cx.pass_on(op, Next::RunHeld));
+            ops.into_iter().for_each(|Locked { op, lock }| cx.pass_on(op, Next::Run(lock)));
         }
     }
 
     pub fn end_interval(&mut self, pg: PgId, origins: &mut Vec<Origin>) {
-        origins
-            .extend(self.0.remove(&pg).into_iter().flat_map(|queue| queue.ops).map(|op| op.origin));
+        origins.extend(
+            self.0.remove(&pg).into_iter().flat_map(|queue| queue.ops).map(|write| write.op.origin),
+        );
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &Box<ClientOp>> {
-        self.0.values().flat_map(|queue| &queue.ops)
+        self.0.values().flat_map(|queue| &queue.ops).map(|write| &write.op)
     }
 }

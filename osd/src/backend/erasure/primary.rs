@@ -284,7 +284,7 @@ impl Primary {
 
     /// Whether the objects with this hash are intact, and no request has them to itself.
     pub fn is_settled(&self, cx: &Context<'_>, hash: u32) -> bool {
-        let is_free = |slot: &PgSlot| !slot.is_held(hash) || self.parked.borrow().contains(&hash);
+        let is_free = |slot: &PgSlot| !slot.is_locked(hash) || self.parked.borrow().contains(&hash);
         self.slot(cx).is_some_and(|slot| is_intact(cx, slot, hash) && is_free(slot))
     }
 

@@ -8,7 +8,7 @@
 use super::parked::Parked;
 use super::primary::{Pin, Primary, encoded};
 use super::{garbage, policy, ripeness};
-use crate::client_op::{ClientOp, Origin};
+use crate::client_op::{ClientOp, Locked, Origin};
 use crate::context::task::join;
 use crate::context::{Context, Next, PgContext, PgSlot};
 use crate::ops::layout::{Layout, Stripe, replaced_by};
@@ -37,20 +37,21 @@ pub struct Staged(BTreeMap<u32, StagedWrite>);
 struct StagedWrite {
     reqid: ReqId,
     /// `None` once the write has been submitted to the log.
-    request: Option<(Box<ClientOp>, Box<Execution>)>,
+    request: Option<(Locked, Box<Execution>)>,
     /// They end only when the log has the write: until then no layout names the stripes.
     pins: Vec<Pin>,
 }
 
 impl Staged {
     pub fn origins(&self) -> impl Iterator<Item = Origin> + '_ {
-        self.0.values().filter_map(|write| Some(write.request.as_ref()?.0.origin))
+        self.0.values().filter_map(|write| Some(write.request.as_ref()?.0.op.origin))
     }
 
-    /// The request `reqid` has been logged or abandoned. Returns true if it was staged, and held its object.
-    pub fn remove(&mut self, hash: u32, reqid: ReqId) -> bool {
-        let is_it = self.0.get(&hash).is_some_and(|write| write.reqid == reqid);
-        is_it && self.0.remove(&hash).is_some()
+    /// The request `reqid`, which may not be a staged one, has been logged or abandoned.
+    pub fn remove(&mut self, hash: u32, reqid: ReqId) {
+        if self.0.get(&hash).is_some_and(|write| write.reqid == reqid) {
+            self.0.remove(&hash);
+        }
     }
 }
 
@@ -139,10 +140,7 @@ pub fn prepare(
         return None;
     }
     match adapt(cx, primary, &mut op, &mut execution) {
-        Ok(plan) if !plan.direct.stripes.is_empty() => {
-            cx.hold(&op);
-            stage(cx, primary, op, execution, plan);
-        }
+        Ok(plan) if !plan.direct.stripes.is_empty() => stage(cx, primary, op, execution, plan),
         Ok(plan) if plan.replicated.backlog_bytes(&execution) > 0 && policy::is_behind(primary) => {
             parked.add(cx, primary, op)
         }
@@ -151,15 +149,10 @@ pub fn prepare(
             plan.replicated.account(cx, primary, &op, &mut execution);
             return Some((op, execution));
         }
-        Err(Refusal::Layout(miss)) => await_layout(cx, op, miss),
+        Err(Refusal::Layout(miss)) => cx.await_metadata(op, miss),
         Err(Refusal::TooFragmented) => cx.refuse_write(op, errno::EFBIG),
     }
     None
-}
-
-/// A layout that `op` needs is not at hand. The request runs again when it is, or fails.
-pub fn await_layout(cx: &mut PgContext<'_>, op: Box<ClientOp>, miss: Miss) {
-    cx.pass_on(op, Next::AwaitMetadata(miss));
 }
 
 /// Adds the new layout to the changes of `execution`, and the old one to its usage.
@@ -319,7 +312,8 @@ fn stage(
     let stripes: Vec<_> =
         direct.stripes.iter().map(|(pin, data)| (pin.stripe, data.clone())).collect();
     let pins = direct.stripes.into_iter().map(|(pin, _)| pin).collect();
-    let write = StagedWrite { reqid, request: Some((op, execution)), pins };
+    let write =
+        StagedWrite { reqid, request: Some((Locked { op, lock: cx.lock(hash) }, execution)), pins };
     primary.staged.borrow_mut().0.insert(hash, write);
     let owner = primary.clone();
     primary.spawn(async move {
@@ -346,12 +340,13 @@ fn commit(
     let Some(cx) = &mut primary.resolve(cx) else { return };
     let mut staged = primary.staged.borrow_mut();
     let request = staged.0.get_mut(&hash).and_then(|write| write.request.take());
-    let (mut op, mut execution) = request.expect("a staged write holds its object until now");
+    let (Locked { mut op, lock }, mut execution) =
+        request.expect("a staged write holds its object until now");
     let Some((changes, result)) = stored else {
         // The usual cause is a full OSD, so the write has to be admitted again before its data go to the log.
         staged.0.remove(&hash);
         op.staging_failed = true;
-        return cx.pass_on(op, Next::RunHeld);
+        return cx.pass_on(op, Next::Run(lock));
     };
 
     staged.0[&hash].pins.iter().for_each(|pin| primary.pins.assert_durable(pin.stripe.id));
@@ -359,5 +354,5 @@ fn commit(
         *mutation.changes_mut() = changes;
     }
     result.account(cx, primary, &op, &mut execution);
-    cx.pass_on(op, Next::Commit(execution));
+    cx.pass_on(op, Next::Commit(lock, execution));
 }

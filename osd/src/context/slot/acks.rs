@@ -104,14 +104,12 @@ impl PgContext<'_> {
         }
     }
 
-    /// Takes a replica's report. Returns true if the replica has begun or ceased to refuse pushes.
-    pub fn on_space_report(&mut self, from: OsdId, report: SpaceReport) -> bool {
+    /// Takes a replica's report.
+    pub fn on_space_report(&mut self, from: OsdId, report: SpaceReport) {
         let old = self.pg.interval.space.insert(from, report);
-        let has_changed = old.unwrap_or(AMPLE).refuses_transfers != report.refuses_transfers;
-        if has_changed {
+        if old.unwrap_or(AMPLE).refuses_transfers != report.refuses_transfers {
             self.report_soon();
         }
-        has_changed
     }
 
     /// Records whether a chunk of `object` was refused for lack of space, and informs the primary of a change.

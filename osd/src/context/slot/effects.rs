@@ -1,27 +1,23 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
-use crate::client_op::{ClientOp, Damage, Reply, tail_reply};
+use crate::client_op::{ClientOp, Reply, tail_reply};
 use crate::context::{
-    Action, Next, OnDurable, Out, PgContext, Progress, RecoveryAction, ScrubAction, ScrubLevel,
-    add_meta_ops,
+    Action, Next, OnDurable, Out, PgContext, Progress, ScrubAction, ScrubLevel, add_meta_ops,
 };
 use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
+use crate::pg::queue::ObjectLock;
 use crate::pg::replicate::{NewWrite, WriteId};
 use crate::pg::{Effect, Input, Pg, PgState, PgTxn, Token};
 use messenger::messages::peer::{Body, Change};
-use seastore::ObjectName;
+use seastore::{Miss, ObjectName};
 use types::{HObject, OsdId};
 
 impl PgContext<'_> {
     /// Sends a message about the PG to another OSD.
     pub fn send(&mut self, to: OsdId, body: Body) {
         self.send_as_of(self.pg.epoch(), self.pg.id(), to, body);
-    }
-
-    pub fn defer_recovery(&mut self, action: RecoveryAction) {
-        self.defer(Action::Recovery(self.pg.id(), action));
     }
 
     pub fn defer_scrub(&mut self, action: ScrubAction) {
@@ -51,24 +47,16 @@ impl PgContext<'_> {
         }
     }
 
-    /// Lets no other request run on the object of `op` until [`crate::context::Next::RunHeld`] or [`Self::release`].
-    pub fn hold(&mut self, op: &ClientOp) {
-        self.pg.queues().hold(op.hash);
+    /// Locks the objects with this hash, for the request or the task that their queue has let through.
+    pub fn lock(&mut self, hash: u32) -> ObjectLock {
+        let pg = self.pg.id();
+        self.pg.queues().lock(pg, hash, &self.pending.unlocked)
     }
 
-    /// Defers the next stage of a request. An admitted one holds its object from now on, because
-    /// actions that were deferred earlier may run the object's next request.
-    pub fn pass_on(&mut self, op: Box<ClientOp>, next: Next) {
-        if !matches!(next, Next::Admit | Next::List) {
-            self.hold(&op);
-        }
-        self.defer(Action::Request(op, next));
-    }
-
-    /// Ends a hold, and runs the requests that waited for the object.
-    pub fn release(&mut self, hash: u32) {
-        self.pg.queues().release(hash);
-        self.run_waiting(hash);
+    /// Has the metadata fetched that `op` has missed, and runs it again.
+    pub fn await_metadata(&mut self, op: Box<ClientOp>, miss: Miss) {
+        let lock = self.pg.is_primary().then(|| self.lock(op.hash));
+        self.pass_on(op, Next::AwaitMetadata(lock, miss));
     }
 
     /// Refuses a write for a reason that may pass.
@@ -78,18 +66,16 @@ impl PgContext<'_> {
         if !op.note_failure(result) {
             return self.reply(op, result);
         }
-        self.pass_on(op, Next::RunHeld);
+        let lock = self.lock(op.hash);
+        self.pass_on(op, Next::Run(lock));
     }
 
-    /// Ends a request that holds its object, and cannot read it, with EIO. A write is logged as a refused one is.
-    pub fn fail_unreadable(&mut self, mut op: Box<ClientOp>) {
-        if op.note_failure(types::errno::EIO) {
-            op.damage = Damage::default();
-            return self.pass_on(op, Next::RunHeld);
+    /// Ends a request that cannot read its object with EIO. A write is logged as a refused one is.
+    pub fn fail_unreadable(&mut self, mut op: Box<ClientOp>, lock: Option<ObjectLock>) {
+        match lock {
+            Some(lock) if op.note_failure(types::errno::EIO) => self.pass_on(op, Next::Run(lock)),
+            _ => self.reply_with(op, Reply::io_error()),
         }
-        let hash = op.hash;
-        self.reply_with(op, Reply::io_error());
-        self.release(hash);
     }
 
     /// Has the requests in an object's queue run, as far as they may.

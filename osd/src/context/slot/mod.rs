@@ -8,13 +8,15 @@ mod blocked;
 mod effects;
 mod index;
 
-use crate::client_op::{ClientOp, Origin};
+use crate::client_op::{ClientOp, Locked, Origin};
 use crate::inventory::Inventory;
 use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
-use crate::pg::queue::ObjectQueues;
+use crate::pg::queue::{ObjectLock, ObjectQueues};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
+use crate::recovery::{ChunkNumbers, Transfers};
+use crate::repair::orders::Orders;
 use crate::space::ROOM_CAP;
 pub use blocked::Blocked;
 use bytes::Bytes;
@@ -46,6 +48,7 @@ pub struct PgSlot {
     forced: u64,
     /// Its pushes are queued behind those of other PGs, and none is in flight.
     is_queued: bool,
+    chunk_numbers: ChunkNumbers,
     interval: IntervalState,
 }
 
@@ -54,10 +57,12 @@ pub struct PgSlot {
 struct IntervalState {
     queues: ObjectQueues<Box<ClientOp>>,
     blocked: Blocked,
-    /// Reads that wait for the lease. Each holds its object.
-    no_lease: VecDeque<Box<ClientOp>>,
-    /// Writes that wait for recovery targets. Each holds its object.
-    degraded: VecDeque<Box<ClientOp>>,
+    /// Reads that wait for the lease. A listing has no lock.
+    no_lease: VecDeque<(Box<ClientOp>, Option<ObjectLock>)>,
+    /// Writes that wait for recovery targets.
+    degraded: VecDeque<Locked>,
+    transfers: Transfers,
+    orders: Orders,
     /// Objects whose old contents are gone and whose new contents are not complete.
     replaced: BTreeSet<HObject>,
     /// On the primary, once the PG has had a fenced write.
@@ -127,6 +132,7 @@ impl PgSlot {
             state_since: wall,
             forced: 0,
             is_queued: false,
+            chunk_numbers: ChunkNumbers::default(),
             interval: IntervalState::default(),
         }
     }
@@ -143,8 +149,9 @@ impl PgSlot {
         self.inventory.forget();
         let IntervalState { mut queues, mut blocked, no_lease, degraded, .. } =
             std::mem::take(&mut self.interval);
-        let waiting =
-            queues.drain().into_iter().chain(blocked.take()).chain(no_lease).chain(degraded);
+        let waiting = (queues.drain().into_iter().chain(blocked.take()))
+            .chain(no_lease.into_iter().map(|(op, _)| op))
+            .chain(degraded.into_iter().map(|locked| locked.op));
         waiting.map(|op| op.origin).chain(blocked.take_shed()).collect()
     }
 
@@ -164,6 +171,24 @@ impl PgSlot {
         &mut self.interval.recent_writes
     }
 
+    pub fn transfers(&self) -> &Transfers {
+        &self.interval.transfers
+    }
+    pub fn transfers_mut(&mut self) -> &mut Transfers {
+        &mut self.interval.transfers
+    }
+    pub fn chunk_numbers(&mut self) -> &mut ChunkNumbers {
+        &mut self.chunk_numbers
+    }
+    pub fn orders(&mut self) -> &mut Orders {
+        &mut self.interval.orders
+    }
+
+    /// Whether a push to `osd` replaces a bad copy in the acting set.
+    pub fn is_repair(&self, osd: OsdId) -> bool {
+        self.is_replica() || self.is_active() && self.mapping().contains(osd)
+    }
+
     /// The objects that a push has begun to replace, and that cannot be read until it ends.
     pub fn replaced(&self) -> &BTreeSet<HObject> {
         &self.interval.replaced
@@ -179,8 +204,8 @@ impl PgSlot {
 
 /// Waiting requests.
 impl PgSlot {
-    pub fn is_held(&self, hash: u32) -> bool {
-        self.interval.queues.is_held(hash)
+    pub fn is_locked(&self, hash: u32) -> bool {
+        self.interval.queues.is_locked(hash)
     }
     pub fn queues(&mut self) -> &mut ObjectQueues<Box<ClientOp>> {
         &mut self.interval.queues
@@ -193,27 +218,23 @@ impl PgSlot {
         &mut self.interval.blocked
     }
 
-    /// Keeps a read or a listing until the lease is extended. A read holds its object.
-    pub fn await_lease(&mut self, op: Box<ClientOp>) {
-        if !op.is_pg_op() {
-            self.interval.queues.hold(op.hash);
-        }
-        self.interval.no_lease.push_back(op);
+    /// Keeps a read or a listing until the lease is extended.
+    pub fn await_lease(&mut self, op: Box<ClientOp>, lock: Option<ObjectLock>) {
+        self.interval.no_lease.push_back((op, lock));
     }
-    pub fn take_lease_waiters(&mut self) -> VecDeque<Box<ClientOp>> {
+    pub fn take_lease_waiters(&mut self) -> VecDeque<(Box<ClientOp>, Option<ObjectLock>)> {
         std::mem::take(&mut self.interval.no_lease)
     }
 
-    /// Keeps a write, and holds its object, until recovery targets have received more.
-    pub fn await_recovery(&mut self, op: Box<ClientOp>) {
-        self.interval.queues.hold(op.hash);
-        self.interval.degraded.push_back(op);
+    /// Keeps a write until recovery targets have received more.
+    pub fn await_recovery(&mut self, write: Locked) {
+        self.interval.degraded.push_back(write);
         self.mark_changed();
     }
     /// Removes the writes that wait for recovery targets: those of one placement hash, or all.
-    pub fn take_degraded(&mut self, hash: Option<u32>) -> VecDeque<Box<ClientOp>> {
+    pub fn take_degraded(&mut self, hash: Option<u32>) -> VecDeque<Locked> {
         let all = std::mem::take(&mut self.interval.degraded).into_iter();
-        let (due, others) = all.partition(|op| hash.is_none_or(|hash| hash == op.hash));
+        let (due, others) = all.partition(|write| hash.is_none_or(|hash| hash == write.op.hash));
         self.interval.degraded = others;
         due
     }
@@ -223,8 +244,13 @@ impl PgSlot {
         let reason =
             if self.serves() { "waiting for missing object" } else { "waiting for active" };
         (self.blocked().iter().map(move |op| (op, reason)))
-            .chain(self.interval.no_lease.iter().map(|op| (&**op, "waiting for readable")))
-            .chain(self.interval.degraded.iter().map(|op| (&**op, "waiting for degraded object")))
+            .chain(self.interval.no_lease.iter().map(|(op, _)| (&**op, "waiting for readable")))
+            .chain(
+                self.interval
+                    .degraded
+                    .iter()
+                    .map(|write| (&*write.op, "waiting for degraded object")),
+            )
             .chain(self.interval.queues.iter().map(|op| (&**op, "waiting for rw locks")))
     }
 }

@@ -27,10 +27,10 @@ fn charge(message: &Message) -> usize {
 impl Backlog {
     /// Appends a message. Returns false if more than `bytes_max` wait then.
     ///
-    /// Pushed chunks have a bound of their own, beyond which they are dropped. They are repeated
+    /// Chunks and excerpts have a bound of their own, beyond which they are dropped. They are repeated
     /// anyway, and would end the next session too.
     pub fn push(&mut self, pg: PgId, message: Message, bytes_max: usize) -> bool {
-        if message.kind == kind::PG_PUSH && self.push_bytes >= bytes_max {
+        if is_repeated(&message) && self.push_bytes >= bytes_max {
             return true;
         }
         *self.counter_of(&message) += charge(&message);
@@ -49,8 +49,12 @@ impl Backlog {
     }
 
     fn counter_of(&mut self, message: &Message) -> &mut usize {
-        if message.kind == kind::PG_PUSH { &mut self.push_bytes } else { &mut self.bytes }
+        if is_repeated(message) { &mut self.push_bytes } else { &mut self.bytes }
     }
+}
+
+fn is_repeated(message: &Message) -> bool {
+    matches!(message.kind, kind::PG_PUSH | kind::PG_EXCERPT)
 }
 
 #[cfg(test)]

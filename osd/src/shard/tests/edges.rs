@@ -96,14 +96,6 @@ fn an_edge_whose_prefetch_has_failed_is_read_again_for_a_later_write() {
     assert_eq!(w.contents_of_x(), [filled(2, 512), filled(1, BLOCK - 512)].concat());
 }
 
-/// Passes these seconds on the store's clock. A transaction tries an edge block for 15 s, also if a later operation overwrites it.
-fn outlast_retries(w: &mut World, seconds: std::ops::Range<u64>) {
-    for second in seconds {
-        w.shard.shared.store.inner_mut().on_time(NOW.mono + std::time::Duration::from_secs(second));
-        w.settle();
-    }
-}
-
 #[test]
 fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
     let mut w = World::with_ones(2);
@@ -120,6 +112,7 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
     for (tid, write) in (1000..).zip(writes) {
         w.send(tid, "x", write);
         w.settle();
+        (0..60).for_each(|_| w.pass_tick());
         assert_eq!(w.results().pop(), Some((tid, errno::EIO)));
     }
     w.send_ops(7, 1008, "x", vec![Op::truncate(4 * BLOCK), Op::write(512, data())]);
@@ -134,7 +127,8 @@ fn a_write_whose_edge_cannot_be_read_fails_and_costs_no_old_byte() {
 
     w.reads_fail = true;
     w.send(1010, "x", Op::write_full(filled(4, 100)));
-    outlast_retries(&mut w, 20..40);
+    w.settle();
+    assert_eq!(w.results().pop(), Some((1010, 0)));
     w.reads_fail = false;
     assert_eq!(w.contents_of_x(), filled(4, 100));
 }

@@ -282,7 +282,7 @@ fn a_verdict_does_not_take_a_list_of_clones_that_it_cannot_read_for_an_empty_one
     }
     for n in 0..10 {
         let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
-        local.repair(&object(n), PRIMARY, &mut Vec::new());
+        local.begin_repair(&object(n), &mut Vec::new());
     }
     w.next_interval();
     w.shard.shared.store.inner_mut().request_checkpoint();

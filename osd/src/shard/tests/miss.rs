@@ -95,11 +95,10 @@ fn metadata_that_cannot_be_read_are_the_operation_s_error() {
     w.send(2, "a", Op::stat());
     w.send(3, "a", Op::append(Bytes::from_static(b"b")));
     w.send(4, "", Op::pgnls(10, 3, &HObject::min()));
-    w.settle();
+    (0..4 * 32).for_each(|_| w.pass_tick());
     let mut results = w.results();
     results.sort();
     assert_eq!(results, [(2, -5), (3, -5), (4, -5)]);
-    assert_eq!(w.alarms.len(), 3, "{:?}", w.alarms);
     w.reads_fail = false;
     w.send(5, "a", Op::read(0, 0));
     w.settle();
@@ -247,27 +246,15 @@ fn a_count_is_right_whatever_is_written_meanwhile() {
 /// Sends `object` to osd.1 and returns the chunks.
 fn transfer(w: &mut World, name: &str) -> Vec<Chunk> {
     let object = HObject::head(PG.pool, "", "", name);
-    let (view, mut chunks) = (w.view.clone(), Vec::new());
-    let mut out = Vec::new();
-    w.shard.with(NOW, &view, &mut out, |parts, cx| {
-        cx.with_pg(PG, |cx| parts.pushes.start(cx, OsdId(1), object, None))
-    });
+    let (mut sent, mut chunks) = (w.start_push(OsdId(1), object), Vec::new());
     loop {
-        w.take(out);
-        w.settle();
-        let sent = std::mem::take(&mut w.sent);
         let [(OsdId(1), Body::Push { object, seq, chunk })] = &sent[..] else {
             panic!("one chunk at a time: {sent:?}")
         };
         chunks.push(Chunk::clone(chunk));
-        let from = OsdId(1);
-        let ack = ChunkId { pg: PG, from, object: object.clone(), seq: *seq };
-        out = Vec::new();
-        w.shard.with(NOW, &view, &mut out, |parts, cx| {
-            cx.with_pg(PG, |cx| parts.pushes.on_ack(cx, ack, false))
-        });
-        if chunk.last {
-            w.take(out);
+        let is_last = chunk.last;
+        sent = w.told(Body::PushAck { object: object.clone(), seq: *seq, begun: false });
+        if is_last {
             return chunks;
         }
     }

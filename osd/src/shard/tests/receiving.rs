@@ -18,7 +18,7 @@ fn write(name: &str, bytes: usize) -> Transaction {
     Transaction::from(vec![TxnOp::Write { o: named(name).into(), offset: 0, data }])
 }
 
-fn push(seq: u32, chunk: Chunk) -> Body {
+fn push(seq: u64, chunk: Chunk) -> Body {
     Body::Push { object: named("new"), seq, chunk: Box::new(chunk) }
 }
 
@@ -26,12 +26,12 @@ fn first() -> Chunk {
     Chunk { first: true, size: 64 * MIB as u64, ..Chunk::default() }
 }
 
-fn data(seq: u32) -> Chunk {
+fn data(seq: u64) -> Chunk {
     let offset = (seq & 0xffff) as u64 * MIB as u64;
     Chunk { offset, data: Bytes::from(vec![9; MIB]), ..Chunk::default() }
 }
 
-fn ack(seq: u32) -> Vec<(OsdId, Body)> {
+fn ack(seq: u64) -> Vec<(OsdId, Body)> {
     vec![(PRIMARY, Body::PushAck { object: named("new"), seq, begun: false })]
 }
 

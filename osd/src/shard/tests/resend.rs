@@ -24,7 +24,10 @@ fn a_request_whose_pg_is_gone_is_reported_as_dropped() {
     let mut w = World::new();
     let mut op = w.request(7, 1, "x", vec![Op::stat()]);
     op.pg.seed += 1;
-    w.with(NOW, |parts, cx| parts.on_request(cx, op, Next::RunHeld));
+    w.with(NOW, |parts, cx| {
+        let lock = cx.resolve(PG).unwrap().lock(op.hash);
+        parts.on_request(cx, op, Next::Run(lock))
+    });
     assert_eq!(w.dropped, [1]);
 }
 

@@ -34,7 +34,7 @@ fn a_trim_ends_although_its_clones_exceed_the_cache() {
 #[test]
 fn a_push_ends_although_its_clones_exceed_the_cache() {
     let (mut source, mut target) = (with_uncached_clones(), member(&[head()], 0));
-    assert_eq!(send(&mut source, &mut target, &head(), true), 4);
+    assert_eq!(send(&mut source, &mut target, &head()), 4);
     let is_cached = |snap: &u64| {
         source.shard.store().exists(&HObject { snap: SnapId(*snap), ..head() }).is_ok()
     };
@@ -54,7 +54,7 @@ fn with_empty_key() -> World {
 #[test]
 fn a_push_continues_after_the_empty_key() {
     let (mut w, mut keys) = (with_empty_key(), Vec::new());
-    let mut sent = w.told(Body::Pull { object: head(), base: None });
+    let mut sent = w.start_push(PRIMARY, head());
     while let Some((_, Body::Push { object, seq, chunk })) = sent.pop()
         && keys.len() < 3
     {

@@ -117,12 +117,13 @@ impl Pair {
             after = objects.last().cloned().filter(|_| !done);
             all.extend(objects.into_iter().map(|object| (object, Contents::default())));
         }
-        // A member of the acting set gets objects only for a repair.
         let outsider = OsdId(2);
         for (object, (xattrs, omap, data)) in &mut all {
-            let mut said =
-                w.told_by(outsider, epoch, Body::Pull { object: object.clone(), base: None });
+            let mut said = w.start_push(outsider, object.clone());
             while let Some((_, Body::Push { object, seq, chunk })) = said.pop() {
+                if chunk.first {
+                    xattrs.clear();
+                }
                 data.resize(data.len().max(chunk.size as usize), 0);
                 data[chunk.offset as usize..][..chunk.data.len()].copy_from_slice(&chunk.data);
                 xattrs.extend(chunk.xattrs);

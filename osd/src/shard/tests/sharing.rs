@@ -58,7 +58,7 @@ impl World {
     /// The object as it would be sent to a member of an earlier release: its xattrs, and its data.
     fn content(&mut self, object: &HObject) -> (Vec<(Bytes, Bytes)>, Vec<u8>) {
         let (mut xattrs, mut data) = (Vec::new(), Vec::new());
-        let mut said = self.told(Body::Pull { object: object.clone(), base: None });
+        let mut said = self.start_push(PRIMARY, object.clone());
         while let Some((_, Body::Push { object, seq, chunk })) = said.pop() {
             if chunk.first {
                 xattrs = chunk.xattrs;
@@ -70,14 +70,14 @@ impl World {
         (xattrs, data)
     }
 
-    fn data_bytes(&self) -> u64 {
+    pub(super) fn data_bytes(&self) -> u64 {
         self.shard.shared.store.statfs().data
     }
 }
 
 /// Sends `object` from one to the other. `knows`: the member knows of beginnings. Returns bytes of data that were sent.
-pub(super) fn send(source: &mut World, member: &mut World, object: &HObject, knows: bool) -> u64 {
-    send_edited(source, member, object, |chunk| drop(chunk.beginning.take_if(|_| !knows)))
+pub(super) fn send(source: &mut World, member: &mut World, object: &HObject) -> u64 {
+    send_edited(source, member, object, |_| {})
 }
 
 fn send_edited(
@@ -87,7 +87,7 @@ fn send_edited(
     edit: impl Fn(&mut Chunk),
 ) -> u64 {
     let mut sent = 0;
-    let mut said = source.told(Body::Pull { object: object.clone(), base: None });
+    let mut said = source.start_push(PRIMARY, object.clone());
     while let Some((_, Body::Push { object, seq, mut chunk })) = said.pop() {
         sent += chunk.data.len() as u64;
         edit(&mut chunk);
@@ -112,7 +112,7 @@ fn clones_take_no_more_room_on_a_member_that_gets_them() {
     assert_eq!(objects.len() as u64, OBJECTS * (SNAPSHOTS + 1));
     for miss_one_in in [0, 3] {
         let mut member = member(&objects, miss_one_in);
-        let sent: u64 = objects.iter().map(|o| send(&mut source, &mut member, o, true)).sum();
+        let sent: u64 = objects.iter().map(|o| send(&mut source, &mut member, o)).sum();
         for object in &objects {
             assert!(member.content(object) == source.content(object), "{object}");
         }
@@ -122,15 +122,35 @@ fn clones_take_no_more_room_on_a_member_that_gets_them() {
     }
 }
 
+/// The low half of the chunks' numbers repeats after 65,536 transfers, and looks older after half as many.
 #[test]
-fn members_of_earlier_releases_get_whole_objects() {
-    let mut source = World::with_snapshots();
-    let objects: Vec<HObject> = source.objects().into_iter().take(8).collect();
-    let mut member = member(&objects, 0);
-    for object in &objects {
-        let sent = send(&mut source, &mut member, object, false);
-        assert!(sent >= 300 * KIB, "{sent} bytes");
-        assert!(member.content(object) == source.content(object), "{object}");
+fn an_object_is_replaced_however_many_were_pushed_since_its_last_push() {
+    for others in [0, 40_000, 65_535] {
+        let (mut source, object) = (World::new(), HObject::head(PG.pool, "", "", "o"));
+        let mut member = member(std::slice::from_ref(&object), 0);
+        for (tid, data) in [(1, "older"), (2, "newer")] {
+            source.send(tid, "o", Op::write_full(data.into()));
+            source.settle();
+            send(&mut source, &mut member, &object);
+            assert_eq!(member.stored_data(&object), Some(data.into()), "{others}");
+
+            let numbers = source.shard.shared.pgs.get_mut(&PG).unwrap().chunk_numbers();
+            (0..others).for_each(|_| _ = numbers.next_transfer());
+        }
+    }
+}
+
+#[test]
+fn a_sparse_object_takes_no_more_room_on_a_member_that_gets_it() {
+    for blocks in [10, 100] {
+        let (mut source, object) = (World::new(), HObject::head(PG.pool, "", "", "o"));
+        let writes = (0..blocks).map(|n| Op::write(n * n * 8 * KIB, vec![7; 4096].into()));
+        source.send_ops(7, 1, "o", writes.collect());
+        source.settle();
+
+        let mut member = member(std::slice::from_ref(&object), 0);
+        assert_eq!(send(&mut source, &mut member, &object), blocks * 4 * KIB);
+        assert_eq!(member.data_bytes(), source.data_bytes());
     }
 }
 
@@ -140,12 +160,11 @@ fn a_clone_that_is_not_whole_is_no_beginning() {
     let objects = source.objects();
     let mut member = member(&objects, 0);
     // The first chunk of a clone, with its info, and no other.
-    let [(_, first)] = &source.told(Body::Pull { object: objects[0].clone(), base: None })[..]
-    else {
+    let [(_, first)] = &source.start_push(PRIMARY, objects[0].clone())[..] else {
         panic!("one chunk at a time");
     };
     member.told(first.clone());
-    let sent = send(&mut source, &mut member, &objects[1], true);
+    let sent = send(&mut source, &mut member, &objects[1]);
     assert!(sent >= 1000 * KIB, "{sent} bytes");
     assert!(member.content(&objects[1]) == source.content(&objects[1]));
 }
@@ -158,15 +177,14 @@ fn a_member_that_has_an_object_gets_only_the_keys_that_have_changed() {
     member.told(Body::Prepare { wipe: false, objects: vec![object.clone()], keep: false });
     source.send(1, "o", Op::omap_set_vals(&Vec::from_iter((0..500).map(|key| pair(key, 0)))));
     source.settle();
-    send(&mut source, &mut member, &object, true);
+    send(&mut source, &mut member, &object);
     // An object whose making is remembered goes as a whole.
     let mut source = source.restarted();
     member.shard.parts.receiver.end_interval(PG);
     source.send(2, "o", Op::omap_set_vals(&[pair(7, 1), pair(900, 1)]));
     source.send(3, "o", Op::omap_rm_keys(&[pair(8, 0).0]));
     source.settle();
-    let (mut said, mut sent) =
-        (source.told(Body::Pull { object: object.clone(), base: Some(1) }), 0);
+    let (mut said, mut sent) = (source.start_push_since(PRIMARY, object.clone(), Some(1)), 0);
     while let Some((_, push)) = said.pop() {
         if let Body::Push { chunk, .. } = &push {
             sent += chunk.omap.len() + chunk.omap_gone.len();
@@ -198,7 +216,7 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
     };
     let copy = |source: &mut World, member: &mut World| {
         for object in source.objects() {
-            send(source, member, &object, true);
+            send(source, member, &object);
         }
     };
     // What release 0.5.0 names in place of the hashes of those blocks.
@@ -239,13 +257,11 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
             outdated.shard.parts.receiver.end_interval(PG);
             outdated.told(Body::Prepare { wipe: false, objects: objects.clone(), keep: false });
             for object in &objects {
-                for _ in 0..crate::recovery::unreadable::TRANSFERS {
-                    send_edited(&mut source, &mut outdated, object, |chunk| {
-                        chunk.lost_checksum = chunk
-                            .lost_checksum
-                            .map(|hash| if names_crcs { crc_of(hash) } else { hash });
-                    });
-                }
+                send_edited(&mut source, &mut outdated, object, |chunk| {
+                    chunk.lost_checksum = chunk
+                        .lost_checksum
+                        .map(|hash| if names_crcs { crc_of(hash) } else { hash });
+                });
             }
             let is_whole = objects
                 .iter()

@@ -70,7 +70,7 @@ fn repeated_pulls_do_not_fill_the_link() {
         let (offset, data) = ((index * MIB) as u64, vec![7; MIB].into());
         let (first, last, size) = (index == 0, index + 1 == CHUNKS, (CHUNKS * MIB) as u64);
         let chunk = Box::new(Chunk { first, last, size, offset, data, ..Chunk::default() });
-        Body::Push { object: entry(2, 1).object(), seq: index as u32, chunk }
+        Body::Push { object: entry(2, 1).object(), seq: index as u64, chunk }
     };
 
     let (mut link, mut current, mut delivered) = (VecDeque::from([0]), 0, 0);

@@ -213,13 +213,10 @@ fn a_push_waits_for_the_repair_and_then_copies_what_there_is() {
         let mut pair = Pair::new();
         pair.osds[..damaged].iter_mut().for_each(|w| drop(w.damage(&x(HEAD), CLONES_XATTR)));
         let best = pair.osds[1].stored(&x(HEAD), CLONES_XATTR).unwrap();
-        let pushed = (0..3).find_map(|_| {
-            pair.exchange();
-            pair.osds[0].with(NOW, |parts, cx| {
-                cx.with_pg(PG, |cx| parts.pushes.start(cx, OsdId(2), x(HEAD), None))
-            });
-            pair.osds[0].sent.pop_if(|(to, _)| *to == OsdId(2))
-        });
+        pair.exchange();
+        let fetch = pair.osds[0].start_push(OsdId(2), x(HEAD)).remove(0).1;
+        let excerpt = pair.osds[1].told(fetch).remove(0).1;
+        let pushed = pair.osds[0].told(excerpt).pop();
         let Some((_, Body::Push { chunk, .. })) = pushed else { panic!("nothing is pushed") };
         assert!(chunk.xattrs.contains(&(CLONES_XATTR.into(), best)));
     }

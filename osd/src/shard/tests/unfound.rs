@@ -20,7 +20,7 @@ impl World {
         w.settle();
         for name in ["x", "never"] {
             let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
-            local.repair(&HObject::head(PG.pool, "", "", name), PRIMARY, &mut Vec::new());
+            local.begin_repair(&HObject::head(PG.pool, "", "", name), &mut Vec::new());
         }
         w.next_interval();
         w.replies.clear();
@@ -76,7 +76,7 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
         }
         for snap in [SnapId(2), SnapId::HEAD] {
             let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
-            local.repair(&HObject { snap, ..x() }, PRIMARY, &mut Vec::new());
+            local.begin_repair(&HObject { snap, ..x() }, &mut Vec::new());
         }
         w.next_interval();
         assert_eq!(w.shard.shared.pgs[&PG].awaits_verdict(), features != FEATURES);
@@ -126,7 +126,7 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
         w.send(seq, "x", Op::write_full(data.into()));
         w.settle();
     }
-    let lack = |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(&x(), PRIMARY, fx));
+    let lack = |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(&x(), fx));
     w.with(NOW, |_, cx| cx.with_pg(PG, lack));
     w.shard.shared.store.inner_mut().request_checkpoint();
     w.settle();
@@ -160,7 +160,7 @@ fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
     }
     let heads = Vec::from_iter(names.iter().map(|name| HObject::head(PG.pool, "", "", name)));
     for head in &heads {
-        let lack = |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(head, PRIMARY, fx));
+        let lack = |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(head, fx));
         w.with(NOW, |_, cx| cx.with_pg(PG, lack));
     }
     w.settle();
@@ -192,7 +192,7 @@ fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() 
     for head in &heads {
         let clone = HObject { snap: SnapId(1), ..head.clone() };
         let lack =
-            |cx: &mut PgContext<'_>| cx.update(|pg, fx| pg.local.repair(&clone, PRIMARY, fx));
+            |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(&clone, fx));
         w.with(NOW, |_, cx| cx.with_pg(PG, lack));
     }
     w.settle();
@@ -229,7 +229,7 @@ impl World {
         if unfound != SnapId::HEAD {
             w.shard.submit_raw(vec![TxnOp::Remove { o: object.clone().into() }].into());
         }
-        w.shard.shared.pgs.get_mut(&PG).unwrap().local.repair(&object, PRIMARY, &mut Vec::new());
+        w.shard.shared.pgs.get_mut(&PG).unwrap().local.begin_repair(&object, &mut Vec::new());
         w.next_interval();
 
         let mut out = Vec::new();

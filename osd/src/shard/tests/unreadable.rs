@@ -2,10 +2,10 @@
 
 use super::*;
 use super::{NOW, PG, PRIMARY, World, activate};
-use crate::recovery::unreadable::{BLOCK, TRANSFERS};
+use crate::recovery::BLOCK;
 use bytes::Bytes;
 use messenger::messages::op::Op;
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Remedy};
 use seastore::TxnOp;
 use types::HObject;
 
@@ -58,11 +58,6 @@ impl World {
 #[test]
 fn where_no_member_has_a_block_the_rest_is_copied() {
     let mut w = World::with_acting(&[1, 0]).with_rot_at(&[ROTTEN, ROTTEN_TOO]);
-    for _ in 1..TRANSFERS {
-        let sent = w.pull();
-        let is_last = |body: &Body| matches!(body, Body::Push { chunk, .. } if chunk.last);
-        assert!(!sent.iter().any(is_last), "the device may yet give it back: {sent:?}");
-    }
     let (mut lost, mut data) = (Vec::new(), 0);
     for body in w.pull() {
         let Body::Push { chunk, .. } = body else { panic!("{body:?}") };
@@ -94,10 +89,7 @@ fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
     }
     w.told(activate(&[]));
     let mut w = w.restarted();
-    let mut all = Vec::new();
-    for _ in 0..TRANSFERS {
-        all = w.pull();
-    }
+    let all = w.pull();
     let of_all = all.iter().filter_map(|body| match body {
         Body::Push { chunk, .. } => Some((chunk.data.len(), &chunk.lost[..])),
         _ => None,
@@ -134,45 +126,6 @@ fn a_replica_that_cannot_serve_a_read_asks_for_a_repair() {
     assert_eq!(Vec::from_iter(w.shard.shared.hints.suspects()), [&object()]);
 }
 
-/// The other copy has lost another block, or the same one.
-#[test]
-fn two_damaged_copies_make_a_whole_one() {
-    for lost in [ROTTEN + BLOCK, ROTTEN] {
-        let mut w = World::with_acting(&[0, 1]);
-        w.told(Body::Info { info: None });
-        w.told(Body::Prepared);
-        w.told(Body::Activated);
-        w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + std::time::Duration::from_secs(1000));
-        w = w.with_rot();
-        w.send(1, "x", Op::read(0, 0));
-        w.settle();
-        let size = BYTES as u64;
-        for transfer in 1..3 {
-            assert_eq!(w.results(), []);
-            let block = |at: u64| match at {
-                at if at == lost => Chunk { lost: vec![(at, BLOCK)], ..Chunk::default() },
-                at => Chunk {
-                    data: vec![(at / BLOCK) as u8 + 100; BLOCK as usize].into(),
-                    ..Chunk::default()
-                },
-            };
-            let first = Chunk { first: true, size, ..Chunk::default() };
-            let parts = [ROTTEN, ROTTEN + BLOCK].map(|at| Chunk { offset: at, ..block(at) });
-            let all = [first, parts[0].clone(), Chunk { last: true, ..parts[1].clone() }];
-            for (seq, chunk) in (transfer << 16..).zip(all) {
-                w.told(Body::Push { object: object(), seq, chunk: Box::new(chunk) });
-            }
-        }
-        let result = if lost == ROTTEN { -5 } else { 0 };
-        assert_eq!(w.results(), [(1, result)], "{:?}", w.alarms);
-        for (tid, at) in (2..).zip([0, ROTTEN - BLOCK, ROTTEN + BLOCK, size - 10]) {
-            w.send(tid, "x", Op::read(at, 10));
-            w.settle();
-            assert_eq!(w.results().pop(), Some((tid, 0)), "the rest is as it was");
-        }
-    }
-}
-
 /// The sender has lost two blocks. One has changed since the receiver's version, and the other has not.
 #[test]
 fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same() {
@@ -189,11 +142,9 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
     ];
     receiver.shard.submit_raw(older.to_vec().into());
     receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
-    for _ in 0..TRANSFERS {
-        let mut next = Some(Body::Pull { object: object(), base: None });
-        while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
-            next = receiver.told(push).pop().map(|(_, ack)| ack);
-        }
+    let mut next = Some(Body::Pull { object: object(), base: None });
+    while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
+        next = receiver.told(push).pop().map(|(_, ack)| ack);
     }
     receiver.told(activate(&[]));
 
@@ -222,7 +173,8 @@ fn a_repair_keeps_a_block_that_its_source_has_lost() {
     };
     let (mut sender, mut receiver) = (replica(ROTTEN), replica(9 * BLOCK));
 
-    let mut next = receiver.told(Body::Repair { object: object(), number: 1 }).pop();
+    let mut next =
+        receiver.told(Body::Repair { object: object(), number: 1, remedy: Remedy::Replace }).pop();
     while let Some((_, push)) = next.and_then(|(_, body)| sender.told(body).pop()) {
         next = receiver.told(push).into_iter().find(|(_, b)| matches!(b, Body::PushAck { .. }));
     }
@@ -261,17 +213,15 @@ fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chu
     sender.disk.chunks_exact_mut(4096).find(|block| **block == **newest).unwrap()[9] = 8;
     receiver.shard.parts.receiver.end_interval(PG);
     receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
-    for _ in 0..TRANSFERS {
-        let mut next = Some(Body::Pull { object: object(), base: None });
-        while let Some((_, mut push)) = next.and_then(|body| sender.told(body).pop()) {
-            if let Body::Push { chunk, .. } = &mut push
-                && let Some(checksum) = &mut chunk.lost_checksum
-                && names_crc
-            {
-                *checksum = types::hash::crc32c(!0, newest);
-            }
-            next = receiver.told(push).pop().map(|(_, ack)| ack);
+    let mut next = Some(Body::Pull { object: object(), base: None });
+    while let Some((_, mut push)) = next.and_then(|body| sender.told(body).pop()) {
+        if let Body::Push { chunk, .. } = &mut push
+            && let Some(checksum) = &mut chunk.lost_checksum
+            && names_crc
+        {
+            *checksum = types::hash::crc32c(!0, newest);
         }
+        next = receiver.told(push).pop().map(|(_, ack)| ack);
     }
     receiver.told(activate(&[]));
     let Some(Body::Push { chunk, .. }) = receiver.pull().pop() else { panic!() };

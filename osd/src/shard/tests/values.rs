@@ -1,10 +1,9 @@
 //! Xattrs and omap values that are too large for a page of the store, and objects with very many xattrs.
 
 use super::sharing::{member, send};
-use super::{NOW, PG, PRIMARY, World};
+use super::{PG, PRIMARY, World};
 use crate::ops::errno;
 use crate::pg::info::{CopyInfo, CopyState};
-use crate::recovery::unreadable::READS;
 use bytes::Bytes;
 use maps::map_flags::REQUIRE_0_3;
 use messenger::messages::op::{Op, OpCode};
@@ -12,7 +11,6 @@ use messenger::messages::peer::{Body, Chunk, Look, LostValue, Place};
 use seastore::{TxnOp, VALUE_BYTES_MAX};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Duration;
 use types::{Epoch, HObject, OsdId};
 
 const LARGE: usize = VALUE_BYTES_MAX + 1;
@@ -48,7 +46,7 @@ impl World {
     /// The chunks in which the object is pushed, as their xattrs, omap header and pairs.
     fn pushed(&mut self, object: &HObject) -> Vec<Vec<(Bytes, Bytes)>> {
         let mut chunks = Vec::new();
-        let mut sent = self.told(Body::Pull { object: object.clone(), base: None });
+        let mut sent = self.start_push(PRIMARY, object.clone());
         while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
             let header = vec![(Bytes::new(), chunk.omap_header)];
             chunks.push([chunk.xattrs, header, chunk.omap].concat());
@@ -94,7 +92,7 @@ fn large_xattrs_are_pushed_in_chunks_of_their_own() {
     let (mut source, object) = (World::upgraded(), head("o"));
     assert_eq!(source.result_of("o", large_writes().into()), 0);
     let mut target = member(std::slice::from_ref(&object), 0);
-    send(&mut source, &mut target, &object, true);
+    send(&mut source, &mut target, &object);
     let chunks = target.pushed(&object);
     assert!(chunks == source.pushed(&object));
     let large_bytes = |chunk: &Vec<(Bytes, Bytes)>| -> Vec<u8> {
@@ -111,7 +109,7 @@ fn a_scrub_reports_the_object_whose_large_value_is_damaged() {
         assert_eq!(source.result_of("p", vec![Op::set_xattr(b"a", b"small")]), 0);
         let mut w = member(&[head("o"), head("p")], 0);
         for name in ["o", "p"] {
-            send(&mut source, &mut w, &head(name), true);
+            send(&mut source, &mut w, &head(name));
         }
         w.told(super::activate(&[]));
         let mut w = w.with_rotten(byte);
@@ -131,30 +129,11 @@ fn a_scrub_reports_the_object_whose_large_value_is_damaged() {
 #[test]
 fn a_read_repairs_a_damaged_large_value_from_a_replica() {
     for (byte, code) in [(2, OpCode::GETXATTRS), (4, OpCode::OMAP_GET_HEADER)] {
-        let mut w = World::with_acting(&[0, 1]);
-        Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
-        for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
-            w.told(body);
-        }
-        w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1000));
-        let mut replica = World::upgraded();
-        for w in [&mut w, &mut replica] {
-            w.send_ops(7, 1, "o", large_writes().into());
-            w.settle();
-        }
-        w.told(Body::RepAck(super::RepAck { version: 1, space: crate::space::AMPLE }));
-        let mut w = w.with_rotten(byte);
-        w.sent.clear();
-        w.send(2, "o", Op::new(code));
-        w.settle();
-        let mut to_replica = w.sent.pop();
-        while let Some((_, body)) = to_replica
-            && let Some((_, push)) = replica.told(body).pop()
-        {
-            to_replica = w.told(push).into_iter().find(|(_, b)| matches!(b, Body::PushAck { .. }));
-        }
-        assert_eq!(w.results(), [(1, 0), (2, 0)], "{:?}", w.alarms);
-        assert!(w.alarms.iter().any(|alarm| alarm.contains("is replaced by the copy")));
+        let mut group = super::group::Group::new(2);
+        large_writes().into_iter().for_each(|write| drop(group.run(write).unwrap()));
+        group.osds[0].rot(byte);
+        assert!(group.run(Op::new(code)).is_ok(), "{:?}", group.osds[0].alarms);
+        assert!(group.moved <= 3 * LARGE, "only that value is fetched");
     }
 }
 
@@ -175,7 +154,7 @@ fn a_deep_scrub_reads_every_large_omap_value() {
 fn large_values_of(w: &mut World) -> (Vec<u8>, Vec<u8>) {
     let (mut read, mut lost) = (Vec::new(), Vec::new());
     w.told(super::activate(&[]));
-    let mut sent = w.told(Body::Pull { object: head("o"), base: None });
+    let mut sent = w.start_push(PRIMARY, head("o"));
     while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
         let pairs = chunk.xattrs.iter().chain(&chunk.omap).map(|(_, value)| value);
         let large = pairs.chain([&chunk.omap_header]).filter(|value| value.len() >= LARGE);
@@ -194,7 +173,7 @@ fn a_push_names_a_damaged_large_value_and_copies_the_rest() {
         assert_eq!(source.result_of("o", large_writes().into()), 0);
         let mut source = source.with_rotten(byte);
         let mut target = member(&[head("o")], 0);
-        send(&mut source, &mut target, &head("o"), true);
+        send(&mut source, &mut target, &head("o"));
 
         let others = Vec::from_iter((1..=4).filter(|other| *other != byte));
         assert_eq!(large_values_of(&mut target), (others, vec![kind]));
@@ -210,7 +189,7 @@ fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
         let mut writes = Vec::from(large_writes());
         writes[0] = Op::set_xattr(b"a", &[[1; LARGE - 1].as_slice(), &[9]].concat());
         assert_eq!(source.result_of("o", writes), 0);
-        send(&mut source.with_rotten(byte), &mut target, &head("o"), true);
+        send(&mut source.with_rotten(byte), &mut target, &head("o"));
 
         let expected =
             if byte == 1 { (vec![2, 3, 4], vec![1]) } else { (vec![1, 2, 3, 4], vec![]) };
@@ -223,7 +202,7 @@ fn outdated_replica() -> World {
     let mut old = World::upgraded();
     assert_eq!(old.result_of("o", large_writes().into()), 0);
     let mut target = member(&[head("o")], 0);
-    send(&mut old, &mut target, &head("o"), true);
+    send(&mut old, &mut target, &head("o"));
     target.told(super::activate(&[]));
     let mut target = target.restarted();
     target.told(Body::Prepare { wipe: false, objects: vec![head("o")], keep: false });
@@ -238,10 +217,10 @@ fn an_old_value_that_cannot_be_read_does_not_end_the_search_for_another() {
         let mut source = source.with_rotten(1).with_rotten(3);
         let mut target = outdated_replica().with_rotten(bad);
 
-        for _ in 0..4 * READS {
-            let mut next = Some(Body::Pull { object: head("o"), base: None });
-            while let Some((_, push)) = next.and_then(|body| source.told(body).pop()) {
-                next = target.told(push).pop().map(|(_, ack)| ack);
+        for _ in 0..16 {
+            let mut next = source.start_push(PRIMARY, head("o")).pop();
+            while let Some((_, push)) = next {
+                next = target.told(push).pop().and_then(|(_, ack)| source.told(ack).pop());
             }
         }
 
@@ -255,12 +234,12 @@ fn an_outdated_copy_supplies_a_value_that_was_copied_as_lost() {
     let mut source = World::upgraded();
     assert_eq!(source.result_of("o", large_writes().into()), 0);
     let mut copy = member(&[head("o")], 0);
-    send(&mut source.with_rotten(2), &mut copy, &head("o"), true);
+    send(&mut source.with_rotten(2), &mut copy, &head("o"));
     assert_eq!(large_values_of(&mut copy), (vec![1, 3, 4], vec![1]));
 
     let (mut copy, mut target) = (copy.restarted(), outdated_replica());
     copy.told(super::activate(&[]));
-    send(&mut copy, &mut target, &head("o"), true);
+    send(&mut copy, &mut target, &head("o"));
     assert_eq!(large_values_of(&mut target), (vec![1, 2, 3, 4], vec![]));
 }
 

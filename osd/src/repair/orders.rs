@@ -1,0 +1,182 @@
+//! Repairs the copies that a scrub has found to be bad, one object at a time and under its lock.
+//!
+//! The primary repairs its own copy first, and then orders each replica to do the same. A copy that
+//! only cannot be read gets its bad parts. One that differs from the right copies is replaced.
+
+use super::Repair;
+use crate::context::exchange::{Event, ExchangeId};
+use crate::context::{PgContext, PgTask, ScrubAction, ScrubLevel};
+use crate::recovery::pull::{self, Trust};
+use crate::scrub::{Finding, Findings, shard_error};
+use messenger::messages::peer::{Body, Remedy};
+use types::{HObject, OsdId};
+
+/// The orders of one PG in one interval.
+#[derive(Debug, Default)]
+pub struct Orders {
+    /// On the primary, whether a task gives orders.
+    is_repairing: bool,
+    /// The order whose replica may pull its object from this primary.
+    given: Option<Given>,
+    /// The number of the last order that was given or taken.
+    last: u32,
+    /// On a replica, whether it has been carried out.
+    is_done: bool,
+}
+
+#[derive(Debug)]
+struct Given {
+    to: OsdId,
+    object: HObject,
+    exchange: ExchangeId,
+}
+
+impl Orders {
+    /// The exchange of the order for which this primary has locked `object`, if `osd` has one.
+    pub fn given_to(&self, osd: OsdId, object: &HObject) -> Option<ExchangeId> {
+        let given = self.given.as_ref().filter(|given| given.to == osd && given.object == *object);
+        given.map(|given| given.exchange)
+    }
+
+    pub fn is_repairing(&self) -> bool {
+        self.is_repairing
+    }
+}
+
+/// Repairs each finding that has a right copy, and then requests a deep scrub. With `is_ordered`,
+/// copies that all have bad parts also complete each other.
+pub fn start(cx: &mut PgContext<'_>, findings: &Findings, is_ordered: bool) {
+    let is_repairable =
+        |finding: &Finding| !finding.right.is_empty() || is_ordered && finding.is_unreadable();
+    let findings = findings.iter().filter(|(_, finding)| is_repairable(finding));
+    let findings = Vec::from_iter(findings.map(|(object, found)| (object.clone(), found.clone())));
+    if findings.is_empty() || std::mem::replace(&mut cx.pg.orders().is_repairing, true) {
+        return;
+    }
+
+    let me = cx.me;
+    cx.spawn(async move |task| {
+        for (object, finding) in findings {
+            let _lock = task.lock(object.hash).await;
+            let is_repaired = repair_copies(&task, me, &object, &finding).await;
+            task.with(move |cx| cx.pg.count_repaired(is_repaired.into())).await;
+        }
+        task.with(|cx| {
+            cx.pg.orders().is_repairing = false;
+            cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Deep));
+        })
+        .await;
+    });
+}
+
+/// Returns whether all copies are right now.
+async fn repair_copies(task: &PgTask, me: OsdId, object: &HObject, finding: &Finding) -> bool {
+    let remedy_of = |osd: OsdId| match finding.shown[&osd].errors {
+        shard_error::READ => Remedy::Mend,
+        _ => Remedy::Replace,
+    };
+    let is_bad = |osd: &OsdId| !finding.right.contains(osd);
+    let others = Vec::from_iter(finding.shown.keys().copied().filter(|osd| *osd != me));
+
+    let mut is_right = true;
+    if finding.shown.contains_key(&me) && is_bad(&me) {
+        is_right = match finding.right.is_empty() {
+            true => apply(task, object, Remedy::Mend, &others, Trust::SameVersion).await,
+            false => apply(task, object, remedy_of(me), &finding.right, Trust::Any).await,
+        };
+    }
+
+    // Beside release 0.6.0 a replica cannot fetch parts, and needs an intact object to pull.
+    let may_mend = task.with(|cx| cx.view.map.all_run_this_release()).await;
+    let mut are_right = is_right;
+    for osd in others.into_iter().filter(is_bad) {
+        let remedy = if may_mend { remedy_of(osd) } else { Remedy::Replace };
+        are_right &= (is_right || remedy == Remedy::Mend) && order(task, osd, object, remedy).await;
+    }
+    are_right
+}
+
+/// Repairs the local copy, and returns whether it is intact. A torn one can only be replaced.
+async fn apply(
+    task: &PgTask,
+    object: &HObject,
+    remedy: Remedy,
+    sources: &[OsdId],
+    trust: Trust,
+) -> bool {
+    let own = object.clone();
+    if remedy == Remedy::Replace || task.with(move |cx| cx.pg.local.is_dirty(&own)).await {
+        return pull::replace(task, object, sources, trust).await;
+    }
+
+    let mut repair = Repair::new(task, object);
+    let error = repair.check_all().await.err();
+    let Some(error) = error.as_ref().or(repair.lost.first().map(|lost| &lost.error)) else {
+        return true;
+    };
+    task.alarm(format!("no other replica has sent what {object} lacks: {error}")).await;
+    false
+}
+
+/// Has a replica repair its copy. Returns false if it falls silent.
+async fn order(task: &PgTask, to: OsdId, object: &HObject, remedy: Remedy) -> bool {
+    let next = task.with(|cx| {
+        let orders = cx.pg.orders();
+        // No order follows the last number, until the next interval.
+        orders.last = orders.last.checked_add(1)?;
+        Some(orders.last)
+    });
+    let Some(number) = next.await else { return false };
+
+    let exchange = task.exchange(move |from, body| {
+        from == to && matches!(body, Body::Repaired { number: done, .. } if *done == number)
+    });
+    let given = Given { to, object: object.clone(), exchange: exchange.id() };
+    task.with(|cx| cx.pg.orders().given = Some(given)).await;
+    exchange.expect(to);
+    let is_done = loop {
+        task.send(to, Body::Repair { object: object.clone(), number, remedy }).await;
+        match exchange.next().await {
+            Event::Repeat(_) => {}
+            event => break matches!(event, Event::Reply(..)),
+        }
+    };
+
+    let own = object.clone();
+    task.with(move |cx| {
+        // No chunk may follow when clients use the object again.
+        cx.pg.orders().given = None;
+        cx.cancel_push(to, &own);
+    })
+    .await;
+    task.alarm(match is_done {
+        true => format!("osd.{to} has repaired {object}"),
+        false => format!("osd.{to} has not replaced its copy of {object}"),
+    })
+    .await;
+    is_done
+}
+
+/// Takes the primary's order. A repetition may arrive when clients already use the object again.
+pub fn on_order(cx: &mut PgContext<'_>, from: OsdId, object: HObject, number: u32, remedy: Remedy) {
+    if !cx.pg.is_replica() || cx.pg.mapping().primary != Some(from) {
+        return;
+    }
+    let orders = cx.pg.orders();
+    if number <= orders.last {
+        let is_done = number < orders.last || orders.is_done;
+        return is_done.then(|| cx.send(from, Body::Repaired { object, number })).unwrap_or(());
+    }
+
+    (orders.last, orders.is_done) = (number, false);
+    cx.spawn(async move |task| {
+        // The scrub that follows shows whether it has helped.
+        apply(&task, &object, remedy, &[from], Trust::Any).await;
+        task.with(move |cx| {
+            let orders = cx.pg.orders();
+            orders.is_done |= orders.last == number;
+            cx.send(from, Body::Repaired { object, number });
+        })
+        .await;
+    });
+}
