@@ -10,8 +10,5 @@ pub mod messages;
 pub mod mon_client;
 pub mod oversized;
 pub mod table;
-/// The name of [`link`] in earlier releases.
-#[doc(hidden)]
-pub use link as session;
 pub use link::legacy;
 pub use message::{Data, Message};

@@ -172,13 +172,6 @@ impl Messenger {
         id
     }
 
-    /// Credentials for the next reconnect of a lossless session (tickets expire).
-    pub fn set_credentials(&mut self, conn: ConnId, credentials: ClientAuth) {
-        if let Some(s) = self.sessions.get_mut(&conn) {
-            s.credentials = Some(credentials);
-        }
-    }
-
     /// Sends, or queues while the session is not ready. Dropped if the session is gone.
     #[inline]
     pub fn send<H>(

@@ -1,7 +1,6 @@
 //! One client: requests in, completions out.
 
-pub use crate::failure::Failure;
-
+use crate::failure::Failure;
 use crate::notice::{Heard, Notified, WatchId};
 use crate::objecter::{Objecter, ObjecterEvent, Owner, Tid};
 use crate::op::{ObjectOp, OpReply, OpSpec};

@@ -20,14 +20,6 @@ fn mix(a: &mut u32, b: &mut u32, c: &mut u32) {
     *c = c.wrapping_sub(*a).wrapping_sub(*b) ^ (*b >> 15);
 }
 
-pub fn hash1(mut a: u32) -> u32 {
-    let mut h = SEED ^ a;
-    let (mut b, mut x, mut y) = (a, X, Y);
-    mix(&mut b, &mut x, &mut h);
-    mix(&mut y, &mut a, &mut h);
-    h
-}
-
 #[inline]
 pub fn hash2(mut a: u32, mut b: u32) -> u32 {
     let mut h = SEED ^ a ^ b;
@@ -60,20 +52,6 @@ pub fn hash4(mut a: u32, mut b: u32, mut c: u32, mut d: u32) -> u32 {
     mix(&mut y, &mut b, &mut h);
     mix(&mut c, &mut x, &mut h);
     mix(&mut y, &mut d, &mut h);
-    h
-}
-
-pub fn hash5(mut a: u32, mut b: u32, mut c: u32, mut d: u32, mut e: u32) -> u32 {
-    let mut h = SEED ^ a ^ b ^ c ^ d ^ e;
-    let (mut x, mut y) = (X, Y);
-    mix(&mut a, &mut b, &mut h);
-    mix(&mut c, &mut d, &mut h);
-    mix(&mut e, &mut x, &mut h);
-    mix(&mut y, &mut a, &mut h);
-    mix(&mut b, &mut x, &mut h);
-    mix(&mut y, &mut c, &mut h);
-    mix(&mut d, &mut x, &mut h);
-    mix(&mut y, &mut e, &mut h);
     h
 }
 

@@ -91,11 +91,6 @@ impl Code {
         self.data_count + self.parity_count
     }
 
-    /// How many positions at the front of an acting set keep the PG's log: m + 1.
-    pub fn log_position_count(self) -> usize {
-        self.parity_count + 1
-    }
-
     /// The index of the chunk that a position of the acting set stores.
     pub fn chunk_at(self, position: usize) -> usize {
         assert!(position < self.chunk_count(), "{self:?} has no position {position}");

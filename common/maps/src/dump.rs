@@ -62,15 +62,6 @@ pub fn flag_names(flags: u32) -> Vec<&'static str> {
     FLAG_NAMES.iter().filter(|(bit, _)| flags & bit != 0).map(|(_, name)| *name).collect()
 }
 
-/// The bits of a flag name; `pause` is both directions, `full` the legacy flag.
-pub fn flag_by_name(name: &str) -> Option<u32> {
-    match name {
-        "pause" => Some(map_flags::PAUSE),
-        "full" => Some(map_flags::FULL),
-        _ => FLAG_NAMES.iter().find(|(_, n)| *n == name).map(|(bit, _)| *bit),
-    }
-}
-
 /// Names of [`osd_map::osd_state`] bits, sorted.
 pub fn state_names(state: u32) -> BTreeSet<&'static str> {
     let bits = (0..32).filter(|bit| state & (1 << bit) != 0);

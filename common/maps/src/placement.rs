@@ -50,10 +50,6 @@ impl Mapping {
     pub fn keepers(&self) -> &[i32] {
         if self.held.is_empty() { &self.up } else { &self.held }
     }
-    #[deprecated = "renamed to `keepers`"]
-    pub fn home(&self) -> &[i32] {
-        self.keepers()
-    }
     /// Every OSD that the map names for the PG. One may come several times.
     pub fn named_osds(&self) -> impl Iterator<Item = OsdId> + '_ {
         let all = self.acting.iter().chain(&self.up).chain(&self.held);
@@ -141,11 +137,6 @@ impl OsdMap {
     /// Whether an object with this placement hash is in `pg`.
     pub fn pg_holds(&self, pg: PgId, hash: u32) -> bool {
         self.pools.get(&pg.pool).is_some_and(|pool| pool.seed_of_hash(hash) == pg.seed)
-    }
-
-    #[deprecated = "renamed to `shard_root_of`"]
-    pub fn home_of(&self, pg: PgId) -> PgId {
-        self.shard_root_of(pg)
     }
 
     /// The PG whose store shard `pg` has in every OSD ([`crate::PgPool::shard_root_seed`]).
@@ -338,11 +329,6 @@ impl OsdMap {
         } else {
             self.pg_temp.insert(pg, entry);
         }
-    }
-
-    #[deprecated = "renamed to `pg_to_keepers`"]
-    pub fn pg_to_home(&self, pg: PgId, scratch: &mut Scratch) -> Vec<i32> {
-        self.pg_to_keepers(pg, scratch)
     }
 
     /// Where `pg` is kept while all its OSDs are up: on its held set, or else where CRUSH and the upmaps put it.

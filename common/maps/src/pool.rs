@@ -296,11 +296,6 @@ impl PgPool {
         stable_mod(hash, self.pg_num, pg_mask(self.pg_num))
     }
 
-    #[deprecated = "renamed to `shard_root_seed`"]
-    pub fn home_seed(&self, seed: u32) -> u32 {
-        self.shard_root_seed(seed)
-    }
-
     /// The PG with which this one shares a store shard in every OSD: itself, or the one that it was split from when the
     /// pool had fewer PGs than OSDs have store shards.
     pub fn shard_root_seed(&self, seed: u32) -> u32 {

@@ -101,7 +101,6 @@ const MODE_READ: u16 = 0x1000;
 const MODE_WRITE: u16 = 0x2000;
 const MODE_CACHE: u16 = 0x8000;
 const TYPE_MASK: u16 = 0x0f00;
-const TYPE_ATTR: u16 = 0x0300;
 const TYPE_PG: u16 = 0x0500;
 
 impl OpCode {
@@ -136,9 +135,6 @@ impl OpCode {
                 | Self::TRIMTRUNC
                 | Self::CMPEXT
         )
-    }
-    pub fn uses_xattr(self) -> bool {
-        self.0 & TYPE_MASK == TYPE_ATTR
     }
 }
 impl std::fmt::Debug for OpCode {
