@@ -44,10 +44,6 @@ impl AuthServer for OneKey {
     fn service_secret(&mut self, _: EntityKind, _: u64) -> Option<CryptoKey> {
         Some(KEY)
     }
-    /// The seeds have tickets of both kinds.
-    fn takes_untagged(&mut self, _: EntityKind, _: u64) -> bool {
-        true
-    }
     fn current_secret(&mut self, _: EntityKind) -> Option<(u64, CryptoKey)> {
         Some((1, KEY))
     }
@@ -214,10 +210,9 @@ pub fn cephx(bytes: &[u8]) {
     let _ = ExpiringKey::from_slice(bytes);
     let _ = CryptoKey::from_slice(bytes);
     // What follows decryption, too: a holder of the key may send anything.
-    let sealed =
-        Bytes::from(KEY.seal(Usage::TicketInfo, &mut rng, |out| out.extend_from_slice(bytes)));
-    let blob = TicketBlob { secret_id: 1, blob: sealed };
-    let _ = TicketInfo::open_untagged(&blob, &KEY);
+    let context = [&b"kermes ticket\n"[..], &1u64.to_le_bytes()].concat();
+    let sealed = KEY.seal_tagged(&context, &mut rng, |out| out.extend_from_slice(bytes));
+    let _ = TicketInfo::open(&TicketBlob { secret_id: 1, blob: sealed.into() }, &KEY);
     let _ = KEY.open_tagged(b"", bytes);
     let _ = CryptoKey::aes256k(wall, [7; 32]).open(Usage::TicketInfo, bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {

@@ -73,10 +73,6 @@ pub struct AuthService {
     /// Entities as the next log entry leaves them: `None` is removed.
     staged: BTreeMap<AuthName, Option<EntityAuth>>,
     staged_rotating: Option<BTreeMap<u32, RotatingSecrets>>,
-    /// By service, the first secret all of whose tickets have a tag; every one where none is named.
-    tagged_from: BTreeMap<u32, u64>,
-    /// `global_id_end` when `tagged_from` was stored.
-    tagged_at: u64,
     /// Ids below it are set aside, committed.
     global_id_end: u64,
     /// The next batch begins here at the earliest.
@@ -135,8 +131,6 @@ impl AuthService {
             rotating: BTreeMap::new(),
             staged: BTreeMap::new(),
             staged_rotating: None,
-            tagged_from: BTreeMap::new(),
-            tagged_at: 0,
             global_id_end: GLOBAL_ID_FIRST,
             global_id_floor: 0,
             own_ids: 0..0,
@@ -148,13 +142,6 @@ impl AuthService {
         };
         for (key, value) in store {
             service.apply(key, Some(value))?;
-        }
-        if service.tagged_at != service.global_id_end {
-            // Every start of a monitor sets ids aside. The last one was of a release that says nothing
-            // of tags, and makes none: what it has sealed is still about.
-            let after = |secrets: &RotatingSecrets| secrets.current().map_or(0, |(id, _)| id + 1);
-            let all = service.rotating.iter();
-            service.tagged_from = all.map(|(kind, secrets)| (*kind, after(secrets))).collect();
         }
         // Those of the time before may have been given.
         service.discard_ids();
@@ -217,9 +204,6 @@ impl AuthService {
         } else if kv::name_in(key, "auth/ids_of") == Some(&self.mon) {
             let mut r = Reader::new(value.unwrap_or(&[0; 16]));
             (self.own_ids, self.own_ids_wanted) = (r.get()?..r.get()?, false);
-        } else if key == kv::key("auth", "tagged") {
-            let mut r = Reader::new(value.unwrap_or(&[0; 12]));
-            (self.tagged_at, self.tagged_from) = (r.get()?, r.get()?);
         }
         self.pending.apply(key, value)
     }
@@ -257,9 +241,8 @@ impl AuthService {
             out.push(kv::put("auth/ids_of", &mon, ids));
         }
         out.push(kv::put("auth", "global_id", end.to_vec()));
-        let mut tagged = end.to_vec();
-        self.tagged_from.encode(&mut tagged);
-        out.push(kv::put("auth", "tagged", tagged));
+        // Without this, a monitor of 0.6.0 that restarts accepts tickets without a tag.
+        out.push(kv::put("auth", "tagged", (end, 0u32).to_vec()));
     }
 
     pub fn has_staged(&self) -> bool {
@@ -450,9 +433,6 @@ impl AuthServer for AuthService {
         }
         self.rotating.get(&(service as u32))?.get(id)
     }
-    fn takes_untagged(&mut self, service: EntityKind, id: u64) -> bool {
-        self.tagged_from.get(&(service as u32)).is_some_and(|first| id < *first)
-    }
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)> {
         let (id, secret) = self.rotating.get(&(service as u32))?.current()?;
         if service != EntityKind::Auth {
@@ -558,50 +538,6 @@ mod tests {
         assert_eq!(id2, id + 1);
         assert_eq!(auth.service_secret(EntityKind::Osd, id), Some(key));
         assert_eq!(auth.rotating(EntityKind::Osd).unwrap().secrets.len(), 3);
-    }
-
-    /// Leaves the store as a monitor does that knows nothing of tags.
-    fn older_release_runs(store: &mut KvMap) {
-        let end = u64::from_slice(&store[&kv::key("auth", "global_id")]).unwrap();
-        store.insert(kv::key("auth", "global_id"), (end + GLOBAL_ID_BATCH).to_vec());
-    }
-
-    #[test]
-    fn tickets_without_a_tag_count_until_their_secrets_are_gone() {
-        let mut store = KvMap::new();
-        let start =
-            |store: &KvMap| AuthService::load(AuthConfig::default(), store, "a", [7; 32]).unwrap();
-        let commit = |auth: &mut AuthService, store: &mut KvMap| {
-            let mut changes = Vec::new();
-            auth.stage(&mut changes);
-            for change in changes {
-                let KvChange::Put { key, value } = change else { panic!("nothing is removed") };
-                auth.apply(&key, Some(&value)).unwrap();
-                store.insert(key, value);
-            }
-        };
-        let untagged = |auth: &mut AuthService| -> Vec<u64> {
-            (0..9).filter(|id| auth.takes_untagged(EntityKind::Osd, *id)).collect()
-        };
-        let mut auth = start(&store);
-        auth.rotate(NOW);
-        commit(&mut auth, &mut store);
-        assert_eq!(untagged(&mut auth), [0u64; 0], "a new cluster");
-        assert_eq!(untagged(&mut start(&store)), [0u64; 0], "a restart");
-        // The first start after an upgrade, or after the older release was tried again.
-        older_release_runs(&mut store);
-        let mut auth = start(&store);
-        assert_eq!(auth.current_secret(EntityKind::Osd).unwrap().0, 2);
-        assert_eq!(untagged(&mut auth), [0, 1, 2]);
-        commit(&mut auth, &mut store);
-        let mut auth = start(&store);
-        assert_eq!(untagged(&mut auth), [0, 1, 2], "they are still about");
-        for hour in 1..3 {
-            auth.rotate(NOW + Duration::from_secs(hour * 3601));
-            commit(&mut auth, &mut store);
-        }
-        let known = auth.rotating(EntityKind::Osd).unwrap().secrets.keys();
-        assert_eq!(known.copied().collect::<Vec<_>>(), [3, 4, 5], "none of them is left");
     }
 
     /// A service that last heard of secrets before the rotation knows the new current one as its

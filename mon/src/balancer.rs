@@ -226,13 +226,12 @@ fn step(osd: &OsdService, stats: &PgStats, chosen: &[PoolId], limits: Limits) ->
     }
 }
 
-/// Whether a running daemon has another release. Each turn of an upgrade waits until all PGs are clean, and an earlier leader
-/// takes a swap for an operator's `pg_upmap`.
+/// Whether a running daemon has another release. Each turn of an upgrade waits for clean PGs.
 fn is_upgrading(osd: &OsdService, mon: &MonService) -> bool {
     let up = osd.map().osds().filter(|id| osd.map().is_up(*id));
     let of_osds = up.filter_map(|id| osd.metadata(id.0)?["ceph_version"].as_str());
     let of_monitors = mon.map.ranks.iter().map(|name| mon.version_of(name));
-    of_osds.chain(of_monitors).any(compat::is_other_release)
+    of_osds.chain(of_monitors).any(compat::is_other_version)
 }
 
 /// A PG that has yet to count its objects still reports its log.

@@ -42,10 +42,9 @@ pub fn checks(s: &Services) -> Vec<Check> {
     pg_counts(s, map, &mut out);
     pools::checks(s, &mut out);
     hierarchy::checks(s, &mut out);
-    crate::fs_service::health::checks(&s.fs, &s.mon, &mut out);
+    crate::fs_service::health::checks(&s.fs, &mut out);
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());
-    out.extend(crate::qos::check(s));
     out.extend(crate::qos::check_targets(s));
     out.extend(s.catch_up.check(map));
     out.extend(s.catch_up.refusals(map));

@@ -107,8 +107,6 @@ pub struct Log {
     quorum: Option<Quorum>,
     /// The entry that this monitor has proposed, until its outcome is known.
     proposed: Option<Vec<KvChange>>,
-    /// Whether all monitors take long messages in parts, so that the log may grow with the state.
-    pub may_grow: bool,
     /// See [`Log::reserve`].
     is_reserved: bool,
     /// The writes in flight with their IDs, oldest first.
@@ -135,7 +133,6 @@ impl Log {
         Ok(Self {
             name: name.to_owned(),
             state: State::new(state),
-            may_grow: false,
             kept,
             committed,
             quorum: None,
@@ -271,8 +268,7 @@ impl Log {
     /// configuration could end before a monitor has fetched its snapshot.
     fn is_long(&self) -> bool {
         let Some(quorum) = &self.quorum else { return false };
-        let state_bytes = if self.may_grow { self.state.size_bytes() } else { 0 };
-        let scale = (state_bytes / BYTES_MAX.get()).max(1);
+        let scale = (self.state.size_bytes() / BYTES_MAX.get()).max(1);
         ENTRIES_MAX.is_reached_by(quorum.entry_count() / scale)
             || BYTES_MAX.is_reached_by(quorum.size_bytes() / scale)
     }

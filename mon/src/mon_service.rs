@@ -1,20 +1,19 @@
 //! The MonMap, who is in the quorum, and who is connected.
 
 use crate::clocks::Clocks;
-use crate::compat::{self, Ability};
 use crate::disk_room::Rooms;
 use crate::kv::{self, KvMap};
 use crate::members::Members;
 use bytes::Bytes;
-use maps::MonMap;
+use maps::{KermesRelease, MonMap};
 use messenger::messages::quorum::DiskRoom;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader, Result as DecodeResult, versioned};
 use types::node::KvChange;
 use types::{DecodeError, EntityAddrVec, EntityKind, UTime};
 
-/// What a daemon reports about its host. It travels as the middle segment of `OsdBoot` and `Standing`, which is empty
-/// from daemons before 0.3.0.
+/// What a daemon reports about its host and its release. It travels as the middle segment of
+/// `OsdBoot` and `Standing`.
 pub type HostMetadata = BTreeMap<String, String>;
 
 const HOSTS: &str = "monmeta";
@@ -76,10 +75,8 @@ pub struct MonService {
     pub rooms: Rooms,
     /// Soft state: the monitors whose disks are stuck, and how long a write takes there.
     pub stuck_disks: BTreeMap<String, std::time::Duration>,
-    /// Soft state: the version that each other monitor reported last, empty if its release reports none.
+    /// Soft state: the version that each other monitor reported last.
     pub versions: BTreeMap<String, String>,
-    /// Soft state: the level ([`compat`]) that each other monitor reported last.
-    pub levels: BTreeMap<String, u16>,
     /// Soft state: what each monitor, including this one, has reported about its host.
     pub hosts: BTreeMap<String, HostMetadata>,
     /// The committed copy of that. An alert has to name the host of a monitor that is down, also after a restart of the others.
@@ -121,8 +118,7 @@ impl MonService {
             rooms: Rooms::new(),
             stuck_disks: BTreeMap::new(),
             versions: BTreeMap::new(),
-            levels: BTreeMap::new(),
-            hosts: BTreeMap::new(),
+            hosts: [(name.to_owned(), [KermesRelease::own_metadata()].into())].into(),
             stored_hosts: kv::scan(store, HOSTS)
                 .filter_map(|(name, value)| {
                     Some((name.to_owned(), Decode::from_slice(value).ok()?))
@@ -173,18 +169,14 @@ impl MonService {
     pub fn version_of(&self, name: &str) -> &str {
         match self.versions.get(name) {
             _ if name == self.name => crate::VERSION,
-            Some(version) => compat::monitor_version(version),
+            Some(version) => version,
             None => "unknown",
         }
     }
 
-    /// The other monitors that lack an ability, or have not reported to this one.
-    pub fn monitors_without(&self, ability: Ability) -> Vec<&str> {
-        let has_it = |name: &str| {
-            self.levels.get(name).is_some_and(|level| compat::monitor_has(*level, ability))
-        };
-        let others = self.map.ranks.iter().map(String::as_str).filter(|name| *name != self.name);
-        others.filter(|name| !has_it(name)).collect()
+    /// The release that a monitor has reported last, if it has ever reported its number.
+    pub fn release_of(&self, name: &str) -> Option<KermesRelease> {
+        self.host(name)?.get(KermesRelease::KEY)?.parse().ok().map(KermesRelease)
     }
 
     /// Ranks of the monitors in the quorum, ascending.

@@ -31,7 +31,6 @@ mod pool_ops;
 mod probes;
 mod proposer;
 mod publisher;
-mod rejoin;
 mod reports;
 mod stale_store;
 mod startup;
@@ -50,7 +49,7 @@ use crate::mon_service::HostMetadata;
 use crate::osd_service::{OsdStoreError, pg_num};
 use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
-use crate::{autoscaler, commands, disk_room};
+use crate::{autoscaler, commands, compat, disk_room, migrate};
 use callers::Request;
 use context::{Context, Effects, Maps};
 use forwarder::{Forwarder, Role};
@@ -160,7 +159,7 @@ impl Monitor {
         if !config.hostname.is_empty() {
             metadata.insert("hostname".into(), config.hostname.clone());
         }
-        services.mon.hosts.insert(config.name.clone(), metadata);
+        services.mon.hosts.entry(config.name.clone()).or_default().extend(metadata);
     }
 
     /// Also looks for the other monitors at these addresses, and admits them from there.
@@ -306,7 +305,7 @@ impl Monitor {
                 return Ok(());
             }
             let theirs = Standing::from_message(&msg)?;
-            if !self.peers.admit(&mut self.cx, conn, &theirs, msg.version) {
+            if !self.peers.admit(&mut self.cx, conn, &theirs, &msg.middle) {
                 return Ok(());
             }
             self.drive_log(|log, fx| log.reconnected(now, &theirs.name, fx));
@@ -316,7 +315,7 @@ impl Monitor {
         match msg.kind {
             kind::MON_LOG => {
                 let message = LogMessage::from_message(&msg)?;
-                let Some(message) = self.peers.on_log(cx, conn, message) else { return Ok(()) };
+                let message = self.peers.on_log(conn, message);
                 match message.config.cmp(&cx.log.members().config) {
                     Ordering::Equal => self.drive_log(|log, fx| log.handle(now, message, fx)),
                     Ordering::Greater => self.peers.transfer.fetch(cx, conn),
@@ -399,7 +398,6 @@ impl Monitor {
         for conn in tickets::sessions_with_void_tickets(&mut self.cx) {
             self.close_session(conn);
         }
-        self.gate.on_tick(&mut self.cx);
         // The leader may be new, or may not have asked for the map yet.
         for conn in self.gate.waiting().collect::<Vec<_>>() {
             self.send_claim(conn);
@@ -803,7 +801,10 @@ fn tick_services(cx: &mut Context) {
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     s.orphans.on_tick(s.osd.map(), &mut s.config);
-    let mut lines = s.osd.on_tick(now);
+    let mut lines = compat::mark_old_osds_down(now, &mut s.osd);
+    migrate::osd_features(&mut s.osd);
+    compat::complete_upgrade(&mut s.osd, &s.mon);
+    lines.extend(s.osd.on_tick(now));
     lines.extend(s.sick.on_tick(now, &mut s.osd, &s.stats, s.config.flag("kermes_set_aside")));
     s.budget.renew();
     s.snap_purge.on_tick(now.mono, &s.osd, &s.stats);

@@ -1,6 +1,5 @@
 //! The limits on a pool's number of PGs, for operators and for the autoscaler alike.
 
-use crate::compat::{self, Ability};
 use crate::failure::Failure;
 use crate::osd_service::cores::store_shards_max;
 use crate::services::Services;
@@ -41,22 +40,8 @@ pub fn set_pg_num(
             format!("pg_num {n} is below {least}: PGs of different store shards are not merged"),
         ));
     }
-    if n < pool.pg_num
-        && let Some(osd) = compat::osds_without(&services.osd, Ability::MERGES).next()
-    {
-        return Err(Failure::new(
-            errno::EPERM,
-            format!("osd.{osd} cannot merge PGs: it has to run this release first"),
-        ));
-    }
     if n > pool.pg_num_target {
         check_pg_count(services, Some(id), n as u64, pool.size as u64)?;
-    }
-    if let Some(osd) = compat::osds_without(&services.osd, Ability::SPLITS).next() {
-        return Err(Failure::new(
-            errno::EPERM,
-            format!("osd.{osd} cannot split PGs: it has to run this release first"),
-        ));
     }
     let bound = |name| match pool.options.get(&pool_options::find(name)?.0)? {
         PoolOption::Int(bound) if *bound > 0 => Some(*bound),

@@ -5,7 +5,7 @@ use crate::autoscaler_state::Autoscaler;
 use crate::balancer::Balancer;
 use crate::budget::{Budget, Job};
 use crate::clock_jumps::{ClockJumps, Jump};
-use crate::compat::Ability;
+use crate::compat;
 use crate::config_service::ConfigService;
 use crate::crashes::Crashes;
 use crate::fs_service::{FsConfig, FsService};
@@ -101,9 +101,9 @@ impl Services {
     pub fn stage(&mut self, now: UTime) -> (Vec<KvChange>, Option<Drafting>) {
         let mut changes = Vec::new();
         self.fs.stage(now, &mut self.osd, &mut changes);
-        // The flag makes no epoch of its own, because an OSD's boot is what completes an upgrade.
-        if self.osd.has_edits() && self.mon.monitors_without(Ability::RELEASE_0_4).is_empty() {
-            self.osd.require_when_upgraded(Ability::RELEASE_0_4);
+        // The boot that completes an upgrade says so in the same epoch.
+        if self.osd.has_edits() {
+            compat::complete_upgrade(&mut self.osd, &self.mon);
         }
         self.osd.order_stamps(now);
         if self.osd.has_edits() {

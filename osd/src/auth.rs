@@ -12,14 +12,7 @@ use types::enc::Decode;
 #[derive(Debug)]
 pub struct OsdAuth {
     required: Required,
-    secrets: BTreeMap<u64, Secret>,
-}
-
-#[derive(Debug)]
-struct Secret {
-    key: CryptoKey,
-    /// Tickets without a tag are forged.
-    tagged: bool,
+    secrets: BTreeMap<u64, CryptoKey>,
 }
 
 impl OsdAuth {
@@ -31,7 +24,7 @@ impl OsdAuth {
         let mut secrets = BTreeMap::new();
         for key in &reply.keys {
             let Ok(secret) = CryptoKey::from_slice(&key.key) else { return false };
-            secrets.insert(key.id, Secret { key: secret, tagged: key.tagged });
+            secrets.insert(key.id, secret);
         }
         self.secrets = secrets;
         true
@@ -61,10 +54,7 @@ impl AuthServer for OsdAuth {
         self.required.signatures
     }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
-        (service == EntityKind::Osd).then(|| self.secrets.get(&id).map(|secret| secret.key))?
-    }
-    fn takes_untagged(&mut self, _: EntityKind, id: u64) -> bool {
-        self.secrets.get(&id).is_some_and(|secret| !secret.tagged)
+        (service == EntityKind::Osd).then(|| self.secrets.get(&id).copied())?
     }
     fn current_secret(&mut self, _: EntityKind) -> Option<(u64, CryptoKey)> {
         None

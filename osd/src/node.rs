@@ -231,8 +231,7 @@ impl OsdNode {
                 view: None,
                 settings: Settings::new(By::OSD, &config.options),
                 device_failed: false,
-                withheld_features: 0,
-                host: BTreeMap::new(),
+                host: [maps::KermesRelease::own_metadata()].into(),
                 tick_at: Instant::NEVER,
                 undecodable: Default::default(),
                 config,
@@ -244,20 +243,11 @@ impl OsdNode {
 
     /// Sets what `ceph osd metadata` shows about the host.
     pub fn describe_host(&mut self, metadata: BTreeMap<String, String>) {
-        self.core.host = metadata;
+        self.core.host.extend(metadata);
     }
     /// For the simulator, whose objects are small.
     pub fn set_erasure_tuning(&mut self, tuning: crate::backend::Tuning) {
         self.shards.iter_mut().for_each(|shard| shard.tune_backends(tuning));
-    }
-    /// For the simulator: boots with the features of the previous release, so that the cluster behaves as a mixed one.
-    /// It still has those in `kept`.
-    pub fn use_previous_features(&mut self, kept: u64) {
-        self.withhold_features(crate::compat::OPTIONAL_FEATURES & !kept);
-    }
-    /// For the simulator: boots without these features.
-    pub fn withhold_features(&mut self, features: u64) {
-        self.core.withheld_features |= features;
     }
     /// For the simulator: each store shard refuses the transaction of a PG with this number as if it were full.
     pub fn refuse_transaction(&mut self, number: u32) {

@@ -24,12 +24,6 @@ pub const SERVER_PACIFIC: u64 = 1 << 20 | INCARNATION_3;
 /// Not of Ceph: the monitor notes it in the map's features of an OSD (a bit that Ceph has reserved) that
 /// serves placement groups with fewer members, and fills those that are not whole meanwhile.
 pub const JOINS: u64 = 1 << 62;
-/// Not of Ceph: an OSD says at boot that it takes writes with snapshots, and trims removed ones.
-pub const SNAPSHOTS: u64 = 1 << 63;
-/// Not of Ceph: an OSD says at boot that it splits PGs. The bit goes no further than that message.
-pub const SPLITS: u64 = 1 << 55;
-/// The same for merging PGs.
-pub const MERGES: u64 = 1 << 54;
 /// What clients must have to read our maps (jewel tunables, hashpspool, straw2, msgr2 addresses).
 pub const REQUIRED_OF_CLIENTS: u64 = 0x0c01_0200_4204_0000;
 

@@ -151,20 +151,9 @@ impl TicketInfo {
     }
 
     pub fn open(blob: &TicketBlob, secret: &CryptoKey) -> std::result::Result<Self, CephxError> {
-        Self::read(&secret.open_tagged(&tagged(blob.secret_id), &blob.blob)?)
-    }
-
-    /// Opens a ticket that may have no tag: what it says is worth no more than its holder.
-    pub fn open_untagged(
-        blob: &TicketBlob,
-        secret: &CryptoKey,
-    ) -> std::result::Result<Self, CephxError> {
-        Self::read(&secret.open(Usage::TicketInfo, &blob.blob)?)
-    }
-
-    /// What follows is filling, and a tag.
-    fn read(plain: &[u8]) -> std::result::Result<Self, CephxError> {
-        let mut r = Reader::new(plain);
+        let plain = secret.open_tagged(&tagged(blob.secret_id), &blob.blob)?;
+        // Filling and the tag follow the session key.
+        let mut r = Reader::new(&plain);
         r.skip("ticket version", 1)?;
         Ok(Self { ticket: r.get()?, session_key: r.get()? })
     }
@@ -183,12 +172,8 @@ fn open_ticket(
     service: EntityKind,
     blob: &TicketBlob,
 ) -> std::result::Result<TicketInfo, CephxError> {
-    let id = blob.secret_id;
-    let secret = auth.service_secret(service, id).ok_or(CephxError::Refused(EACCES))?;
-    match auth.takes_untagged(service, id) {
-        true => TicketInfo::open_untagged(blob, &secret),
-        false => TicketInfo::open(blob, &secret),
-    }
+    let secret = auth.service_secret(service, blob.secret_id).ok_or(CephxError::Refused(EACCES))?;
+    TicketInfo::open(blob, &secret)
 }
 
 /// A new ticket of one service: what its holder gets and the blob that goes with it.

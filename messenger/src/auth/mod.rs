@@ -191,11 +191,6 @@ pub trait AuthServer {
     }
     /// The secret with this id of this service, if it still counts (previous, current or next).
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey>;
-    /// Whether this secret may have sealed tickets without a tag, as monitors of the release before
-    /// this one make them. Nothing keeps their holders from changing what they say.
-    fn takes_untagged(&mut self, _service: EntityKind, _id: u64) -> bool {
-        false
-    }
     /// The secret that new tickets of this service are sealed with. Monitors only.
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)>;
     /// How long new tickets are good for (Ceph: 3 days for AUTH, 1 hour for services).

@@ -57,9 +57,6 @@ impl AuthServer for Called<'_> {
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         self.auth.service_secret(service, id)
     }
-    fn takes_untagged(&mut self, service: EntityKind, id: u64) -> bool {
-        self.auth.takes_untagged(service, id)
-    }
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)> {
         self.auth.current_secret(service)
     }

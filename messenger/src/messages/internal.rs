@@ -238,27 +238,9 @@ impl SlowOps {
     }
 }
 
-/// In [`OsdBoot::features`], which alone carries it: the OSD refuses clients in blocklisted networks.
-pub const FENCES_RANGES: u64 = 1 << 49;
-/// In [`OsdBoot::features`]: the OSD stores erasure-coded pools.
-pub const ERASURE_CODING: u64 = 1 << 53;
-/// In [`OsdBoot::features`]: it also stores those whose first positions have the data chunks.
-pub const DATA_FIRST: u64 = 1 << 50;
-/// In [`OsdBoot::features`]: the OSD obeys weights and limits ([`super::qos`]).
-pub const FAIR_SHARES: u64 = 1 << 45;
-/// In [`OsdBoot::features`]: the OSD obeys latency targets.
-pub const LATENCY_TARGETS: u64 = 1 << 51;
-/// In [`OsdBoot::features`]: the OSD runs release 0.3.0 or later.
-pub const RELEASE_0_3: u64 = 1 << 38;
-/// In [`OsdBoot::features`]: the OSD runs release 0.4.0 or later.
-pub const RELEASE_0_4: u64 = 1 << 44;
-
-// Every OSD also offers Ceph's features, so a bit among those would be set by all earlier releases.
-const _: () = {
-    let erasure = ERASURE_CODING | DATA_FIRST;
-    let own = FENCES_RANGES | erasure | FAIR_SHARES | LATENCY_TARGETS | RELEASE_0_3 | RELEASE_0_4;
-    assert!(own & types::features::PACIFIC == 0);
-};
+/// [`OsdBoot::features`]: Ceph's, and the bits that monitors of 0.6.0 require of an OSD
+/// (docs/formats.md#releases).
+pub const BOOT_FEATURES: u64 = types::features::PACIFIC | 0xc0fe_3040_0000_0000;
 
 /// OSD to monitor: I am up. Answered by the map in which it is.
 #[derive(Debug, Clone, PartialEq)]
@@ -428,8 +410,6 @@ pub struct RotatingKey {
     /// A CryptoKey in Ceph's encoding.
     pub key: Bytes,
     pub expires: UTime,
-    /// Every ticket that it has sealed has a tag: one without is forged.
-    pub tagged: bool,
 }
 impl TypedMessage for RotatingKeysReply {
     const KIND: u16 = kind::ROTATING_KEYS_REPLY;
@@ -440,7 +420,8 @@ impl TypedMessage for RotatingKeysReply {
             key: Some(Vec::from(&k.key[..])),
             expires_sec: k.expires.sec,
             expires_nsec: k.expires.nsec,
-            tagged: k.tagged,
+            // Otherwise an OSD of 0.6.0 accepts tickets without a tag.
+            tagged: true,
         };
         let keys = Some(self.keys.iter().map(key).collect());
         build(&schema::RotatingKeysReply { service: self.service, keys }, out);
@@ -452,7 +433,6 @@ impl TypedMessage for RotatingKeysReply {
             id: k.id,
             key: k.key.unwrap_or_default().into(),
             expires: UTime { sec: k.expires_sec, nsec: k.expires_nsec },
-            tagged: k.tagged,
         };
         let keys = t.keys.unwrap_or_default().into_iter().map(key).collect();
         Ok(Self { service: t.service, keys })

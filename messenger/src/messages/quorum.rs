@@ -276,15 +276,14 @@ pub struct Standing {
     /// By its clock.
     pub now: UTime,
     pub room: DiskRoom,
-    /// How long a write to its store takes. Releases before 0.4.0 report zero.
+    /// How long a write to its store takes.
     pub disk_delay: std::time::Duration,
-    /// As `ceph versions` shows it; empty from release 0.1.0. It travels as the data segment.
+    /// As `ceph versions` shows it. It travels as the data segment.
     pub version: String,
 }
 impl TypedMessage for Standing {
     const KIND: u16 = kind::MON_STANDING;
-    /// The encoding is that of version 1. The number tells other monitors which replicated state the sender
-    /// understands (its level in `mon::compat`).
+    /// The encoding is that of version 1. Monitors of 0.6.0 take a lower number for an old release.
     const VERSION: u16 = 6;
     const PRIORITY: u16 = priority::HIGH;
     fn encode_front(&self, out: &mut Vec<u8>) {

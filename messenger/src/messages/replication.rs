@@ -140,10 +140,10 @@ impl SpaceReport {
 }
 
 const REP_OP_HEADER: usize = 32;
-/// The offset of a [`RepOp`]'s flags, which earlier releases skip.
+/// The offset of a [`RepOp`]'s flags.
 const FLAGS_AT: usize = 1;
 const TAIL_REPLIES: u8 = 1;
-/// Releases up to 0.5.0 do not set it. They ignore acknowledgements on sessions that they dialled.
+/// Always set. Without it, a replica of 0.6.0 does not answer on the session of the write.
 const TAKES_ANSWERS: u8 = 2;
 /// The flag of an acknowledgement without a report of free space.
 const IS_ANSWER: u32 = 8;
@@ -211,7 +211,6 @@ impl RepOp {
         let changes = get_changes(&mut r, front, data)?;
         r.finish("replicated write")?;
         let tail_replies = front[FLAGS_AT] & TAIL_REPLIES != 0;
-        let session = session.filter(|_| front[FLAGS_AT] & TAKES_ANSWERS != 0);
         Ok((head, Self { entry, changes, complete, tail_replies, session }))
     }
 }

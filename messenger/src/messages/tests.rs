@@ -475,7 +475,6 @@ fn our_own_messages_round_trip() {
         id: 3,
         key: Bytes::from_static(b"key"),
         expires: UTime { sec: 4, nsec: 5 },
-        tagged: true,
     }];
     round_trip(internal::RotatingKeysReply { service: 4, keys });
     let pgs = vec![(pg(), vec![OsdId(4)])];

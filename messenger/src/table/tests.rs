@@ -3,7 +3,6 @@
 mod called;
 mod oversized;
 mod throttle;
-mod upgrade;
 
 use super::*;
 use crate::auth::cephx::tests::Keys;

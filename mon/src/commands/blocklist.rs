@@ -1,8 +1,7 @@
 //! `osd blocklist`: clients and networks that OSDs refuse, so that a lost client cannot write any more.
 
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::compat::{self, Ability};
+use super::{Args, Cx, Failure, Outcome, Reply, answer};
 use crate::text;
 use maps::OsdMap;
 use serde_json::{Value, json};
@@ -83,9 +82,6 @@ fn edit(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let is_older = args.prefix() == "osd blacklist" && args.has("blacklistop");
     match args.need(if is_older { "blacklistop" } else { "blocklistop" })?.as_str() {
         "add" => {
-            if addr.kind == AddrKind::Cidr {
-                check_ranges_are_enforced(cx)?;
-            }
             let seconds =
                 args.float("expire")?.filter(|s| *s > 0.0).unwrap_or(DEFAULT_SECONDS).min(1e9);
             let until = cx.now.wall + Duration::from_secs_f64(seconds);
@@ -98,17 +94,6 @@ fn edit(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             None => format!("{shown} isn't blocklisted"),
         })),
         _ => Err(Failure::invalid("blocklistop is add or rm")),
-    }
-}
-
-/// The caller takes success as proof that the network is fenced, and OSDs of earlier releases ignore ranges.
-fn check_ranges_are_enforced(cx: &Cx<'_>) -> Result<(), Failure> {
-    match compat::up_osds_without(&cx.services.osd, Ability::RANGE_BLOCKLIST).next() {
-        None => Ok(()),
-        Some(osd) => Err(Failure::new(
-            errno::EOPNOTSUPP,
-            format!("osd.{osd} cannot blocklist a range: it has to run this release first"),
-        )),
     }
 }
 

@@ -1,11 +1,7 @@
 //! The choice of cephx's ciphers (`mon set`), and the checks that every new key passes (docs/security.md#key-types).
-//!
-//! Monitors before 0.3.0 know neither aes256k nor pending keys, so neither is stored until all monitors are upgraded. The first
-//! use adds the cephx settings to the MonMap, which records that and keeps earlier monitors out.
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::compat::{self, Ability};
 use maps::ciphers::{AuthSettings, Cipher, UnknownCipher};
 use messenger::auth::AuthName;
 use messenger::auth::crypto::CryptoKey;
@@ -28,44 +24,17 @@ fn invalid(error: UnknownCipher) -> Failure {
     Failure::invalid(error.to_string())
 }
 
-/// Fails unless all monitors understand aes256k, pending keys and the MonMap's cephx settings.
-pub fn require_upgraded_monitors(cx: &mut Cx<'_>) -> Result<(), Failure> {
-    let mon = &mut cx.services.mon;
-    if mon.view().auth.is_some() {
-        return Ok(());
-    }
-    if let Some(name) = mon.monitors_without(Ability::KEY_TYPES).first() {
-        let since = Ability::KEY_TYPES.since;
-        let text =
-            format!("this needs Kermes {since} on all monitors; mon.{name} is older or down");
-        return Err(Failure::new(errno::EOPNOTSUPP, text));
-    }
-    mon.edit(cx.now.wall).auth = Some(AuthSettings::default());
-    Ok(())
-}
-
-fn require_upgraded_osds(cx: &Cx<'_>) -> Result<(), Failure> {
-    compat::osd_that_may_lack(&cx.services.osd, Ability::KEY_TYPES).map_or(Ok(()), |osd| {
-        let since = Ability::KEY_TYPES.since;
-        let text =
-            format!("aes256k needs Kermes {since} on all OSDs; osd.{osd} has not started with it");
-        Err(Failure::new(errno::EOPNOTSUPP, text))
-    })
-}
-
 /// Fails unless `name` could authenticate with a key of this type.
 pub fn check_key_type(cx: &mut Cx<'_>, name: &AuthName, cipher: Cipher) -> Result<(), Failure> {
     if !cx.services.mon.view().auth().allowed.contains(&cipher) {
         let text = format!("{name} could not use a key of type {cipher}: see auth_allowed_ciphers");
         return Err(Failure::new(errno::EPERM, text));
     }
-    if cipher == Cipher::Aes {
-        return Ok(());
+    // Only a MonMap with the settings tells clients of other ciphers than aes.
+    if cipher != Cipher::Aes && cx.services.mon.view().auth.is_none() {
+        cx.services.mon.edit(cx.now.wall).auth = Some(AuthSettings::default());
     }
-    if name.kind == EntityKind::Osd {
-        require_upgraded_osds(cx)?;
-    }
-    require_upgraded_monitors(cx)
+    Ok(())
 }
 
 /// Makes a key for `name`, of the command's `key_type` or else of the preferred type.
@@ -105,15 +74,11 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if next == before {
         return Ok(Reply::status("already set"));
     }
-    if next.service > before.service {
-        require_upgraded_osds(cx)?;
-    }
     if let Some(hazard) = hazard(cx, &before, &next).filter(|_| !args.flag("yes_i_really_mean_it"))
     {
         let text = format!("{hazard}, or pass --yes-i-really-mean-it");
         return Err(Failure::new(errno::EPERM, text));
     }
-    require_upgraded_monitors(cx)?;
     cx.services.mon.edit(cx.now.wall).auth = Some(next);
     Ok(Reply::default())
 }
@@ -141,7 +106,6 @@ fn hazard(cx: &Cx<'_>, before: &AuthSettings, next: &AuthSettings) -> Option<Str
 }
 
 fn wipe(cx: &mut Cx<'_>, _: &Args) -> Outcome {
-    require_upgraded_monitors(cx)?;
     let settings = cx.services.mon.edit(cx.now.wall).auth.get_or_insert_default();
     settings.epoch += 1;
     cx.services.auth.wipe_service_secrets(settings.service, cx.now.wall);

@@ -1,7 +1,7 @@
 //! The commands that replace an entity's key, at once or through a pending key, and the listing of all keys' types and ages.
 
 use super::auth::{entity_json, keyring, name};
-use super::ciphers::{check_key_type, new_key, require_upgraded_monitors};
+use super::ciphers::{check_key_type, new_key};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, answer_json, errno};
 use maps::text::stamp_z;
@@ -62,7 +62,6 @@ fn get_or_create_pending(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let text = format!("{name} has a pending key of type {}, not {asked}", key.cipher());
         return Err(Failure::new(errno::EEXIST, text));
     }
-    require_upgraded_monitors(cx)?;
     cx.services.auth.pending.set(&name, Some(key));
     let plain = || {
         let (key, pending) = (entity.key.to_base64(), key.to_base64());

@@ -6,8 +6,6 @@
 use super::crush_edit::{failure, replace};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::compat::{self, Ability};
-use crate::osd_service::erasure::{has_data_first_pools, has_erasure_coded_pools};
 use crate::services::Services;
 use crush::CrushMap;
 use crush::places::places;
@@ -309,7 +307,6 @@ pub struct Layout {
     pub rule: u8,
     /// The CRUSH map with that rule, which may be new.
     pub crush: CrushMap,
-    is_data_first: bool,
 }
 
 impl Layout {
@@ -317,7 +314,6 @@ impl Layout {
     pub fn new(s: &Services, pool: &str, args: &Args) -> Result<Self, Failure> {
         let profile_name = profile_name(args, "erasure_code_profile");
         let profile = Profile::named(s, &profile_name)?;
-        check_releases(s)?;
         let mut crush = s.osd.crush_view().clone();
         let given = args.text("rule").filter(|name| !name.is_empty());
         let implied = if profile_name == DEFAULT_PROFILE { DEFAULT_RULE } else { pool };
@@ -329,7 +325,7 @@ impl Layout {
                 return Err(Failure::not_found(format!("specified rule {name} doesn't exist")));
             }
         };
-        Ok(Self { profile_name, profile, rule, crush, is_data_first: knows_data_first(s) })
+        Ok(Self { profile_name, profile, rule, crush })
     }
 
     /// k + m.
@@ -340,9 +336,7 @@ impl Layout {
     pub fn apply_to(&self, pool: &mut PgPool) {
         let code = self.profile.code;
         pool.make_erasure_coded(code.data_count() as u8, code.parity_count() as u8);
-        if self.is_data_first {
-            pool.put_data_first();
-        }
+        pool.put_data_first();
         pool.stripe_width = code.data_count() as u32 * self.profile.stripe_unit;
         pool.erasure_code_profile.clone_from(&self.profile_name);
     }
@@ -358,29 +352,5 @@ impl Layout {
                 "warning: each PG needs {needed} failure domains and rule '{rule}' finds {found}, so PGs stay undersized or inactive: add more, or use a profile with another crush-failure-domain"
             )
         })
-    }
-}
-
-/// Whether every daemon knows pools with the data chunks first. During an upgrade a new pool gets the earlier order.
-fn knows_data_first(s: &Services) -> bool {
-    let monitors_know = has_data_first_pools(s.osd.view())
-        || s.mon.monitors_without(Ability::DATA_FIRST).is_empty();
-    monitors_know && compat::live_osd_without(&s.osd, Ability::DATA_FIRST).is_none()
-}
-
-/// Refuses while a daemon would mishandle an erasure-coded pool.
-fn check_releases(s: &Services) -> Result<(), Failure> {
-    let refuse = |text: String| Err(Failure::new(errno::EOPNOTSUPP, text));
-    if let Some(osd) = compat::live_osd_without(&s.osd, Ability::ERASURE_CODING) {
-        return refuse(format!(
-            "osd.{osd} runs a release without erasure-coded pools: upgrade or remove it first"
-        ));
-    }
-    // Any monitor may come to lead. They are asked before the first such pool only, so that one may be down later.
-    match s.mon.monitors_without(Ability::ERASURE_CODING).first() {
-        Some(name) if !has_erasure_coded_pools(s.osd.view()) => refuse(format!(
-            "mon.{name} is down or runs a release without erasure-coded pools: start or upgrade it first"
-        )),
-        _ => Ok(()),
     }
 }

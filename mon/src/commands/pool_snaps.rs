@@ -3,8 +3,6 @@
 use super::pool::find;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::compat::{self, Ability};
-use crate::osd_service::OsdService;
 use crate::osd_service::snaps::SnapRefused;
 use crate::services::Services;
 use messenger::messages::PoolOp;
@@ -34,7 +32,6 @@ pub const COMMANDS: &[Spec] = &[
 fn make(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (pool, snap) = (args.need("pool")?, args.need("snap")?);
     let id = find(cx, &pool)?;
-    check_osds(&cx.services.osd)?;
     check_no_file_system(cx.services, id)?;
     let made = cx.services.osd.make_snap(id, &snap, cx.now.wall);
     Ok(Reply::status(match made.map_err(|refused| failure(refused, &pool))? {
@@ -70,17 +67,6 @@ fn code_of(refused: SnapRefused) -> i32 {
     }
 }
 
-/// An OSD of an earlier release refuses writes once there is a snapshot, so there is none while one is up.
-fn check_osds(osd: &OsdService) -> Result<(), Failure> {
-    let old: Vec<String> =
-        compat::up_osds_without(osd, Ability::SNAPSHOTS).map(|osd| format!("osd.{osd}")).collect();
-    if old.is_empty() {
-        return Ok(());
-    }
-    let text = format!("no snapshots while OSDs of an earlier release are up: {}", old.join(", "));
-    Err(Failure::new(errno::EOPNOTSUPP, text))
-}
-
 /// A file system numbers its snapshots itself. Removing another snapshot with the same ID would trim its data.
 fn check_no_file_system(s: &Services, pool: PoolId) -> Result<(), Failure> {
     let Some(fs) = s.fs.view().user_of_pool(pool) else { return Ok(()) };
@@ -93,9 +79,6 @@ pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<Option<u64>, F
     let refuse = |refused| Failure::new(code_of(refused), "");
     if !s.osd.view().pools.contains_key(&op.pool) {
         return Err(Failure::not_found(""));
-    }
-    if matches!(op.op, code::CREATE_SNAP | code::CREATE_UNMANAGED_SNAP) {
-        check_osds(&s.osd)?;
     }
     check_no_file_system(s, op.pool)?;
     match op.op {

@@ -5,7 +5,6 @@ use super::pool::{autoscale, find};
 use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use crate::compat;
 use crate::pg_count::{check_pg_count, set_pg_num};
 use crush::CrushMap;
 use maps::replication::Scheme;
@@ -260,7 +259,7 @@ fn change(
         "size" if !pool.is_replicated() => {
             Err(Failure::new(errno::EOPNOTSUPP, "can not change the size of an erasure-coded pool"))
         }
-        "replication" => set_replication(cx, pool, val),
+        "replication" => set_replication(pool, val),
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
         "min_size" => {
             let (n, least) = (parse_int(val)?, pool.data_chunk_count() as i64);
@@ -341,20 +340,12 @@ fn change(
     }
 }
 
-fn set_replication(cx: &Cx<'_>, pool: &mut PgPool, name: &str) -> Result<(), Failure> {
+fn set_replication(pool: &mut PgPool, name: &str) -> Result<(), Failure> {
     let scheme = Scheme::named(name).ok_or_else(|| {
         Failure::invalid(format!("replication must be primary-copy, chain or splay, not '{name}'"))
     })?;
     if !pool.is_replicated() {
         return Err(Failure::invalid("an erasure-coded pool has no replication scheme"));
-    }
-    if scheme != Scheme::PrimaryCopy
-        && let Some(osd) = compat::osd_without_chains(cx.services.osd.view())
-    {
-        return Err(Failure::new(
-            errno::EPERM,
-            format!("osd.{osd} cannot do {name} replication: it has to run this release first"),
-        ));
     }
     scheme.set(pool);
     Ok(())

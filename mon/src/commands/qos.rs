@@ -2,8 +2,7 @@
 
 use super::listing::{Lists, Section, reply_with_sections};
 use super::table::{Spec, cmd};
-use super::{Args, Cx, Failure, Format, Outcome, Reply, answer, errno};
-use crate::compat::Ability;
+use super::{Args, Cx, Failure, Format, Outcome, Reply, answer};
 use crate::qos::usage::Detail;
 use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
@@ -103,16 +102,6 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let settings = settings.iter().map(|word| setting(word)).collect::<Result<Vec<_>, _>>()?;
     if settings.is_empty() {
         return Err(Failure::invalid("missing required parameter settings"));
-    }
-    // An earlier monitor would drop the target when it stores the rule again.
-    if settings.iter().any(|setting| matches!(setting, (Setting::Latency, Some(_))))
-        && let Some(old) = cx.services.mon.monitors_without(Ability::LATENCY_TARGETS).first()
-    {
-        let since = Ability::LATENCY_TARGETS.since;
-        let text = format!(
-            "latency targets need Kermes {since} on all monitors, and mon.{old} has not reported that"
-        );
-        return Err(Failure::new(errno::EPERM, text));
     }
     // A renamed image can have two.
     let mut own = all.iter().filter(|(_, rule)| has_subject(rule, &subject));

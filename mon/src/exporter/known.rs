@@ -19,8 +19,6 @@ const fn known(code: &'static str, severity: Severity, meaning: &'static str) ->
 pub const KNOWN: &[Known] = &[
     known("FS_DEGRADED", Warn,
         "A rank of a file system is failed, damaged or being taken over, and its clients wait. `ceph fs status` shows the ranks."),
-    known("FS_OLD_MONITOR", Warn,
-        "A monitor runs a release without CephFS. While it leads, no metadata server is replaced and pools of file systems are not protected. Upgrade it. Ceph has no such check."),
     known("FS_WITH_FAILED_MDS", Warn,
         "A rank has failed and no standby can take it. Start a metadata server."),
     known("LARGE_OMAP_OBJECTS", Warn,
@@ -137,8 +135,6 @@ pub const KNOWN: &[Known] = &[
         "Every OSD on a power distribution unit is down. Check its power."),
     known("OSD_POD_DOWN", Warn,
         "Every OSD in a pod is down. Check its power and network."),
-    known("OSD_QOS_IGNORED", Warn,
-        "Weights, limits or latency targets are set, and some OSDs run a release that ignores them. Upgrade those OSDs. Ceph has no such check."),
     known("OSD_RACK_DOWN", Warn,
         "Every OSD in a rack is down. Check its power and its switch."),
     known("OSD_RDMA_FALLBACK", Warn,

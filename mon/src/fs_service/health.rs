@@ -1,9 +1,7 @@
 //! Health checks of file systems: those that follow from the FSMap, and those that daemons report in beacons.
 
 use super::{FsService, ranks};
-use crate::compat::Ability;
 use crate::health_check::{Check, Severity};
-use crate::mon_service::MonService;
 use maps::fs::{FsId, FsMap, MdsMap, Rank};
 use maps::text::joined;
 
@@ -42,7 +40,7 @@ fn check(
     (count > 0).then_some(Check { code, severity, summary, count, detail })
 }
 
-pub fn checks(service: &FsService, mon: &MonService, out: &mut Vec<Check>) {
+pub fn checks(service: &FsService, out: &mut Vec<Check>) {
     let map = service.map();
     let lines = |line: &dyn Fn(FsId, &MdsMap) -> Option<String>| {
         map.file_systems.iter().filter_map(|(id, fs)| line(*id, fs)).collect::<Vec<_>>()
@@ -86,16 +84,6 @@ pub fn checks(service: &FsService, mon: &MonService, out: &mut Vec<Check>) {
     ));
     out.extend(standbys(map));
     reported(service, out);
-    if !map.file_systems.is_empty() {
-        let old = mon.monitors_without(Ability::FILE_SYSTEMS).into_iter();
-        let old = old.filter(|name| mon.levels.contains_key(*name));
-        out.extend(check(
-            "FS_OLD_MONITOR",
-            Severity::Warn,
-            ["monitor cannot serve file systems", "monitors cannot serve file systems"],
-            old.map(|name| format!("mon.{name} runs a release without CephFS")).collect(),
-        ));
-    }
 }
 
 /// `rank 0` or `ranks 0,1`.

@@ -109,7 +109,6 @@ impl Context {
         new.mon.rooms = std::mem::take(&mut old.mon.rooms);
         new.mon.stuck_disks = std::mem::take(&mut old.mon.stuck_disks);
         new.mon.versions = std::mem::take(&mut old.mon.versions);
-        new.mon.levels = std::mem::take(&mut old.mon.levels);
         new.mon.hosts = std::mem::take(&mut old.mon.hosts);
         new.longest_turn = old.longest_turn;
         new.mon.metrics_addr = old.mon.metrics_addr;

@@ -125,7 +125,7 @@ impl Forwarder {
     }
 
     /// Asks the leader for the index of its last committed entry, if a read needs it. The request has the form of a
-    /// forwarded one that the manager ignores, so that a leader of release 0.2.0 replies too.
+    /// forwarded one that the manager ignores.
     pub fn send_barrier(&mut self, cx: &mut Context, barriers: &mut Barriers) {
         if barriers.is_due()
             && let Some(Route::Peer(leader)) = self.route(cx)

@@ -10,28 +10,9 @@ use messenger::Message;
 use messenger::messages::TypedMessage;
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage, LogPart};
 use std::collections::VecDeque;
-use std::fmt;
-use types::bound::Bound;
-
-/// The entries that fit in one message. A longer one would break the session, and be sent again with each reconnection.
-const MESSAGE_BYTES: Bound = Bound { name: "mon.message_bytes", value: 111 << 20, least: 16 << 10 };
-
-/// A message was dropped, because its receiver takes no parts.
-#[derive(Debug, PartialEq, Eq)]
-pub struct TooLong {
-    bytes: usize,
-}
-
-impl fmt::Display for TooLong {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "is missing {} bytes of the log, too many for its release", self.bytes)
-    }
-}
 
 #[derive(Default)]
 pub struct LogChannel {
-    /// Whether the other monitor knows [`LogPart`].
-    takes_parts: bool,
     queue: VecDeque<Unsent>,
     /// The configuration and the ballot of the last prepare or promise that was sent.
     promised: (u32, Ballot),
@@ -49,33 +30,25 @@ struct Unsent {
 }
 
 impl LogChannel {
-    pub fn new(takes_parts: bool) -> Self {
-        Self { takes_parts, ..Self::default() }
-    }
-
     /// Takes a message, and returns those that leave now.
-    pub fn send(&mut self, mut message: LogMessage) -> Result<Vec<Message>, TooLong> {
+    pub fn send(&mut self, mut message: LogMessage) -> Vec<Message> {
         use LogBody::{HeartbeatReply, HeartbeatRequest, Lease, LeaseRequest};
         if let HeartbeatRequest { .. }
         | HeartbeatReply { .. }
         | LeaseRequest { .. }
         | Lease { .. } = message.body
         {
-            return Ok(vec![message.into_message(0)]);
+            return vec![message.into_message(0)];
         }
         let mut ahead = VecDeque::new();
-        if let Some(entries) = entries_of(&mut message) {
-            let bytes = entries.iter().map(Bytes::len).sum();
-            let is_too_long = MESSAGE_BYTES.is_exceeded_by(bytes);
-            if self.takes_parts && (PART_BYTES.is_exceeded_by(bytes) || is_too_long) {
-                ahead = std::mem::take(entries).into();
-            } else if is_too_long {
-                return Err(TooLong { bytes });
-            }
+        if let Some(entries) = entries_of(&mut message)
+            && PART_BYTES.is_exceeded_by(entries.iter().map(Bytes::len).sum())
+        {
+            ahead = std::mem::take(entries).into();
         }
         let cancellation = self.drop_superseded(&message);
         self.queue.push_back(Unsent { entries: ahead, message });
-        Ok(cancellation.into_iter().chain(self.flush()).collect())
+        cancellation.into_iter().chain(self.flush()).collect()
     }
 
     /// Drops the waiting messages if `next` is the first of a higher ballot, because that sends the entries again.
@@ -182,9 +155,8 @@ mod tests {
         let sizes: [&[usize]; 3] = [&[part, 1, 2 * part + 7, 5], &[3], &[part + 1]];
         let mut sent = Vec::from(sizes.map(|sizes| accept(sizes.iter().map(entry).collect())));
         sent.push(message(LogBody::HeartbeatRequest { round: 1 }));
-        let [mut sender, mut receiver] = [true; 2].map(LogChannel::new);
-        let mut wire: VecDeque<_> =
-            sent.iter().flat_map(|m| sender.send(m.clone()).unwrap()).collect();
+        let [mut sender, mut receiver] = <[LogChannel; 2]>::default();
+        let mut wire: VecDeque<_> = sent.iter().flat_map(|m| sender.send(m.clone())).collect();
         let mut arrived = Vec::new();
         while let Some(msg) = wire.pop_front() {
             let in_flight: usize = wire.iter().chain([&msg]).map(|msg| msg.front.len()).sum();
@@ -200,13 +172,5 @@ mod tests {
         }
         sent.rotate_right(1);
         assert!(arrived == sent);
-    }
-
-    #[test]
-    fn an_earlier_release_gets_whole_messages_that_it_can_receive() {
-        let mebibytes = |count| accept(vec![Bytes::from(vec![0; 1 << 20]); count]);
-        let mut channel = LogChannel::new(false);
-        assert!(channel.send(mebibytes(112)) == Err(TooLong { bytes: 112 << 20 }));
-        assert!(channel.send(mebibytes(2)) == Ok(vec![mebibytes(2).into_message(0)]));
     }
 }

@@ -9,7 +9,7 @@ use super::callers::Request;
 use super::command::{self, args_of};
 use super::context::Context;
 use super::volumes::Finished;
-use crate::commands::nvmeof::{check_release, waits_for_gateways};
+use crate::commands::nvmeof::waits_for_gateways;
 use crate::commands::{self, Args, Failure, Outcome, Reply, errno};
 use crate::log_service::priority;
 use crate::nvmeof_service::{Ended, NvmeofService};
@@ -104,7 +104,6 @@ impl Dispatcher {
             let text = format!("another gateway is named {name}, on host {}", rival.hostname);
             return Err(Failure::new(errno::EEXIST, text));
         }
-        check_release(&cx.services)?;
         cx.services.nvmeof.register(&name)?;
 
         let mut old = self.links.remove(&name);

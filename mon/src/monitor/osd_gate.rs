@@ -5,11 +5,10 @@
 
 use super::context::Context;
 use super::stale_store;
-use crate::compat::{self, Ability};
 use crate::quorum::history::{Claim, Verdict};
 use maps::MapStamp;
 use messenger::Message;
-use messenger::messages::{OsdMapUpdate, Subscribe, SubscribeItem, TypedMessage, internal, kind};
+use messenger::messages::{Subscribe, SubscribeItem, TypedMessage, internal, kind};
 use std::collections::{BTreeMap, BTreeSet};
 use types::bound::Bound;
 use types::enc::Decode;
@@ -25,7 +24,6 @@ struct Waiting {
     stamp: Option<MapStamp>,
     /// Its subscription to OSDMaps, and then its requests.
     held: Vec<Message>,
-    ticks: u32,
 }
 
 #[derive(Default)]
@@ -47,19 +45,11 @@ impl OsdGate {
         let (Some(osd), Some(&item)) = (osd, request.what.get("osdmap")) else { return false };
         let stamp = MapStamp::from_slice(middle).ok();
         let epoch = Epoch(u32::try_from(item.start.saturating_sub(1)).unwrap_or(u32::MAX - 1));
-        let mut new = Waiting {
-            osd,
-            epoch: stamp.map_or(epoch, |s| s.epoch),
-            stamp,
-            held: Vec::new(),
-            ticks: 0,
-        };
+        let mut new =
+            Waiting { osd, epoch: stamp.map_or(epoch, |s| s.epoch), stamp, held: Vec::new() };
         if new.may_pass(cx) && !self.waiting.contains_key(&conn) {
             self.admitted.insert(conn);
             return false;
-        }
-        if new.owes_stamp(cx) {
-            stale_store::ask_for_map(cx, conn);
         }
         request.what.remove("osdmap");
         new.held.push(maps_only(item, &request.hostname));
@@ -78,10 +68,6 @@ impl OsdGate {
             }
             return true;
         }
-        let fulls = OsdMapUpdate::from_message(msg).map(|update| update.fulls).unwrap_or_default();
-        if let Some(Ok(stamp)) = fulls.values().next_back().map(|bytes| MapStamp::of_full(bytes)) {
-            (waiting.epoch, waiting.stamp) = (stamp.epoch, Some(stamp));
-        }
         waiting.may_pass(cx)
     }
 
@@ -98,20 +84,7 @@ impl OsdGate {
     /// The message that tells the leader which map a waiting OSD has.
     pub fn claim(&self, cx: &Context, conn: ConnId) -> Option<Message> {
         let waiting = self.waiting.get(&conn)?;
-        let is_ahead = waiting.epoch > cx.services.osd.epoch();
-        (is_ahead || !waiting.owes_stamp(cx))
-            .then(|| stale_store::claim(cx, waiting.epoch, waiting.stamp))
-    }
-
-    /// Asks again for the maps that are owed, at growing intervals. An OSD cannot answer before it has the MonMap, which a
-    /// follower sends only after a read barrier.
-    pub fn on_tick(&mut self, cx: &mut Context) {
-        for (conn, waiting) in &mut self.waiting {
-            waiting.ticks += 1;
-            if waiting.owes_stamp(cx) && waiting.ticks.is_power_of_two() {
-                stale_store::ask_for_map(cx, *conn);
-            }
-        }
+        Some(stale_store::claim(cx, waiting.epoch, waiting.stamp))
     }
 
     pub fn waiting(&self) -> impl Iterator<Item = ConnId> {
@@ -125,12 +98,6 @@ impl OsdGate {
 }
 
 impl Waiting {
-    /// An OSD of release 0.3.0 sends no stamp, but its whole map when it is asked. Earlier ones are judged by their epoch.
-    fn owes_stamp(&self, cx: &Context) -> bool {
-        let answers = compat::cluster_has(cx.services.osd.map(), Ability::MAP_ON_REQUEST);
-        self.stamp.is_none() && self.epoch > Epoch(0) && answers
-    }
-
     /// Whether the OSD may have maps. If so, it counts as a witness of this monitor's history.
     fn may_pass(&self, cx: &mut Context) -> bool {
         // The first map makes an OSD of another cluster exit, with the reason in its log.
@@ -139,7 +106,7 @@ impl Waiting {
         }
         let claim = Claim { epoch: self.epoch, modified: self.stamp.map(|stamp| stamp.modified) };
         let verdict = cx.services.catch_up.gaps.judge(&cx.services.osd, self.osd, claim);
-        let is_known = verdict == Verdict::Known && !self.owes_stamp(cx);
+        let is_known = verdict == Verdict::Known;
         if is_known {
             cx.services.catch_up.on_known(cx.now.mono, self.osd);
         }

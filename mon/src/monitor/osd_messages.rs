@@ -5,11 +5,10 @@ use super::context::Context;
 use super::proposer::Held;
 use super::publisher::Publisher;
 use super::{stale_store, tickets};
-use crate::compat::{self, Ability};
+use crate::compat;
 use crate::log_service::priority;
 use crate::mon_service::HostMetadata;
-use crate::osd_service::erasure::{has_data_first_pools, has_erasure_coded_pools};
-use crate::osd_service::{Boot, BootRefused, OsdService};
+use crate::osd_service::{Boot, BootRefused};
 use crate::pg_stats::OsdStat;
 use crate::services::Order;
 use maps::OsdAddrs;
@@ -23,6 +22,10 @@ use std::time::Duration;
 use types::enc::Decode;
 use types::node::{ConnId, LogLevel};
 use types::{DecodeError, EntityKind};
+
+/// What a monitor of 0.6.0 looks for in an OSD's metadata before it uses a feature.
+const FEATURES_FOR_0_6: &str = "snapshots splits merges range-blocklist erasure-coding data-first \
+                                fair-shares latency-targets release-0.3 release-0.4";
 
 /// Takes a message of an authenticated OSD. One that names another OSD as its sender is dropped.
 pub fn on_message(
@@ -109,24 +112,9 @@ pub fn on_message(
     Ok(None)
 }
 
-/// Why an OSD with these features cannot serve this cluster.
-fn missing_feature(service: &OsdService, offered: u64) -> Option<&'static str> {
-    let lacks = |ability| !compat::booting_osd_has(offered, ability);
-    if let Some(reason) = compat::refusal(service.view(), offered) {
-        Some(reason)
-    } else if !service.view().range_blocklist.is_empty() && lacks(Ability::RANGE_BLOCKLIST) {
-        Some("its release ignores blocklisted ranges")
-    } else if has_erasure_coded_pools(service.view()) && lacks(Ability::ERASURE_CODING) {
-        Some("its release cannot store erasure-coded pools")
-    } else if has_data_first_pools(service.view()) && lacks(Ability::DATA_FIRST) {
-        Some("its release does not know the order of chunks of an erasure-coded pool")
-    } else {
-        None
-    }
-}
-
 fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMetadata) {
-    if let Some(why) = missing_feature(&cx.services.osd, boot.features) {
+    let release = compat::release_of(&host, &boot.version);
+    if let Some(why) = compat::refusal(cx.services.osd.view(), release) {
         return cx.log_line(LogLevel::Warn, format!("boot of osd.{} refused: {why}", boot.osd));
     }
     let session = &cx.sessions[&conn];
@@ -148,7 +136,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         "bluestore_bdev_size": boot.space.total.to_string(),
         "kermes_store_shards": boot.store_shards.to_string(),
         "kermes_shard_addrs": core_addrs.join(" "),
-        (compat::FEATURES_KEY): compat::feature_names(boot.features),
+        "kermes_features": FEATURES_FOR_0_6,
     });
     for (key, value) in host {
         if metadata.get(&key).is_none() {
@@ -183,7 +171,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         },
         epoch: boot.epoch,
         metadata,
-        features: session.peer.features | boot.features & compat::NOTED_IN_MAP,
+        features: session.peer.features | maps::upgrade::PEERING_FEATURES,
         last_clean: Default::default(),
         location,
         weight,
@@ -194,6 +182,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
     match cx.services.osd.boot(cx.now, &boot) {
         Ok(()) if was_up => {}
         Ok(()) => {
+            cx.services.osd.edit().flags |= compat::FLAGS_FOR_0_6;
             cx.note(priority::INFO, format!("osd.{osd} {} boot", boot.addrs.client));
         }
         // The cluster log reports why it is held down.
@@ -231,7 +220,7 @@ fn on_failure(cx: &mut Context, report: internal::OsdFailure) {
     if report.refused {
         cx.services.osd.on_refused(cx.now, report.reporter, report.target);
     }
-    // In a report of a refused connection, the duration is only for monitors that ignore `refused`.
+    // A refused connection says nothing about how long the OSD has been silent.
     let silent = Duration::from_millis(if report.refused { 0 } else { report.failed_for_ms });
     if cx.services.osd.on_failure_report(cx.now, report.reporter, report.target, silent) {
         let rank = types::EntityName::osd(report.reporter);

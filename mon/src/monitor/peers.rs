@@ -5,11 +5,10 @@
 
 use super::context::Context;
 use super::log_channel::LogChannel;
-use super::rejoin::Rejoin;
 use super::state_transfer::StateTransfer;
 use crate::addresses::{self, Addresses};
 use crate::auth_service::pending_keys::UsedKeys;
-use crate::compat::{self, Ability};
+use crate::compat;
 use crate::log_service::priority;
 use crate::quorum::disks::STUCK;
 use messenger::Message;
@@ -35,7 +34,6 @@ pub struct Peers {
     dialled: BTreeMap<SocketAddr, ConnId>,
     /// One for each session that has been admitted.
     channels: BTreeMap<ConnId, LogChannel>,
-    rejoin: Rejoin,
 }
 
 impl Peers {
@@ -74,14 +72,20 @@ impl Peers {
     }
 
     /// Gives a session the name in its first standing, or closes it. Returns whether it is still open.
-    pub fn admit(&mut self, cx: &mut Context, conn: ConnId, theirs: &Standing, level: u16) -> bool {
+    pub fn admit(
+        &mut self,
+        cx: &mut Context,
+        conn: ConnId,
+        theirs: &Standing,
+        host: &[u8],
+    ) -> bool {
         let (mon, name) = (&cx.services.mon, &theirs.name);
         let Some(sock) = self.addresses.socket(conn) else { return false };
         let previous = cx.peer(name);
         let refusal = if theirs.fsid != mon.map.fsid {
             Some(format!("it is of another cluster, {}", theirs.fsid))
-        } else if mon.map.auth.is_some() && !compat::monitor_has(level, Ability::KEY_TYPES) {
-            Some(format!("the cluster's keys need Kermes {} or later", Ability::KEY_TYPES.since))
+        } else if let Some(why) = release_refusal(cx, theirs, host) {
+            Some(why)
         } else if *name == mon.name {
             Some("that is this monitor's name".to_owned())
         } else {
@@ -95,11 +99,7 @@ impl Peers {
         }
         previous.into_iter().for_each(|previous| self.close(cx, previous));
         cx.peer_names.insert(conn, name.clone());
-        let takes_parts = compat::monitor_has(level, Ability::LOG_PARTS);
-        self.channels.insert(conn, LogChannel::new(takes_parts));
-        if !takes_parts {
-            self.rejoin.on_admitted(cx.now.mono, &cx.log, theirs);
-        }
+        self.channels.insert(conn, LogChannel::default());
         true
     }
 
@@ -115,22 +115,14 @@ impl Peers {
     pub fn send_log(&mut self, cx: &mut Context) {
         for (name, message) in cx.log.take_messages() {
             let Some(conn) = cx.peer(&name) else { continue };
-            match self.channel(conn).send(message) {
-                Ok(messages) => messages.into_iter().for_each(|msg| cx.send(conn, msg)),
-                Err(e) => cx.log_line(LogLevel::Warn, format!("mon.{name} {e}")),
-            }
+            self.channel(conn).send(message).into_iter().for_each(|msg| cx.send(conn, msg));
         }
     }
 
-    /// Returns a message of the log with all its entries, unless it is to be ignored.
-    pub fn on_log(
-        &mut self,
-        cx: &Context,
-        conn: ConnId,
-        mut message: LogMessage,
-    ) -> Option<LogMessage> {
+    /// Returns a message of the log with all its entries.
+    pub fn on_log(&mut self, conn: ConnId, mut message: LogMessage) -> LogMessage {
         self.channel(conn).complete(&mut message);
-        (!self.rejoin.ignores(cx.now.mono, &cx.log, &message.body)).then_some(message)
+        message
     }
 
     pub fn on_log_part(&mut self, cx: &mut Context, conn: ConnId, part: LogPart) {
@@ -155,11 +147,17 @@ impl Peers {
         conn: ConnId,
         msg: &Message,
     ) -> Result<(), DecodeError> {
-        let (theirs, mon) = (Standing::from_message(msg)?, &mut cx.services.mon);
+        let theirs = Standing::from_message(msg)?;
+        // One that is not in the MonMap does not delay the end of an upgrade.
+        if release_refusal(cx, &theirs, &msg.middle).is_some() {
+            self.close(cx, conn);
+            return Ok(());
+        }
+
+        let mon = &mut cx.services.mon;
         mon.clocks.on_time(&theirs.name, theirs.now, cx.now.wall);
         mon.rooms.insert(theirs.name.clone(), theirs.room);
         cx.log.on_disk_report(cx.now.mono, &theirs.name, theirs.disk_delay);
-        mon.levels.insert(theirs.name.clone(), msg.version);
         mon.hosts.insert(theirs.name.clone(), Decode::from_slice(&msg.middle).unwrap_or_default());
         mon.versions.insert(theirs.name, theirs.version);
         if theirs.config > cx.log.members().config {
@@ -187,9 +185,8 @@ impl Peers {
 
     /// Asks the leader for a vote or for global IDs, if this monitor needs them.
     pub fn send_wish(&self, cx: &mut Context) {
-        let needs_vote = !cx.log.is_member() || self.rejoin.is_wanted(cx.now.mono, &cx.log);
         // A vote begins a new configuration, which would make the snapshot obsolete.
-        let join = needs_vote && !self.transfer.is_running(cx);
+        let join = !cx.log.is_member() && !self.transfer.is_running(cx);
         let global_ids = cx.services.auth.wants_ids() && !cx.leads();
         let used_keys = cx.services.auth.pending.used();
         if !join && !global_ids && used_keys.is_empty() || cx.log.is_alone() {
@@ -222,6 +219,11 @@ impl Peers {
             }
         }
     }
+}
+
+fn release_refusal(cx: &Context, theirs: &Standing, host: &[u8]) -> Option<String> {
+    let host = Decode::from_slice(host).unwrap_or_default();
+    compat::refusal(cx.services.osd.map(), compat::release_of(&host, &theirs.version))
 }
 
 pub fn is_monitor(peer: &PeerInfo) -> bool {
@@ -305,12 +307,38 @@ mod tests {
     use messenger::table::Event;
 
     #[test]
+    fn a_monitor_is_admitted_only_if_its_release_is_adjacent() {
+        let (mut cx, mut peers, conn) = (context(), Peers::default(), ConnId(1));
+        let addrs = EntityAddrVec::parse("v2:127.0.0.1:3301").unwrap();
+        let sock = addrs.msgr2().unwrap().sock.unwrap();
+        let info = maps::MonInfo { addrs, ..cx.services.mon.map.mons["a"].clone() };
+        cx.services.mon.map.mons.insert("b".into(), info);
+
+        let is_admitted = ["0.5.0", "0.6.0"].map(|number| {
+            let theirs = Standing {
+                name: "b".into(),
+                config: 0,
+                committed: 0,
+                member: true,
+                fsid: cx.services.mon.map.fsid,
+                now: cx.now.wall,
+                room: Default::default(),
+                disk_delay: Default::default(),
+                version: format!("ceph version 20.2.4 (kermes {number}) tentacle (stable)"),
+            };
+            peers.addresses.on_ready(cx.now.mono, conn, sock);
+            peers.admit(&mut cx, conn, &theirs, &[])
+        });
+        assert_eq!(is_admitted, [false, true]);
+    }
+
+    #[test]
     fn a_reset_ends_the_admission_before_the_session_is_ready_again() {
         let (cx, conn) = (context(), ConnId(1));
         let store = cx.log.state().clone();
         let mut monitor = Monitor::new(cx.config, store, [0; 32]).unwrap();
         monitor.cx.peer_names.insert(conn, "b".into());
-        monitor.peers.channels.insert(conn, LogChannel::new(true));
+        monitor.peers.channels.insert(conn, LogChannel::default());
         monitor.on_event(Event::Reset { conn });
         assert!(monitor.cx.peer("b").is_none() && monitor.peers.channels.is_empty());
     }

@@ -8,7 +8,6 @@
 
 use super::callers::{Request, is_remote};
 use super::context::Context;
-use crate::compat::Ability;
 use crate::log::LogError;
 use crate::members::Members;
 use crate::osd_service::{Drafting, OsdStoreError};
@@ -142,7 +141,6 @@ impl Proposer {
         if changes.is_empty() && members.is_none() {
             return Ok(Staged::Nothing(self.take_in_flight()));
         }
-        cx.log.may_grow = cx.services.mon.monitors_without(Ability::LOG_PARTS).is_empty();
         Ok(Staged::Proposed(cx.log.propose(cx.now.mono, changes, members, &mut cx.fx)))
     }
 

@@ -41,12 +41,12 @@ pub fn give_up(services: &mut Services, args: &Args) -> Outcome {
     Ok(Reply::status(format!("no longer waiting for the maps of {}", ids.join(", "))))
 }
 
-pub fn ask_for_map(cx: &mut Context, conn: ConnId) {
+fn ask_for_map(cx: &mut Context, conn: ConnId) {
     let what = BTreeMap::from([("osdmap".into(), SubscribeItem { start: 0, once: true })]);
     cx.send(conn, Subscribe { what, hostname: String::new() }.into_message(0));
 }
 
-/// The message that names an OSD's map to the leader. It is an update without maps, which a leader of 0.3.0 ignores.
+/// The message that names an OSD's map to the leader. It is an update without maps.
 pub fn claim(cx: &Context, epoch: Epoch, stamp: Option<MapStamp>) -> Message {
     let (fsid, incrementals, fulls) = (cx.services.mon.map.fsid, BTreeMap::new(), BTreeMap::new());
     let update = OsdMapUpdate { fsid, incrementals, fulls, oldest: epoch, newest: epoch };
@@ -78,7 +78,7 @@ pub fn on_map_of_osd(
     Ok(())
 }
 
-/// Takes the epoch in an OSD's boot or report. Its monitor has admitted it, unless that runs 0.3.0 and has no gate.
+/// Takes the epoch in an OSD's boot or report. Its monitor has admitted it.
 pub fn on_osd_epoch(cx: &mut Context, conn: ConnId, osd: OsdId, epoch: Epoch) {
     if epoch <= cx.services.osd.epoch() {
         cx.services.catch_up.on_known(cx.now.mono, osd);

@@ -5,7 +5,7 @@ use super::context::Context;
 use crate::session::Session;
 use messenger::Message;
 use messenger::auth::cephx::{self, RotatingSecrets};
-use messenger::auth::{AuthMethod, AuthServer, Mode};
+use messenger::auth::{AuthMethod, Mode};
 use messenger::messages::{self, AuthReply, TypedMessage, internal};
 use std::collections::BTreeMap;
 use types::enc::Encode;
@@ -81,7 +81,6 @@ pub fn send_osd_secrets(cx: &mut Context, conn: ConnId, tid: u64) {
         id,
         key: secret.key.to_vec().into(),
         expires: secret.expires,
-        tagged: !auth.takes_untagged(EntityKind::Osd, id),
     };
     let keys = secrets.into_iter().map(key).collect();
     let reply = internal::RotatingKeysReply { service: EntityKind::Osd as u32, keys };

@@ -1,7 +1,6 @@
 //! The cores of all OSDs, as reported at boot: which one serves a PG, and how many PGs they need.
 
 use super::OsdService;
-use crate::compat::OsdReports;
 use std::ops::Range;
 use types::PgId;
 use types::shard::{STORE_SHARDS_MAX, core_of, shard_of};

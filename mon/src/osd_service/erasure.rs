@@ -14,15 +14,6 @@ use types::{OsdId, PgId};
 /// The time to find a PG's primary, without CRUSH.
 const PER_PG: Duration = Duration::from_micros(1);
 
-pub fn has_erasure_coded_pools(map: &OsdMap) -> bool {
-    map.pools.values().any(|pool| !pool.is_replicated())
-}
-
-/// Whether an erasure-coded pool has the data chunks at its first positions.
-pub fn has_data_first_pools(map: &OsdMap) -> bool {
-    map.pools.values().any(|pool| pool.has_data_first())
-}
-
 /// Adds to `inc`, and to the map `next` that it makes, the `primary_temp` that erasure-coded PGs need.
 pub(super) async fn keep_primaries_on_log_positions(
     next: &mut OsdMap,

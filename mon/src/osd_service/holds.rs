@@ -8,7 +8,6 @@
 
 use super::diff::{changed, removed};
 use super::placements::Placements;
-use crate::compat::{self, Ability};
 use maps::{OSD_NONE, OsdMap, PgPool, PgTemp, pool_flags};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -56,10 +55,6 @@ impl Holds {
         next: &mut OsdMap,
         placements: &Placements,
     ) {
-        // OSDs of earlier releases would take a held set for a part of the acting set.
-        if !compat::cluster_has(next, Ability::HELD_PGS) {
-            return;
-        }
         let mut cache = Cache { placements, domains: BTreeMap::new() };
         let mut ends = BTreeMap::new();
         for id in moved_pools(&last.0, next) {
@@ -103,10 +98,7 @@ fn pgs_in(pool: PoolId, seeds: std::ops::Range<u32>) -> impl Iterator<Item = PgI
 
 /// Completes the placements of `last` if `next` changes only reweights. Most of them then serve both maps.
 pub(super) async fn prepare(last: &OsdMap, placements: &Placements, next: &OsdMap) {
-    if compat::cluster_has(next, Ability::HELD_PGS)
-        && last.crush_raw == next.crush_raw
-        && last.weight != next.weight
-    {
+    if last.crush_raw == next.crush_raw && last.weight != next.weight {
         while !placements.fill(last, CHOICES_MAX) {
             placements.budget().step(Duration::ZERO).await;
         }
@@ -289,7 +281,6 @@ pub(super) fn hand_over(
 mod tests {
     use super::*;
     use crate::budget::{Budget, finish};
-    use maps::map_flags::REQUIRE_0_3;
     use maps::{WEIGHT_IN, osd_state};
     use types::{Epoch, Fsid, UTime};
 
@@ -300,7 +291,6 @@ mod tests {
     /// Three hosts with two OSDs each, a pool of three replicas and one of 2+1.
     fn cluster() -> Rc<OsdMap> {
         let mut map = OsdMap::new(Fsid::default(), UTime::default());
-        map.flags |= REQUIRE_0_3;
         map.set_max_osd(6);
         map.state.fill(osd_state::EXISTS | osd_state::UP);
         map.weight.fill(WEIGHT_IN);
@@ -364,15 +354,6 @@ mod tests {
         assert_eq!(after(&up, |map| map.pg_temp.clear()).pg_temp, drained.pg_temp);
         let split = after(&up, |map| map.pools.values_mut().for_each(|pool| pool.grow(2 * PGS, 1)));
         assert_eq!(hosts(&split), [3].into());
-    }
-
-    #[test]
-    fn nothing_is_held_while_an_earlier_release_may_run() {
-        let map = after(&cluster(), |map| {
-            map.flags &= !REQUIRE_0_3;
-            map.weight.fill(0);
-        });
-        assert_eq!(map.pg_temp, BTreeMap::new());
     }
 
     #[test]

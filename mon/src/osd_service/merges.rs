@@ -6,7 +6,6 @@
 use super::cores::store_shards_max;
 use super::pg_num::are_all;
 use super::{OsdService, advance};
-use crate::compat::{self, Ability};
 use crate::pg_stats::{PgStats, pg_state};
 use maps::pool::parent_seed;
 use maps::{OsdMap, PgPool};
@@ -132,8 +131,7 @@ fn next_pg_num(osd: &OsdService, pool: &PgPool) -> Option<u32> {
     let wanted = pool.pg_num_target.max(pool.pg_num_least(store_shards_max(osd)));
     let half = pool.pg_num.next_power_of_two() / 2;
     let next = wanted.max(half).max(pool.pg_num.saturating_sub(PAIRS_MAX));
-    let all_merge = || compat::osds_without(osd, Ability::MERGES).next().is_none();
-    ((pool.pgp_num..pool.pg_num).contains(&next) && all_merge()).then_some(next)
+    (pool.pgp_num..pool.pg_num).contains(&next).then_some(next)
 }
 
 /// Whether every map since `first` has the pairs where they are now. Then no replica has lost its data.

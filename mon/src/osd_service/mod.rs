@@ -24,7 +24,6 @@ pub mod swap;
 pub mod upmaps;
 
 use crate::budget::{Budget, Job};
-use crate::compat::{self, Ability, OsdReports};
 use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
@@ -124,17 +123,6 @@ impl std::fmt::Display for OsdStoreError {
     }
 }
 impl std::error::Error for OsdStoreError {}
-
-impl OsdReports for OsdService {
-    fn latest_map(&self) -> &OsdMap {
-        self.view()
-    }
-
-    fn latest_metadata(&self, osd: OsdId) -> Option<&Value> {
-        let staged = self.staged_metadata.get(&osd.0);
-        staged.map_or_else(|| self.metadata(osd.0), Option::as_ref)
-    }
-}
 
 impl OsdService {
     pub fn load(store: &KvMap, budget: &Budget) -> Result<Self, OsdStoreError> {
@@ -305,21 +293,18 @@ impl OsdService {
     pub fn metadata(&self, osd: u32) -> Option<&Value> {
         self.metadata.get(&osd).map(Rc::as_ref)
     }
+    /// As [`OsdService::metadata`], with the boots of this turn.
+    pub fn latest_metadata(&self, osd: OsdId) -> Option<&Value> {
+        let staged = self.staged_metadata.get(&osd.0);
+        staged.map_or_else(|| self.metadata(osd.0), Option::as_ref)
+    }
     /// Keeps what an OSD said of itself; `None` forgets it.
     pub fn set_metadata(&mut self, osd: u32, value: Option<Value>) {
         self.staged_metadata.insert(osd, value);
     }
 
-    /// Sets the flag of a release in the next map, if every OSD has booted with that release.
-    pub fn require_when_upgraded(&mut self, release: Ability) {
-        if let Some(flag) = compat::flag_to_set(self, release) {
-            self.edit().flags |= flag;
-        }
-    }
-
     /// Takes the edits for the next log entry. If the map is among them, the entry also needs [`OsdService::stage_draft`].
     pub fn stage(&mut self, now: UTime, out: &mut Vec<KvChange>) -> Option<Drafting> {
-        self.require_when_upgraded(Ability::RELEASE_0_3);
         for (osd, value) in std::mem::take(&mut self.staged_metadata) {
             out.push(match value {
                 Some(value) => kv::put("osdmeta", &osd.to_string(), value.to_string().into_bytes()),

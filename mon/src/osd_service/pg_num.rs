@@ -8,7 +8,6 @@
 
 use super::OsdService;
 use super::cores::store_shards_max;
-use crate::compat::{self, Ability};
 use crate::pg_stats::{PgStats, is_placed_as, pg_state};
 use maps::PgPool;
 use maps::pool::is_merged;
@@ -62,10 +61,7 @@ pub fn follow_pg_targets(service: &mut OsdService, stats: &PgStats) {
         .iter()
         .filter_map(|(id, pool)| Some((*id, step(pool, store_shards)?)))
         .filter(|(id, next)| match next.pg_num > map.pools[id].pg_num {
-            true => {
-                are_all(service, stats, *id, pg_state::ACTIVE)
-                    && compat::osds_without(service, Ability::SPLITS).next().is_none()
-            }
+            true => are_all(service, stats, *id, pg_state::ACTIVE),
             false => are_all(service, stats, *id, pg_state::ACTIVE | pg_state::CLEAN),
         })
         .collect();

@@ -227,8 +227,7 @@ impl OsdService {
 mod tests {
     use super::super::tests::{World, at};
     use super::*;
-    use crate::compat::{self, Ability, FEATURES_KEY};
-    use types::{Epoch, OsdId};
+    use types::Epoch;
 
     const POOL: PoolId = PoolId(1);
 
@@ -342,19 +341,5 @@ mod tests {
             let purged = SnapSet::from_iter([(302, 1)]);
             assert_eq!(neighbours(&known, &purged), [(300, 2), (303, 2)].into());
         }
-    }
-
-    #[test]
-    fn osds_say_at_boot_that_they_take_snapshots() {
-        let mut w = World::up(2);
-        let old = |w: &World| Vec::from_iter(compat::up_osds_without(&w.osd, Ability::SNAPSHOTS));
-        assert_eq!(old(&w), [OsdId(0), OsdId(1)]);
-        // Before it is committed too: it booted in the same turn.
-        w.osd.set_metadata(1, Some(serde_json::json!({ (FEATURES_KEY): "other snapshots" })));
-        assert_eq!(old(&w), [OsdId(0)]);
-        w.commit(at(2));
-        assert_eq!(old(&w), [OsdId(0)]);
-        w.osd.edit().state[0] = maps::osd_state::EXISTS;
-        assert_eq!(old(&w), []);
     }
 }

@@ -301,8 +301,8 @@ impl CatchUp {
                 maps::text::stamp(modified.unwrap_or_default())
             ),
             Some(Claim { epoch, .. }) => format!(
-                "osd.{osd} has epoch {epoch} and has not sent that map; start it, or upgrade it if it is of an \
-                 earlier release; to continue without it, stop it, restart the monitors, and run `ceph osd down {osd}`"
+                "osd.{osd} has epoch {epoch} and has not sent that map; start it; \
+                 to continue without it, stop it, restart the monitors, and run `ceph osd down {osd}`"
             ),
             None => silence(osd),
         };

@@ -11,7 +11,7 @@ use types::{Epoch, OsdId, UTime};
 const GAPS: &str = "osdmap/gap";
 const DROPPED: &str = "osdmap/dropped";
 
-/// The newest map of an OSD. One before release 0.4.0 names only the epoch, until it is asked for the map.
+/// The newest map of an OSD. A boot or a report names only its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Claim {
     pub epoch: Epoch,

@@ -591,7 +591,7 @@ fn a_snapshot_replaces_a_store_that_is_behind_its_state() {
 
 #[test]
 fn the_log_is_bounded_in_bytes_by_the_size_of_the_state() {
-    for (keys, may_grow, expected) in [(1, true, 16), (32, false, 16), (32, true, 32)] {
+    for (keys, expected) in [(1, 16), (32, 32)] {
         let mut world = World::new(1, 3);
         let mut longest = 0;
         while world.acknowledged < 70 {
@@ -600,7 +600,6 @@ fn the_log_is_bounded_in_bytes_by_the_size_of_the_state() {
             let key = world.acknowledged % keys;
             world.with(&leader, |log, now, fx| {
                 longest = longest.max(log.committed() - log.members().base);
-                log.may_grow = may_grow;
                 match log.is_idle() {
                     true => log.propose(
                         now,

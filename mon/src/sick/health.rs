@@ -114,7 +114,6 @@ impl Patient<'_> {
         let why = match self.obstacle.filter(|_| self.case.is_some()) {
             Some(Obstacle::Option) => "kermes_set_aside is false",
             Some(Obstacle::Flag) => "the flag noaside or nodown is set",
-            Some(Obstacle::OldRelease) => "a daemon runs a release before 0.4.0",
             Some(Obstacle::OtherDomain) => "only one failure domain is set aside at a time",
             Some(Obstacle::Majority) => "half of the OSDs seem slow",
             Some(Obstacle::Needed) => "its PGs cannot do without it",

@@ -12,7 +12,6 @@ mod tests;
 
 pub use record::{Record, Stage};
 
-use crate::compat::{self, Ability};
 use crate::kv::{self, KvMap};
 use crate::osd_service::{OsdService, Transition, is_forbidden};
 use crate::pg_stats::PgStats;
@@ -41,7 +40,6 @@ const REMEMBERED_MIN: Duration = Duration::from_secs(600);
 pub enum Obstacle {
     Option,
     Flag,
-    OldRelease,
     OtherDomain,
     Majority,
     Needed,
@@ -194,9 +192,7 @@ impl SickOsds {
                 || map.is_up(osd) && is_forbidden(tick.osd, osd, Transition::Down);
             let why = || match (is_quiet, is_forbidden) {
                 (true, _) => format!("it has been well for {} s", record.wait().as_secs()),
-                (false, true) => {
-                    "a flag, an option or an earlier release forbids holding it back".into()
-                }
+                (false, true) => "a flag or an option forbids holding it back".into(),
                 (false, false) => "it was restarted or replaced".into(),
             };
             match record.stage {
@@ -363,10 +359,6 @@ impl SickOsds {
 }
 
 fn general_obstacle(map: &OsdMap, is_enabled: bool) -> Option<Obstacle> {
-    let all = [
-        (!is_enabled, Obstacle::Option),
-        (map.has_flag(NOASIDE), Obstacle::Flag),
-        (!compat::cluster_has(map, Ability::SETTING_ASIDE), Obstacle::OldRelease),
-    ];
+    let all = [(!is_enabled, Obstacle::Option), (map.has_flag(NOASIDE), Obstacle::Flag)];
     all.into_iter().find_map(|(holds, obstacle)| holds.then_some(obstacle))
 }

@@ -4,7 +4,6 @@ use super::*;
 use crate::osd_service::tests::{World, at};
 use crate::pg_stats::{OsdStat, PgStat, pg_state, tests::active};
 use maps::PgPool;
-use maps::map_flags::REQUIRE_0_4;
 use messenger::messages::sickness::Finding;
 use types::{PgId, PoolId};
 
@@ -25,7 +24,6 @@ impl Cluster {
     fn new() -> Self {
         let mut w = World::up(5);
         let map = w.osd.edit();
-        map.flags |= REQUIRE_0_4;
         map.pools.insert(PG.pool, PgPool::new_replicated(3, 1, 0, map.epoch, at(1).wall));
         map.pool_names.insert(PG.pool, "p".into());
         map.xinfo.iter_mut().for_each(|info| info.features = types::features::JOINS);
@@ -130,19 +128,6 @@ fn an_osd_that_cannot_clean_is_set_aside_on_its_own_word_if_its_pgs_can_do_witho
     assert_eq!(c.pass(30, &own), [(sick, Stage::Aside)]);
     assert!(c.w.osd.map().is_down(sick));
     assert_eq!(c.pass(15, &[]), [(sick, Stage::Demoted)]);
-}
-
-#[test]
-fn nothing_is_done_beside_an_earlier_release() {
-    let mut c = Cluster::new();
-    c.w.osd.edit().flags &= !REQUIRE_0_4;
-    assert_eq!(c.pass(5, &c.accusations(Symptom::SlowDevice).1), []);
-    let mut checks = Vec::new();
-    health::checks(&c.sick, c.w.osd.map(), &mut checks);
-    assert!(
-        checks[0].detail[0].ends_with("because a daemon runs a release before 0.4.0"),
-        "{checks:?}"
-    );
 }
 
 #[test]

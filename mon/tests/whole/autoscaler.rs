@@ -6,14 +6,14 @@ use maps::PgPool;
 use messenger::auth::Mode;
 use messenger::mon_client::MonEvent;
 use std::time::Duration;
+use types::PoolId;
 use types::node::KvChange;
-use types::{PoolId, features};
 
 /// One OSD, and pool `p` with 8 PGs.
 fn world() -> (World, usize, usize) {
     let mut w = World::new(1);
     let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    boot(&mut w, osd, features::SNAPSHOTS | features::SPLITS);
+    boot(&mut w, osd);
     let create = r#"{"prefix":"osd pool create","pool":"p","pg_num":8}"#;
     assert_eq!(w.command(peer, create).0, 0);
     report(&mut w, osd, (1, 0), [&[], &[]]);

@@ -1,10 +1,9 @@
 //! A monitor whose store is older than the maps of its OSDs.
 
-use crate::guards::{boot, send_boot, send_boot_with};
+use crate::guards::{boot, send_boot};
 use crate::world::{World, apply};
 use maps::OsdMap;
 use messenger::auth::Mode;
-use messenger::messages::internal::RELEASE_0_3;
 use messenger::messages::{OsdMapUpdate, SubscribeItem, TypedMessage, kind};
 use messenger::mon_client::MonEvent;
 use std::collections::BTreeMap;
@@ -206,52 +205,6 @@ fn a_restored_monitor_gives_no_client_id_again() {
         w.peers[client].mon.global_id()
     });
     assert!(ids[1] >= ids[0] + (1 << 20), "{ids:?}");
-}
-
-#[test]
-fn an_osd_of_release_0_3_is_judged_by_its_whole_map() {
-    for is_restored in [false, true] {
-        let mut w = World::new(1);
-        let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-        send_boot_with(&mut w, osd, 0, RELEASE_0_3);
-        let backup = w.store.clone();
-        w.after(Duration::from_secs(1));
-        assert_eq!(
-            w.command(admin, r#"{"prefix":"osd pool create","pool":"missed","pg_num":4}"#).0,
-            0
-        );
-        let newest = (**w.monitor().services().osd.map()).clone();
-        [admin, osd].into_iter().for_each(|peer| w.kill_peer(peer));
-        w.crash_monitor();
-        w.after(Duration::from_secs(1));
-        if is_restored {
-            w.store = backup;
-        }
-        w.start_monitor();
-        let admin = w.add_client();
-        for flag in ["noout", "noin", "noscrub"] {
-            assert_eq!(w.command(admin, &format!(r#"{{"prefix":"osd set","key":"{flag}"}}"#)).0, 0);
-        }
-        let osd = w.add_as("osd.0", vec![Mode::Secure]);
-        w.peers[osd].map = Some(newest.clone());
-        w.subscribe(
-            osd,
-            "osdmap",
-            SubscribeItem { start: newest.epoch.next().0.into(), once: false },
-        );
-        // It may have been unable to answer the first request.
-        w.heard.clear();
-        w.after(Duration::from_secs(2));
-        assert_eq!(w.peers[osd].map.as_ref(), Some(&newest));
-        answer(&mut w, osd, &newest);
-        w.after(Duration::from_secs(2));
-        let map = w.peers[osd].map.as_ref().unwrap();
-        assert_eq!(
-            (map.stamp(), map.epoch.0 > 1000),
-            (w.monitor().services().osd.map().stamp(), is_restored)
-        );
-        assert!(map.pool_id("missed").is_some());
-    }
 }
 
 #[test]

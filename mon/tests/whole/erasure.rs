@@ -1,10 +1,10 @@
 //! Erasure-coded pools as the monitor creates, places, guards and counts them.
 
-use crate::guards::{ask, report, send_boot, send_boot_with};
+use crate::guards::{ask, report, send_boot};
 use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
-use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, PgTemp, pg_state};
+use messenger::messages::internal::{PgTemp, pg_state};
 use serde_json::{Value, json};
 use types::errno::{EBUSY, EINVAL, ENOENT, EOPNOTSUPP, EPERM};
 use types::{OsdId, PgId, PoolId};
@@ -37,7 +37,7 @@ impl Cluster {
     }
 
     fn boot(&mut self, id: u32) {
-        send_boot_with(&mut self.world, self.osds[id as usize], id, ERASURE_CODING);
+        send_boot(&mut self.world, self.osds[id as usize], id);
     }
 
     fn run(&mut self, command: Value) -> (i32, String) {
@@ -94,30 +94,12 @@ fn profiles_are_completed_checked_and_kept_while_in_use() {
 }
 
 #[test]
-fn a_pool_gets_its_data_first_once_every_osd_knows_that_order_and_then_keeps_others_out() {
-    let mut c = Cluster::with_pool(6, 1);
-    for id in 0..6 {
-        assert_eq!(c.create(&format!("before{id}"), "e42", 1).0, 0);
-        assert_eq!(c.ask("down", OsdId(id)), 0);
-        send_boot_with(&mut c.world, c.osds[id as usize], id, ERASURE_CODING | DATA_FIRST);
-    }
-    assert_eq!(c.create("after", "e42", 1).0, 0);
-    let map = c.map();
-    let data_first = map.pools.iter().filter(|(_, pool)| pool.has_data_first());
-    let found: Vec<_> =
-        data_first.map(|(id, pool)| (map.pool_name(*id), pool.erasure_shape())).collect();
-    assert_eq!(found, [(Some("after"), Some((4, 2)))]);
-    assert_eq!(c.ask("down", OsdId(0)), 0);
-    c.boot(0);
-    assert!(!c.map().is_up(OsdId(0)));
-}
-
-#[test]
 fn a_pool_has_the_shape_of_its_profile_and_keeps_it() {
     let mut c = Cluster::with_pool(6, 1);
     let pool = c.map().pools[&POOL].clone();
     assert_eq!((pool.size, pool.min_size, pool.stripe_width), (6, 5, 16384));
     assert_eq!(c.map().erasure_shape(POOL), Some((4, 2)));
+    assert!(pool.has_data_first());
     assert_eq!(c.map().crush.rule_id("ec"), Some(pool.crush_rule.into()));
     for (var, val, code) in [
         ("size", "5", EOPNOTSUPP),
@@ -137,21 +119,6 @@ fn a_pool_has_the_shape_of_its_profile_and_keeps_it() {
     let (code, text) = c.create("hosts", "default", 1);
     let warning = "needs 4 failure domains and rule 'erasure-code' finds 1";
     assert!(code == 0 && text.contains(warning), "{text}");
-}
-
-#[test]
-fn older_osds_and_erasure_coded_pools_exclude_each_other() {
-    let mut c = Cluster::new(6);
-    assert_eq!(c.ask("down", OsdId(4)), 0);
-    send_boot(&mut c.world, c.osds[4], 4);
-    assert_eq!(c.ask("down", OsdId(4)), 0);
-    let (code, text) = c.create("ec", "e42", 1);
-    assert!(code == EOPNOTSUPP && text.starts_with("osd.4 "), "{text}");
-    c.boot(4);
-    assert_eq!(c.create("ec", "e42", 1).0, 0);
-    assert_eq!(c.ask("down", OsdId(4)), 0);
-    send_boot(&mut c.world, c.osds[4], 4);
-    assert!(!c.map().is_up(OsdId(4)));
 }
 
 #[test]
@@ -197,10 +164,16 @@ fn guards_and_health_count_positions_and_not_holes() {
     report(&mut c.world, &c.osds, |stat| stat.state = pg_state::UNDERSIZED);
     let health = c.run(json!({"prefix": "health", "detail": "detail"})).1;
     let line = format!(
-        "NONE,NONE]; 4 of 6 OSDs are up and min_size is 5: CRUSH finds no OSD for position 4, osd.{} is down",
-        acting[5]
+        "NONE,NONE]; 4 of 6 OSDs are up and min_size is 5: osd.{} is down, osd.{} is down",
+        acting[4], acting[5]
     );
     assert!(health.contains(&line), "{health}");
+
+    let mut c = Cluster::new(4);
+    assert_eq!(c.create("ec", "e42", 1).0, 0);
+    report(&mut c.world, &c.osds, |stat| stat.state = pg_state::UNDERSIZED);
+    let health = c.run(json!({"prefix": "health", "detail": "detail"})).1;
+    assert!(health.contains("min_size is 5: CRUSH finds no OSD for position"), "{health}");
 }
 
 #[test]
@@ -210,6 +183,12 @@ fn a_former_holder_of_chunks_is_needed_until_the_pg_is_clean_again() {
     let replies =
         |c: &mut Cluster| ["ok-to-stop", "safe-to-destroy"].map(|verb| c.ask(verb, stray));
     assert_eq!(c.ask("out", stray), 0);
+    let pg = PgId { pool: POOL, seed: 0 };
+    let mapping = c.map().pg_to_up_acting(pg);
+    let (osd, up) = (mapping.primary().unwrap(), mapping.up.iter().map(|osd| OsdId(*osd as u32)));
+    let hand_over = PgTemp { osd, epoch: c.map().epoch, pgs: vec![(pg, up.collect())] };
+    c.world.send(c.osds[osd.0 as usize], hand_over.into_message(0));
+    c.world.run();
     assert!(!replies(&mut c).contains(&0));
     report(&mut c.world, &c.osds, |stat| stat.state = pg_state::ACTIVE);
     assert!(!replies(&mut c).contains(&0));

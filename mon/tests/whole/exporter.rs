@@ -42,7 +42,7 @@ pub fn world() -> World {
         store_shards: 1,
         space,
         hostname: "h0".into(),
-        version: "v".into(),
+        version: mon::VERSION.into(),
         device_class: "nvme".into(),
         crush_location: String::new(),
         crush_stays: false,

@@ -24,7 +24,7 @@ impl Cluster {
     fn new() -> Self {
         let mut w = World::new(1);
         let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-        crate::snaps::boot(&mut w, osd, types::features::SNAPSHOTS);
+        crate::snaps::boot(&mut w, osd);
         let mut cluster = Self { w, admin, osd, sequence: 0, uncopied_bytes: 0 };
         for command in [
             r#"{"prefix":"osd crush create-or-move","id":0,"weight":1,"args":["root=default","host=h"]}"#,

@@ -1,11 +1,15 @@
 //! The checks before an OSD is stopped or destroyed, when PG reports lag behind the map.
 
 use crate::world::World;
+use maps::KermesRelease;
+use messenger::Message;
 use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{OsdBoot, OsdStats, PgStat, Space, pg_state};
+use mon::mon_service::HostMetadata;
+use types::enc::Encode;
 use types::errno::EBUSY;
-use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PgId, PoolId, features};
+use types::{EntityAddr, EntityAddrVec, Fsid, OsdId, PgId, PoolId};
 
 const PG: PgId = PgId { pool: PoolId(1), seed: 0 };
 const SPACE: Space = Space { total: 1 << 40, used: 0, available: 1 << 40 };
@@ -18,11 +22,11 @@ pub fn boot(w: &mut World, id: u32) -> usize {
 }
 
 pub fn send_boot(w: &mut World, peer: usize, id: u32) {
-    send_boot_with(w, peer, id, 0);
+    send_boot_of(w, peer, id, mon::VERSION, [KermesRelease::own_metadata()].into());
 }
 
-/// Boots an OSD that announces further features.
-pub fn send_boot_with(w: &mut World, peer: usize, id: u32, more_features: u64) {
+/// Boots an OSD that reports this version and this metadata.
+pub fn send_boot_of(w: &mut World, peer: usize, id: u32, version: &str, host: HostMetadata) {
     let sock = ([127, 0, 0, 1], 6800 + id as u16).into();
     let addrs = EntityAddrVec::one(EntityAddr::msgr2(sock, 1));
     let boot = OsdBoot {
@@ -32,18 +36,18 @@ pub fn send_boot_with(w: &mut World, peer: usize, id: u32, more_features: u64) {
         cluster_addrs: addrs,
         core_addrs: Vec::new(),
         epoch: w.epoch(),
-        features: features::JOINS | features::SNAPSHOTS | more_features,
+        features: messenger::messages::internal::BOOT_FEATURES,
         store_shards: 1,
         space: SPACE,
         hostname: "h".into(),
-        version: "v".into(),
+        version: version.into(),
         device_class: String::new(),
         crush_location: String::new(),
         crush_stays: false,
         crush_weight: -1.0,
         device_node: String::new(),
     };
-    w.send(peer, boot.into_message(0));
+    w.send(peer, Message { middle: host.to_vec().into(), ..boot.into_message(0) });
     w.run();
 }
 
@@ -186,27 +190,23 @@ fn osd_rm_removes_all_or_none_and_purge_new_spares_osds_that_have_booted() {
 }
 
 #[test]
-fn a_range_is_not_blocklisted_while_an_osd_would_ignore_it() {
-    let (mut w, admin, peers) = cluster(3, 3);
+fn a_blocklisted_range_expires() {
+    let (mut w, admin, _) = cluster(3, 3);
     let add =
         r#"{"prefix":"osd blocklist","range":"range","blocklistop":"add","addr":"10.9.0.0/16"}"#;
-    assert_eq!(w.command(admin, add).0, types::errno::EOPNOTSUPP);
-    assert_eq!(w.command(admin, r#"{"prefix":"osd down","ids":["0","1","2"]}"#).0, 0);
     assert_eq!(w.command(admin, add).0, 0);
-    send_boot(&mut w, peers[0], 0);
-    assert!(!w.monitor().services().osd.map().is_up(OsdId(0)));
+    assert_eq!(w.monitor().services().osd.map().range_blocklist.len(), 1);
     w.after(std::time::Duration::from_secs(3602));
     assert!(w.monitor().services().osd.map().range_blocklist.is_empty());
 }
 
 #[test]
-fn a_replication_scheme_is_refused_until_every_osd_knows_it() {
-    use maps::replication::{FEATURE, Scheme};
-    use types::errno::{EINVAL, EPERM};
+fn a_pool_takes_each_replication_scheme() {
+    use maps::replication::Scheme;
+    use types::errno::EINVAL;
 
     let mut w = World::new(2);
     let admin = w.add_client();
-    let peers = [0, 1].map(|id| boot(&mut w, id));
     assert_eq!(
         w.command(admin, r#"{"prefix":"osd pool create","pool":"p","pg_num":1,"size":2}"#).0,
         0
@@ -217,11 +217,6 @@ fn a_replication_scheme_is_refused_until_every_osd_knows_it() {
         w.command(admin, &command).0
     };
     assert_eq!([set(&mut w, "ring"), set(&mut w, "primary-copy")], [EINVAL, 0]);
-    for (id, peer) in (0..).zip(peers) {
-        assert_eq!(set(&mut w, "chain"), EPERM);
-        assert_eq!(w.command(admin, &format!(r#"{{"prefix":"osd down","ids":["{id}"]}}"#)).0, 0);
-        send_boot_with(&mut w, peer, id, FEATURE);
-    }
     for scheme in Scheme::ALL {
         assert_eq!(set(&mut w, scheme.name()), 0);
         assert_eq!(Scheme::of(&w.monitor().services().osd.map().pools[&PoolId(1)]), scheme);

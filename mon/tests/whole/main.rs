@@ -20,6 +20,7 @@ mod nvmeof;
 mod pg_num;
 mod qos;
 mod rebuild;
+mod releases;
 mod repeats;
 mod scale;
 mod snaps;

@@ -1,16 +1,12 @@
 //! `ceph nvmeof`, with the test in the role of the gateways.
 
 use crate::world::World;
-use messenger::auth::Mode;
-use messenger::messages::TypedMessage;
-use messenger::messages::internal::{OsdBoot, Space};
 use messenger::mon_client::{MonEvent, MonRequestId};
 use mon::kv::KvMap;
 use nvmeof_config::beacon::{Beacon, Found, Orders, Step, TaskError, TaskResult};
 use serde_json::{Value, json};
 use std::time::Duration;
 use types::errno::{EAGAIN, EBUSY, EEXIST, EINVAL, EPERM};
-use types::{EntityAddr, EntityAddrVec, Fsid, OsdId};
 
 const NQN: &str = "nqn.2026-01.com.example:disks";
 const HOST: &str = "nqn.2026-01.com.example:host";
@@ -379,33 +375,4 @@ fn a_repeated_command_changes_nothing_and_no_secret_is_shown() {
     let admin = w.add_client();
     let log = w.command(admin, r#"{"prefix":"log last","num":999,"channel":"audit"}"#).1;
     assert!(log.contains("nvmeof host add") && !log.contains("DHHC"), "{log}");
-}
-
-#[test]
-fn nothing_is_stored_while_an_osd_of_an_earlier_release_is_left() {
-    let mut w = World::new(1);
-    let osd = w.add_as("osd.0", vec![Mode::Secure]);
-    let addrs = EntityAddrVec::one(EntityAddr::msgr2(([10, 0, 0, 7], 6800).into(), 1));
-    let boot = OsdBoot {
-        osd: OsdId(0),
-        uuid: Fsid([1; 16]),
-        public_addrs: addrs.clone(),
-        cluster_addrs: addrs,
-        core_addrs: Vec::new(),
-        epoch: w.epoch(),
-        features: 0,
-        store_shards: 1,
-        space: Space { total: 1000, used: 0, available: 1000 },
-        hostname: "h0".into(),
-        version: "v".into(),
-        device_class: "nvme".into(),
-        crush_location: String::new(),
-        crush_stays: false,
-        crush_weight: -1.0,
-        device_node: String::new(),
-    };
-    w.send(osd, boot.into_message(0));
-    w.run();
-    assert_eq!(run(&mut w, "subsystem add", json!({})).0, EPERM);
-    assert_eq!(Gateway::start(&mut w, "a").reply(&w).unwrap().0, EPERM);
 }

@@ -5,7 +5,7 @@ use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::internal::pg_state;
 use std::time::Duration;
-use types::{PoolId, features};
+use types::PoolId;
 
 fn set(w: &mut World, peer: usize, var: &str, value: u32) -> (i32, String) {
     let command =
@@ -23,13 +23,9 @@ fn counts(w: &World) -> [u32; 4] {
 fn pgs_are_split_when_all_of_the_pool_serve() {
     let mut w = World::new(1);
     let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    boot(&mut w, osd, features::SNAPSHOTS);
+    boot(&mut w, osd);
     let create = r#"{"prefix":"osd pool create","pool":"p","pg_num":2}"#;
     assert_eq!(w.command(peer, create).0, 0);
-    let why = "osd.0 cannot split PGs: it has to run this release first";
-    assert_eq!(set(&mut w, peer, "pg_num", 7), (-1, why.to_owned()));
-    w.command(peer, r#"{"prefix":"osd down","ids":["0"]}"#);
-    boot(&mut w, osd, features::SNAPSHOTS | features::SPLITS);
 
     assert_eq!(set(&mut w, peer, "pg_num", 7), (0, "set pool 1 pg_num to 7".to_owned()));
     assert_eq!(set(&mut w, peer, "pg_num", 7), (0, String::new()));
@@ -39,8 +35,6 @@ fn pgs_are_split_when_all_of_the_pool_serve() {
     w.after(Duration::from_secs(3));
     assert_eq!(counts(&w), [4, 2, 7, 7], "the new ones have yet to serve");
 
-    let why = "osd.0 cannot merge PGs: it has to run this release first";
-    assert_eq!(set(&mut w, peer, "pg_num", 3), (-1, why.to_owned()));
     assert_eq!(set(&mut w, peer, "pg_num", 4).0, 0, "it goes no further");
     assert_eq!(counts(&w), [4, 2, 4, 4]);
     let why = "specified pgp_num 5 > pg_num 4";
@@ -54,7 +48,7 @@ fn pgs_are_split_when_all_of_the_pool_serve() {
 fn no_merge_begins_while_a_pg_is_inconsistent() {
     let mut w = World::new(1);
     let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    boot(&mut w, osd, features::SNAPSHOTS | features::SPLITS | features::MERGES);
+    boot(&mut w, osd);
     w.command(peer, r#"{"prefix":"osd pool create","pool":"p","pg_num":2}"#);
     w.command(
         peer,

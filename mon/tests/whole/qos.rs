@@ -1,34 +1,27 @@
 //! Weights and limits as the monitor keeps them.
 
-use crate::guards::{ask, send_boot, send_boot_with};
+use crate::guards::send_boot;
 use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::TypedMessage;
-use messenger::messages::internal::{FAIR_SHARES, LATENCY_TARGETS};
 use messenger::messages::qos::{Tenant, TenantStats, TenantUse, Totals};
 use serde_json::json;
 use std::time::Duration;
-use types::{OsdId, PoolId};
+use types::PoolId;
 
 #[test]
-fn a_rule_warns_of_osds_that_ignore_it_and_ends_with_its_pool() {
+fn a_rule_ends_with_its_pool() {
     let mut w = World::new(1);
     let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
     send_boot(&mut w, osd, 0);
-    let warns = |w: &World| mon::qos::check(w.monitor().services()).is_some();
     let run = |w: &mut World, command: serde_json::Value| {
         assert_eq!(w.command(admin, &command.to_string()).0, 0, "{command}");
     };
     run(&mut w, json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}));
-    assert!(!warns(&w));
     run(
         &mut w,
         json!({"prefix": "osd qos set", "scope": "pool", "spec": "p", "settings": ["iops=2K"]}),
     );
-    assert!(warns(&w));
-    assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
-    send_boot_with(&mut w, osd, 0, FAIR_SHARES);
-    assert!(w.monitor().services().osd.map().is_up(OsdId(0)) && !warns(&w));
 
     let rules = |w: &World| mon::qos::rules::all(&w.monitor().services().config);
     assert_eq!(rules(&w)[&1].to_text(), r#"{"pool":1,"iops":2000}"#);
@@ -45,10 +38,10 @@ fn a_rule_warns_of_osds_that_ignore_it_and_ends_with_its_pool() {
 }
 
 #[test]
-fn a_latency_target_warns_of_osds_that_ignore_it_and_while_it_is_missed() {
+fn a_latency_target_warns_while_it_is_missed() {
     let mut w = World::new(1);
     let (admin, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    send_boot_with(&mut w, osd, 0, FAIR_SHARES);
+    send_boot(&mut w, osd, 0);
     w.command(admin, &json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}).to_string());
     let mut set = |setting: &str| {
         let command =
@@ -68,10 +61,6 @@ fn a_latency_target_warns_of_osds_that_ignore_it_and_while_it_is_missed() {
     assert_eq!(set("latency=1.5ms"), 0);
     let rules = mon::qos::rules::all(&w.monitor().services().config);
     assert_eq!(rules[&1].to_text(), r#"{"pool":1,"latency_us":1500}"#);
-    assert!(mon::qos::check(w.monitor().services()).is_some());
-    assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
-    send_boot_with(&mut w, osd, 0, FAIR_SHARES | LATENCY_TARGETS);
-    assert!(mon::qos::check(w.monitor().services()).is_none());
 
     let mut report = |count, late| {
         let tenant =

@@ -1,10 +1,9 @@
 //! The leader's work at two sizes of a cluster, as counts.
 
-use crate::guards::{boot, report, send_boot_with};
+use crate::guards::{boot, report, send_boot};
 use crate::world::World;
 use messenger::auth::Mode;
 use messenger::messages::SubscribeItem;
-use messenger::messages::internal::{DATA_FIRST, ERASURE_CODING, RELEASE_0_3};
 use messenger::messages::pool::pool_op;
 use messenger::mon_client::MonEvent;
 use serde_json::{Value, json};
@@ -27,7 +26,7 @@ impl Cluster {
         let mut w = World::new(osds);
         for id in 0..osds {
             let peer = w.add_as(&format!("osd.{id}"), vec![Mode::Crc]);
-            send_boot_with(&mut w, peer, id, RELEASE_0_3 | ERASURE_CODING | DATA_FIRST);
+            send_boot(&mut w, peer, id);
         }
         let mut cluster = Self { admin: w.add_client(), w };
         let profile = ["k=2", "m=1", "crush-failure-domain=osd"];

@@ -9,7 +9,7 @@ use messenger::messages::{ObjectStatSum, TypedMessage};
 use messenger::mon_client::{MonEvent, MonRequestId};
 use std::time::Duration;
 use types::enc::Decode;
-use types::{EntityAddr, EntityAddrVec, Epoch, Fsid, OsdId, PgId, PoolId, features};
+use types::{EntityAddr, EntityAddrVec, Epoch, Fsid, OsdId, PgId, PoolId};
 
 const POOL: PoolId = PoolId(1);
 const CREATE: &str = r#"{"prefix":"osd pool create","pool":"p","pg_num":2}"#;
@@ -25,7 +25,7 @@ fn answer(w: &World, wanted: MonRequestId) -> Option<(i32, Option<u64>)> {
     })
 }
 
-pub fn boot(w: &mut World, osd: usize, features: u64) {
+pub fn boot(w: &mut World, osd: usize) {
     let addr = |port| EntityAddrVec::one(EntityAddr::msgr2(([127, 0, 0, 1], port).into(), 1));
     let boot = OsdBoot {
         osd: OsdId(0),
@@ -34,11 +34,11 @@ pub fn boot(w: &mut World, osd: usize, features: u64) {
         cluster_addrs: addr(6801),
         core_addrs: Vec::new(),
         epoch: w.epoch(),
-        features,
+        features: messenger::messages::internal::BOOT_FEATURES,
         store_shards: 1,
         space: Space { total: 1 << 40, used: 0, available: 1 << 40 },
         hostname: "h".into(),
-        version: "v".into(),
+        version: mon::VERSION.into(),
         device_class: String::new(),
         crush_location: String::new(),
         crush_stays: false,
@@ -171,7 +171,7 @@ fn who_may_write_to_a_pool_may_have_snapshots_there() {
 fn removed_snapshots_are_purged_when_every_pg_has_trimmed_them() {
     let mut w = World::new(1);
     let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    boot(&mut w, osd, features::SNAPSHOTS);
+    boot(&mut w, osd);
     assert_eq!(w.command(peer, CREATE).0, 0);
     for snap in ["a", "b", "c"] {
         for op in ["mksnap", "rmsnap"] {
@@ -200,25 +200,4 @@ fn removed_snapshots_are_purged_when_every_pg_has_trimmed_them() {
     report(&mut w, osd, (3, 0), [&[(1, 1), (5, 1)], &[(1, 5)]]);
     w.after(wait);
     assert_eq!(queue(&w), []);
-}
-
-#[test]
-fn no_snapshot_is_made_while_an_osd_refuses_writes_with_them() {
-    let mut w = World::new(1);
-    let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
-    boot(&mut w, osd, 0);
-    assert_eq!(w.command(peer, CREATE).0, 0);
-    let make = r#"{"prefix":"osd pool mksnap","pool":"p","snap":"a"}"#;
-    let why = "no snapshots while OSDs of an earlier release are up: osd.0";
-    assert_eq!(w.command(peer, make), (-95, why.to_owned()));
-    for op in [code::CREATE_SNAP, code::CREATE_UNMANAGED_SNAP] {
-        let id = w.pool_op(peer, POOL, op, Err("a"));
-        w.run();
-        assert_eq!(answer(&w, id), Some((-95, None)));
-    }
-    let log = w.command(peer, r#"{"prefix":"log last","num":20}"#).1;
-    assert_eq!(log.matches(why).count(), 1, "{log}");
-    w.command(peer, r#"{"prefix":"osd down","ids":["0"]}"#);
-    boot(&mut w, osd, features::SNAPSHOTS);
-    assert_eq!(w.command(peer, make), (0, "created pool p snap a".to_owned()));
 }

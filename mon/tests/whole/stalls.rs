@@ -352,8 +352,7 @@ fn a_command_makes_one_epoch_although_its_leader_is_replaced_while_drafting() {
         map.set_max_osd(30);
         map.state.fill(osd_state::EXISTS | osd_state::UP);
         map.weight.fill(WEIGHT_IN);
-        // With the first flag, a draft looks for the PGs that have moved.
-        map.flags |= map_flags::REQUIRE_0_3 | map_flags::NODOWN;
+        map.flags |= map_flags::NODOWN;
     });
     let add = |id| {
         format!(r#"{{"prefix":"osd crush add","id":{id},"weight":1.0,"args":["root=default"]}}"#)

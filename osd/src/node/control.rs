@@ -304,6 +304,9 @@ impl OsdNode {
             MonEvent::Version { newest, .. } => {
                 leader.on_version(&mut self.core, now, Epoch(newest as u32), fx)
             }
+            MonEvent::Command { output, .. } => {
+                leader.on_versions(&mut self.core, now, &output.to_bytes(), fx)
+            }
             MonEvent::AuthFailed { errno } => {
                 let text = format!("the monitor refuses osd.{}: errno {errno}", self.core.me);
                 log(fx, LogLevel::Error, text);

@@ -25,9 +25,7 @@ pub(crate) struct Core {
     /// The device has failed under one of the shards, which all share it. No effect of a shard is performed from then
     /// on, and the OSD only reports to the monitor that it is going down.
     pub device_failed: bool,
-    /// Features that this OSD does not announce when it boots.
-    pub withheld_features: u64,
-    /// Metadata of the host, reported with each boot.
+    /// Metadata of the host and the release, reported with each boot.
     pub host: std::collections::BTreeMap<String, String>,
     pub tick_at: Instant,
     pub undecodable: Undecodable,

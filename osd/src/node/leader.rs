@@ -7,6 +7,7 @@ pub mod heartbeat;
 pub mod misplaced;
 pub mod probe;
 pub mod relay;
+mod releases;
 pub mod sickness;
 mod stats;
 pub mod suspects;

@@ -162,6 +162,7 @@ impl World {
         let now = Now { mono: Instant(1_000_000_000), wall: UTime { sec: 1000, nsec: 0 } };
         let mut map = OsdMap::new(params.cluster, now.wall);
         map.epoch = Epoch(3);
+        map.flags |= maps::map_flags::REQUIRE_0_7;
         map.set_max_osd(1);
         map.state[0] = osd_state::EXISTS;
         map.weight[0] = 0x10000;

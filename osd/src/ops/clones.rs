@@ -22,7 +22,7 @@ pub const OVERLAP_XATTR: &[u8] = b"overlap";
 /// An overlap of up to this many ranges stays in the head. It is what one write leaves of an object.
 const INLINE_RANGES_MAX: u64 = 2;
 
-const FORMAT_PLAIN: u8 = 1;
+/// Releases before 0.4.0 stored format 1, in which every overlap is in the list.
 const FORMAT_PACKED: u8 = 2;
 
 /// A clone, which shows the object at the snapshots `snaps`.
@@ -55,8 +55,6 @@ pub struct StoredOverlap(Ranges);
 pub struct Clones {
     /// The newest snapshot that a write came with.
     pub seq: u64,
-    /// It is stored in the format that releases before 0.4.0 cannot read. Only that format has [`Overlap::InNewer`].
-    pub is_packed: bool,
     /// The encoded clones before the newest, ascending. Each can be unpacked.
     older: Vec<u8>,
     older_unshared_bytes: u64,
@@ -175,8 +173,7 @@ impl Clones {
 
     /// Adds a clone that is made now, and returns the value of its [`OVERLAP_XATTR`] if it needs one.
     pub fn add(&mut self, clone: Clone) -> Option<Vec<u8>> {
-        let previous = self.newest.as_mut().filter(|_| self.is_packed);
-        let overlap = previous.and_then(Clone::hand_over_overlap);
+        let overlap = self.newest.as_mut().and_then(Clone::hand_over_overlap);
         self.push(clone);
         overlap
     }
@@ -191,7 +188,7 @@ impl Clones {
 
     /// The same list with other clones, of which the last has its overlap here.
     pub fn with(&self, clones: impl IntoIterator<Item = Clone>) -> Self {
-        let mut list = Self { seq: self.seq, is_packed: self.is_packed, ..Self::default() };
+        let mut list = Self { seq: self.seq, ..Self::default() };
         clones.into_iter().for_each(|clone| list.push(clone));
         list
     }
@@ -240,27 +237,12 @@ impl Clones {
 
 impl Encode for Clones {
     fn encode(&self, out: &mut Vec<u8>) {
-        if self.is_packed {
-            return versioned(out, FORMAT_PACKED, FORMAT_PACKED, |out| {
-                self.seq.encode(out);
-                if let Some(newest) = &self.newest {
-                    put_varint(self.older_unshared_bytes, out);
-                    newest.pack(out);
-                    out.extend_from_slice(&self.older);
-                }
-            });
-        }
-        let clones = Vec::from_iter(self.iter());
-        versioned(out, FORMAT_PLAIN, FORMAT_PLAIN, |out| {
+        versioned(out, FORMAT_PACKED, FORMAT_PACKED, |out| {
             self.seq.encode(out);
-            (clones.len() as u32).encode(out);
-            for Clone { id, size, snaps, overlap } in &clones {
-                (*id, *size).encode(out);
-                snaps.encode(out);
-                match overlap {
-                    Overlap::Here(ranges) => ranges.unpack().encode(out),
-                    Overlap::InNewer { .. } => Ranges::default().encode(out),
-                }
+            if let Some(newest) = &self.newest {
+                put_varint(self.older_unshared_bytes, out);
+                newest.pack(out);
+                out.extend_from_slice(&self.older);
             }
         });
     }
@@ -269,9 +251,8 @@ impl Encode for Clones {
 impl Decode for Clones {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
         let (format, mut r) = r.versioned("clones of an object", FORMAT_PACKED)?;
-        let is_packed = format >= FORMAT_PACKED;
-        let mut list = Self { seq: r.u64()?, is_packed, ..Self::default() };
-        if !is_packed {
+        let mut list = Self { seq: r.u64()?, ..Self::default() };
+        if format < FORMAT_PACKED {
             for _ in 0..r.count("clones", 24)? {
                 let (id, size, snaps) = (r.u64()?, r.u64()?, r.get()?);
                 list.push(Clone { id, size, snaps, overlap: Overlap::here(&r.get()?) });

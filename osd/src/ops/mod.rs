@@ -116,8 +116,6 @@ pub struct Limits {
     /// Of watches and notifications whose clients name none.
     pub watch_timeout: Duration,
     pub notify_timeout: Duration,
-    /// Every OSD of the cluster can read a [packed](clones::Clones::is_packed) list of clones.
-    pub packs_clones: bool,
 }
 
 impl Default for Limits {
@@ -135,7 +133,6 @@ impl Default for Limits {
             pgls_entries_max: 1024,
             watch_timeout: Duration::from_secs(30),
             notify_timeout: Duration::from_secs(30),
-            packs_clones: false,
         }
     }
 }

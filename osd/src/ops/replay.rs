@@ -498,7 +498,7 @@ impl World {
         let memory = self.objects.entry(object.clone()).or_default();
         let shown = step["at"].as_u64().map(|snap| memory.at(snap));
         let memory = shown.as_ref().unwrap_or(memory);
-        let limits = Limits { packs_clones: true, ..Limits::default() };
+        let limits = Limits::default();
         let done = execute(&request, memory, &limits).expect("memory has all data");
         let outputs: Vec<_> = done.ops.iter().map(|op| bytes_of(op, memory)).collect();
 

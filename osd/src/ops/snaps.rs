@@ -153,7 +153,6 @@ pub(super) fn keep_snapshots(
         Some(info) => clones_of(cx.object, info)?,
         None => Clones::default(),
     };
-    clones.is_packed |= cx.limits.packs_clones;
     let newer = context.snaps.iter().copied().take_while(|snap| *snap > clones.seq);
     let newer: Vec<u64> = newer.filter(|snap| !cx.object.is_removed(*snap)).collect();
     let mut made = None;
@@ -183,7 +182,7 @@ pub(super) fn keep_snapshots(
         cx.changes.push(Change::Touch);
         cx.info = ObjectInfo { is_whiteout: true, has_clones: true, ..ObjectInfo::default() };
     }
-    if cx.exists && lost && clones.is_packed {
+    if cx.exists && lost {
         // A rollback has copied the xattrs of a clone.
         cx.changes.push(Change::RemoveXattr { name: Bytes::from_static(OVERLAP_XATTR) });
     }
@@ -286,7 +285,7 @@ pub fn trim(object: &dyn ObjectReader, removed: &SnapSet, seen: &[u64]) -> Resul
     };
     let mut list = Vec::from_iter(before.iter());
     let is_partial = forget_snapshots(&mut list, removed);
-    let (kept, mut gone) = join_survivors(object, &list, before.is_packed)?;
+    let (kept, mut gone) = join_survivors(object, &list)?;
     let clones = before.with(kept);
     // A clone that its head does not know was made for a write that did not come.
     let unknown = |id: &&u64| list.iter().all(|clone| clone.id != **id);
@@ -337,7 +336,6 @@ fn forget_snapshots(list: &mut [Clone], removed: &SnapSet) -> bool {
 fn join_survivors(
     object: &dyn ObjectReader,
     list: &[Clone],
-    is_packed: bool,
 ) -> Result<(Vec<Clone>, Vec<CloneChange>), Miss> {
     let (mut kept, mut changes, mut is_joined) = (Vec::<Clone>::new(), Vec::new(), false);
     for (at, clone) in list.iter().enumerate() {
@@ -347,7 +345,7 @@ fn join_survivors(
                 common.intersect(&overlap_of(object, clone, list.get(at + 1))?);
                 (older.overlap, is_joined) = (Overlap::here(&common), true);
             }
-            Some(older) if std::mem::take(&mut is_joined) && is_packed => {
+            Some(older) if std::mem::take(&mut is_joined) => {
                 if let Some(info) = object.clone_info(SnapId(clone.id))?
                     && info.version != EVersion::default()
                     && let Some(overlap) = older.hand_over_overlap()

@@ -29,7 +29,7 @@ use crate::context::{Context, Next, Out, PgContext};
 use crate::gate::Rejection;
 use crate::observe::Stage;
 use crate::ops::paging::execute_paged;
-use crate::ops::{self, Disposition, Execution, Limits, Need, StoreReader, errno};
+use crate::ops::{self, Disposition, Execution, Need, StoreReader, errno};
 use crate::pg::queue::{ObjectLock, Waiter};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Pg, sources_of};
@@ -229,10 +229,8 @@ impl Requests {
         let is_removed = &|snap| snaps::is_removed(cx, &op, snap);
         let reader =
             StoreReader { is_removed, ..op.reader(cx.store, cx.pg.log().last_user_version()) };
-        let packs_clones = crate::compat::all_read_packed_clones(&cx.view.map);
-        let limits = Limits { packs_clones, ..cx.settings.limits };
         let execution = match execute_paged(&reader, || {
-            self.watchers.execute(&cx.view.map, &op, &reader, &limits)
+            self.watchers.execute(&cx.view.map, &op, &reader, &cx.settings.limits)
         }) {
             Ok(execution) => execution,
             Err(Need::Data(need)) => {
@@ -273,7 +271,9 @@ impl Requests {
                 cx.pg.queues().put_first(op.hash, op)
             }
             // A request that is wrong in itself fails again, and its name may not fit in the log.
-            Disposition::Refused if ops::check_request(&op.request, &limits).is_ok() => {
+            Disposition::Refused
+                if ops::check_request(&op.request, &cx.settings.limits).is_ok() =>
+            {
                 cx.refuse_write(op, execution.result)
             }
             Disposition::Refused => cx.reply(op, execution.result),

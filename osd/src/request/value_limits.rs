@@ -1,9 +1,8 @@
 //! Refuses xattrs and omap values that the store of some OSD would not take.
 //!
 //! An OSD stops when its store refuses a logged write. The primary therefore applies the limits that hold for every store,
-//! whatever its segment size and release, before the write gets a version.
+//! whatever its segment size, before the write gets a version.
 
-use crate::compat;
 use crate::context::PgContext;
 use crate::ops::info::is_client_xattr;
 use crate::ops::{Change, errno};
@@ -17,22 +16,13 @@ pub fn refusal(
     object: &HObject,
     changes: &[Change],
 ) -> Result<Option<i32>, Miss> {
-    let is_large = |value: &[u8]| value.len() > VALUE_BYTES_MAX;
-    let (mut has_large_value, mut added_cost) = (false, 0);
-    for change in changes {
-        if let Change::SetXattr { name, value } = change {
-            has_large_value |= is_large(value);
-            if is_client_xattr(name) {
-                added_cost += attribute_cost(name.len(), value.len());
-            }
+    let cost = |change: &Change| match change {
+        Change::SetXattr { name, value } if is_client_xattr(name) => {
+            attribute_cost(name.len(), value.len())
         }
-        let cost = omap_cost(change);
-        has_large_value |= cost > 0;
-        added_cost += cost;
-    }
-    if has_large_value && !compat::all_store_large_values(&cx.view.map) {
-        return Ok(Some(errno::EFBIG));
-    }
+        other => omap_cost(other),
+    };
+    let added_cost: usize = changes.iter().map(cost).sum();
     if added_cost == 0 {
         return Ok(None);
     }

@@ -8,16 +8,14 @@ use crate::chance::Chance;
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
 use crate::operator::{Operator, Report, SharedReport};
-use crate::plan::{self, Coding, Plan, Racks};
+use crate::plan::{Coding, Plan, Racks};
 use crate::rare::Coverage;
 use crate::workload::{Habits, History, SharedHistory, Workload};
 use crate::world::{ProcessId, World};
 use losses::Losses;
-use maps::replication::osd_without_feature;
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::Required;
 use messenger::auth::{AuthMethod, AuthName, EntityAuth};
-use messenger::messages::internal::ERASURE_CODING;
 use messenger::table::Limits;
 use objecter::{ClientConfig, ClientNode};
 use std::cell::RefCell;
@@ -62,8 +60,6 @@ pub(crate) struct Osd {
     pub host: ProcessId,
     key: CryptoKey,
     addr: SocketAddr,
-    /// It boots with the features of the previous release.
-    is_old: bool,
 }
 
 pub(crate) struct Mon {
@@ -86,8 +82,6 @@ pub(crate) struct Cluster {
     erasure: Option<Coding>,
     racks: Option<Racks>,
     required: Required,
-    /// The features without which all OSDs boot.
-    withheld_features: u64,
     miss_one_in: u32,
     /// While this is set, each start of an OSD draws a transaction that its stores will refuse.
     pub(crate) refusals: Option<Chance>,
@@ -186,8 +180,7 @@ impl Cluster {
             let key = key(&mut chance);
             new_osds.push(mon::NewOsd { id, uuid, key });
             let host = world.add_host(&format!("osd.{id}"), disk, Some(addr));
-            let is_old = plan.mixes_releases && (id == 0 || chance.once_in(2));
-            osds.push(Osd { id, host, key, addr, is_old });
+            osds.push(Osd { id, host, key, addr });
         }
         let admin_key = key(&mut chance);
         let option = |name: &str, value: String| ("global".into(), name.into(), value);
@@ -234,7 +227,6 @@ impl Cluster {
             erasure: plan.erasure,
             racks: plan.racks,
             required: if plan.has_cephx { Required::default() } else { Required::nothing() },
-            withheld_features: plan::withheld_features(seed),
             miss_one_in: plan.miss_one_in,
             refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
             cache_bytes: plan.cache_bytes,
@@ -282,14 +274,6 @@ impl Cluster {
         self.mons.iter().map(|mon| mon.addr.clone()).collect()
     }
 
-    /// Whether the monitors would accept a command that needs this release's features.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        let mut monitors =
-            self.mons.iter().filter_map(|mon| self.world.node::<mon::Monitor>(mon.host));
-        monitors.any(|mon| osd_without_feature(mon.services().osd.map()).is_none())
-            && self.osds.iter().all(|osd| !osd.is_old)
-    }
-
     /// One of the monitors.
     pub(crate) fn some_mon(&mut self) -> ProcessId {
         let index = match self.mons.len() {
@@ -300,7 +284,7 @@ impl Cluster {
     }
 
     pub(crate) fn start_osd(&mut self, index: usize) {
-        let Osd { id, host, addr, is_old, .. } = self.osds[index];
+        let Osd { id, host, addr, .. } = self.osds[index];
         let key = self.if_cephx(self.osds[index].key);
         self.nonce += 1;
         let msgr2 = |addr| EntityAddrVec::one(EntityAddr::msgr2(addr, self.nonce));
@@ -353,11 +337,7 @@ impl Cluster {
                 options: location.iter().cloned().collect(),
             });
             self.erasure.into_iter().for_each(|coding| node.set_erasure_tuning(coding.tuning));
-            node.withhold_features(self.withheld_features);
             node.refuse_transaction(refused);
-            if is_old {
-                node.use_previous_features(self.erasure.map_or(0, |_| ERASURE_CODING));
-            }
             node
         };
         debug_assert_eq!(superblock.cluster, self.fsid);
@@ -560,9 +540,6 @@ impl Cluster {
             let host = self.osds[index].host;
             let stays = self.world.is_running(host) || self.away.contains_key(&host);
             if !stays && !self.losses.keeps_down(host) && self.world.chance.once_in(patience) {
-                if self.osds[index].is_old {
-                    self.osds[index].is_old = self.world.chance.once_in(3);
-                }
                 self.start_osd(index);
             }
         }

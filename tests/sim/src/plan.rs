@@ -146,8 +146,6 @@ pub struct Plan {
     /// The only faults are restarts of OSDs.
     pub only_restarts: bool,
     pub mons: usize,
-    /// Some OSDs begin with the features of the previous release, and are upgraded when they restart.
-    pub mixes_releases: bool,
     /// Before everything is healed, the cluster has to make progress with permanent faults.
     pub keeps_faults: bool,
     /// The pool has a limit of so few IOPS that requests wait for it.
@@ -267,7 +265,6 @@ impl Plan {
             to_cores: true,
             only_restarts: false,
             mons,
-            mixes_releases: false,
             keeps_faults: false,
             iops_limit: None,
             shrinks_bounds: false,
@@ -366,11 +363,6 @@ pub fn encode(plan: &mut Plan, seed: u64) {
     plan.erasure = Some(Coding { k, m, tuning: Tuning { stripe_bytes, fold_delay, burst_bytes } });
     plan.habits.bytes_max = plan.habits.bytes_max.max(40_000);
     plan.has_editor = !plan.habits.full;
-}
-
-/// In one world of five, an erasure-coded pool gets the order of chunks that earlier releases gave it.
-pub(crate) fn withheld_features(seed: u64) -> u64 {
-    if seed % 5 == 4 { messenger::messages::internal::DATA_FIRST } else { 0 }
 }
 
 /// The size, weather and basic faults of a seed. [`Plan::ordinary`] and the worlds that follow a story add to it.

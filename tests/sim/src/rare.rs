@@ -17,8 +17,6 @@ pub enum Rare {
     /// The [`types::bound::Bound`] of this name has had an effect.
     Bound(&'static str),
     ServedByMajority,
-    /// The last OSD with the previous release's features was upgraded under load.
-    Upgraded,
     /// Drives have failed for a while, and the cluster has come back by itself.
     DrivesRecovered,
     /// A request has failed because more drives have than its pool tolerates.
@@ -53,7 +51,6 @@ fn all() -> impl Iterator<Item = Rare> {
     let observed = PG_STATES.map(Rare::PgState).into_iter().chain(LOGGED.map(Rare::Logged));
     observed.chain(schemes).chain([
         Rare::ServedByMajority,
-        Rare::Upgraded,
         Rare::DrivesRecovered,
         Rare::ToleranceExceeded,
         Rare::DamagedOsdDrained,
@@ -128,10 +125,10 @@ mod tests {
     #[test]
     fn only_a_large_campaign_fails_for_a_state_that_it_misses() {
         let mut campaign = Campaign::default();
-        campaign.add(&Coverage(all().filter(|state| *state != Rare::Upgraded).collect()));
+        campaign.add(&Coverage(all().filter(|state| *state != Rare::ServedByMajority).collect()));
         assert_eq!(campaign.missed(), []);
         (1..CAMPAIGN_SEEDS_MIN).for_each(|_| campaign.add(&Coverage::default()));
-        assert_eq!(campaign.missed(), [Rare::Upgraded]);
+        assert_eq!(campaign.missed(), [Rare::ServedByMajority]);
         campaign.demand_bounds().unwrap();
         assert!(campaign.missed().contains(&Rare::Bound("osd.past_intervals")));
     }

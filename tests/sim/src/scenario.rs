@@ -82,18 +82,13 @@ pub fn run_plan(
     let start_tally = |depth: &u64| Tally::start(&mut cluster, *depth, end);
     let tallies = Vec::from_iter(plan.tally_depths.iter().map(start_tally));
     let has_schemes = plan.erasure.is_none() && !plan.only_restarts;
-    let start_schemes = || crate::replication::Schemes::start(seed, &report);
-    let mut schemes = (has_schemes && !plan.mixes_releases).then(start_schemes);
+    let mut schemes = has_schemes.then(|| crate::replication::Schemes::start(seed, &report));
     crate::programs::start(&mut cluster, &plan, end, &history);
     let mut episodes = Episodes::new(seed, &plan);
     cluster.world.weather = plan.weather.clone();
     while cluster.world.now() < end && failures.is_empty() {
         let calm = Duration::from_millis(cluster.world.chance.within(20..plan.calm_ms_max));
         cluster.world.run_for(calm);
-        if has_schemes && schemes.is_none() && cluster.is_upgraded() {
-            cluster.world.coverage.note(Rare::Upgraded);
-            schemes = Some(start_schemes());
-        }
         schemes.iter_mut().for_each(|schemes| schemes.step(&report));
         failures.extend(episodes.step(&mut cluster, &report).err());
         plan.misfortune(&mut cluster, &report);

@@ -15,12 +15,9 @@
 //! |         |  28 |    4 | first packet sequence number                            |
 //! |         |  32 |   16 | GID                                                     |
 //! |         |  48 |    2 | LID                                                     |
-//! |      24 |  50 |    1 | largest path MTU: 1 is 256 bytes, 5 is 4096; 0: unknown |
-//! |      25 |  51 |    1 | flags: 1 accepts a padded probe, 2 overcommits buffers  |
+//! |      24 |  50 |    1 | largest path MTU: 1 is 256 bytes, 5 is 4096             |
+//! |      25 |  51 |    1 | flags: 1 is always set, 2 overcommits buffers           |
 //! ```
-//!
-//! Release 0.3.0 ignores the flags and sends 0 there. With rdma_cm it also has no MTU, and the kernel pads its private data
-//! with zeros. Release 0.4.0 knows only flag 1.
 
 use super::stream::{CREDITS_MAX, CREDITS_MIN, HEADER_BYTES, OFFER_BYTES, Terms};
 
@@ -38,6 +35,7 @@ const MESSAGE_BYTES: std::ops::RangeInclusive<u32> = 256..=1 << 20;
 const PIECE_BYTES: std::ops::RangeInclusive<u32> = 4096..=16 << 20;
 const READS_MAX: u32 = 255;
 const MTU_MAX: u8 = 5;
+/// Without it, 0.6.0 sends a probe without a body.
 const TAKES_PADDING: u8 = 1;
 const OVERCOMMITS: u8 = 2;
 const _: () = assert!(*MESSAGE_BYTES.start() as usize >= HEADER_BYTES + OFFER_BYTES);
@@ -50,9 +48,7 @@ pub struct Hello {
     pub piece_bytes: u32,
     pub reads: u32,
     /// The largest path MTU of this end, in the numbering of verbs.
-    pub mtu: Option<u8>,
-    /// Whether this end accepts a probe with a body.
-    pub takes_padding: bool,
+    pub mtu: u8,
     /// Whether this end may grant more credits than it has buffers. The peer then retries until one is free.
     pub overcommits: bool,
 }
@@ -75,16 +71,15 @@ impl Hello {
         out[12..16].copy_from_slice(&self.message_bytes.to_le_bytes());
         out[16..20].copy_from_slice(&self.piece_bytes.to_le_bytes());
         out[20..24].copy_from_slice(&self.reads.to_le_bytes());
-        out[24] = self.mtu.unwrap_or(0);
-        out[25] = if self.takes_padding { TAKES_PADDING } else { 0 };
-        out[25] |= if self.overcommits { OVERCOMMITS } else { 0 };
+        out[24] = self.mtu;
+        out[25] = TAKES_PADDING | if self.overcommits { OVERCOMMITS } else { 0 };
         out
     }
 
     /// Returns `None` if the bytes are no hello, have another version, or have a value out of range. Trailing bytes are
     /// ignored.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (bytes, tail) = bytes.split_at_checked(HEAD_BYTES)?;
+        let bytes = bytes.get(..HELLO_BYTES)?;
         let word = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
         let half = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
         let hello = Self {
@@ -92,9 +87,8 @@ impl Hello {
             message_bytes: word(12),
             piece_bytes: word(16),
             reads: word(20),
-            mtu: tail.first().copied().filter(|mtu| *mtu != 0),
-            takes_padding: tail.get(1).is_some_and(|flags| flags & TAKES_PADDING != 0),
-            overcommits: tail.get(1).is_some_and(|flags| flags & OVERCOMMITS != 0),
+            mtu: bytes[24],
+            overcommits: bytes[25] & OVERCOMMITS != 0,
         };
         let sound = bytes[..8] == MAGIC
             && half(8) == VERSION
@@ -102,7 +96,7 @@ impl Hello {
             && MESSAGE_BYTES.contains(&hello.message_bytes)
             && PIECE_BYTES.contains(&hello.piece_bytes)
             && (1..=READS_MAX).contains(&hello.reads)
-            && hello.mtu.is_none_or(|mtu| mtu <= MTU_MAX);
+            && (1..=MTU_MAX).contains(&hello.mtu);
         sound.then_some(hello)
     }
 
@@ -126,7 +120,7 @@ impl Hello {
             lid: u16::from_le_bytes([bytes[48], bytes[49]]),
         };
         let hello = Self::decode(&[&bytes[..HEAD_BYTES], &bytes[50..]].concat())?;
-        let sound = place.queue_pair < 1 << 24 && place.packet < 1 << 24 && hello.mtu.is_some();
+        let sound = place.queue_pair < 1 << 24 && place.packet < 1 << 24;
         sound.then_some((hello, place))
     }
 
@@ -153,8 +147,7 @@ mod tests {
         message_bytes: 8192,
         piece_bytes: 65536,
         reads: 4,
-        mtu: Some(3),
-        takes_padding: true,
+        mtu: 3,
         overcommits: true,
     };
 
@@ -168,13 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn the_hellos_of_release_0_3_are_understood() {
-        let head = b"\xF5krmsRC\n\x02\0\x10\0\0\x20\0\0\0\0\x01\0\x04\0\0\0";
-        assert_eq!(HELLO.encode()[..HEAD_BYTES], head[..]);
-        let old = Hello { mtu: None, takes_padding: false, overcommits: false, ..HELLO };
-        assert_eq!(Hello::decode(&[&head[..], &[0; 32]].concat()), Some(old));
-        let placed = [&head[..], &[0; 26], &[3, 0]].concat().try_into().unwrap();
-        assert_eq!(Hello::decode_placed(&placed).unwrap().0, Hello { mtu: Some(3), ..old });
+    fn the_bytes_are_those_of_release_0_6() {
+        assert_eq!(
+            &HELLO.encode(),
+            b"\xF5krmsRC\n\x02\0\x10\0\0\x20\0\0\0\0\x01\0\x04\0\0\0\x03\x03"
+        );
     }
 
     #[test]
@@ -185,8 +176,9 @@ mod tests {
         refused(Hello { message_bytes: 255, ..HELLO });
         refused(Hello { piece_bytes: 17 << 20, ..HELLO });
         refused(Hello { reads: 0, ..HELLO });
-        refused(Hello { mtu: Some(6), ..HELLO });
-        assert_eq!(Hello::decode(&HELLO.encode()[..23]), None);
+        refused(Hello { mtu: 0, ..HELLO });
+        refused(Hello { mtu: 6, ..HELLO });
+        assert_eq!(Hello::decode(&HELLO.encode()[..25]), None);
         for at in 0..10 {
             let mut bytes = HELLO.encode();
             bytes[at] ^= 1;

@@ -112,8 +112,7 @@ impl Rdma {
             message_bytes: self.config.buffer_bytes,
             piece_bytes: self.config.piece_bytes,
             reads: self.route.reads as u32,
-            mtu: Some(self.mtu_of(key)),
-            takes_padding: true,
+            mtu: self.mtu_of(key),
             overcommits: self.receives.overcommits(),
         }
     }
@@ -121,7 +120,7 @@ impl Rdma {
     /// Returns the route to a peer. Both ends must use the same path MTU, or a message of several packets is an error.
     fn route_to(&self, key: Key, peer: &Hello) -> Route {
         Route {
-            mtu: self.mtu_of(key).min(peer.mtu.unwrap_or(u8::MAX)),
+            mtu: self.mtu_of(key).min(peer.mtu),
             reads: self.route.reads.min(peer.reads as u8),
             rnr_retries: if peer.overcommits { FOREVER } else { self.route.rnr_retries },
             ..self.route
@@ -406,7 +405,7 @@ impl Rdma {
 
     fn begin_probe(&mut self, key: Key, opening: Opening, peer: &Hello) -> io::Result<()> {
         // With its header the probe exceeds one full packet, so it fails if a switch has a smaller MTU than both ends.
-        let padding = if peer.takes_padding { mtu_bytes(self.route_to(key, peer).mtu) } else { 0 };
+        let padding = mtu_bytes(self.route_to(key, peer).mtu);
         let link = self.links[key as usize].as_mut().expect("the caller's");
         link.state = State::Opening(opening);
         match self.config.fault {

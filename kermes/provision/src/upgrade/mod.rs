@@ -58,6 +58,11 @@ pub async fn run(args: &UpgradeArgs) -> anyhow::Result<()> {
         ensure!(records.all().await?.contains_key(host), "host {host} takes no part in an upgrade");
         return records.leave(None).await;
     }
+    let versions = monitors.json(json!({"prefix": "versions"})).await?;
+    if let Some(why) = maps::upgrade::incompatible_daemon(&versions) {
+        bail!("{why}");
+    }
+
     let is_wanted = |daemon: &Daemon| !args.monitors_only || id_of(daemon).is_none();
     let outdated =
         processes()?.into_iter().filter(|(d, p)| *p == Process::Outdated && is_wanted(d));

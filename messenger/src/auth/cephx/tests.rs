@@ -11,8 +11,6 @@ pub struct Keys {
     pub next_id: u64,
     pub methods: Vec<AuthMethod>,
     pub modes: Vec<Mode>,
-    /// Secrets below this id may have sealed tickets without a tag.
-    pub tagged_from: u64,
 }
 impl Keys {
     pub fn new(service: EntityKind, rng: &mut ChaCha12Rng) -> Self {
@@ -34,7 +32,6 @@ impl Keys {
             next_id: 4100,
             methods: vec![AuthMethod::Cephx],
             modes: vec![Mode::Crc, Mode::Secure],
-            tagged_from: 0,
         }
     }
     pub fn add(&mut self, name: &str, key: CryptoKey, mon: &str, osd: &str) {
@@ -55,9 +52,6 @@ impl AuthServer for Keys {
     }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         self.secrets.get(&(service as u8))?.get(id)
-    }
-    fn takes_untagged(&mut self, _: EntityKind, id: u64) -> bool {
-        id < self.tagged_from
     }
     fn current_secret(&mut self, service: EntityKind) -> Option<(u64, CryptoKey)> {
         self.secrets.get(&(service as u8))?.current()
@@ -299,12 +293,6 @@ fn a_holder_cannot_change_what_a_ticket_says() {
     assert!(shows(&mut osd, &ticket.blob).is_ok());
     assert_eq!(shows(&mut osd, &plain), Err(CephxError::Unsealable), "no tag");
     assert!(forged(&ticket.blob).iter().all(|blob| shows(&mut osd, blob).is_err()));
-    // While tickets of the release before are about, they open, and so does what was made of them.
-    osd.tagged_from = 3;
-    let info = shows(&mut osd, &plain).unwrap();
-    assert_eq!(shows(&mut osd, &ticket.blob).unwrap(), info);
-    let changed = forged(&plain).iter().filter_map(|blob| shows(&mut osd, blob).ok()).count();
-    assert!(changed > 0, "a known weakness of tickets without a tag");
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use super::{find, run, settings, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno, pool_options};
-use crate::compat::{self, Ability};
 use crate::log_service::priority;
 use crate::pg_stats::{PgStat, pg_state};
 use maps::fs::{FsId, MdsMap, fs_flags};
@@ -119,13 +118,7 @@ fn check_snapshot_ids_are_free(cx: &Cx<'_>, id: PoolId) -> Result<(), Failure> {
         let text = format!("pool '{name}' has removed snapshots that are not trimmed yet");
         return Err(Failure::new(errno::EBUSY, text));
     }
-    match compat::osd_that_may_lack(osd, Ability::REUSED_SNAPSHOT_IDS) {
-        Some(old) if osd.view().pools[&id].has_flag(pool_flags::SELFMANAGED_SNAPS) => {
-            let text = format!("pool '{name}' has had snapshots: upgrade osd.{old} first");
-            Err(Failure::new(errno::EOPNOTSUPP, text))
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 /// Objects are named by inode numbers, which file systems share, so new files would show another one's data.
@@ -167,8 +160,6 @@ fn check_name(name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A monitor of an earlier release would store the FSMap, but as the leader it would neither replace daemons nor
-/// protect their pools. An OSD of an earlier release would refuse writes after the first snapshot.
 fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
     let map = cx.services.fs.view();
     check_name(name)?;
@@ -177,22 +168,7 @@ fn check_may_add(cx: &Cx<'_>, name: &str) -> Result<(), Failure> {
             "Creation of multiple filesystems is disabled. To enable it, use 'ceph fs flag set enable_multiple true'",
         ));
     }
-    let monitors = cx.services.mon.monitors_without(Ability::FILE_SYSTEMS).into_iter();
-    let monitors =
-        monitors.filter(|_| map.file_systems.is_empty()).map(|name| format!("mon.{name}"));
-    let osds = compat::up_osds_without(&cx.services.osd, Ability::FILE_SYSTEMS)
-        .map(|osd| format!("osd.{osd}"));
-    let old: Vec<String> = monitors.chain(osds).collect();
-    match old.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::new(
-            errno::EOPNOTSUPP,
-            format!(
-                "a file system needs these daemons to run this release first: {}",
-                old.join(", ")
-            ),
-        )),
-    }
+    Ok(())
 }
 
 fn new_id(cx: &Cx<'_>, args: &Args) -> Result<FsId, Failure> {
@@ -254,7 +230,7 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         compat: cx.services.fs.view().compat.clone(),
         ..MdsMap::default()
     };
-    apply_settings(cx, &mut fs, &args.list("set"))?;
+    apply_settings(&mut fs, &args.list("set"))?;
     pools.into_iter().for_each(|(pool, purpose)| tag(cx, pool, purpose, &fs.name));
     let osd_epoch = cx.services.osd.next_epoch();
     let map = cx.services.fs.edit();
@@ -273,12 +249,12 @@ fn new(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 /// Applies the last words of `fs new`: `set`, and pairs of a setting and its value.
-fn apply_settings(cx: &Cx<'_>, fs: &mut MdsMap, words: &[String]) -> Result<(), Failure> {
+fn apply_settings(fs: &mut MdsMap, words: &[String]) -> Result<(), Failure> {
     match words {
         [] => Ok(()),
-        [set, pairs @ ..] if set == "set" && pairs.len().is_multiple_of(2) => pairs
-            .chunks(2)
-            .try_for_each(|pair| settings::change(cx, fs, &pair[0], &pair[1]).map(drop)),
+        [set, pairs @ ..] if set == "set" && pairs.len().is_multiple_of(2) => {
+            pairs.chunks(2).try_for_each(|pair| settings::change(fs, &pair[0], &pair[1]).map(drop))
+        }
         _ => Err(Failure::invalid(format!(
             "expected `set` and pairs of a setting and its value, not '{}'",
             words.join(" ")

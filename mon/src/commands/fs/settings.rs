@@ -3,7 +3,6 @@
 use super::{find, parse_bool, store};
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::compat::Ability;
 use crate::fs_service::ranks::RANKS_MAX;
 use maps::fs::{CLIENT_FEATURES, MdsMap, fs_flags};
 
@@ -26,7 +25,7 @@ pub const COMMANDS: &[Spec] = &[
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (id, mut fs) = find(cx, args)?;
-    let status = change(cx, &mut fs, &args.need("var")?, &args.need("val")?)?;
+    let status = change(&mut fs, &args.need("var")?, &args.need("val")?)?;
     store(cx, id, fs);
     Ok(Reply::status(status))
 }
@@ -42,16 +41,7 @@ fn number<T: TryFrom<i64>>(name: &str, text: &str, min: i64) -> Result<T, Failur
 }
 
 /// Changes one setting, and returns the line for the operator.
-pub fn change(cx: &Cx<'_>, fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
-    // A monitor of 0.2.0 would drop or ignore these when it leads.
-    if matches!(name, "max_xattr_size" | "bal_rank_mask" | "refuse_standby_for_another_fs")
-        && let Some(old) = cx.services.mon.monitors_without(Ability::FS_SETTINGS).first()
-    {
-        let since = Ability::FS_SETTINGS.since;
-        let text =
-            format!("{name} needs Kermes {since} on all monitors; mon.{old} is older or down");
-        return Err(Failure::new(errno::EOPNOTSUPP, text));
-    }
+pub fn change(fs: &mut MdsMap, name: &str, value: &str) -> Result<String, Failure> {
     match name {
         "max_mds" => set_max_mds(fs, number(name, value, i64::MIN)?)?,
         "max_file_size" => fs.max_file_size = number(name, value, 1 << 16)?,

@@ -22,9 +22,7 @@ pub mod namespaces;
 pub mod subsystems;
 
 use super::{Args, Cx, Failure, Outcome, answer, errno, table};
-use crate::compat::{self, Ability};
 use crate::nvmeof_service::state::{State, Subsystem};
-use crate::services::Services;
 use crate::text::{self, Align, Table};
 use nvmeof_config::{NQN_BYTES_MAX, Secret};
 use serde_json::{Value, json};
@@ -36,27 +34,6 @@ pub fn waits_for_gateways(prefix: &str) -> bool {
     let is_live = prefix.ends_with(" connection list") || prefix.ends_with(" get_io_stats");
     let spec = || table::find(prefix, |_| false).filter(|spec| spec.module == "nvmeof");
     prefix.starts_with("nvmeof ") && spec().is_some_and(|spec| spec.writes() || is_live)
-}
-
-/// Refuses the first use of NVMe-oF while a daemon of an earlier release is left: its monitors would not serve gateways,
-/// and its OSDs cannot fence writes.
-pub fn check_release(s: &Services) -> Result<(), Failure> {
-    let state = s.nvmeof.view();
-    if !state.slots.is_empty() || !state.subsystems.is_empty() {
-        return Ok(());
-    }
-    let monitor = s.mon.monitors_without(Ability::NVMEOF).first().map(|name| format!("mon.{name}"));
-    let osd = || compat::live_osd_without(&s.osd, Ability::NVMEOF);
-    let since = Ability::NVMEOF.since;
-    match monitor.or_else(|| osd().map(|osd| format!("osd.{osd}"))) {
-        None => Ok(()),
-        Some(daemon) => Err(Failure::new(
-            errno::EPERM,
-            format!(
-                "NVMe-oF needs Kermes {since} on all daemons, and {daemon} has not reported that"
-            ),
-        )),
-    }
 }
 
 /// What a command that changes something has to say.
@@ -85,7 +62,6 @@ fn change(
     args: &Args,
     edit: impl FnOnce(&mut Cx<'_>, &mut State) -> Result<Done, Failure>,
 ) -> Outcome {
-    check_release(cx.services)?;
     check_declared(args)?;
     let mut state = cx.services.nvmeof.edit();
     let Done { action, remark, field } = edit(cx, &mut state)?;

@@ -6,6 +6,7 @@
 
 use super::Leader;
 use super::misplaced::{EXIT_MISPLACED, StoredPg};
+use super::releases::{self, Releases, Step};
 use crate::crush_place::Place;
 use crate::node::hop::FromLeader;
 use crate::node::{Core, Fx, OsdHop, log};
@@ -13,7 +14,9 @@ use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
 use maps::OsdMap;
 use messenger::message::Message;
-use messenger::messages::internal::{MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest};
+use messenger::messages::internal::{
+    BOOT_FEATURES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest,
+};
 use messenger::messages::{SubscribeItem, TypedMessage};
 use seastore::{Miss, Store, Transaction, TxnOp};
 use std::rc::Rc;
@@ -48,6 +51,7 @@ pub struct Boot {
     newest: Epoch,
     /// The leader's epoch, if it was asked.
     confirmed: Option<Epoch>,
+    releases: Releases,
     sent_at: Option<Instant>,
     was_up: bool,
     /// This process has been up. From then on its CRUSH location is the operator's to change.
@@ -115,6 +119,15 @@ impl Leader {
     pub fn on_version(&mut self, core: &mut Core, now: Now, newest: Epoch, fx: &mut Fx) {
         self.boot.confirmed = Some(newest);
         self.check_identity(core, now, fx);
+    }
+
+    /// The monitor has named the versions of the running daemons.
+    pub fn on_versions(&mut self, core: &mut Core, now: Now, output: &[u8], fx: &mut Fx) {
+        let map = core.history.map().expect("only an OSD with a map asks");
+        match self.boot.releases.on_versions(now.mono, map, output) {
+            Some(why) => log(fx, LogLevel::Error, format!("osd.{} does not boot: {why}", core.me)),
+            None => self.try_boot(core, now, fx),
+        }
     }
 
     pub fn on_down_acked(&mut self, core: &mut Core, now: Now, shards: &[Shard], fx: &mut Fx) {
@@ -230,6 +243,15 @@ impl Leader {
             boot.misplaced = Some(stored.pg);
             return;
         }
+        match core.history.map().map_or(Step::Wait, |map| boot.releases.step(now.mono, map)) {
+            Step::Boot => {}
+            Step::Ask => {
+                let (command, input) = (releases::VERSIONS.to_owned(), Default::default());
+                self.mon.command(now, &mut core.messenger, command, input, fx);
+                return;
+            }
+            Step::Wait => return,
+        }
         boot.sent_at = Some(now.mono);
         let place = if boot.is_placed { Ok(Place::unchanged()) } else { Place::of(&core.settings) };
         let place = place.unwrap_or_else(|why| {
@@ -249,7 +271,7 @@ impl Leader {
                 .clone(),
             core_addrs: core.config.core_addrs.clone(),
             epoch,
-            features: crate::compat::boot_features(core.withheld_features),
+            features: BOOT_FEATURES,
             store_shards: core.config.superblock.shards as u32,
             space,
             hostname: core.config.hostname.clone(),

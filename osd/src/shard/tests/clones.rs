@@ -1,10 +1,11 @@
 //! Objects with many clones, in the plain and in the packed format of their list.
 
 use super::*;
-use crate::ops::clones::{CLONES_XATTR, OVERLAP_XATTR};
-use maps::map_flags::REQUIRE_0_4;
+use crate::ops::clones::{CLONES_XATTR, Clones, OVERLAP_XATTR, StoredOverlap};
 use messenger::messages::op::OpCode;
 use proptest::prelude::*;
+use seastore::TxnOp;
+use types::enc::{Decode, Encode, versioned};
 
 const BLOCK: u64 = 4096;
 
@@ -26,14 +27,33 @@ struct Image {
 }
 
 impl Image {
-    fn new(is_packed: bool) -> Self {
-        let mut image = Self { w: World::new(), next_tid: 1 };
-        image.set_packed(is_packed);
-        image
+    fn new() -> Self {
+        Self { w: World::new(), next_tid: 1 }
     }
 
-    fn set_packed(&mut self, is_packed: bool) {
-        Rc::make_mut(&mut self.w.view.map).flags |= if is_packed { REQUIRE_0_4 } else { 0 };
+    /// Stores the list of clones as releases before 0.4.0 did, with every overlap in it.
+    fn unpack_list(&mut self) {
+        let Some(list) = self.xattr(SnapId::HEAD, CLONES_XATTR) else { return };
+        let list = Clones::from_slice(&list).unwrap();
+        let clones = Vec::from_iter(list.iter());
+
+        let mut value = Vec::new();
+        versioned(&mut value, 1, 1, |out| {
+            (list.seq, clones.len() as u32).encode(out);
+            for (at, clone) in clones.iter().enumerate() {
+                let of_newer = || {
+                    let stored = self.xattr(SnapId(clones[at + 1].id), OVERLAP_XATTR);
+                    stored.map(|bytes| StoredOverlap::from_slice(&bytes)).transpose()
+                };
+                (clone.id, clone.size).encode(out);
+                clone.snaps.encode(out);
+                clone.overlap(of_newer).unwrap().encode(out);
+            }
+        });
+
+        let (o, name) = (HObject::head(PG.pool, "", "", "o").into(), CLONES_XATTR.into());
+        self.w.shard.submit_raw(vec![TxnOp::SetXattr { o, name, value: value.into() }].into());
+        self.w.settle();
     }
 
     /// Returns the result and the output of a request.
@@ -87,9 +107,9 @@ impl Image {
         (replies, self.w.usage_of(PG))
     }
 
-    fn xattr_len(&self, snap: SnapId, name: &[u8]) -> Option<usize> {
+    fn xattr(&self, snap: SnapId, name: &[u8]) -> Option<Vec<u8>> {
         let object = HObject { snap, ..HObject::head(PG.pool, "", "", "o") };
-        self.w.shard.store().xattr(&object, name).unwrap().map(<[u8]>::len)
+        self.w.shard.store().xattr(&object, name).unwrap().map(<[u8]>::to_vec)
     }
 }
 
@@ -114,11 +134,11 @@ proptest! {
     })]
 
     #[test]
-    fn clients_see_the_same_in_either_format(events in events(), upgraded_at in 0..12usize) {
-        let mut images = [Image::new(false), Image::new(false)];
+    fn clients_see_the_same_in_either_format(events in events()) {
+        let mut images = [Image::new(), Image::new()];
         images.iter_mut().for_each(|image| image.write(0..64));
         for (at, event) in events.iter().enumerate() {
-            images[1].set_packed(at >= upgraded_at);
+            images[0].unpack_list();
             let [plain, packed] = images.each_mut().map(|image| {
                 image.apply(event);
                 image.observed()
@@ -129,26 +149,15 @@ proptest! {
 }
 
 #[test]
-fn the_list_is_packed_only_when_the_map_allows_it() {
-    for is_packed in [false, true] {
-        let mut image = Image::new(is_packed);
-        image.write(0..16);
-        let events = [Event::Snapshot, Event::Write(1), Event::Snapshot, Event::Write(2)];
-        events.iter().for_each(|event| image.apply(event));
-        assert_eq!(image.xattr_len(SnapId(2), OVERLAP_XATTR).is_some(), is_packed);
-    }
-}
-
-#[test]
 fn a_write_with_500_snapshots_stores_at_most_three_times_what_it_does_with_10() {
     let [few, many] = [10, 500].map(|snapshots| {
-        let mut image = Image::new(true);
+        let mut image = Image::new();
         image.write(0..64);
         for snapshot in 0..snapshots {
             image.apply(&Event::Snapshot);
             image.apply(&Event::Write(snapshot % 56));
         }
-        let list_bytes = image.xattr_len(SnapId::HEAD, CLONES_XATTR).unwrap() as u64;
+        let list_bytes = image.xattr(SnapId::HEAD, CLONES_XATTR).unwrap().len() as u64;
         assert!(list_bytes < 40 + 13 * snapshots, "{list_bytes} bytes for {snapshots} clones");
         let journal_bytes = |image: &Image| {
             let counters = image.w.shard.store().counters();

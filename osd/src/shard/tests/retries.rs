@@ -44,7 +44,6 @@ fn a_push_ends_although_its_clones_exceed_the_cache() {
 /// The value of the empty key of `x` fills a chunk of a push and of a copy. The next possible key follows it.
 fn with_empty_key() -> World {
     let mut w = World::new();
-    Rc::make_mut(&mut w.view.map).flags |= maps::map_flags::REQUIRE_0_3;
     let pairs = [("".into(), vec![1; 8 << 20].into()), ("\0".into(), vec![2; 2 << 20].into())];
     w.send(1, "x", Op::omap_set_vals(&pairs));
     w.settle();

@@ -50,7 +50,6 @@ impl Pair {
     fn new() -> Self {
         let osds = [World::with_acting(&[0, 1]), World::with_acting(&[1, 0])];
         let mut pair = Self { osds, seconds: 0, tid: 0, looks: 0 };
-        Rc::make_mut(&mut pair.osds[0].view.map).flags |= maps::map_flags::REQUIRE_0_4;
         pair.osds[0].shard.shared.lease.until.insert(OsdId(1), Instant::NEVER);
         pair.exchange();
         for (seq, offset) in [(0, 50_000), (2, 10), (2, 20), (2, 30), (3, 40)] {

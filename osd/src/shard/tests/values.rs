@@ -5,12 +5,10 @@ use super::{PG, PRIMARY, World};
 use crate::ops::errno;
 use crate::pg::info::{CopyInfo, CopyState};
 use bytes::Bytes;
-use maps::map_flags::REQUIRE_0_3;
 use messenger::messages::op::{Op, OpCode};
 use messenger::messages::peer::{Body, Chunk, Look, LostValue, Place};
 use seastore::{TxnOp, VALUE_BYTES_MAX};
 use std::collections::VecDeque;
-use std::rc::Rc;
 use types::{Epoch, HObject, OsdId};
 
 const LARGE: usize = VALUE_BYTES_MAX + 1;
@@ -30,12 +28,6 @@ fn large_writes() -> [Op; 4] {
 }
 
 impl World {
-    fn upgraded() -> Self {
-        let mut w = Self::new();
-        Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
-        w
-    }
-
     fn result_of(&mut self, name: &str, ops: Vec<Op>) -> i32 {
         let tid = self.replies.len() as u64 + 1;
         self.send_ops(7, tid, name, ops);
@@ -64,20 +56,8 @@ impl World {
 }
 
 #[test]
-fn large_values_are_refused_while_an_osd_of_an_earlier_release_may_get_them() {
-    let mut w = World::new();
-    for op in large_writes() {
-        assert_eq!(w.result_of("o", vec![op]), errno::EFBIG);
-    }
-    assert_eq!(w.shard.store().exists(&head("o")), Ok(false));
-    assert_eq!(w.result_of("o", vec![Op::set_xattr(b"a", &[1; VALUE_BYTES_MAX])]), 0);
-    Rc::make_mut(&mut w.view.map).flags |= REQUIRE_0_3;
-    assert_eq!(w.result_of("o", large_writes().into()), 0);
-}
-
-#[test]
 fn xattrs_that_no_onode_could_hold_are_refused_before_the_store_sees_them() {
-    let mut w = World::upgraded();
+    let mut w = World::new();
     let set = |numbers: std::ops::Range<u32>| {
         numbers.map(|n| Op::set_xattr(n.to_string().as_bytes(), &[0; 500])).collect::<Vec<_>>()
     };
@@ -89,7 +69,7 @@ fn xattrs_that_no_onode_could_hold_are_refused_before_the_store_sees_them() {
 
 #[test]
 fn large_xattrs_are_pushed_in_chunks_of_their_own() {
-    let (mut source, object) = (World::upgraded(), head("o"));
+    let (mut source, object) = (World::new(), head("o"));
     assert_eq!(source.result_of("o", large_writes().into()), 0);
     let mut target = member(std::slice::from_ref(&object), 0);
     send(&mut source, &mut target, &object);
@@ -104,7 +84,7 @@ fn large_xattrs_are_pushed_in_chunks_of_their_own() {
 #[test]
 fn a_scrub_reports_the_object_whose_large_value_is_damaged() {
     for byte in 1..=4 {
-        let mut source = World::upgraded();
+        let mut source = World::new();
         assert_eq!(source.result_of("o", large_writes().into()), 0);
         assert_eq!(source.result_of("p", vec![Op::set_xattr(b"a", b"small")]), 0);
         let mut w = member(&[head("o"), head("p")], 0);
@@ -139,7 +119,7 @@ fn a_read_repairs_a_damaged_large_value_from_a_replica() {
 
 #[test]
 fn a_deep_scrub_reads_every_large_omap_value() {
-    let mut w = World::upgraded();
+    let mut w = World::new();
     let pairs =
         [1, 2, 3].map(|byte| (vec![b'k'; byte as usize - 1].into(), vec![byte; LARGE].into()));
     assert_eq!(w.result_of("o", vec![Op::omap_set_vals(&pairs)]), 0);
@@ -169,7 +149,7 @@ fn large_values_of(w: &mut World) -> (Vec<u8>, Vec<u8>) {
 #[test]
 fn a_push_names_a_damaged_large_value_and_copies_the_rest() {
     for (byte, kind) in [(1, 1), (2, 1), (3, 3), (4, 2)] {
-        let mut source = World::upgraded();
+        let mut source = World::new();
         assert_eq!(source.result_of("o", large_writes().into()), 0);
         let mut source = source.with_rotten(byte);
         let mut target = member(&[head("o")], 0);
@@ -185,7 +165,7 @@ fn a_push_names_a_damaged_large_value_and_copies_the_rest() {
 fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
     for byte in 1..=4 {
         let mut target = outdated_replica();
-        let mut source = World::upgraded();
+        let mut source = World::new();
         let mut writes = Vec::from(large_writes());
         writes[0] = Op::set_xattr(b"a", &[[1; LARGE - 1].as_slice(), &[9]].concat());
         assert_eq!(source.result_of("o", writes), 0);
@@ -199,7 +179,7 @@ fn an_outdated_copy_supplies_a_damaged_large_value_unless_that_has_changed() {
 
 /// A replica that has "o" with the values of [`large_writes`], and is about to replace it.
 fn outdated_replica() -> World {
-    let mut old = World::upgraded();
+    let mut old = World::new();
     assert_eq!(old.result_of("o", large_writes().into()), 0);
     let mut target = member(&[head("o")], 0);
     send(&mut old, &mut target, &head("o"));
@@ -212,7 +192,7 @@ fn outdated_replica() -> World {
 #[test]
 fn an_old_value_that_cannot_be_read_does_not_end_the_search_for_another() {
     for bad in [1, 3] {
-        let mut source = World::upgraded();
+        let mut source = World::new();
         assert_eq!(source.result_of("o", large_writes().into()), 0);
         let mut source = source.with_rotten(1).with_rotten(3);
         let mut target = outdated_replica().with_rotten(bad);
@@ -231,7 +211,7 @@ fn an_old_value_that_cannot_be_read_does_not_end_the_search_for_another() {
 
 #[test]
 fn an_outdated_copy_supplies_a_value_that_was_copied_as_lost() {
-    let mut source = World::upgraded();
+    let mut source = World::new();
     assert_eq!(source.result_of("o", large_writes().into()), 0);
     let mut copy = member(&[head("o")], 0);
     send(&mut source.with_rotten(2), &mut copy, &head("o"));

@@ -5,7 +5,6 @@
 //! No epoch has an OSD that is destroyed and up.
 
 use crate::cluster::Cluster;
-use maps::map_flags::REQUIRE_0_3;
 use maps::{Mapping, OSD_NONE, OsdMap, Scratch};
 use osd::map::MapHistory;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,9 +75,7 @@ impl Placed {
         let count_up = |set: &[i32]| {
             set.iter().filter(|osd| **osd != OSD_NONE && map.is_up(OsdId(**osd as u32))).count()
         };
-        // PGs are not held beside OSDs of earlier releases.
-        let mut pgs = self.pgs.iter().filter(|_| map.flags & REQUIRE_0_3 != 0);
-        pgs.find_map(|(pg, after)| {
+        self.pgs.iter().find_map(|(pg, after)| {
             let (from, to) = (last.pgs.get(&last.map.fold_pg(*pg))?.keepers(), after.keepers());
             (count_up(to) < count_up(from).min(map.pools[&pg.pool].size.into()))
                 .then(|| format!("epoch {} moves pg {pg} from {from:?} to {to:?}", map.epoch))

@@ -25,8 +25,7 @@ pub enum Episode {
 impl Episode {
     /// Returns the episodes of a world that has the rest of its plan.
     pub(super) fn draw(plan: &Plan, chance: &mut Chance) -> Vec<Self> {
-        // Without its last old OSD, a cluster completes its upgrade and refuses that OSD's replacement.
-        let loses_disk = plan.faults.contains(&Fault::DiskDies) && !plan.mixes_releases;
+        let loses_disk = plan.faults.contains(&Fault::DiskDies);
         let rots = plan.faults.contains(&Fault::Rot);
         let is_replicated = plan.erasure.is_none();
         let drawn = [

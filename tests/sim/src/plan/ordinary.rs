@@ -21,7 +21,6 @@ impl Plan {
         let mut plan = plan_of(seed);
         // Writes to full devices wait for the removals of the last look.
         let has_space = !plan.habits.full;
-        plan.mixes_releases = chance.once_in(6);
         plan.keeps_faults = chance.once_in(3) && has_space;
         plan.iops_limit = (chance.once_in(4) && has_space).then(|| chance.within(10..60));
         plan.habits.refusals = chance.once_in(3);
@@ -90,7 +89,6 @@ mod tests {
             [
                 plan.cores_max > 1,
                 plan.erasure.is_some(),
-                plan.mixes_releases,
                 plan.keeps_faults,
                 plan.iops_limit.is_some(),
                 plan.habits.refusals,

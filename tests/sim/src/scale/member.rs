@@ -21,7 +21,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
-use types::{EntityAddrVec, EntityKind, EntityName, Epoch, Fsid, OsdId, PgId, features};
+use types::{EntityAddrVec, EntityKind, EntityName, Epoch, Fsid, OsdId, PgId};
 
 const TICK: Duration = Duration::from_secs(1);
 const STATS_EVERY: Duration = Duration::from_secs(5);
@@ -113,11 +113,11 @@ impl Member {
             cluster_addrs: self.config.addrs.clone(),
             core_addrs: vec![self.config.addrs.clone()],
             epoch: self.epoch,
-            features: features::PACIFIC | features::JOINS | features::SNAPSHOTS | features::SPLITS,
+            features: messenger::messages::internal::BOOT_FEATURES,
             store_shards: 8,
             space: SPACE,
             hostname: "host".into(),
-            version: "sim".into(),
+            version: mon::VERSION.into(),
             device_class: "ssd".into(),
             crush_location: self.config.location.clone(),
             crush_stays: false,

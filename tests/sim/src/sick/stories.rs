@@ -88,7 +88,6 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         pg_num: 16,
         mons: if round == 0 { 1 } else { 3 },
         cores_max: if round == 0 { 1 } else { 2 },
-        mixes_releases: false,
         options: vec![(
             "mon_osd_down_out_interval",
             if story == Story::NeverRecovers { "20" } else { "600" },

@@ -141,17 +141,6 @@ fn a_write_that_has_hopped_gets_no_answer() {
 }
 
 #[test]
-fn a_primary_of_an_earlier_release_gets_no_answer() {
-    let mut r = Replica::new();
-    let message = r.rep_op(1, 100);
-    let mut front = Vec::from(message.front.clone());
-    // Its flags.
-    front[1] = 0;
-    r.c.tell(r.wire, Message { front: front.into(), ..message });
-    assert_eq!(r.acks(), [Got::Report { version: 1 }]);
-}
-
-#[test]
 fn no_answer_can_overtake_a_report_of_less_than_ample_space() {
     let mut r = Replica::new();
     let wire = r.wire;
