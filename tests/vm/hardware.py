@@ -4,7 +4,6 @@ Arguments name the checks to run; by default all do.
 """
 
 import contextlib
-import itertools
 import json
 import os
 import pathlib
@@ -19,7 +18,7 @@ ADDRESS = "10.0.2.15:21200"
 WAYS = ("cm", "tcp")
 # The guest does not see the host's temporary directory.
 CARDS = pathlib.Path(KERMES).with_name("cards.so")
-RELEASES = [pathlib.Path(os.environ["KERMES_RELEASES"], commit, "kermes") for commit in ("3076fe0", "11dc4f2", "20f9ce1")]
+RELEASE = pathlib.Path(os.environ["KERMES_RELEASES"], "2462514/kermes")
 HUGE_PAGES = pathlib.Path("/sys/kernel/mm/hugepages")
 # Two NUMA nodes, and a drive with native multipath.
 MACHINE = (
@@ -158,10 +157,8 @@ def narrow_path():
 
 
 def released_peers():
-    # Release 0.3.0 would take the page of 1 GiB, and clearing it outlasts a connection's set-up.
-    write(HUGE_PAGES / "hugepages-1048576kB/nr_hugepages", 0)
-    for release, way in itertools.product(RELEASES, WAYS):
-        for accepting, connecting in ((release, KERMES), (KERMES, release)):
+    for way in WAYS:
+        for accepting, connecting in ((RELEASE, KERMES), (KERMES, RELEASE)):
             with server(end(program=accepting), way):
                 client(end(program=connecting), way)
                 client(end(program=connecting), way, "--bs 600k --depth 2 --seconds 4")

@@ -274,13 +274,12 @@ def ansible():
 
 
 def released():
-    """Makes a cluster with the program, the unit and the manual of 0.3.0. It has a replicated and an erasure-coded pool."""
+    """Makes a cluster with the program and the manual of 0.6.0. It has a replicated and an erasure-coded pool."""
     make_bare()
-    unit = "/usr/lib/systemd/system/kermes-osd@.service"
-    on_all(lambda host: on(host, f"dpkg --install kermes.deb; sed -i /ExecStartPre/d {unit}; systemctl daemon-reload; mkdir -p /etc/ceph"))
+    on_all(lambda host: on(host, "dpkg --install kermes.deb; mkdir -p /etc/ceph"))
     for host in "abc":
-        shutil.copy(Path(os.environ["KERMES_RELEASES"], "3076fe0/kermes"), root(host) / "usr/bin/kermes")
-    manual = subprocess.check_output(["git", "-C", HERE, "show", "3076fe0:docs/install.md"], text=True)
+        shutil.copy(Path(os.environ["KERMES_RELEASES"], "2462514/kermes"), root(host) / "usr/bin/kermes")
+    manual = subprocess.check_output(["git", "-C", HERE, "show", "2462514:docs/install.md"], text=True)
     for hosts, script in re.findall(r"^```sh ([abc ]+)\n(.*?)^```", manual, re.DOTALL | re.MULTILINE)[1:]:
         for host in hosts.split():
             if not (root(host) / "etc/ceph/ceph.conf").exists() and host != "a":
@@ -289,7 +288,7 @@ def released():
     on("a", "ceph osd erasure-code-profile set small k=2 m=1; ceph osd pool create coded 8 8 erasure small")
     on("a", "ceph osd pool set coded allow_ec_overwrites true; ceph osd pool application enable coded rbd")
     wait_until_clean()
-    assert all("kermes 0.3.0" in version for version in ceph("versions")["overall"])
+    assert all("kermes 0.6.0" in version for version in ceph("versions")["overall"])
 
 
 def upgrading_released():

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""An hour of real daemons on OSDs that are 80% full: an upgrade from 0.5.0 under load, then outages, kills and bad disks.
+"""An hour of real daemons on OSDs that are 80% full: an upgrade from 0.6.0 under load, then outages, kills and bad disks.
 
 Clients must read what they have written (_client.py), and the use of resources must be level in the second half
 (_levels.py). $SOAK_MINUTES sets the length. $SOAK_DIR names a new directory in which the cluster and all samples are kept.
@@ -22,7 +22,7 @@ from _client import create_template
 from _levels import judge
 from _rig import MONS, OSD_BYTES, OSDS, Rig
 
-RELEASE = Path(os.environ["KERMES_RELEASES"]) / "20f9ce1/kermes"
+RELEASE = Path(os.environ["KERMES_RELEASES"]) / "2462514/kermes"
 MINUTES = float(os.environ.get("SOAK_MINUTES", "60"))
 SAMPLE_SECONDS = 5
 PR_SET_THP_DISABLE = 41

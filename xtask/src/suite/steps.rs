@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 /// The step of `--install-deps`. Every step that has needs waits for it.
 pub const INSTALL: &str = "install";
 /// The commits of released versions, from which upgrades are tested.
-const RELEASES: &[&str] = &["f04e123", "f925792", "d67eeb7", "3076fe0", "11dc4f2", "20f9ce1"];
+const RELEASES: &[&str] = &["2462514"];
 /// The exit code with which a scenario reports that it cannot run here.
 const SKIPPED: i32 = 77;
 

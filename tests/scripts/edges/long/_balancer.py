@@ -2,15 +2,15 @@
 
 import os
 
-from harness import KERMES, Cluster, until
+from harness import Cluster, until
 
 
 class Balanced(Cluster):
     """A cluster with one pool, `p`, whose balancer runs only in `balance`."""
 
-    def __init__(self, osds, *options, program=KERMES):
+    def __init__(self, osds, *options):
         layout = ["--osds", osds, "--osd-size", "256MiB", "--port", os.environ["PORT"]]
-        super().__init__("balanced", *layout, *options, program=program)
+        super().__init__("balanced", *layout, *options)
         os.environ["CEPH_CONF"] = self.conf
 
     def create_pool(self, pg_num, **options):

@@ -1,8 +1,8 @@
-"""A rolling upgrade from each release to this build, with clients connected throughout.
+"""A rolling upgrade from the previous release to this build, with clients connected throughout.
 
-The binary of a release is $KERMES_RELEASES/COMMIT/kermes. It creates the cluster. Then the monitors and the
+The binary of that release is $KERMES_RELEASES/COMMIT/kermes. It creates the cluster. Then the monitors and the
 OSDs restart one at a time with $KERMES. After every restart the same librados and librbd clients must make
-progress, and they verify everything that they read.
+progress, and they verify everything that they read. Daemons of an older release are refused.
 """
 
 import json
@@ -13,32 +13,14 @@ import sys
 import threading
 import traceback
 from pathlib import Path
-from typing import NamedTuple
 
 import rados
 import rbd
 from harness import Cluster, run, until
 
-
-class Release(NamedTuple):
-    commit: str
-    mons: int
-    has_rbd: bool
-    has_erasure: bool
-    # Whether its monitor must refuse a store that this build has opened.
-    has_old_store: bool
-    has_aes256k: bool = False
-
-
-# The first release has one monitor and no object classes.
-RELEASES = [
-    Release("f04e123", mons=1, has_rbd=False, has_erasure=False, has_old_store=True),
-    Release("f925792", mons=3, has_rbd=True, has_erasure=False, has_old_store=True),
-    Release("d67eeb7", mons=3, has_rbd=True, has_erasure=True, has_old_store=False),
-    Release("3076fe0", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
-    Release("11dc4f2", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
-    Release("20f9ce1", mons=3, has_rbd=True, has_erasure=True, has_old_store=False, has_aes256k=True),
-]
+OLD = Path(os.environ.get("KERMES_RELEASES", "/nonexistent")) / "2462514/kermes"
+# In the OSDMap's flags: all daemons run this release.
+IS_UPGRADED = 1 << 27
 NEW = os.environ["KERMES"]
 PORT = int(os.environ["PORT"])
 OSDS = 3
@@ -50,11 +32,10 @@ BLOCK = 4096
 class Upgrade(Cluster):
     """A cluster that a release has created, and whose daemons are replaced by this build's."""
 
-    def __init__(self, binary, directory, release):
-        erasure = ["--pool", "coded:2+1:4"] if release.has_erasure else []
-        layout = ["--mons", release.mons, "--osds", OSDS, "--osd-size", "512MiB", "--pool", "rbd:3:8", *erasure]
+    def __init__(self, binary, directory, mons):
+        layout = ["--mons", mons, "--osds", OSDS, "--osd-size", "512MiB", "--pool", "rbd:3:8", "--pool", "coded:2+1:4"]
         super().__init__(directory, "--port", PORT, *layout, program=binary)
-        self.mons = [f"mon.{name}" for name in "abc"[:release.mons]]
+        self.mons = [f"mon.{name}" for name in "abc"[:mons]]
 
     def up_from(self, name):
         osd = self.command("osd dump")["osds"][int(name.removeprefix("osd."))]
@@ -71,17 +52,18 @@ class Upgrade(Cluster):
         done = subprocess.run([NEW, "daemon", socket, "mon_status"], capture_output=True, check=False)
         return done.returncode == 0 and json.loads(done.stdout)["state"] in ("leader", "peon")
 
-    def upgrade(self, name, refusing=None):
-        """Restarts a daemon with the new binary and the arguments that the old one had.
-
-        The old binary `refusing` is tried first, and must say why it cannot open the monitor's store.
-        """
-        before = self.up_from(name) if name.startswith("osd.") else None
+    def restart(self, name):
+        """Restarts a daemon with the new binary and the arguments that the old one had."""
         _, *arguments = self.stop(name)
-        if refusing:
-            tried = subprocess.run([refusing, *arguments], capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
-            assert tried.returncode == 1 and "kermes 0.1.0 cannot read" in tried.stderr, tried
         self.start(name, [NEW, *arguments])
+
+    def await_log(self, name, text):
+        (log,) = self.directory.glob(f"log/*{name}.log")
+        until(f"{name} logs '{text}'", lambda: text in log.read_text())
+
+    def upgrade(self, name):
+        before = self.up_from(name) if name.startswith("osd.") else None
+        self.restart(name)
         if before is None:
             until(f"{name} joins the quorum", lambda: self.answers(name))
         else:
@@ -188,89 +170,71 @@ class Image(Workload):
         self.image.close()
 
 
-def check_versions(cluster, old_version, daemons, last_upgraded):
-    new_version = f"(kermes {run(NEW, '--version').split()[1]})"
-    done = daemons.index(last_upgraded) + 1
-    leader = "mon." + cluster.command("quorum_status")["quorum_leader_name"]
-    if leader in daemons[done:]:
-        # A leader of an old release reports its own version for every monitor.
-        return
-
-    def is_reported():
-        counts = cluster.command("versions")[last_upgraded[:3]]
-        old = counts.pop(old_version, 0)
-        return old == len(daemons) - done and [n for v, n in counts.items() if new_version in v] == [done]
-
-    until(f"`ceph versions` counts {done} of {daemons} as {new_version}", is_reported)
-
-
-def check_key_types(cluster, osds, name):
-    """aes256k keys need all monitors upgraded, and aes256k secrets all OSDs too."""
-    create = {"prefix": "auth get-or-create", "entity": "client.new", "key_type": "aes256k"}
-    secrets = {"prefix": "mon set", "name": "auth_service_cipher", "value": "aes256k"}
-
-    def is_accepted(request):
-        return cluster.client.mon_command(json.dumps(request), b"")[0] == 0
-
-    if name == osds[-1]:
-        assert is_accepted(secrets)
-        cluster.command("auth wipe-rotating-service-keys")
-    else:
-        assert not is_accepted(secrets)
-    if name in osds or name == cluster.mons[-1]:
-        until("an aes256k key is accepted", lambda: is_accepted(create))
-    else:
-        assert not is_accepted({"prefix": "auth get-or-create-pending", "entity": "client.admin"})
-
-
-def upgrade(cluster, old, release):
-    # An OSD that has not reported its version yet is listed under another.
-    until("all daemons have one version", lambda: len(cluster.command("versions")["overall"]) == 1)
-    (old_version,) = cluster.command("versions")["overall"]
-    workloads = [Objects(cluster)] + ([Image(cluster)] if release.has_rbd else [])
-    workloads += [CodedObjects(cluster)] if release.has_erasure else []
+def upgrade_under_load(cluster):
+    workloads = [Objects(cluster), Image(cluster), CodedObjects(cluster)]
     for workload in workloads:
         workload.start()
         workload.require_progress("before the upgrade")
-    osds = [f"osd.{n}" for n in range(OSDS)]
-    for name in cluster.mons + osds:
+
+    # A host may restart out of turn, so one OSD comes before the monitors.
+    for name in ["osd.0", *cluster.mons, "osd.1", "osd.2"]:
+        assert not cluster.command("osd dump")["flags_num"] & IS_UPGRADED
         cluster.upgrade(name)
-        if not release.has_aes256k:
-            check_key_types(cluster, osds, name)
         for workload in workloads:
             workload.require_progress(f"after the upgrade of {name}")
-        check_versions(cluster, old_version, osds if name in osds else cluster.mons, name)
         # The old release's own client, and a new session of librados, work at every stage.
-        run(old, "rados", "-c", cluster.conf, "-p", "rbd", "put", name, cluster.conf)
+        run(OLD, "rados", "-c", cluster.conf, "-p", "rbd", "put", name, cluster.conf)
         client = cluster.connect()
         assert client.open_ioctx("rbd").read(name) == Path(cluster.conf).read_bytes()
         client.shutdown()
         print(f"  {name} upgraded", flush=True)
-    cluster.upgrade(cluster.mons[0], refusing=old if release.has_old_store else None)
-    if not release.has_rbd:
-        workloads.append(Image(cluster))
-        workloads[-1].start()
+    assert cluster.command("osd dump")["flags_num"] & IS_UPGRADED
+
+    cluster.upgrade(cluster.mons[0])
     for workload in workloads:
         workload.require_progress("after the upgrade")
         workload.finish()
         workload.client.shutdown()
-    cluster.client.shutdown()
+
+
+def skip_a_release(cluster):
+    """No daemon serves beside one that is too old, and the cluster works once all are upgraded."""
+    objects = Objects(cluster)
+    objects.step()
+
+    cluster.restart("osd.0")
+    cluster.await_log("osd.0", "does not boot: a monitor runs Kermes 0.5")
+    cluster.restart("mon.a")
+    cluster.await_log("mon.a", "boot of osd.1 refused: it runs Kermes 0.5")
+    until("only osd.0 is up", lambda: [bool(cluster.up_from(f"osd.{n}")) for n in range(OSDS)] == [True, False, False])
+
+    cluster.restart("osd.1")
+    cluster.restart("osd.2")
+    until("the cluster is clean", cluster.is_healthy)
+    objects.verify("object-0")
+    objects.client.shutdown()
+
+
+def too_old():
+    """Returns a copy of the previous release that reports the version before it."""
+    path = Path("too-old").resolve()
+    path.write_bytes(OLD.read_bytes().replace(b"(kermes 0.6.0)", b"(kermes 0.5.0)"))
+    path.chmod(0o755)
+    return path
 
 
 def main():
-    releases = Path(os.environ.get("KERMES_RELEASES", "/nonexistent"))
-    for commit, *_ in RELEASES:
-        if not (releases / commit / "kermes").exists():
-            print(f"KERMES_RELEASES does not hold {commit}/kermes")
-            return 77
-    for release in RELEASES:
-        commit = release.commit
-        print(f"from {commit}", flush=True)
-        old, directory = releases / commit / "kermes", Path.cwd().resolve() / f"from-{commit}"
-        cluster = Upgrade(old, directory, release)
+    if not OLD.exists():
+        print(f"there is no {OLD}")
+        return 77
+    for test, binary, mons in (upgrade_under_load, OLD, 3), (skip_a_release, too_old(), 1):
+        print(test.__name__, flush=True)
+        directory = Path.cwd().resolve() / test.__name__
+        cluster = Upgrade(binary, directory, mons)
         try:
             cluster.up()
-            upgrade(cluster, old, release)
+            test(cluster)
+            cluster.client.shutdown()
             cluster.check()
         except (AssertionError, rados.Error, rbd.Error):
             for log in sorted(directory.glob("log/*.log")):
