@@ -13,13 +13,13 @@ mod tests;
 use super::MetaChange;
 use super::log::{self, Entry};
 use super::marks::Mark;
-use batch::Batch;
 pub use batch::Record;
+use batch::{ALL_CLIENTS, Batch};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use types::bound::Bound;
 use types::enc::{Decode, DecodeError, Encode, Result};
-use types::{EntityKind, FixedMap, ReqId};
+use types::{EntityKind, FixedMap, ReqId, UTime};
 
 /// Batches are stored under this byte and their big-endian number.
 pub const EXECUTED_PREFIX: &[u8] = b"r";
@@ -30,7 +30,7 @@ pub const WINDOW: Bound = Bound { name: "osd.remembered_requests", value: 30_000
 pub const LAST_KEPT: Bound = Bound { name: "osd.remembered_last_requests", value: 2048, least: 8 };
 /// A request is among its client's last if its ID is this close to the newest. Clients have no more in flight by default.
 const LAST_TIDS: u64 = 1024;
-/// The clients of which a PG knows that it has forgotten requests.
+/// The clients that have a horizon of their own. The others share one.
 const HORIZONS_MAX: usize = 2048;
 
 /// The store needs this many times their size to write batches: once for its journal, and twice each for its
@@ -52,7 +52,7 @@ pub enum Earlier {
     NotExecuted,
     Executed(Record),
     /// It may be among the forgotten requests of its client, for which this *horizon* stands. That has their highest
-    /// ID, and the lowest versions that any of them gave to an object.
+    /// ID, and the lowest versions that any of them gave to an object. See also [`Record::excludes`].
     Forgotten(Record),
 }
 
@@ -92,7 +92,7 @@ impl Executed {
         Ok(Self { first: number, ..Self::of(batches) })
     }
 
-    /// Decodes what [`Self::to_message`] has returned on another OSD. Releases before 0.5.0 send no bytes.
+    /// Decodes what [`Self::to_message`] has returned on another OSD.
     pub fn from_message(bytes: &[u8]) -> Result<Self> {
         let all: Vec<Bytes> = if bytes.is_empty() { Vec::new() } else { Vec::from_slice(bytes)? };
         Ok(Self::of(all.iter().map(|bytes| Batch::parse(bytes)).collect::<Result<_>>()?))
@@ -125,13 +125,20 @@ impl Executed {
             Some(record) if record.result == Mark::Undone as i32 => Earlier::NotExecuted,
             Some(record) => Earlier::Executed(record),
             None => {
-                let of_client = self.batches.iter().flat_map(|b| b.records_of(client_of(reqid)));
+                let with_key = |key| self.batches.iter().flat_map(move |b| b.records_of(key));
+                let of_client = with_key(client_of(reqid)).chain(with_key(ALL_CLIENTS));
                 let covers = |record: &Record| record.is_horizon() && reqid.tid <= record.reqid.tid;
                 let horizon =
                     of_client.filter(covers).reduce(|one, other| one.horizon_with(&other));
                 horizon.map_or(Earlier::NotExecuted, Earlier::Forgotten)
             }
         }
+    }
+
+    /// Notes that all requests that have been added have run before `now`.
+    pub fn note_time(&mut self, now: UTime) {
+        let newest = self.batches.iter_mut().rev().take_while(|batch| batch.ran_before.is_none());
+        newest.for_each(|batch| batch.ran_before = Some(now));
     }
 
     /// Adds the requests of entries that have left the log, and adds the changes to store to `meta`.
@@ -184,6 +191,7 @@ impl Executed {
         if count == 0 {
             return;
         }
+        let ran_before = self.batches[count - 1].ran_before;
         let mut old = Vec::new();
         for batch in self.batches.drain(..count) {
             old.extend(batch.records());
@@ -193,7 +201,7 @@ impl Executed {
         self.first += count as u64;
         meta.push(MetaChange::RemoveRange { first, last: key(self.first) });
 
-        for batch in batches_of(&condense(old, log)).rev() {
+        for batch in batches_of(&condense(old, log, Surplus::Shares { ran_before })).rev() {
             self.counted += batch.counted();
             self.first -= 1;
             self.batches.push_front(batch);
@@ -301,7 +309,9 @@ impl Executed {
             batches.push_front(batch);
         }
 
-        let horizons = condense(horizons, std::iter::empty());
+        let horizons = condense(horizons, std::iter::empty(), Surplus::Stays);
+        // The times no longer ascend.
+        batches.iter_mut().for_each(|batch| batch.ran_before = None);
         Self::of(batches_of(&horizons).chain(batches).collect())
     }
 }
@@ -345,9 +355,23 @@ fn counted_max() -> usize {
     age_max() + 3 * LAST_KEPT.get()
 }
 
-/// Returns what is kept of the records beyond the window, oldest first: the last requests of each client, and a horizon
-/// for its others.
-fn condense<'a>(old: Vec<Record>, log: impl Iterator<Item = &'a Entry>) -> Vec<Record> {
+/// What becomes of the horizons beyond [`HORIZONS_MAX`].
+#[derive(Clone, Copy, PartialEq)]
+enum Surplus {
+    /// They become one for [`ALL_CLIENTS`].
+    Shares {
+        ran_before: Option<UTime>,
+    },
+    Stays,
+}
+
+/// Returns what is kept of the records beyond the window, oldest first: the last requests of each
+/// client, and a horizon for its others.
+fn condense<'a>(
+    old: Vec<Record>,
+    log: impl Iterator<Item = &'a Entry>,
+    surplus: Surplus,
+) -> Vec<Record> {
     #[derive(Default)]
     struct Client {
         newest_tid: u64,
@@ -358,21 +382,34 @@ fn condense<'a>(old: Vec<Record>, log: impl Iterator<Item = &'a Entry>) -> Vec<R
     for entry in log {
         clients.entry(client_of(&entry.reqid)).or_default().newest_tid = entry.reqid.tid;
     }
-    let (mut last, mut horizons) = (Vec::new(), Vec::<Record>::new());
+
+    let (mut last, mut horizons, mut shared) = (Vec::new(), Vec::<Record>::new(), None::<Record>);
+    let mut share = |record: Record| {
+        shared = Some(record.horizon_with(shared.as_ref().unwrap_or(&record)));
+    };
     for record in old.into_iter().rev() {
         let client = clients.entry(client_of(&record.reqid)).or_default();
         client.newest_tid = client.newest_tid.max(record.reqid.tid);
         let is_last = !record.is_horizon() && client.newest_tid - record.reqid.tid < LAST_TIDS;
-        if is_last && !LAST_KEPT.is_reached_by(last.len()) {
+        if client_of(&record.reqid) == ALL_CLIENTS {
+            share(record);
+        } else if is_last && !LAST_KEPT.is_reached_by(last.len()) {
             last.push(record);
         } else if let Some(index) = client.horizon {
             horizons[index] = horizons[index].horizon_with(&record);
-        } else if horizons.len() < HORIZONS_MAX {
+        } else if horizons.len() < HORIZONS_MAX || surplus == Surplus::Stays {
             client.horizon = Some(horizons.len());
             horizons.push(record.horizon_with(&record));
+        } else {
+            let reqid = ReqId { tid: record.reqid.tid, ..ALL_CLIENTS };
+            share(Record { reqid, ..record.horizon_with(&record) });
         }
     }
-    last.into_iter().chain(horizons).rev().collect()
+
+    if let (Some(shared), Surplus::Shares { ran_before: Some(time) }) = (&mut shared, surplus) {
+        shared.date_if_undated(time);
+    }
+    last.into_iter().chain(horizons).chain(shared).rev().collect()
 }
 
 /// The part of a request's ID that names its client.

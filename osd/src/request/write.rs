@@ -69,6 +69,7 @@ impl Writes {
                     false => send_reply(cx, watchers, op, events),
                 }
             }
+            Earlier::Forgotten(horizon) if horizon.excludes(op.request.mtime) => return Some(op),
             // It waits for the store next, and then comes here again.
             Earlier::Forgotten(_) if !cx.store.is_current() => return Some(op),
             Earlier::Forgotten(horizon) => match is_untouched_by(cx, &op, &horizon) {

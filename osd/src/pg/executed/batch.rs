@@ -8,7 +8,7 @@ use crate::varint::{put_varint, varint};
 use bytes::Bytes;
 use types::enc::{DecodeError, Encode, Reader, Result};
 use types::errno::EIO;
-use types::{EVersion, EntityName, ReqId};
+use types::{EVersion, EntityName, ReqId, UTime};
 
 const FORMAT: u8 = 1;
 /// The result of a horizon. It follows those of [`crate::pg::marks::Mark`].
@@ -16,8 +16,12 @@ const HORIZON: i32 = i32::MIN + 3;
 /// The most bytes of encoded outcomes that outlast their log entry. Ceph returns at most 64 for an operation.
 const OUTCOMES_BYTES_MAX: usize = 256;
 
-/// The bit of the first number that marks a concurrent record. 0.5.0 ignores it.
+/// The bit of the first number that marks a concurrent record.
 const CONCURRENT: u64 = 1 << 40;
+
+/// The client of the horizon that stands for all clients which have lost their own.
+pub(super) const ALL_CLIENTS: ReqId =
+    ReqId { name: EntityName { kind: u8::MAX, num: 0 }, tid: 0, inc: 0 };
 
 /// The numbers of a record, each of which tends to be like that of the record before.
 type Fields = [u64; 8];
@@ -26,7 +30,8 @@ type Fields = [u64; 8];
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub reqid: ReqId,
-    /// The placement hash of its object.
+    /// The placement hash of its object. A horizon has here the complement of the last second in
+    /// which one of its requests may have run, so that 0 means "any".
     pub hash: u32,
     pub version: EVersion,
     pub user_version: u64,
@@ -64,11 +69,26 @@ impl Record {
         self.result == HORIZON
     }
 
+    /// Whether a request with this `mtime` is too young to be among those of this horizon. Clients
+    /// stamp a write when they submit it, and keep the stamp when they resend it. Without this test,
+    /// the horizon of [`ALL_CLIENTS`] would refuse the writes that any failover makes them resend.
+    pub fn excludes(&self, mtime: UTime) -> bool {
+        mtime.sec > !self.hash
+    }
+
+    /// Notes that the requests of this horizon have run before `time`, unless it has a time.
+    pub(super) fn date_if_undated(&mut self, time: UTime) {
+        if self.hash == 0 {
+            self.hash = !time.sec;
+        }
+    }
+
     /// The horizon that stands for this record and for another of the same client.
     pub(super) fn horizon_with(&self, other: &Self) -> Self {
+        let are_horizons = self.is_horizon() && other.is_horizon();
         Self {
             reqid: self.reqid.max(other.reqid),
-            hash: 0,
+            hash: if are_horizons { self.hash.min(other.hash) } else { 0 },
             version: self.version.min(other.version),
             user_version: self.user_version.min(other.user_version),
             result: HORIZON,
@@ -140,6 +160,8 @@ pub(super) struct Batch {
     horizons: usize,
     /// See [`Batch::counted`].
     counted: usize,
+    /// A time before which its requests and all earlier ones have run. It is not stored.
+    pub ran_before: Option<UTime>,
 }
 
 impl Batch {
@@ -160,6 +182,7 @@ impl Batch {
             fingerprints: records.iter().map(|record| fingerprint(record.key())).collect(),
             horizons: records.iter().filter(|record| record.is_horizon()).count(),
             counted: records.iter().filter(|r| !r.is_horizon() && !r.is_concurrent).count(),
+            ran_before: None,
         }
     }
 

@@ -111,11 +111,60 @@ fn clients_that_come_and_go_take_bounded_memory() {
     let mut copy = Copy::default();
     copy.run((1..=50_000).map(|client| reqid(client, 1)));
     let records: usize = copy.executed.batches.iter().map(Batch::len).sum();
-    assert!(records <= counted_max() + HORIZONS_MAX);
+    assert!(records <= counted_max() + HORIZONS_MAX + 1);
     let oldest = 50_001 - copy.executed.counted as u64;
     assert!(has(&copy.executed, oldest, 1));
     let horizon = find(&copy.executed, oldest - HORIZONS_MAX as u64, 1);
     assert!(matches!(horizon, Earlier::Forgotten(_)));
+}
+
+fn second(sec: u32) -> UTime {
+    UTime { sec, nsec: 0 }
+}
+
+/// In each of `seconds`, a thousand clients write once. Client N does so in second N / 1000.
+fn after_visitors(seconds: std::ops::Range<u32>) -> Copy {
+    let mut copy = Copy::default();
+    for sec in seconds {
+        copy.run((0..1000).map(|client| reqid(1000 * u64::from(sec) + client, 5)));
+        copy.executed.note_time(second(sec));
+    }
+    copy
+}
+
+fn may_run(executed: &Executed, client: u64, tid: u64, mtime: u32) -> bool {
+    match find(executed, client, tid) {
+        Earlier::NotExecuted => true,
+        Earlier::Executed(_) => false,
+        Earlier::Forgotten(horizon) => horizon.excludes(second(mtime)),
+    }
+}
+
+#[test]
+fn no_request_runs_again_however_many_clients_have_followed_it() {
+    let mut copy = after_visitors(1..61);
+    copy.restart();
+    let odd = copy.executed.split(1, |hash| (hash % 2 == 1).then_some(0)).remove(0);
+    let pgs = vec![copy.executed, odd, after_visitors(101..161).executed];
+    let mut merged = merge_all(pgs, 0);
+
+    for _ in 0..2 {
+        for client in (1000..61_000).chain(101_000..161_000).step_by(97) {
+            assert!(!may_run(&merged.executed, client, 5, client as u32 / 1000), "{client}");
+        }
+        merged.executed.note_time(second(200));
+        merged.run((1..10_000).map(|tid| reqid(1, tid)));
+    }
+}
+
+#[test]
+fn forgotten_clients_hold_up_no_request_that_is_younger_than_the_window() {
+    let mut copy = after_visitors(1..61);
+    copy.restart();
+
+    assert!(!may_run(&copy.executed, 7, 5, 1));
+    assert!(may_run(&copy.executed, 7, 5, 30));
+    assert!(may_run(&copy.executed, 7, 6, 1), "no forgotten request has had this ID");
 }
 
 #[test]

@@ -144,3 +144,25 @@ fn a_client_with_a_new_global_id_keeps_its_order_and_its_old_connection_ends() {
     w.settle();
     assert_eq!((w.results(), &w.dropped[..]), (vec![], &[1][..]));
 }
+
+#[test]
+fn a_write_is_refused_after_its_client_is_forgotten_unless_it_is_younger() {
+    let _shrunk = remember_few_requests();
+    let mut w = World::new();
+    w.send(1, "x", Op::append("abc".into()));
+    for client in 100..2300 {
+        w.send_ops(client, 2, "other", vec![Op::create(false)]);
+        w.settle();
+        w.shard.on_tick(NOW, &w.view, &mut Vec::new());
+    }
+
+    let mut w = w.restarted();
+    assert_eq!(resend(&mut w, 1, "x"), errno::EIO);
+    assert_eq!(content(&mut w, "x"), "abc");
+
+    let mut op = w.request(7, 2, "new", vec![Op::append("abc".into())]);
+    (op.retry_attempt, op.request.mtime.sec) = (1, NOW.wall.sec + 1);
+    w.submit(op);
+    w.settle();
+    assert_eq!(content(&mut w, "new"), "abc");
+}
