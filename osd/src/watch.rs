@@ -84,13 +84,13 @@ pub struct Watches {
     index: Index,
     notified_bytes: usize,
     /// Number of the next notification.
-    notifications: u32,
+    next_notification: u64,
 }
 
 impl Default for Watches {
     fn default() -> Self {
         let (objects, index) = Default::default();
-        Self { objects, index, notified_bytes: 0, notifications: 1 }
+        Self { objects, index, notified_bytes: 0, next_notification: 0 }
     }
 }
 
@@ -194,10 +194,11 @@ impl Watches {
     pub fn is_full(&self) -> bool {
         self.notified_bytes >= NOTIFIED_BYTES_MAX
     }
-    /// The first of `count` numbers for notifications that no others of this shard have.
-    pub fn take_numbers(&mut self, count: u32) -> u32 {
-        let first = self.notifications;
-        self.notifications = first.wrapping_add(count);
+    /// The first of `count` IDs for notifications that no others of this shard have. They begin anew
+    /// in each epoch, so that a late answer to another primary's notification finds none.
+    pub fn take_ids(&mut self, epoch: types::Epoch, count: u64) -> u64 {
+        let first = self.next_notification.max(u64::from(epoch.0) << 32 | 1);
+        self.next_notification = first + count;
         first
     }
     pub fn next_deadline(&self) -> Instant {

@@ -73,6 +73,16 @@ impl Bound {
     }
 }
 
+/// Returns the first value of a counter that returns to 0 after `last`. That is 0, but in three
+/// simulated worlds of four it is shortly before `last`, so that the counter wraps at once.
+#[cold]
+pub fn counter_start(last: u64) -> u64 {
+    match SEED.get() {
+        Some(seed) if seed % 4 != 0 => last.saturating_sub(seed / 4 % 16),
+        _ => 0,
+    }
+}
+
 /// Shrinks the bounds on this thread until it is dropped.
 #[derive(Debug)]
 pub struct Shrunk(());
@@ -113,6 +123,17 @@ mod tests {
         let drawn: BTreeSet<_> = (0..100).map(draw).collect();
         assert_eq!(drawn, [(5, 1), (5, 3), (20, 1), (20, 3), (1000, 1), (1000, 3)].into());
         assert_eq!(LOG.get(), 1000);
+    }
+
+    #[test]
+    fn only_a_world_starts_a_counter_near_its_end() {
+        let draw = |seed| {
+            let _shrunk = Shrunk::by(seed);
+            counter_start(1000)
+        };
+        let drawn: BTreeSet<_> = (0..100).map(draw).collect();
+        assert_eq!(drawn, (985..=1000).chain([0]).collect());
+        assert_eq!(counter_start(1000), 0);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! [`Slots`]: a table of things that wait for a completion, which finds them without a search.
 
+use crate::bound::counter_start;
+
 /// The low bits of a key are its slot's index plus one. Clients decide how many values wait, so
 /// there are enough for memory to run out first.
 const INDEX_BITS: u32 = 32;
@@ -7,8 +9,9 @@ const INDEX_MASK: u64 = (1 << INDEX_BITS) - 1;
 
 /// Values in reused slots, under keys of `KEY_BITS` bits that are never 0.
 ///
-/// The high bits of a key count the uses of its slot, so a late completion finds nothing. With all
-/// 64 bits, a key comes again after 2^32 other values have had the same slot.
+/// The high bits of a key count the uses of its slot, so a late completion finds nothing. No two
+/// values have the same key at once, but with all 64 bits a key comes again after 2^32 other values
+/// have had its slot. A table with fewer bits must therefore keep each value until its completion.
 #[derive(Debug)]
 pub struct Slots<T, const KEY_BITS: u32 = 64> {
     slots: Vec<Slot<T>>,
@@ -32,7 +35,14 @@ impl<T, const KEY_BITS: u32> Slots<T, KEY_BITS> {
     /// The key that the next [`Slots::insert`] returns.
     #[inline]
     pub fn next(&self) -> u64 {
-        self.free.last().copied().unwrap_or(self.slots.len() as u64 + 1)
+        self.free.last().copied().unwrap_or_else(|| self.key_of_new_slot())
+    }
+
+    #[cold]
+    fn key_of_new_slot(&self) -> u64 {
+        let number = self.slots.len() as u64 + 1;
+        assert!(number <= INDEX_MASK, "{number} values wait at once");
+        (counter_start(u64::MAX >> (64 + INDEX_BITS - KEY_BITS)) << INDEX_BITS) | number
     }
 
     pub fn is_empty(&self) -> bool {
@@ -52,8 +62,7 @@ impl<T, const KEY_BITS: u32> Slots<T, KEY_BITS> {
 
     #[cold]
     fn grow(&mut self) -> u64 {
-        let key = self.slots.len() as u64 + 1;
-        assert!(key <= INDEX_MASK, "{key} values wait at once");
+        let key = self.key_of_new_slot();
         self.slots.push(Slot { key, value: None });
         key
     }
@@ -169,6 +178,18 @@ mod tests {
         }
         check::<48>();
         check::<64>();
+    }
+
+    #[test]
+    fn in_a_simulated_world_the_keys_wrap_at_once() {
+        let _shrunk = crate::bound::Shrunk::by(5);
+        let mut slots = Slots::<(), 48>::default();
+        let keys = [(); 3].map(|()| {
+            let (expected, key) = (slots.next(), slots.insert(()));
+            assert_eq!(key, expected);
+            slots.remove(key).map(|()| key >> INDEX_BITS)
+        });
+        assert_eq!(keys, [0xfffe, 0xffff, 0].map(Some));
     }
 
     /// One connection may have 2^17 small reads in flight.

@@ -38,7 +38,7 @@ struct Job {
 pub struct Relay {
     /// The first is the one that the active server is working on, or gets next.
     jobs: VecDeque<Job>,
-    last_id: u16,
+    last_id: u64,
     /// The active server's session, and when it last asked for work.
     active: Option<(ConnId, Instant)>,
     /// Requests for work that have not been answered, each with the time at which it is due.
@@ -72,8 +72,8 @@ impl Relay {
             return Some(vec![(request, busy)]);
         }
         // A result for an earlier leader must not be taken for one of this leader's commands.
-        self.last_id = self.last_id.wrapping_add(1);
-        let id = u64::from(cx.now.wall.sec) << 16 | u64::from(self.last_id);
+        let id = (cx.now.wall.to_duration().as_nanos() as u64).max(self.last_id + 1);
+        self.last_id = id;
         let command = serde_json::from_str(&args.to_line()).unwrap_or_default();
         self.jobs.push_back(Job { id, request, command });
         Some(Vec::new())

@@ -225,12 +225,13 @@ impl CopyData {
     }
 }
 
-/// What all chunks of one state of a source have in common. OSDs of 0.4.0 send a constant for the version.
+/// What all chunks of one state of a source have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct SourceStat {
     size: u64,
     mtime: UTime,
-    log_version: u32,
+    /// Its halves travel in the two digests, which are not flagged as valid.
+    log_version: [u32; 2],
 }
 
 /// Fetches the source of one copy-from. Send [`CopyFetch::next_ops`] as a read of
@@ -297,8 +298,11 @@ impl CopyFetch {
             return Some(Copied::Failed(errno::EIO));
         };
         // A copy onto the source brings the version of another object, which may be the same number.
-        let stat =
-            SourceStat { size: chunk.size, mtime: chunk.mtime, log_version: chunk.data_digest };
+        let stat = SourceStat {
+            size: chunk.size,
+            mtime: chunk.mtime,
+            log_version: [chunk.data_digest, chunk.omap_digest],
+        };
         if *self.stat.get_or_insert(stat) != stat {
             *self = Self::new(self.source.clone(), self.bytes_max);
             return None;
@@ -414,7 +418,9 @@ pub(super) fn copy_get(cx: &Context<'_>, input: &[u8], out: &mut Vec<Piece>) -> 
         COPY_CHUNK_BYTES.note_reached();
     }
     if !is_first || !cursor.is_complete() {
-        reply.data_digest = info.version.version as u32;
+        // The complement makes the high half what 0.6.0 sends, for the first 2^32 versions.
+        let version = info.version.version;
+        (reply.data_digest, reply.omap_digest) = (version as u32, !(version >> 32) as u32);
     }
     reply.cursor = cursor;
     match data {

@@ -27,10 +27,9 @@ pub struct Watchers {
 impl Watchers {
     /// Numbers the notifications that `op` makes. Returns false if too many are in flight.
     pub fn number_notifications(&mut self, cx: &PgContext<'_>, op: &mut ClientOp) -> bool {
-        let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count() as u32;
+        let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count() as u64;
         if count > 0 {
-            let first = self.watches.take_numbers(count);
-            op.request.notify_id = u64::from(cx.view.map.epoch.0) << 32 | u64::from(first);
+            op.request.notify_id = self.watches.take_ids(cx.view.map.epoch, count);
         }
         count == 0 || !self.watches.is_full()
     }

@@ -17,7 +17,7 @@ const LATENCY_US_MIN: u64 = 10;
 
 /// A request's place in the window, which is the number of the round in which it has started.
 #[derive(Debug, Clone, Copy)]
-pub struct Slot(u32);
+pub struct Slot(u64);
 
 /// Sums over the requests that have left the window in one round.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,7 +51,7 @@ pub struct Window {
     in_flight: u32,
     /// The part of it that has started in this round.
     young: u32,
-    number: u32,
+    number: u64,
     began: Instant,
     length: Duration,
     round: Round,
@@ -117,7 +117,7 @@ impl Window {
     /// `served` has the cost and the latency of a request that has got a reply.
     #[inline]
     pub fn leave(&mut self, slot: Slot, served: Option<(u64, u64)>) {
-        let age = self.number.wrapping_sub(slot.0);
+        let age = self.number - slot.0;
         self.in_flight -= u32::from(age <= 1);
         self.young -= u32::from(age == 0);
         let (round, Some((cost, latency_us))) = (&mut self.round, served) else { return };
@@ -131,7 +131,7 @@ impl Window {
     pub fn next_round(&mut self, now: Instant) -> Round {
         let span = now.since(std::mem::replace(&mut self.began, now));
         let round = Round { length: self.length, span, ..std::mem::take(&mut self.round) };
-        self.number = self.number.wrapping_add(1);
+        self.number += 1;
         self.in_flight = std::mem::take(&mut self.young);
         if let Some(charge) = round.charge.checked_div(round.count) {
             (self.latency_us, self.charge) = (round.charge / round.cost, charge);

@@ -226,3 +226,11 @@ fn timers_and_connections_follow_their_object_into_another_pg() {
     assert_eq!(w.heard(), [(9, COMPLETE, ETIMEDOUT)]);
     assert!(w.watches.objects.is_empty() && w.watches.index.is_empty());
 }
+
+#[test]
+fn no_notification_gets_the_id_of_an_earlier_one() {
+    let mut watches = Watches::default();
+    let takes = [(3, 1 << 32), (3, 1), (4, 1), (5, 1)];
+    let ids = takes.map(|(epoch, count)| watches.take_ids(types::Epoch(epoch), count));
+    assert_eq!(ids.map(|id| (id >> 32, id as u32)), [(3, 1), (4, 1), (4, 2), (5, 1)]);
+}

@@ -21,6 +21,15 @@ pub enum Arrival {
     Terminated(Fault),
 }
 
+/// Tags wrap. One that is in use is skipped, and a host sends nothing for a transfer that has ended.
+struct NextTag(u16);
+
+impl Default for NextTag {
+    fn default() -> Self {
+        Self(types::bound::counter_start(u16::MAX.into()) as u16)
+    }
+}
+
 #[derive(Default)]
 pub struct Connection {
     reader: Reader,
@@ -28,7 +37,7 @@ pub struct Connection {
     is_initialised: bool,
     /// The open R2Ts, by their tags.
     transfers: BTreeMap<u16, Transfer>,
-    last_tag: u16,
+    next_tag: NextTag,
     /// The memory of each response, and the position in the stream at which it is free.
     unsent: VecDeque<(u64, Option<Charge>)>,
     sent: u64,
@@ -130,11 +139,11 @@ impl Connection {
     /// Asks the host for all data of a command.
     pub fn fetch(&mut self, command: Command) {
         // A queue has far fewer commands than there are tags.
-        while self.transfers.contains_key(&self.last_tag) {
-            self.last_tag = self.last_tag.wrapping_add(1);
+        while self.transfers.contains_key(&self.next_tag.0) {
+            self.next_tag.0 = self.next_tag.0.wrapping_add(1);
         }
-        let (tag, len) = (self.last_tag, command.data_len() as u32);
-        self.last_tag = tag.wrapping_add(1);
+        let (tag, len) = (self.next_tag.0, command.data_len() as u32);
+        self.next_tag.0 = tag.wrapping_add(1);
         self.transfers.insert(tag, Transfer { command, data: BytesMut::new(), is_intact: true });
         self.writer.write(Pdu::Ready { id: command.id(), tag, offset: 0, len });
     }
