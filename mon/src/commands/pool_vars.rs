@@ -5,6 +5,7 @@ use super::pool::{autoscale, find};
 use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::migrate::BULK_AT_FIRST;
 use crate::pg_count::{check_pg_count, set_pg_num};
 use crush::CrushMap;
 use maps::replication::Scheme;
@@ -59,9 +60,6 @@ const TIER_ONLY: [&str; 15] = [
     "hit_set_grade_decay_rate",
     "hit_set_search_last_n",
 ];
-
-/// Where the first release kept `bulk`.
-const BULK_AT_FIRST: u64 = 1 << 18;
 
 fn flag(var: &str) -> Option<u64> {
     FLAGS.iter().find(|(name, _)| *name == var).map(|(_, bit)| *bit)

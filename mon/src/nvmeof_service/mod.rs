@@ -65,7 +65,7 @@ impl NvmeofService {
     /// A copy of [`NvmeofService::view`] with a complete history.
     pub fn edit(&self) -> State {
         let mut state = self.view().clone();
-        state.record_earlier_release();
+        crate::migrate::namespace_ids(&mut state);
         let known = std::mem::replace(&mut state.history.extent.last_gap, self.last_gap);
         if known < self.last_gap && state.epoch > 0 {
             state.history.assume_more(SKIPPED_IDS_MAX);

@@ -3,7 +3,7 @@
 use super::history::History;
 use crate::kv;
 use nvmeof_config::beacon::{NamespaceId, Step};
-use nvmeof_config::{Config, Host, Listener, NAMESPACES_MAX, Namespace, Secret};
+use nvmeof_config::{Config, Host, Listener, Namespace, Secret};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,29 +103,6 @@ impl State {
         self.all_served().for_each(|(id, _)| history.add_id(id));
         history.extent.last_task = self.last_task;
         self.history = history;
-    }
-
-    /// Enters into the history what leaders of release 0.3.0 may have served and removed. They hand out the lowest free
-    /// ID, which is at most the number of namespaces that are left plus the number of removals, and each removal is a task.
-    pub fn record_earlier_release(&mut self) {
-        let tasks = self.last_task.saturating_sub(self.history.extent.last_task);
-        let added = self.all_served().filter(|(id, _)| !self.history.has_id(id)).count();
-        // A new namespace takes two tasks. They may have been started before the history ends, if there is one.
-        let tasks_each = if self.history.extent.last_task == 0 { 2 } else { 0 };
-        let removals = tasks.saturating_sub(tasks_each * added as u64);
-        if removals > 0 {
-            let mut counts = BTreeMap::from_iter(self.subsystems.keys().map(|nqn| (nqn, 0)));
-            self.volumes.keys().for_each(|id| *counts.entry(&id.subsystem).or_default() += 1);
-            // A subsystem that was deleted has left no trace.
-            self.history.assume_ids_of_others(removals.min(NAMESPACES_MAX.into()) as u32);
-            for (nqn, count) in counts {
-                self.history.assume_ids(nqn, (count + removals).min(NAMESPACES_MAX.into()));
-            }
-            let released =
-                self.tasks.iter().filter(|(_, it)| matches!(it.step, Step::Release { .. }));
-            released.for_each(|(id, _)| self.history.add_id(id));
-        }
-        self.record();
     }
 
     /// Whether gateways would serve the same with both states.

@@ -12,8 +12,8 @@
 use super::diff::{changed, removed};
 use super::placements::Placements;
 use crate::kv::{self, KvMap};
+use maps::OsdMap;
 use maps::osd_map::UpmapItems;
-use maps::{OSD_NONE, OsdMap};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::enc::{Decode, Encode};
@@ -97,14 +97,7 @@ impl Swaps {
         if swap.is_some_and(|osds| !is_swap(map, pg, &placements.raw(map, pg), osds)) {
             map.pg_upmap.remove(&pg);
         }
-        let Some(items) = map.pg_upmap_items.get(&pg) else { return };
-        let (moves, Some(HoleSwap { to, .. })) = HoleSwap::split(items) else { return };
-        let items = moves.to_vec();
-        set_items(map, pg, items.clone());
-        self.set(map, [(pg, Exceptions { items: items.clone(), swap: None })]);
-        let position = placements.wanted(map, pg).iter().position(|osd| *osd == to);
-        let swap = position.and_then(|at| swapped(map, pg, &placements.raw(map, pg), at));
-        self.set(map, [(pg, Exceptions { items, swap })]);
+        crate::migrate::hole_swap(self, map, pg, placements);
     }
 }
 
@@ -141,7 +134,7 @@ fn parse_pg(name: &str) -> Option<PgId> {
     Some(PgId { pool: PoolId(pool.parse().ok()?), seed: u32::from_str_radix(seed, 16).ok()? })
 }
 
-fn set_items(map: &mut OsdMap, pg: PgId, items: UpmapItems) {
+pub(crate) fn set_items(map: &mut OsdMap, pg: PgId, items: UpmapItems) {
     put(&mut map.pg_upmap_items, pg, (!items.is_empty()).then_some(items));
 }
 
@@ -150,27 +143,4 @@ fn put<V>(entries: &mut BTreeMap<PgId, V>, pg: PgId, value: Option<V>) {
         Some(value) => entries.insert(pg, value),
         None => entries.remove(&pg),
     };
-}
-
-/// A swap as 0.5.0 wrote it: four items at the end of the PG's others, which exchange two OSDs through a hole.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HoleSwap {
-    /// The first OSD without the swap.
-    pub from: i32,
-    /// The first OSD with it.
-    pub to: i32,
-}
-
-impl HoleSwap {
-    pub fn items(self) -> [(i32, i32); 4] {
-        let Self { from, to } = self;
-        [(from, OSD_NONE), (to, from), (OSD_NONE, to), (OSD_NONE, from)]
-    }
-
-    /// Divides the items of a PG into those that move replicas, and its swap.
-    pub fn split(items: &[(i32, i32)]) -> (&[(i32, i32)], Option<Self>) {
-        let Some((moves, last)) = items.split_last_chunk::<4>() else { return (items, None) };
-        let swap = Self { from: last[0].0, to: last[1].0 };
-        if swap.items() == *last { (moves, Some(swap)) } else { (items, None) }
-    }
 }
