@@ -1,21 +1,17 @@
 //! Root: everything of a checkpoint that is not in pages. docs/formats.md#root
 
-pub(crate) mod listed;
-
+use crate::migrate::listed::{ListedTables, MAGICS_LISTED};
 use crate::page_chains::PageChains;
 use crate::table_log::{Cursor, LogPage};
 use crate::tree::page::PageKind;
 use crate::tree::pages::PageId;
 use crate::tree::table::Place;
-use listed::ListedTables;
 use types::enc::{DecodeError, Reader, Result};
 use types::hash::crc32c;
 use types::node::BLOCK_SIZE;
 use types::{Fsid, PgId, PoolId};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSrl");
-/// The magics of releases up to 0.5.0, without and with chains.
-const MAGICS_LISTED: [u32; 2] = [u32::from_le_bytes(*b"KSro"), u32::from_le_bytes(*b"KSrc")];
 /// Bytes of what every root has, and of each item of its lists.
 const FIXED: usize = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 8 + 3 * 4;
 const LOG_PAGE: usize = 26;

@@ -2,8 +2,8 @@
 
 use crate::event::BadCopy;
 use crate::format::anchor::RootPlace;
+use crate::migrate::listed::Chunk;
 use crate::page_chains::PageChains;
-use crate::root::listed::Chunk;
 
 /// The two copies of a page or a root begin at least this many blocks apart, because one defect
 /// of the medium rarely reaches so far.

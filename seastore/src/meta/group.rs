@@ -10,16 +10,18 @@ mod counts;
 mod further;
 pub(crate) mod homes;
 mod lines;
+mod old;
 mod stored;
 
 pub(crate) use counts::Step;
-pub(crate) use stored::is_old;
+pub(crate) use old::is_old;
 
 use super::address::{Slot, Span, VERSION_MAX};
 use counts::{Count, Counters, FOLLOWS_BOTH};
 use homes::{Homes, Places};
+use old::OldBlock;
 use std::ops::Range;
-use stored::{BASES, COUNTS, CRCS, EMPTY, OldBlock, STRAYS, Stored, VERSIONS};
+use stored::{BASES, COUNTS, CRCS, EMPTY, STRAYS, Stored, VERSIONS};
 use types::enc::{DecodeError, Result};
 
 /// Where a block lies, its checksum and how many runs of objects hold it.
@@ -117,14 +119,6 @@ impl<'a> GroupRef<'a> {
         })
     }
 
-    fn check_old(&self) -> Result<()> {
-        let shared = ones(self.stored.bits(COUNTS));
-        if let Some(refs @ ..2) = shared.filter_map(|i| self.stored.old_block(i)?.refs).min() {
-            return Err(DecodeError::Invalid { what: "reference count", value: refs.into() });
-        }
-        self.stored.further().check(|entry| entry.count.follows == 0 && entry.count.offset > 0)
-    }
-
     /// A copy of the new encoding, in the memory of `bytes`.
     #[inline]
     pub fn edit(&self, bytes: Vec<u8>) -> GroupMut {
@@ -132,18 +126,6 @@ impl<'a> GroupRef<'a> {
             return self.convert(bytes);
         }
         Group { stored: self.stored.copy_into(bytes), may_redraw: false, may_prune: false }
-    }
-
-    #[cold]
-    fn convert(&self, bytes: Vec<u8>) -> GroupMut {
-        let mut refs: Vec<u16> = self.iter().map(|(_, block)| block.refs).collect();
-        refs.sort_unstable();
-        let mut group = Self::empty().edit(bytes);
-        let usual = refs.get(refs.len() / 2).copied().unwrap_or(1);
-        group.stored.set_counters(Counters::with_usual(usual));
-        group.stored.set_homes(&self.homes());
-        self.iter().for_each(|(slot, block)| group.put(slot, block));
-        group
     }
 }
 

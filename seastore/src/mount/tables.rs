@@ -2,7 +2,7 @@
 
 use crate::core::Core;
 use crate::format::anchor::RootPlace;
-use crate::root::listed::Chunk;
+use crate::migrate::listed::Chunk;
 use crate::segments::{SegmentState, Segments, Use};
 use crate::table_log::CHUNK_BYTES;
 use crate::table_log::record::Record;

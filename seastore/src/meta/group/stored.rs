@@ -4,15 +4,16 @@
 use super::counts::Counters;
 use super::further::{ENTRY_BYTES, Further};
 use super::homes::{EXTENT_BYTES, EXTENTS_MAX, Homes};
+use super::old::is_old;
 use super::{has, ones, rank};
 use std::ops::Range;
-use types::enc::{DecodeError, Reader, Result};
+use types::enc::{DecodeError, Result};
 
 /// Values of `N` bytes for some of the 64 blocks, ascending.
 #[derive(Clone, Copy)]
 pub(super) struct Column<const N: usize> {
     /// Its position among the parts.
-    part: usize,
+    pub part: usize,
     /// Its bit in the last byte of a group, which says that a bitmap precedes the values.
     flag: u8,
     /// The bitmap that it has otherwise.
@@ -20,31 +21,26 @@ pub(super) struct Column<const N: usize> {
 }
 
 pub(super) const CRCS: Column<4> = Column { part: 0, flag: 1, usual: u64::MAX };
-const HOMES: usize = 1;
+pub(super) const HOMES: usize = 1;
 pub(super) const BASES: Column<4> = Column { part: 2, flag: 2, usual: 1 };
 pub(super) const STRAYS: Column<4> = Column { part: 3, flag: 4, usual: 0 };
 pub(super) const VERSIONS: Column<1> = Column { part: 4, flag: 8, usual: 0 };
 pub(super) const COUNTS: Column<3> = Column { part: 5, flag: 16, usual: 0 };
-const FURTHER: usize = 6;
+pub(super) const FURTHER: usize = 6;
 
 /// The bits of the last byte from this one on are the number of extents of homes.
-const EXTENTS_SHIFT: u32 = 5;
+pub(super) const EXTENTS_SHIFT: u32 = 5;
 const BITMAP_BYTES: usize = 8;
 const COUNTERS_BYTES: usize = 4;
 /// A group without blocks.
 pub(super) const EMPTY: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, CRCS.flag];
 
-/// Whether a value of the LBA tree has the old encoding, all fields of which have even lengths.
-pub(crate) fn is_old(bytes: &[u8]) -> bool {
-    bytes.len().is_multiple_of(2)
-}
-
 #[derive(Debug, Clone, Copy, Default)]
-struct Part {
+pub(super) struct Part {
     /// Of a column: one bit for each block that has a value.
-    bits: u64,
+    pub bits: u64,
     /// Where its values begin.
-    at: usize,
+    pub at: usize,
 }
 
 /// Every part lies within the bytes.
@@ -53,10 +49,10 @@ struct Part {
 /// values only [`Stored::old_block`] can read, and the other columns are empty.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stored<B> {
-    bytes: B,
-    parts: [Part; FURTHER + 1],
+    pub bytes: B,
+    pub parts: [Part; FURTHER + 1],
     /// The last byte, as it will be.
-    flags: u8,
+    pub flags: u8,
     pub is_old: bool,
 }
 
@@ -98,27 +94,6 @@ impl<'a> Stored<&'a [u8]> {
         Ok(Self { bytes, parts, flags, is_old: false })
     }
 
-    /// docs/formats.md#old-group
-    fn parse_old(bytes: &'a [u8]) -> Result<Self> {
-        let (mut r, mut parts) = (Reader::new(bytes), <[Part; FURTHER + 1]>::default());
-        let (present, shared) = (r.u64()?, r.u64()?);
-        if shared & !present != 0 {
-            return Err(DecodeError::Invalid { what: "shared blocks of a group", value: shared });
-        }
-        let part = |bits, r: &Reader<'_>| Part { bits, at: bytes.len() - r.remaining() };
-        parts[CRCS.part] = part(present, &r);
-        r.skip("blocks", present.count_ones() as usize * 8)?;
-        parts[COUNTS.part] = part(shared, &r);
-        r.skip("reference counts", shared.count_ones() as usize * 2)?;
-        parts[HOMES] = part(0, &r);
-        let extents = (r.remaining() / EXTENT_BYTES).min(EXTENTS_MAX);
-        r.skip("homes", extents * EXTENT_BYTES)?;
-        parts[FURTHER] = part(0, &r);
-        r.skip("versions", r.remaining() / ENTRY_BYTES * ENTRY_BYTES)?;
-        r.finish("group")?;
-        Ok(Self { bytes, parts, flags: (extents as u8) << EXTENTS_SHIFT, is_old: true })
-    }
-
     /// A copy in the memory of `bytes`.
     #[inline]
     pub fn copy_into(&self, mut bytes: Vec<u8>) -> Stored<Vec<u8>> {
@@ -131,7 +106,7 @@ impl<'a> Stored<&'a [u8]> {
 
 impl<B: AsRef<[u8]>> Stored<B> {
     #[inline(always)]
-    fn array<const N: usize>(&self, at: usize) -> [u8; N] {
+    pub fn array<const N: usize>(&self, at: usize) -> [u8; N] {
         *self.bytes.as_ref()[at..].first_chunk().expect("a part lies within the bytes")
     }
 
@@ -198,24 +173,6 @@ impl<B: AsRef<[u8]>> Stored<B> {
     pub fn further(&self) -> Further<'_> {
         Further::new(&self.bytes.as_ref()[self.parts[FURTHER].at..])
     }
-
-    /// Version 0 of a block of the old encoding. It has a count of its own if it has one at all.
-    pub fn old_block(&self, index: u8) -> Option<OldBlock> {
-        let value = |part: usize, width: usize| {
-            let Part { bits, at } = self.parts[part];
-            has(bits, index).then(|| at + width * rank(bits, index))
-        };
-        let both = u64::from_le_bytes(self.array(value(CRCS.part, 8)?));
-        let refs = value(COUNTS.part, 2).map(|at| u16::from_le_bytes(self.array(at)));
-        Some(OldBlock { place: both as u32, crc: (both >> 32) as u32, refs })
-    }
-}
-
-pub(super) struct OldBlock {
-    pub place: u32,
-    pub crc: u32,
-    /// `None` stands for 1.
-    pub refs: Option<u16>,
 }
 
 impl Stored<Vec<u8>> {

@@ -8,6 +8,9 @@ use crate::tree::pages::PageId;
 use crate::tree::table::Place;
 use types::enc::{DecodeError, Reader, Result};
 
+/// The magics of releases up to 0.5.0, without and with chains.
+pub(crate) const MAGICS_LISTED: [u32; 2] =
+    [u32::from_le_bytes(*b"KSro"), u32::from_le_bytes(*b"KSrc")];
 /// Bytes of a root for each chunk.
 const CHUNK: usize = 12;
 /// Flags of a segment: it holds pages; it is cold; the entry stands for a run of segments that the shard does not own.
