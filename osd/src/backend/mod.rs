@@ -65,7 +65,7 @@ pub(crate) trait Backend {
     /// Logs, stores and replicates a write. `Progress::Replicated` follows when it is durable on the whole acting set.
     fn submit(&mut self, cx: &mut PgContext<'_>, write: NewWrite);
 
-    /// Takes the last step of a scrub. `ScrubAction::BackendScrubbed` follows, unless the interval ends.
+    /// Takes the last step of a scrub. Its call is answered, unless the interval ends.
     fn scrub(&mut self, cx: &mut PgContext<'_>, order: BackendScrub);
 
     fn on_active(&mut self, _: &mut PgContext<'_>) {}

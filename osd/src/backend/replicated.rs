@@ -2,7 +2,8 @@
 
 use super::Backend;
 use crate::client_op::ClientOp;
-use crate::context::{BackendScrub, PgContext, ReadId, ReadResult, ReadTarget, ScrubAction};
+use crate::context::task::Answer;
+use crate::context::{BackendScrub, PgContext, ReadId, ReadResult, ReadTarget};
 use crate::map::View;
 use crate::ops::usage::Usage;
 use crate::ops::{Change, DataRange};
@@ -36,8 +37,9 @@ impl Backend for Replicated {
     }
 
     /// The comparison of the replicas has covered all data.
-    fn scrub(&mut self, cx: &mut PgContext<'_>, BackendScrub { number, .. }: BackendScrub) {
-        cx.defer_scrub(ScrubAction::BackendScrubbed { number, errors: Some(0), repaired: 0 });
+    fn scrub(&mut self, cx: &mut PgContext<'_>, BackendScrub { token, .. }: BackendScrub) {
+        cx.tasks.answer(token, Answer::Count(0));
+        cx.run_tasks_soon();
     }
 
     fn complete_stat(&self, pg: &Pg, _: &View, usage: Usage, stat: &mut PgStat) {

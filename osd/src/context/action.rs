@@ -1,6 +1,6 @@
 //! The effects of a shard's parts: [`Out`] for the core, and [`Action`] for one another.
 
-use super::{ReadId, ScanRequest};
+use super::ReadId;
 use crate::client_op::{ClientOp, Origin};
 use crate::ops::copy::CopySource;
 use crate::ops::{Execution, Op};
@@ -12,7 +12,6 @@ use crate::scheduler::Class;
 use crate::watch::WatchMessage;
 use messenger::message::Message;
 use messenger::messages::OsdOpReply;
-use messenger::messages::peer::{Place, Seen};
 use messenger::messages::scrub::ScrubSlot;
 use seastore::{Miss, MountReport, ReadData, ReadError, StoreEffect, StoreError};
 use std::rc::Rc;
@@ -102,8 +101,6 @@ pub enum Out {
 /// A step of background work, which runs when the scheduler allows it. The work may have ended by then.
 #[derive(Debug)]
 pub enum Step {
-    /// Sends the scrub request that follows the one with this number.
-    Scrub(PgId, u32),
     Wipe(PgId),
     /// Resumes the task that waits for this token.
     Call(u64),
@@ -112,7 +109,9 @@ pub enum Step {
 /// The last step of a scrub, in which the PG's back end checks what it stores outside the replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BackendScrub {
-    pub number: u32,
+    /// Its call is answered with the count of the damage that is left, or refused if some data
+    /// could not be checked.
+    pub token: u64,
     pub level: ScrubLevel,
     /// Damaged data are replaced.
     pub repairs: bool,
@@ -131,7 +130,6 @@ pub enum Action {
     Progress(PgId, Progress),
     /// Routes the messages that have waited for an edge block.
     Release(PgId, Option<Box<Edge>>),
-    Scrub(PgId, ScrubAction),
     Backend(PgId, BackendScrub),
     Step(Step),
     Resume(Queue),
@@ -173,25 +171,6 @@ pub enum ScrubLevel {
     Repair,
     /// The operator has ordered the repair, so unreadable blocks count as permanently lost.
     OrderedRepair,
-}
-
-#[derive(Debug)]
-pub enum ScrubAction {
-    Queue(ScrubLevel),
-    /// Scans some objects of the primary's own replica.
-    Scan(Box<ScanRequest>),
-    /// The result of the scan with this number, and where the unscanned part of its last object begins.
-    Scanned(u32, Box<(Seen, Option<Place>)>),
-    /// The result of a [`BackendScrub`]. `errors` counts the damage that is left, unless some data could not be checked.
-    BackendScrubbed {
-        number: u32,
-        errors: Option<u64>,
-        repaired: u64,
-    },
-    /// Repairs what the last scrub has found. `is_ordered` is true if that was a scrub with repair.
-    RepairFindings {
-        is_ordered: bool,
-    },
 }
 
 /// Work of all PGs that waits in one queue of a part.

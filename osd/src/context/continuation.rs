@@ -4,7 +4,7 @@
 use super::FailedRead;
 use crate::pg;
 use bytes::Bytes;
-use messenger::messages::peer::{Chunk, Look, Seen};
+use messenger::messages::peer::Chunk;
 use types::{Epoch, HObject, Instant, OsdId, PgId, SnapId};
 
 /// What follows when a transaction is durable.
@@ -64,12 +64,6 @@ pub enum ReadTarget {
     Request(PgId, ReadId),
     /// A block that the sender of a chunk has lost.
     OldBlock(Box<OldBlockRead>),
-    /// The data of the object with this index in the result of a scan.
-    Scan {
-        pg: PgId,
-        id: u64,
-        index: usize,
-    },
     Task(Task),
     /// The token of a call of a task.
     Call(u64),
@@ -87,7 +81,6 @@ impl ReadTarget {
         let pg = match self {
             Self::Probe(_) => return FailedRead::Probe,
             Self::Request(pg, _) | Self::HeldMessages(pg) => Some(*pg),
-            Self::Scan { pg, .. } => Some(*pg),
             Self::OldBlock(read) => Some(read.id.pg),
             Self::Task(task) => task.work.pg(),
             Self::Call(_) | Self::Cache => None,
@@ -144,26 +137,16 @@ pub enum Work {
     RemoveSurplus(Box<SurplusPage>),
     /// Stores a chunk that arrived in this interval.
     Chunk(Box<(ChunkId, Chunk, Epoch)>),
-    Scan(Box<ScanRequest>),
-    /// The running scrub, if it still has this number.
-    Scrub {
-        pg: PgId,
-        number: u32,
-    },
 }
 
 impl Work {
     fn pg(&self) -> Option<PgId> {
         match self {
             Self::LoadMap => None,
-            Self::List { pg, .. }
-            | Self::FreeOld { pg, .. }
-            | Self::Wipe(pg)
-            | Self::Scrub { pg, .. } => Some(*pg),
+            Self::List { pg, .. } | Self::FreeOld { pg, .. } | Self::Wipe(pg) => Some(*pg),
             Self::LoadPg(loading) => Some(loading.pg),
             Self::RemoveSurplus(page) => Some(page.pg),
             Self::Chunk(waiting) => Some(waiting.0.pg),
-            Self::Scan(request) => Some(request.pg),
         }
     }
 
@@ -197,40 +180,6 @@ pub struct Loading {
     pub dirty: Vec<(Bytes, Bytes)>,
     /// The same of the executed requests.
     pub executed: Vec<(Bytes, Bytes)>,
-}
-
-/// A primary's request for what a replica has of some objects.
-#[derive(Debug, Clone)]
-pub struct ScanRequest {
-    pub pg: PgId,
-    pub since: Epoch,
-    pub from: OsdId,
-    pub number: u32,
-    pub look: Look,
-    /// What has been seen so far. It still holds at this version of the PG, which is `None` before the scan begins.
-    pub begun: Seen,
-    pub holds_at: Option<u64>,
-    /// The position in the omap of the last of those objects, unless its end was reached.
-    pub omap: Option<OmapCursor>,
-    /// The object whose xattrs or omap the scan waits for.
-    pub awaited: Option<HObject>,
-    /// Objects with a large value that could not be read.
-    pub unreadable: Vec<HObject>,
-}
-
-impl ScanRequest {
-    pub fn new(pg: PgId, since: Epoch, from: OsdId, number: u32, look: Look) -> Self {
-        let (begun, holds_at, omap, unreadable) = (Seen::default(), None, None, Vec::new());
-        Self { pg, since, from, number, look, begun, holds_at, omap, awaited: None, unreadable }
-    }
-}
-
-#[derive(Debug, Clone)]
-pub struct OmapCursor {
-    /// The last key that was scanned.
-    pub after: Option<Vec<u8>>,
-    /// How many more pairs the request covers.
-    pub left: usize,
 }
 
 /// One page of the primary's listing, for a backfill target.

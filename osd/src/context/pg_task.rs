@@ -1,7 +1,7 @@
 //! [`PgTask`]: the handle of a task that works on one PG, and ends with its interval.
 
 use super::exchange::Exchange;
-use super::task::{Answer, Io, TaskId};
+use super::task::{Answer, Io, Pending, TaskId};
 use super::{FailedRead, PgContext};
 use crate::pg::queue::ObjectLock;
 use messenger::messages::peer::Body;
@@ -61,6 +61,11 @@ impl PgTask {
     pub async fn read(&self, object: &HObject, range: Range<u64>) -> Result<ReadData, ReadError> {
         let (io, object) = (self.io.clone(), object.clone());
         let read = self.look_up(move |cx| Ok(io.read(cx, &object, range.clone()))).await?;
+        self.data(read).await
+    }
+
+    /// Waits for a read that has been started.
+    pub async fn data(&self, read: Pending) -> Result<ReadData, ReadError> {
         match read.data().await {
             Ok(data) => Ok(data),
             Err(error) => Err(self.note_failure(error).await),

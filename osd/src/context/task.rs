@@ -48,6 +48,8 @@ pub enum Answer {
     Read(Result<ReadData, ReadError>),
     Reply(Reply),
     Locked(ObjectLock),
+    /// The errors that a back end has found in a scrub.
+    Count(u64),
 }
 
 /// What a task asks of its shard.

@@ -570,7 +570,7 @@ impl OsdNode {
     pub(super) fn order_scrubs(&mut self, now: Now, order: &ScrubOrder, fx: &mut Fx) {
         self.each_shard(now, fx, |shard, now, view, out| {
             shard.order_scrubs(order);
-            shard.on_scrub_time(now, view, out);
+            shard.start_scrub(now, view, out);
         });
     }
 

@@ -139,7 +139,7 @@ impl OsdNode {
         if !self.core.is_core(core) {
             fx.push(Effect::Hop { to: core, msg: OsdHop::ScrubSlot { from, to, message } });
         } else if is_for_shard {
-            self.shards[slot].on_scrub_slot(now.mono, from, message);
+            self.shards[slot].on_scrub_slot(from, message);
         } else if to != me {
             self.peers.send_to_osd(&mut self.core, now, to, message.into_message(0), fx);
         } else if let Some(leader) = &mut self.leader {

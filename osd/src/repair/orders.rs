@@ -5,7 +5,7 @@
 
 use super::Repair;
 use crate::context::exchange::{Event, ExchangeId};
-use crate::context::{PgContext, PgTask, ScrubAction, ScrubLevel};
+use crate::context::{PgContext, PgTask, ScrubLevel};
 use crate::recovery::pull::{self, Trust};
 use crate::scrub::{Finding, Findings, shard_error};
 use messenger::messages::peer::{Body, Remedy};
@@ -63,7 +63,7 @@ pub fn start(cx: &mut PgContext<'_>, findings: &Findings, is_ordered: bool) {
         }
         task.with(|cx| {
             cx.pg.orders().is_repairing = false;
-            cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Deep));
+            cx.pg.scrubs.request(ScrubLevel::Deep);
         })
         .await;
     });

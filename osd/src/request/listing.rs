@@ -5,7 +5,7 @@ use crate::client_op::{ClientOp, Reply};
 use crate::context::{Out, PgContext, objects_in, pg_range};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::pgls;
-use crate::scrub::{Findings, inconsistent};
+use crate::scrub::inconsistent;
 use bytes::Bytes;
 use messenger::messages::op::OpCode;
 use messenger::messages::osd_op::Outcome;
@@ -14,11 +14,7 @@ use std::collections::BTreeSet;
 use types::{Decode, HObject};
 
 /// Replies to a listing, or returns it with the metadata that it needs first.
-pub fn run(
-    cx: &mut PgContext<'_>,
-    op: Box<ClientOp>,
-    findings: Option<&Findings>,
-) -> Result<(), (Box<ClientOp>, Miss)> {
+pub fn run(cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Result<(), (Box<ClientOp>, Miss)> {
     let Some((start, end)) = pg_range(cx.view, op.pg) else {
         cx.out.push(Out::Dropped { origin: op.origin });
         return Ok(());
@@ -30,7 +26,9 @@ pub fn run(
     let (mut result, mut outcomes) = (0, Vec::with_capacity(op.request.ops.len()));
     for o in &op.request.ops {
         let outcome = match o.code {
-            OpCode::SCRUBLS => inconsistent::execute(o, findings, cx.pg.since(), cx.me),
+            OpCode::SCRUBLS => {
+                inconsistent::execute(o, cx.pg.scrubs.findings(), cx.pg.since(), cx.me)
+            }
             _ => match pgls::execute(o, &op.request.object.nspace, &lister, &cx.settings.limits) {
                 Ok(outcome) => outcome,
                 Err(miss) => return Err((op, miss)),

@@ -33,7 +33,6 @@ use crate::ops::{self, Disposition, Execution, Need, StoreReader, errno};
 use crate::pg::queue::{ObjectLock, Waiter};
 use crate::pg::replicate::WriteId;
 use crate::pg::{Pg, sources_of};
-use crate::scrub::Findings;
 use crate::snaps;
 use admission::Admission;
 use copy_from::Copies;
@@ -432,12 +431,12 @@ impl Requests {
         self.reads.await_metadata(cx, op, lock, miss, Goal::AGAIN);
     }
 
-    /// Lists a PG for a client. `findings` are those of its last scrub.
-    pub fn list(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>, findings: Option<&Findings>) {
+    /// Lists a PG for a client.
+    pub fn list(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) {
         if !has_lease(cx) {
             return cx.pg.await_lease(op, None);
         }
-        if let Err((op, miss)) = listing::run(cx, op, findings) {
+        if let Err((op, miss)) = listing::run(cx, op) {
             self.reads.await_metadata(cx, op, None, &miss, Goal::List);
         }
     }

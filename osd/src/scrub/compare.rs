@@ -1,9 +1,9 @@
 //! Which of several copies of an object are wrong.
 
-use messenger::messages::peer::SeenObject;
+use messenger::messages::peer::{Seen, SeenObject};
 use std::collections::BTreeMap;
 use std::fmt;
-use types::OsdId;
+use types::{HObject, OsdId};
 
 /// What is wrong with one member's copy, numbers as in librados' `err_t`.
 pub mod shard_error {
@@ -120,10 +120,24 @@ fn difference(right: &SeenObject, other: &SeenObject) -> (u64, u64) {
     differ.fold((0, 0), |(object, shard), (_, o, s)| (object | o, shard | s))
 }
 
+/// The objects on which the replies differ.
+pub fn differences(replies: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject, Finding)> {
+    let osds: Vec<OsdId> = replies.keys().copied().collect();
+    let mut objects: BTreeMap<HObject, BTreeMap<OsdId, Option<SeenObject>>> = BTreeMap::new();
+    for (osd, seen) in replies {
+        for object in seen.objects {
+            let none = || osds.iter().map(|osd| (*osd, None)).collect();
+            let copies = objects.entry(object.object.clone()).or_insert_with(none);
+            copies.insert(osd, Some(object));
+        }
+    }
+    objects.into_iter().filter_map(|(object, copies)| Some((object, compare(&copies)?)))
+}
+
 /// Compares what each member has of one object, all of the same version of the PG. `None` if that is the same
 /// everywhere. Copies that more members have than any other are right; of those that cannot be read, nothing is
 /// known. That an object is absent is never right: a repair removes no last copy.
-pub fn compare(copies: &BTreeMap<OsdId, Option<SeenObject>>) -> Option<Finding> {
+fn compare(copies: &BTreeMap<OsdId, Option<SeenObject>>) -> Option<Finding> {
     let is_readable = |copy: &Option<SeenObject>| copy.as_ref().is_none_or(|c| !c.unreadable);
     let mut all = copies.values();
     let first = all.next()?;
@@ -177,7 +191,7 @@ pub fn compare(copies: &BTreeMap<OsdId, Option<SeenObject>>) -> Option<Finding> 
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use types::{HObject, PoolId};
+    use types::PoolId;
 
     fn seen(data: u32) -> Option<SeenObject> {
         Some(SeenObject {

@@ -1,27 +1,19 @@
-//! Scrub and repair: whether all replicas of a PG have the same contents, and what is done if they do not.
+//! Scrubs find the copies that differ or cannot be read, for [`crate::repair::orders`] to repair.
+//! docs/design/0009-scrub.md
 //!
-//! * [`Scrubber`] leads a scrub on the primary, and [`Scanner`] reads each replica for it.
-//! * [`Slots`] limits the scrubs of an OSD, and [`reserver`] gets the slots for one.
-//! * [`crate::repair::orders`] repairs what it has found.
-//!
-//! The replicas scan a few objects at a time, and no client waits for that. The primary's request follows the writes that
-//! came before it, so all replicas scan the same version ([`compare`]).
+//! * `schedule` chooses the next scrub. `scrubber` runs it on the primary, as one task.
+//! * `reserver` gets its [`Slots`], `scanner` reads each replica, and `compare` finds wrong copies.
 
 mod compare;
 pub mod inconsistent;
-mod large_omap;
 pub mod records;
-mod reserver;
-mod scanner;
-mod scrubber;
+pub mod reserver;
+pub mod scanner;
+pub mod schedule;
+pub mod scrubber;
 mod slots;
 
-pub use compare::{Finding, Shown, compare, shard_error};
-pub use large_omap::LargeOmaps;
-pub use scanner::Scanner;
-#[cfg(test)]
-pub(crate) use scanner::{LOOK_BYTES, look_at};
-pub use scrubber::Scrubber;
+pub use compare::{Finding, Shown, shard_error};
 pub use slots::Slots;
 use std::collections::BTreeMap;
 use types::HObject;

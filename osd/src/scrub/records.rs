@@ -3,7 +3,7 @@
 //! A replica that is new, or that was down during a scrub, may become the primary. With its own record
 //! it would forget the PG's errors, and report a scrub that never ran.
 
-use crate::context::{PgContext, ScrubAction, ScrubLevel};
+use crate::context::{PgContext, ScrubLevel};
 use crate::pg::scrub_record::Record;
 use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
 use messenger::messages::peer::Body;
@@ -25,7 +25,7 @@ pub fn note_lost_block(cx: &mut PgContext<'_>) {
         publish(cx, Record { deep_errors: ERRORS_OF_LOST_BLOCK, ..*cx.pg.record() });
     }
     // A recovery target may be the primary by the time that the PG is clean.
-    cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Repair));
+    cx.pg.scrubs.request(ScrubLevel::Repair);
 }
 
 /// Offers this copy's record to a primary that is peering.

@@ -1,27 +1,23 @@
-//! The scanner, which is a replica's part of a scrub: it computes the checksums of some objects.
+//! The scan, which is a replica's part of a scrub: it computes the digests of some objects.
 //!
-//! The objects are scanned as they are when the request arrives. Their data is read afterwards, but as of that moment. A scan
-//! pauses for metadata that is not in memory, and for other work. It then resumes at the same key, unless the log shows a
-//! change of one of its objects.
-//!
-//! A write to part of an unreadable block succeeds, and makes its object a *suspect*, as a replica's failed read does.
-//! The replica asks for a deep scrub with repair until one has scanned the object. It does not just pull the primary's copy,
-//! which may have a bad block of its own.
+//! The objects are scanned as they are when the request arrives. Their data is read afterwards, but
+//! as of that moment. A scan pauses for metadata that is not in memory, and for other work. It then
+//! resumes at the same key, unless the log shows a change of one of its objects.
 
-use crate::context::{
-    Context, OmapCursor, PgContext, ReadResult, ReadTarget, ScanRequest, ScrubAction, Work,
-    objects_in, pg_range,
-};
+use crate::context::task::Pending;
+use crate::context::{PgContext, PgTask, objects_in, range_of};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::own_xattrs;
 use crate::pg::scheme;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
-use seastore::{Miss, Piece, ReadData};
-use std::collections::BTreeMap;
+use seastore::{Miss, ReadError};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+use types::HObject;
 use types::bound::Bound;
 use types::hash::crc32c;
-use types::{FixedMap, HObject, Instant, PgId};
 
 /// The bytes of one object that one scan reads.
 pub const LOOK_BYTES: Bound =
@@ -33,17 +29,79 @@ const LOOK_OBJECTS: usize = 1024;
 /// The bytes of xattrs and omap after which a scan ends its turn.
 const TURN_BYTES: usize = 2 << 20;
 
-/// In a request the empty key stands for the beginning, so the least other key takes its place as a cursor.
+/// In a request the empty key stands for the beginning, so the least other key takes its place.
 const AFTER_EMPTY_KEY: &[u8] = &[0];
 
-/// How many more omap pairs a request covers after a value of `len` bytes. A large value ends it, which bounds its memory.
-fn pairs_left_after(left: usize, len: usize) -> usize {
-    if len > seastore::VALUE_BYTES_MAX { 0 } else { left - 1 }
+/// Sends a request on the route of writes, so that it follows those before it.
+pub(super) fn relay(cx: &mut PgContext<'_>, number: u32, look: &Look) {
+    for next in scheme::next_hops(cx.pg.mapping(), cx.me).collect::<Vec<_>>() {
+        cx.send(next, Body::Look { number, look: Box::new(look.clone()) });
+    }
 }
 
-/// Why a scan has stopped before its end.
-#[derive(Debug)]
-pub enum Pause {
+/// Takes the primary's request. The scan begins before the next message is handled.
+pub fn on_look(cx: &mut PgContext<'_>, number: u32, look: Look) {
+    relay(cx, number, &look);
+    let is_repeated = cx.pg.scrubs.scanning.replace(number) == Some(number);
+    if let Some(primary) = cx.pg.mapping().primary.filter(|_| !is_repeated) {
+        cx.spawn(|task| async move {
+            let seen = scan(&task, look).await.seen;
+            let reply = move |cx: &mut PgContext<'_>| {
+                cx.pg.scrubs.scanning.take_if(|scanning| *scanning == number);
+                cx.send(primary, Body::Seen { number, seen });
+            };
+            task.with(reply).await
+        });
+    }
+}
+
+/// The result of a scan.
+pub struct Scanned {
+    pub seen: Seen,
+    /// Where the part of the last object begins that the request has not covered.
+    pub rest: Option<Place>,
+}
+
+/// Scans the objects that `look` names.
+pub async fn scan(task: &PgTask, look: Look) -> Scanned {
+    let nothing = |seen| Scanned { seen, rest: None };
+    let shared = Rc::new(RefCell::new(Scan { look, progress: None, unreadable: Vec::new() }));
+    let (mut scanned, reads) = loop {
+        let scan = shared.clone();
+        match task.look_up(move |cx| scan.borrow_mut().advance(cx)).await {
+            Ok(Turn::Reading(scanned, reads)) => break (scanned, reads),
+            Ok(Turn::Over) => task.io.sleep(Duration::ZERO).await,
+            Ok(Turn::NotNow) => return nothing(Seen { as_of: Seen::NOT_NOW, ..Seen::default() }),
+            // A large value lies in data blocks, so its damage concerns only its object.
+            Err(ReadError::Io { .. } | ReadError::Corrupt(_))
+                if shared.borrow_mut().give_up_awaited() => {}
+            Err(error) => {
+                task.alarm(format!("it cannot be scrubbed: {error}")).await;
+                return nothing(Seen { failed: true, ..Seen::default() });
+            }
+        }
+    };
+
+    for (object, read) in scanned.seen.objects.iter_mut().zip(reads) {
+        let Some(read) = read else { continue };
+        match task.data(read).await {
+            Ok(data) => object.data = crc32c(object.data, &data.into_bytes()),
+            Err(_) => object.unreadable = true,
+        }
+    }
+    scanned
+}
+
+/// How a turn of a scan has ended.
+enum Turn {
+    /// The metadata have been scanned. Each object with data in the request's range has a read.
+    Reading(Scanned, Vec<Option<Pending>>),
+    Over,
+    NotNow,
+}
+
+/// Why a turn ends early.
+enum Pause {
     Miss(Miss),
     TurnIsOver,
 }
@@ -54,154 +112,221 @@ impl From<Miss> for Pause {
     }
 }
 
-/// A scan whose data are being read.
-#[derive(Debug)]
 struct Scan {
-    request: ScanRequest,
+    look: Look,
+    progress: Option<Progress>,
+    /// The objects with a large value that could not be read.
+    unreadable: Vec<HObject>,
+}
+
+/// What a scan has seen of the metadata so far.
+#[derive(Default)]
+struct Progress {
     seen: Seen,
-    reads: usize,
+    /// The latest version of the PG at which all this is known to hold.
+    holds_at: u64,
+    /// The position in the omap of the last object, unless its end was reached.
+    omap: Option<OmapCursor>,
+    /// The object whose xattrs or omap are being fetched.
+    awaited: Option<HObject>,
+    /// The bytes that are left for this turn.
+    budget: usize,
 }
 
-fn checksum(sum: u32, data: &ReadData) -> u32 {
-    static ZEROS: [u8; 4096] = [0; 4096];
-    data.pieces.iter().fold(sum, |mut sum, piece| match piece {
-        Piece::Data(bytes) => crc32c(sum, bytes),
-        Piece::Zeros(len) => {
-            let mut left = *len as usize;
-            while left > 0 {
-                let step = left.min(ZEROS.len());
-                sum = crc32c(sum, &ZEROS[..step]);
-                left -= step;
-            }
-            sum
+struct OmapCursor {
+    /// The last key that was scanned.
+    after: Option<Vec<u8>>,
+    /// How many more pairs the request covers.
+    left: usize,
+}
+
+impl Scan {
+    /// Takes one turn. The last one starts the reads of the data.
+    fn advance(&mut self, cx: &mut PgContext<'_>) -> Result<Turn, Miss> {
+        // A copy in recovery is incomplete.
+        if cx.pg.is_being_copied() && !cx.pg.is_active() && !cx.pg.is_replica() {
+            return Ok(Turn::NotNow);
         }
-    })
+
+        let (look, head) = (&self.look, cx.pg.log().head().version);
+        if self.progress.take_if(|progress| has_changed(cx, look, progress.holds_at)).is_some() {
+            cx.pg.scrubs.overtaken = Some(Box::new(look.clone()));
+        }
+        cx.pg.scrubs.overtaken.take_if(|other| **other != *look);
+        let begin = || Progress { seen: Seen { as_of: head, ..Seen::default() }, ..<_>::default() };
+        let progress = self.progress.get_or_insert_with(begin);
+        (progress.holds_at, progress.awaited) = (head, None);
+        // A scan that writes overtake might never end, so it takes one long turn.
+        progress.budget = if cx.pg.scrubs.overtaken.is_some() { usize::MAX } else { TURN_BYTES };
+
+        let result = progress.scan_objects(cx, look, &self.unreadable);
+        // Also before a pause, because a repair that has replaced half of an object may end in it.
+        for object in &mut progress.seen.objects {
+            object.unreadable |= awaits_repair(cx, &object.object);
+        }
+        match result {
+            Ok(()) => Ok(std::mem::take(progress).read_data(cx, look)),
+            Err(Pause::TurnIsOver) => Ok(Turn::Over),
+            Err(Pause::Miss(miss)) => Err(miss),
+        }
+    }
+
+    /// Counts the object whose value was being fetched as unreadable. Returns false without one.
+    fn give_up_awaited(&mut self) -> bool {
+        let progress = self.progress.as_mut().expect("a scan begins before it fetches");
+        let Some(object) = progress.awaited.take() else { return false };
+        if progress.seen.objects.pop_if(|last| last.object == object).is_some() {
+            progress.omap = None;
+        }
+        self.unreadable.push(object);
+        true
+    }
 }
 
-/// Names and values with their lengths, so that no two lists have the same sum by moving a byte.
+impl Progress {
+    fn scan_objects(
+        &mut self,
+        cx: &PgContext<'_>,
+        look: &Look,
+        unreadable: &[HObject],
+    ) -> Result<(), Pause> {
+        self.scan_omap(cx)?;
+        let (Look { after, upto, .. }, (_, end)) =
+            (look, range_of(cx.pg.id(), cx.pg.mapping().pg_num));
+        let last = self.seen.objects.last().map(|last| last.object.clone());
+        let done = last.or_else(|| (after != upto).then(|| after.clone()));
+        if done.as_ref().is_some_and(|done| done >= upto) {
+            return Ok(());
+        }
+
+        if let Some(done) = &done {
+            for object in objects_in(cx.store, done, upto.min(&end)) {
+                let object = object?;
+                if self.seen.objects.len() == LOOK_OBJECTS {
+                    return Ok(());
+                } else if *object > *done {
+                    self.scan_object(cx, look, &object, unreadable.contains(&object))?;
+                }
+            }
+        }
+        match *upto < end && !upto.name.is_empty() {
+            true => self.scan_object(cx, look, upto, unreadable.contains(upto)),
+            false => Ok(()),
+        }
+    }
+
+    /// Adds an object to those that have been seen, if it exists.
+    fn scan_object(
+        &mut self,
+        cx: &PgContext<'_>,
+        look: &Look,
+        object: &HObject,
+        mut unreadable: bool,
+    ) -> Result<(), Pause> {
+        if self.budget == 0 {
+            return Err(Pause::TurnIsOver);
+        }
+        let Some(stat) = cx.store.stat(object)? else { return Ok(()) };
+        let alone = look.after == look.upto;
+        // The primary also finds the key at which the next request continues in an unreadable one.
+        let has_omap =
+            look.deep && !(alone && look.from.no_omap) && (!unreadable || cx.pg.is_primary());
+        let after = (alone && !look.from.key.is_empty()).then(|| look.from.key.to_vec());
+
+        let (mut xattrs, mut omap) = (!0, !0);
+        if !unreadable {
+            self.awaited = Some(object.clone());
+            cx.store.xattrs(object, &mut |name, value| {
+                self.budget = self.budget.saturating_sub(name.len() + value.len());
+                // Such a copy has no vote, so a single intact one prevails.
+                unreadable |= own_xattrs::check(object, name, value).is_err();
+                if name != INFO_XATTR {
+                    xattrs = pair(xattrs, name, value);
+                }
+            })?;
+            if has_omap && after.is_none() {
+                let header = cx.store.omap_header(object)?;
+                self.budget = self.budget.saturating_sub(header.len());
+                omap = crc32c(omap, header);
+            }
+            if has_omap && after.as_deref() == Some(AFTER_EMPTY_KEY) {
+                // The cursor may have skipped this key, which is no part of the CRC.
+                cx.store.omap_get(object, AFTER_EMPTY_KEY)?;
+            }
+            self.awaited = None;
+        }
+
+        let info = Bytes::copy_from_slice(cx.store.xattr(object, INFO_XATTR)?.unwrap_or_default());
+        let (object, size, data) = (object.clone(), stat.size, !0);
+        self.seen.objects.push(SeenObject { object, info, size, xattrs, omap, data, unreadable });
+        self.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS.get() });
+        self.scan_omap(cx)
+    }
+
+    /// Continues in the omap of the last object. This takes at least one pair, whatever the budget.
+    fn scan_omap(&mut self, cx: &PgContext<'_>) -> Result<(), Pause> {
+        let Some(cursor) = self.omap.as_mut().filter(|cursor| cursor.left > 0) else {
+            return Ok(());
+        };
+        let seen = self.seen.objects.last_mut().expect("a cursor has its object");
+        let (after, mut has_ended) = (cursor.after.clone(), true);
+        let mut advance = |key: &[u8], len: usize| {
+            key.clone_into(cursor.after.get_or_insert_default());
+            // A large value ends the request, which bounds its memory.
+            cursor.left = if len > seastore::VALUE_BYTES_MAX { 0 } else { cursor.left - 1 };
+            self.budget = self.budget.saturating_sub(key.len() + len);
+            has_ended = cursor.left > 0 && self.budget > 0;
+            has_ended
+        };
+
+        let (object, after) = (&seen.object, after.as_deref());
+        if seen.unreadable {
+            cx.store.omap_scan_lengths(object, after, b"", &mut advance)?;
+        } else {
+            let scanned = cx.store.omap_scan(object, after, b"", &mut |key, value| {
+                seen.omap = pair(seen.omap, key, value);
+                advance(key, value.len())
+            });
+            scanned.inspect_err(|_| self.awaited = Some(object.clone()))?;
+        }
+
+        if has_ended {
+            self.omap = None;
+        } else if cursor.left > 0 {
+            return Err(Pause::TurnIsOver);
+        }
+        Ok(())
+    }
+
+    fn read_data(self, cx: &mut PgContext<'_>, look: &Look) -> Turn {
+        let Self { seen, omap, .. } = self;
+        if !look.deep {
+            return Turn::Reading(Scanned { seen, rest: None }, Vec::new());
+        }
+
+        cx.hints.clear_suspects(cx.store, |object| *object > look.after && *object <= look.upto);
+        let start = if look.after == look.upto { look.from.offset } else { 0 };
+        let end = start.saturating_add(LOOK_BYTES.get() as u64);
+        let read = |seen: &SeenObject| {
+            (start < seen.size).then(|| cx.tasks.read(cx, &seen.object, start..end))
+        };
+        let reads = seen.objects.iter().map(read).collect();
+
+        let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(AFTER_EMPTY_KEY.to_vec()));
+        let last = seen.objects.last().filter(|last| last.object == look.upto);
+        let rest = last.filter(|last| end < last.size || key.is_some()).map(|last| Place {
+            no_omap: key.is_none(),
+            key: key.unwrap_or_default().into(),
+            offset: end.min(last.size.max(start)),
+        });
+        Turn::Reading(Scanned { seen, rest }, reads)
+    }
+}
+
+/// Adds a name and a value with their lengths, so that moving a byte between them changes the sum.
 fn pair(sum: u32, name: &[u8], value: &[u8]) -> u32 {
     let lengths = [name.len() as u32, value.len() as u32].map(u32::to_le_bytes);
     crc32c(crc32c(crc32c(sum, lengths.as_flattened()), name), value)
-}
-
-#[derive(Debug, Default)]
-pub struct Scanner {
-    /// Replies whose data is being read.
-    scans: FixedMap<u64, Scan>,
-    /// Scans that continue in the next turn, each with the time of its pause.
-    paused: Vec<(Instant, ScanRequest)>,
-    /// The last request of a PG, if a write has overtaken its scan. A repetition is scanned in one turn, or it might never end.
-    overtaken: BTreeMap<PgId, Look>,
-}
-
-impl Scanner {
-    /// Takes the primary's request, and relays it on the route of writes.
-    pub fn on_request(&mut self, cx: &mut PgContext<'_>, number: u32, look: Look) {
-        let Some(from) = cx.pg.mapping().primary else { return };
-        for next in scheme::next_hops(cx.pg.mapping(), cx.me).collect::<Vec<_>>() {
-            cx.send(next, Body::Look { number, look: Box::new(look.clone()) });
-        }
-        self.scan(cx, ScanRequest::new(cx.pg.id(), cx.pg.since(), from, number, look));
-    }
-
-    pub fn next_deadline(&self) -> Instant {
-        self.paused.first().map_or(Instant::NEVER, |(at, _)| *at)
-    }
-
-    /// Continues the scan that has paused first.
-    pub fn poll(&mut self, cx: &mut Context<'_>) {
-        if !self.paused.is_empty() {
-            let (_, request) = self.paused.remove(0);
-            cx.with_interval(request.pg, request.since, |cx| self.scan(cx, request));
-        }
-    }
-
-    /// Scans the objects of a request, and replies when their data have been read.
-    pub fn scan(&mut self, cx: &mut PgContext<'_>, mut request: ScanRequest) {
-        // Delayed transactions are not in the store yet, and a copy that is being recovered is incomplete.
-        let is_acting = cx.pg.is_active() || cx.pg.is_replica();
-        if !cx.store.is_current() || cx.pg.is_being_copied() && !is_acting {
-            let seen = Seen { as_of: Seen::NOT_NOW, ..Seen::default() };
-            return Self::reply(cx, request, seen);
-        }
-        let head = cx.pg.log().head().version;
-        let held_at = request.holds_at.replace(head);
-        if held_at.is_none_or(|version| has_changed(cx, &request.look, version)) {
-            (request.begun, request.omap) = (Seen { as_of: head, ..Seen::default() }, None);
-            if held_at.is_some() {
-                self.overtaken.insert(request.pg, request.look.clone());
-            }
-        }
-        self.overtaken.retain(|pg, look| *pg != request.pg || *look == request.look);
-        let budget = if self.overtaken.contains_key(&request.pg) { usize::MAX } else { TURN_BYTES };
-        let looked = look_at(cx, &mut request, budget);
-        // Also before a pause, because a repair that has replaced half of an object may end during it.
-        for object in &mut request.begun.objects {
-            object.unreadable |= awaits_repair(cx, &object.object);
-        }
-        match looked {
-            Ok(()) => {}
-            Err(Pause::TurnIsOver) => return self.paused.push((cx.now.mono, request)),
-            Err(Pause::Miss(miss)) => {
-                return cx.store.wait_task(&miss, Work::Scan(Box::new(request)).into(), cx.out);
-            }
-        }
-        let seen = std::mem::take(&mut request.begun);
-        let id = cx.store.take_token();
-        let deep = request.look.deep;
-        let alone = request.look.after == request.look.upto;
-        let offset = if alone { request.look.from.offset } else { 0 };
-        if deep {
-            cx.hints
-                .clear_suspects(cx.store, |o| *o > request.look.after && *o <= request.look.upto);
-        }
-        let mut scan = Scan { request, seen, reads: 0 };
-        for (index, object) in scan.seen.objects.iter_mut().enumerate() {
-            if !deep || offset >= object.size {
-                continue;
-            }
-            let target = ReadTarget::Scan { pg: cx.pg.id(), id, index };
-            match cx.store.read(&object.object, offset, LOOK_BYTES.get() as u64, target, cx.out) {
-                Some(Ok(data)) => object.data = checksum(object.data, &data),
-                Some(Err(_)) => object.unreadable = true,
-                None => scan.reads += 1,
-            }
-        }
-        if scan.reads > 0 {
-            self.scans.insert(id, scan);
-        } else {
-            Self::reply(cx, scan.request, scan.seen);
-        }
-    }
-
-    pub fn on_read(&mut self, cx: &mut Context<'_>, (id, index): (u64, usize), result: ReadResult) {
-        let Some(scan) = self.scans.get_mut(&id) else { return };
-        let object = &mut scan.seen.objects[index];
-        match result {
-            Ok(data) => object.data = checksum(object.data, &data),
-            Err(_) => object.unreadable = true,
-        }
-        scan.reads -= 1;
-        if scan.reads == 0
-            && let Some(Scan { request, seen, .. }) = self.scans.remove(&id)
-        {
-            cx.with_pg(request.pg, |cx| Self::reply(cx, request, seen));
-        }
-    }
-
-    /// Replies to the primary, which may be this OSD, unless the interval has ended.
-    pub fn reply(cx: &mut PgContext<'_>, request: ScanRequest, seen: Seen) {
-        let ScanRequest { since, from, number, .. } = request;
-        if cx.pg.since() != since {
-            return;
-        }
-        if from == cx.me {
-            let rest = rest_after(request, &seen);
-            cx.defer_scrub(ScrubAction::Scanned(number, Box::new((seen, rest))));
-        } else {
-            cx.send(from, Body::Seen { number, seen });
-        }
-    }
 }
 
 /// Whether this copy of `object` is never read until a repair completes it. It has no vote.
@@ -212,146 +337,10 @@ fn awaits_repair(cx: &PgContext<'_>, object: &HObject) -> bool {
     }
 }
 
-/// Whether an object of `look` may have changed after `version`. A write may also change the clones of its object.
+/// Whether an object of `look` may have changed after `version`. A write may also change clones.
 fn has_changed(cx: &PgContext<'_>, Look { after, upto, .. }: &Look, version: u64) -> bool {
     let is_asked =
         |o: HObject| o.hash == after.hash || o.hash == upto.hash || *after < o && o < *upto;
     let log = cx.pg.log();
     version < log.tail().version || log.after(version).any(|entry| is_asked(entry.object()))
-}
-
-/// Where the part of the last object begins that `request` has not covered.
-fn rest_after(ScanRequest { look, omap, .. }: ScanRequest, seen: &Seen) -> Option<Place> {
-    let size = seen.objects.last().filter(|last| look.deep && last.object == look.upto)?.size;
-    let offset =
-        look.from.offset.saturating_add(LOOK_BYTES.get() as u64).min(size.max(look.from.offset));
-    let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(AFTER_EMPTY_KEY.to_vec()));
-    let no_omap = key.is_none();
-    let key = key.unwrap_or_default().into();
-    (offset < size || !no_omap).then_some(Place { key, no_omap, offset })
-}
-
-/// Continues to scan the metadata of the objects that `request` names, for about `budget` bytes.
-pub fn look_at(
-    cx: &PgContext<'_>,
-    request: &mut ScanRequest,
-    mut budget: usize,
-) -> Result<(), Pause> {
-    let Some((_, end)) = pg_range(cx.view, request.pg) else { return Ok(()) };
-    let ScanRequest { begun, unreadable, awaited, omap, .. } = request;
-    *awaited = None;
-    if begun.objects.pop_if(|last| !last.unreadable && unreadable.contains(&last.object)).is_some()
-    {
-        *omap = None;
-    }
-    scan_omap(cx, request, &mut budget)?;
-    let Look { after, upto, .. } = request.look.clone();
-    let last = request.begun.objects.last().map(|last| last.object.clone());
-    let done = last.or_else(|| (after != upto).then_some(after));
-    if done.as_ref().is_some_and(|done| *done >= upto) {
-        return Ok(());
-    }
-    if let Some(done) = &done {
-        for object in objects_in(cx.store, done, (&upto).min(&end)) {
-            let object = object?;
-            if request.begun.objects.len() == LOOK_OBJECTS {
-                return Ok(());
-            } else if *object > *done {
-                scan_object(cx, request, &object, &mut budget)?;
-            }
-        }
-    }
-    match upto < end && !upto.name.is_empty() {
-        true => scan_object(cx, request, &upto, &mut budget),
-        false => Ok(()),
-    }
-}
-
-/// Adds an object to those that have been seen, if it exists.
-fn scan_object(
-    cx: &PgContext<'_>,
-    request: &mut ScanRequest,
-    object: &HObject,
-    budget: &mut usize,
-) -> Result<(), Pause> {
-    if *budget == 0 {
-        return Err(Pause::TurnIsOver);
-    }
-    let Some(stat) = cx.store.stat(object)? else { return Ok(()) };
-    let (look, mut unreadable) = (&request.look, request.unreadable.contains(object));
-    let alone = look.after == look.upto;
-    // The primary's scan also finds the key at which the next request continues, even in an unreadable object.
-    let has_omap =
-        look.deep && !(alone && look.from.no_omap) && (!unreadable || request.from == cx.me);
-    let after = (alone && !look.from.key.is_empty()).then(|| look.from.key.to_vec());
-    let (mut info, mut xattrs, mut omap) = (Bytes::new(), !0, !0);
-    if unreadable {
-        info = cx.store.xattr(object, INFO_XATTR)?.map(Bytes::copy_from_slice).unwrap_or_default();
-    } else {
-        request.awaited = Some(object.clone());
-        cx.store.xattrs(object, &mut |name, value| {
-            *budget = budget.saturating_sub(name.len() + value.len());
-            // Such a copy has no vote, so a single intact one prevails.
-            unreadable |= own_xattrs::check(object, name, value).is_err();
-            match name {
-                INFO_XATTR => info = Bytes::copy_from_slice(value),
-                name => xattrs = pair(xattrs, name, value),
-            }
-        })?;
-        if has_omap && after.is_none() {
-            let header = cx.store.omap_header(object)?;
-            *budget = budget.saturating_sub(header.len());
-            omap = crc32c(omap, header);
-        }
-        if has_omap && after.as_deref() == Some(AFTER_EMPTY_KEY) {
-            // The cursor may have skipped this key. It is only read, because earlier releases leave it out of the checksum.
-            cx.store.omap_get(object, AFTER_EMPTY_KEY)?;
-        }
-        request.awaited = None;
-    }
-    let (object, size) = (object.clone(), stat.size);
-    request.begun.objects.push(SeenObject {
-        object,
-        info,
-        size,
-        xattrs,
-        omap,
-        data: !0,
-        unreadable,
-    });
-    request.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS.get() });
-    scan_omap(cx, request, budget)
-}
-
-/// Continues in the omap of the last object that has been seen. This takes at least one pair, whatever the budget.
-fn scan_omap(
-    cx: &PgContext<'_>,
-    request: &mut ScanRequest,
-    budget: &mut usize,
-) -> Result<(), Pause> {
-    let cursor = request.omap.as_mut().filter(|cursor| cursor.left > 0);
-    let Some((cursor, seen)) = cursor.zip(request.begun.objects.last_mut()) else { return Ok(()) };
-    let (after, mut has_ended) = (cursor.after.clone(), true);
-    let mut advance = |key: &[u8], len: usize| {
-        key.clone_into(cursor.after.get_or_insert_default());
-        cursor.left = pairs_left_after(cursor.left, len);
-        *budget = budget.saturating_sub(key.len() + len);
-        has_ended = cursor.left > 0 && *budget > 0;
-        has_ended
-    };
-    if seen.unreadable {
-        cx.store.omap_scan_lengths(&seen.object, after.as_deref(), b"", &mut advance)?;
-    } else {
-        let scanned = cx.store.omap_scan(&seen.object, after.as_deref(), b"", &mut |key, value| {
-            seen.omap = pair(seen.omap, key, value);
-            advance(key, value.len())
-        });
-        scanned.inspect_err(|_| request.awaited = Some(seen.object.clone()))?;
-    }
-    if has_ended {
-        request.omap = None;
-    } else if cursor.left > 0 {
-        return Err(Pause::TurnIsOver);
-    }
-    Ok(())
 }

@@ -10,17 +10,17 @@ use crate::client_op::{ClientOp, Locked};
 use crate::context::task::{Answer, Call};
 use crate::context::{
     Action, ChunkId, Context, DAMAGE_REPORT, FailedRead, Next, OnDurable, Out, Page, PgContext,
-    Progress, Queue, ReadResult, ReadTarget, ScrubAction, Step, Task, Work,
+    Progress, Queue, ReadResult, ReadTarget, Step, Task, Work,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
 use crate::recovery::{Damage, PushQueue, Receiver, damage, pull, push, scan};
 use crate::repair::edges::Edge;
 use crate::repair::{orders, serve};
 use crate::request::Requests;
-use crate::scrub::{Scanner, Scrubber, records};
+use crate::scrub::{records, scanner, schedule};
 use crate::snaps::pruner::{self, RemovalQueues};
 use crate::snaps::trimmer;
-use messenger::messages::peer::{Body, Excerpt, PeerMessage, RepAck, Seen};
+use messenger::messages::peer::{Body, Excerpt, PeerMessage, RepAck};
 use seastore::{ReadData, ReadError};
 use types::{Epoch, OsdId, PgId};
 
@@ -33,8 +33,6 @@ pub struct Parts {
     pub pushes: PushQueue,
     pub receiver: Receiver,
     pub damage: Damage,
-    pub scrubber: Scrubber,
-    pub scanner: Scanner,
     pub removal_queues: RemovalQueues,
     pub bench: Option<Bench>,
 }
@@ -82,7 +80,6 @@ impl Parts {
     fn dispatch(&mut self, cx: &mut Context<'_>, action: Action) {
         match action {
             Action::PgEffect(pg, effect) if matches!(*effect, PgEffect::Gone) => {
-                self.scrubber.forget(pg);
                 cx.tasks.cancel(pg);
                 reshape::remove(cx, pg)
             }
@@ -91,12 +88,10 @@ impl Parts {
             Action::Request(op, next) => self.on_request(cx, op, next),
             Action::Progress(pg, progress) => cx.with_pg(pg, |cx| self.on_progress(cx, progress)),
             Action::Release(pg, edge) => self.on_edge(cx, pg, edge),
-            Action::Scrub(pg, action) => cx.with_pg(pg, |cx| self.on_scrub(cx, action)),
             Action::Backend(pg, order) => {
                 cx.with_pg(pg, |cx| self.backends.of_mut(cx.pg).scrub(cx, order))
             }
 
-            Action::Step(Step::Scrub(pg, number)) => self.scrubber.on_step(cx.now.mono, pg, number),
             Action::Step(Step::Wipe(pg)) => cx.with_pg(pg, |cx| scan::wipe_step(cx, false)),
             Action::Step(Step::Call(token)) => self.answer(cx, token, Answer::Done),
 
@@ -161,7 +156,7 @@ impl Parts {
         match next {
             Next::Admit => requests.admit(cx, backend, op),
             Next::Run(lock) => requests.run_locked(cx, backend, Locked { op, lock }),
-            Next::List => requests.list(cx, op, self.scrubber.findings(cx.pg.id())),
+            Next::List => requests.list(cx, op),
             Next::AwaitMetadata(lock, miss) => requests.fetch_metadata(cx, op, lock, &miss),
             Next::Commit(_lock, execution) => requests.commit(cx, backend, op, execution),
         }
@@ -174,23 +169,6 @@ impl Parts {
             Progress::Read(id, result) => requests.reads.on_read(cx, id, *result),
             Progress::Replicated(id) => requests.on_replicated(cx, backend, id),
             Progress::Repaired(job, repaired) => requests.reads.on_repaired(cx, job, *repaired),
-        }
-    }
-
-    fn on_scrub(&mut self, cx: &mut PgContext<'_>, action: ScrubAction) {
-        let pg = cx.pg.id();
-        match action {
-            ScrubAction::Queue(level) => self.scrubber.request(pg, level),
-            ScrubAction::Scan(request) => self.scanner.scan(cx, *request),
-            ScrubAction::Scanned(number, own) => self.scrubber.on_scanned(cx, number, *own),
-            ScrubAction::BackendScrubbed { number, errors, repaired } => {
-                self.scrubber.on_backend_scrubbed(cx, number, errors, repaired)
-            }
-            ScrubAction::RepairFindings { is_ordered } => {
-                if let Some(findings) = self.scrubber.findings(pg) {
-                    orders::start(cx, findings, is_ordered);
-                }
-            }
         }
     }
 
@@ -230,7 +208,6 @@ impl Parts {
         cx.tasks.cancel(pg);
         self.held.end_interval(cx);
         self.receiver.end_interval(pg);
-        self.scrubber.end_interval(pg);
         cx.drop_all(origins);
         cx.out.push(Out::IntervalEnded(pg));
     }
@@ -317,15 +294,12 @@ impl Parts {
             Body::PushAck { .. }
             | Body::Have { .. }
             | Body::Excerpt { .. }
+            | Body::Seen { .. }
             | Body::Repaired { .. } => on_reply(cx, from, body),
             Body::Fetch { object, wanted } => serve::on_fetch(cx, from, object, *wanted),
             Body::List { after } => scan::list(cx, after, Some(from)),
-            Body::Look { number, look } => self.scanner.on_request(cx, number, *look),
-            Body::Seen { number, seen } => self.scrubber.on_seen(cx, from, number, seen),
-            Body::Repair { number: DAMAGE_REPORT, object, .. } if object.name.is_empty() => {
-                cx.note_lost_page()
-            }
-            Body::Repair { number: DAMAGE_REPORT, .. } => self.scrubber.on_suspect(cx),
+            Body::Look { number, look } => scanner::on_look(cx, number, *look),
+            Body::Repair { number: DAMAGE_REPORT, .. } => schedule::on_suspect(cx),
             Body::Repair { object, number, remedy } => {
                 orders::on_order(cx, from, object, number, remedy)
             }
@@ -379,9 +353,6 @@ impl Parts {
             Some(ReadTarget::OldBlock(read)) => cx.with_interval(read.id.pg, read.since, |cx| {
                 self.receiver.on_old_block(cx, *read, result)
             }),
-            Some(ReadTarget::Scan { id, index, .. }) => {
-                self.scanner.on_read(cx, (id, index), result)
-            }
             Some(ReadTarget::Call(token)) => self.on_task_read(cx, token, result),
             Some(ReadTarget::Task(_) | ReadTarget::Cache | ReadTarget::Probe(_)) | None => {}
             Some(ReadTarget::HeldMessages(_)) => {}
@@ -427,13 +398,9 @@ impl Parts {
                 let (id, chunk, since) = *waiting;
                 cx.with_interval(id.pg, since, |cx| self.receiver.on_metadata(cx, id, chunk))
             }
-            Work::Scan(request) => cx.with_pg(request.pg, |cx| self.scanner.scan(cx, *request)),
-            Work::Scrub { pg, number } if self.scrubber.is_scrubbing(pg, number) => {
-                cx.with_pg(pg, |cx| self.scrubber.ask_replicas(cx))
-            }
             Work::Wipe(pg) => cx.with_pg(pg, |cx| scan::wipe_step(cx, is_logged)),
-            // The scrub has ended. `Shard` resumes the others itself, because they run before there is a map.
-            Work::Scrub { .. } | Work::LoadMap | Work::LoadPg(_) => {}
+            // `Shard` resumes these itself, because they run before there is a map.
+            Work::LoadMap | Work::LoadPg(_) => {}
         }
     }
 
@@ -470,24 +437,6 @@ impl Parts {
                     self.receiver.old_values.on_unreadable(id.pg, id.object.clone());
                 }
                 format!("pg {}: {} cannot be looked up", id.pg, id.object)
-            }
-            Work::Scan(mut request) => {
-                // A large value lies in data blocks, so its damage concerns only its object.
-                if matches!(error, ReadError::Io { .. } | ReadError::Corrupt(_))
-                    && let Some(object) = request.awaited.take()
-                {
-                    request.unreadable.push(object);
-                    return self.resume(cx, Work::Scan(request).into());
-                }
-                let (pg, seen) = (request.pg, Seen { failed: true, ..Seen::default() });
-                cx.with_pg(pg, |cx| Scanner::reply(cx, *request, seen));
-                format!("pg {pg} cannot be scrubbed")
-            }
-            Work::Scrub { pg, number } => {
-                if self.scrubber.is_scrubbing(pg, number) {
-                    cx.with_pg(pg, |cx| self.scrubber.drop_scrub(cx));
-                }
-                format!("pg {pg} cannot be scrubbed")
             }
         };
         if !is_logged {

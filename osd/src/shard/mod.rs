@@ -20,6 +20,7 @@ use crate::context::{
 use crate::map::View;
 use crate::pg::{Input as PgInput, Pg, Verdict};
 use crate::request::{self, Requests};
+use crate::scrub::{reserver, schedule, scrubber};
 use crate::watch::Link;
 use bench::Bench;
 use bytes::Bytes;
@@ -252,11 +253,11 @@ impl Shard {
 
     /// Queues the scrubs that the monitor has ordered.
     pub fn order_scrubs(&mut self, order: &ScrubOrder) {
-        self.parts.scrubber.order(&self.shared.pgs, order);
+        schedule::order(&mut self.shared.pgs, order);
     }
 
-    pub fn on_scrub_slot(&mut self, now: Instant, from: OsdId, reply: ScrubSlot) {
-        self.parts.scrubber.on_slot(now, from, reply);
+    pub fn on_scrub_slot(&mut self, from: OsdId, reply: ScrubSlot) {
+        reserver::on_slot(&self.shared, from, reply);
     }
 
     /// Moves the recovery of some PGs to the front of the queue until they are clean, or cancels that.
@@ -333,10 +334,10 @@ impl Shard {
         self.shared.store.faults.on_tick(now.mono);
         self.shared.tasks.exchanges().on_tick();
         self.with(now, view, out, |parts, cx| parts.on_backend_event(cx, Event::Tick));
-        self.with(now, view, out, |parts, cx| parts.scrubber.report_suspects(cx));
+        self.with(now, view, out, |_, cx| schedule::report_suspects(cx));
         self.with(now, view, out, |parts, cx| parts.on_damage_tick(cx));
         self.with(now, view, out, |parts, cx| parts.start_chores(cx));
-        self.on_scrub_time(now, view, out);
+        self.start_scrub(now, view, out);
         if self.is_mounted() {
             self.with(now, view, out, |_, cx| cx.report_space(true));
         }
@@ -344,10 +345,10 @@ impl Shard {
 
     /// When [`Self::on_wake`] has something to do.
     pub fn wake_at(&self) -> Instant {
-        let Parts { scrubber, requests, .. } = &self.parts;
-        let others = scrubber.next_deadline().min(requests.watchers.next_deadline());
-        let others = others.min(self.shared.store.wake_at());
-        let others = others.min(self.parts.scanner.next_deadline());
+        if self.shared.tasks.has_ready_tasks() {
+            return Instant::ZERO;
+        }
+        let others = self.parts.requests.watchers.next_deadline().min(self.shared.store.wake_at());
         others.min(self.shared.tasks.wake_at()).min(self.parts.backends.wake_at())
     }
 
@@ -358,18 +359,15 @@ impl Shard {
         if now.mono >= self.parts.backends.wake_at() {
             self.with(now, view, out, |parts, cx| parts.on_backend_event(cx, Event::Wake));
         }
-        if now.mono >= self.shared.tasks.wake_at() {
+        if now.mono >= self.shared.tasks.wake_at() || self.shared.tasks.has_ready_tasks() {
             self.shared.tasks.give_turn();
             self.with(now, view, out, |parts, cx| parts.run_tasks(cx));
         }
-        self.on_scrub_time(now, view, out);
     }
 
-    /// Continues the running scrub, or starts the next one.
-    pub fn on_scrub_time(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
-        self.with(now, view, out, |parts, cx| parts.scanner.poll(cx));
-        self.with(now, view, out, |parts, cx| parts.scrubber.poll(cx));
-        self.with(now, view, out, |parts, cx| parts.scrubber.start_next(cx));
+    /// Starts the next scrub, unless one is running.
+    pub fn start_scrub(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
+        self.with(now, view, out, |_, cx| scrubber::start_next(cx));
     }
 
     /// Whether another end of a turn would step the store or send acknowledgements.

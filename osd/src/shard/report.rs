@@ -189,8 +189,7 @@ impl Shard {
 
 impl Parts {
     fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
-        let id = slot.id();
-        let mut stat = pg_stat(slot, usage, self.scrubber.state(id), now, view);
+        let mut stat = pg_stat(slot, usage, slot.scrubs.state_bits(), now, view);
         stat.purged = slot.chores().purged.clone();
         self.backends.of(slot).complete_stat(slot, view, usage, &mut stat);
         stat

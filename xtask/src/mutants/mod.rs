@@ -77,7 +77,6 @@ impl Of {
             Self::Osd => &[
                 ("--lib", "pg::"),
                 ("--lib", "shard::"),
-                ("--lib", "scrub::reserver"),
                 ("--lib", "node::"),
                 ("--lib", "request::"),
                 ("--lib", "gate::"),

@@ -23,8 +23,8 @@ use super::rebuild::{self, Copies, Outcome};
 use super::repair::{self, Cause};
 use super::stripe::{Encoded, Positions};
 use super::{garbage, ledger, lost, moves};
-use crate::context::task::join;
-use crate::context::{BackendScrub, OBJECT_BYTES, PgContext, ScrubAction, ScrubLevel};
+use crate::context::task::{Answer, join};
+use crate::context::{BackendScrub, OBJECT_BYTES, PgContext, ScrubLevel};
 use crate::scheduler::Class;
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{ChunkId, Purpose, Reply, Request, StripeId};
@@ -143,7 +143,7 @@ pub fn start(primary: &Rc<Primary>) {
     }
 }
 
-/// Has the whole PG surveyed for a scrub. `ScrubAction::BackendScrubbed` follows.
+/// Has the whole PG surveyed for a scrub. Its call is answered after the next pass.
 pub fn request_scrub(primary: &Rc<Primary>, order: BackendScrub) {
     primary.survey.borrow_mut().orders.scrub = Some(order);
     primary.survey.borrow_mut().scope = Some(Scope::Whole);
@@ -222,15 +222,16 @@ async fn run(primary: Rc<Primary>) {
             ledger::renew(&owner, cx.pg, cx.now.mono);
             cx.report_soon();
             if needs_scrub {
-                cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Light));
+                cx.pg.scrubs.request(ScrubLevel::Light);
             }
             // Only a deep scrub clears the errors that one has counted for them.
             if had_unfound && unfound == 0 && cx.pg.record().deep_errors > 0 {
-                cx.defer_scrub(ScrubAction::Queue(ScrubLevel::Deep));
+                cx.pg.scrubs.request(ScrubLevel::Deep);
             }
-            if let Some(BackendScrub { number, .. }) = orders.scrub {
-                let errors = (!is_incomplete).then_some(damaged);
-                cx.defer_scrub(ScrubAction::BackendScrubbed { number, errors, repaired });
+            if let Some(BackendScrub { token, .. }) = orders.scrub {
+                cx.pg.count_repaired(repaired);
+                let answer = if is_incomplete { Answer::Refused } else { Answer::Count(damaged) };
+                cx.tasks.answer(token, answer);
             }
         };
         primary.io.with(move |cx| cx.with_pg(pg, report)).await;

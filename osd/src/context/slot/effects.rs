@@ -1,9 +1,7 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
 use crate::client_op::{ClientOp, Reply, tail_reply};
-use crate::context::{
-    Action, Next, OnDurable, Out, PgContext, Progress, ScrubAction, ScrubLevel, add_meta_ops,
-};
+use crate::context::{Action, Next, OnDurable, Out, PgContext, Progress, add_meta_ops};
 use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
@@ -20,31 +18,10 @@ impl PgContext<'_> {
         self.send_as_of(self.pg.epoch(), self.pg.id(), to, body);
     }
 
-    pub fn defer_scrub(&mut self, action: ScrubAction) {
-        self.defer(Action::Scrub(self.pg.id(), action));
-    }
-
     /// Has the PG's statistics reported to the monitor soon.
     pub fn report_soon(&mut self) {
         self.pg.mark_changed();
         self.out.push(Out::StateChanged);
-    }
-
-    /// If this OSD is the primary, requests a deep scrub with repair. It starts when the PG is clean.
-    pub fn request_repair(&mut self) {
-        if self.pg.is_primary() {
-            self.defer_scrub(ScrubAction::Queue(ScrubLevel::Repair));
-        }
-    }
-
-    /// A replica of a release up to 0.5.0 has lost a page of the PG's metadata. The error stands until a deep scrub.
-    pub fn note_lost_page(&mut self) {
-        if self.pg.is_primary() && self.pg.record.errors() == 0 {
-            // This is not stored, because the PG's own metadata may be on the lost page.
-            self.pg.record.deep_errors = 1;
-            self.report_soon();
-            self.request_repair();
-        }
     }
 
     /// Locks the objects with this hash, for the request or the task that their queue has let through.

@@ -17,6 +17,7 @@ use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
 use crate::recovery::{ChunkNumbers, Transfers};
 use crate::repair::orders::Orders;
+use crate::scrub::schedule::Scrubs;
 use crate::space::ROOM_CAP;
 pub use blocked::Blocked;
 use bytes::Bytes;
@@ -39,6 +40,7 @@ pub struct PgSlot {
     /// The object that holds the PG's info and log.
     meta: ObjectName,
     pub inventory: Inventory,
+    pub scrubs: Scrubs,
     record: Record,
     counters: Counters,
     /// The value of `counters.reads` that the monitor has, or `None` if other statistics have changed.
@@ -126,6 +128,7 @@ impl PgSlot {
             meta: Rc::new(meta_object(pg.id())),
             pg,
             inventory: Inventory::default(),
+            scrubs: Scrubs::default(),
             record,
             counters: Counters::default(),
             reads_reported: None,
@@ -147,6 +150,7 @@ impl PgSlot {
     /// Forgets what holds for one interval only. Returns the origins of the requests that waited here.
     pub fn end_interval(&mut self) -> Vec<Origin> {
         self.inventory.forget();
+        self.scrubs.end_interval(self.pg.is_primary());
         let IntervalState { mut queues, mut blocked, no_lease, degraded, .. } =
             std::mem::take(&mut self.interval);
         let waiting = (queues.drain().into_iter().chain(blocked.take()))

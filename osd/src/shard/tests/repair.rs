@@ -2,7 +2,6 @@
 
 use super::group::{Group, x_at};
 use super::{NOW, PRIMARY as REPLICA, World};
-use crate::context::Action;
 use crate::pg::Dirt;
 use crate::pg::log::{Entry, EntryFields, EntryKind};
 use crate::pg::replicate::NewWrite;
@@ -260,12 +259,7 @@ fn a_primary_whose_repair_has_failed_removes_no_orphans() {
     let mut w = World::with_torn_clone();
     w.order(false);
     let (number, _, seen) = w.asked().unwrap();
-    w.told(Body::Seen { number, seen });
-    let action = w.with(NOW, |parts, cx| {
-        parts.scrubber.poll(cx);
-        cx.next_action()
-    });
-    assert!(matches!(action, Some(Action::Backend(_, order)) if !order.removes_orphans));
+    assert!(!w.backend_order(number, seen).removes_orphans);
 }
 
 #[test]

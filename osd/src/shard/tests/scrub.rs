@@ -1,7 +1,8 @@
 //! A primary with one other member, which says what the test wants it to.
 
 use super::{NOW, PG, PRIMARY as REPLICA, World, activate, entry, rep_op};
-use crate::context::{Out, ScanRequest};
+use crate::context::{Action, BackendScrub, Out, ScrubLevel};
+use crate::scrub::scanner::{LOOK_BYTES, scan};
 use bytes::Bytes;
 use maps::map_flags::{NODEEP_SCRUB, NOSCRUB};
 use messenger::messages::internal::pg_state;
@@ -10,18 +11,33 @@ use messenger::messages::peer::{
     Body, Change, Look, PeerMessage, Place, RepAck, RepOp, Seen, SeenObject,
 };
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot, SlotStep};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 use types::hash::crc32c;
 use types::time::Now;
-use types::{Epoch, HObject};
+use types::{Epoch, HObject, OsdId};
 
 impl super::Shard {
     pub(crate) fn is_scrubbing(&self) -> bool {
-        self.parts.scrubber.repairs().is_some()
+        self.shared.pgs.values().any(|slot| slot.scrubs.level().is_some())
     }
 }
 
 impl World {
+    /// Gives the last reply to a scrub, and takes its order to the back end.
+    pub(super) fn backend_order(&mut self, number: u32, seen: Seen) -> BackendScrub {
+        self.deliver(Body::Seen { number, seen });
+        self.with(NOW, |parts, cx| {
+            cx.tasks.give_turn();
+            parts.run_tasks(cx);
+            match cx.next_action() {
+                Some(Action::Backend(_, order)) => order,
+                other => panic!("{other:?}"),
+            }
+        })
+    }
+
     fn with_objects(objects: &[(&str, usize)]) -> Self {
         let mut w = Self::with_acting(&[0, 1]);
         w.told(Body::Info { info: None });
@@ -46,43 +62,59 @@ impl World {
     pub(super) fn go_on(&mut self, ms: u64) {
         let now = Now { mono: NOW.mono + Duration::from_millis(ms), ..NOW };
         // Each OSD grants its slot at once.
-        for _ in 0..=self.view.map.osds().count() {
-            let mut out = Vec::new();
-            self.shard.on_scrub_time(now, &self.view, &mut out);
-            for out in &out {
-                if let Out::ScrubSlot { to, message } = *out {
-                    let reply = ScrubSlot { step: SlotStep::Granted, ..message };
-                    self.shard.on_scrub_slot(now.mono, to, reply);
-                }
-            }
-            self.take(out);
+        while let requests @ [_, ..] = &self.slot_requests(now)[..] {
+            requests.iter().for_each(|(to, request)| self.grant(*to, *request));
         }
         self.settle();
     }
 
-    /// What the replica is asked, and what this OSD itself would answer.
+    /// Starts a scrub or continues it, and returns its requests for slots.
+    fn slot_requests(&mut self, now: Now) -> Vec<(OsdId, ScrubSlot)> {
+        let mut out = Vec::new();
+        self.shard.start_scrub(now, &self.view, &mut out);
+        self.shard.with(now, &self.view, &mut out, |parts, cx| parts.run_tasks(cx));
+        let requests = Vec::from_iter(out.iter().filter_map(|out| match *out {
+            Out::ScrubSlot { to, message } => Some((to, message)),
+            _ => None,
+        }));
+        self.take(out);
+        requests
+    }
+
+    fn grant(&mut self, from: OsdId, request: ScrubSlot) {
+        self.shard.on_scrub_slot(from, ScrubSlot { step: SlotStep::Granted, ..request });
+    }
+
+    pub(super) fn scrub_level(&self) -> Option<ScrubLevel> {
+        self.shard.shared.pgs[&PG].scrubs.level()
+    }
+
+    fn request_scrub(&mut self, level: ScrubLevel) {
+        self.shard.shared.pgs.get_mut(&PG).unwrap().scrubs.request(level);
+    }
+
+    /// What the replica is asked, and what an intact copy of this OSD would answer.
     pub(super) fn asked(&mut self) -> Option<(u32, Look, Seen)> {
         let (number, look) = self.sent.drain(..).find_map(|(_, body)| match body {
             Body::Look { number, look } => Some((number, *look)),
             _ => None,
         })?;
-        let view = self.view.clone();
-        let mut request = ScanRequest::new(PG, view.map.epoch, REPLICA, number, look.clone());
-        self.shard
-            .with(NOW, &view, &mut Vec::new(), |_, cx| {
-                crate::scrub::look_at(&cx.resolve(PG).unwrap(), &mut request, usize::MAX)
-            })
-            .unwrap();
-        let mut objects = request.begun.objects;
-        let data = vec![7; 1 << 20];
-        for object in &mut objects {
-            let from = (look.after == look.upto) as u64 * look.from.offset;
-            let len = (object.size - from.min(object.size))
-                .min(crate::scrub::LOOK_BYTES.value as u64) as usize;
-            object.data = types::hash::crc32c(!0, &data[..len]);
-        }
-        let as_of = self.shard.shared.pgs[&PG].log().head().version;
-        Some((number, look, Seen { as_of, failed: false, objects }))
+        let result = Rc::new(Cell::new(None));
+        let (out, asked) = (result.clone(), look.clone());
+        self.with(NOW, |_, cx| {
+            let cx = &mut cx.resolve(PG).unwrap();
+            cx.spawn(|task| async move { out.set(Some(scan(&task, asked).await.seen)) });
+        });
+        self.settle();
+
+        let mut seen = result.take().unwrap();
+        seen.objects.iter_mut().for_each(|object| object.unreadable = false);
+        Some((number, look, seen))
+    }
+
+    /// Gives the replica's reply to the scrub, and keeps what that sends next.
+    pub(super) fn reply_to_scrub(&mut self, number: u32, seen: Seen) {
+        self.sent = self.told(Body::Seen { number, seen });
     }
 
     /// Answers for the replica until the scrub ends; `change` says what is not as here.
@@ -91,7 +123,7 @@ impl World {
         while let Some((number, look, mut seen)) = self.asked() {
             change(&mut seen.objects);
             looks.push(look);
-            self.told(Body::Seen { number, seen });
+            self.reply_to_scrub(number, seen);
             self.go_on(ms * 400);
             ms += 1;
         }
@@ -111,11 +143,8 @@ fn equal_copies_are_compared_to_the_last_byte() {
     w.order(false);
     assert!(w.state() & pg_state::SCRUBBING != 0 && w.state() & pg_state::DEEP_SCRUB != 0);
     let looks = w.scrub(|_| ());
-    assert!(
-        looks.iter().any(|look| look.from.offset == crate::scrub::LOOK_BYTES.value as u64),
-        "{looks:?}"
-    );
-    assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
+    assert!(looks.iter().any(|look| look.from.offset == LOOK_BYTES.value as u64), "{looks:?}");
+    assert!(w.scrub_level().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
     assert_eq!(w.state() & (pg_state::SCRUBBING | pg_state::INCONSISTENT), 0);
     assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, 3);
 }
@@ -130,29 +159,29 @@ fn answers_of_another_version_are_asked_for_again() {
     w.told(Body::Seen { number, seen });
     w.go_on(20);
     assert_eq!(w.scrub(|_| ()).len(), 1);
-    assert!(w.shard.parts.scrubber.repairs().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
+    assert!(w.scrub_level().is_none() && w.alarms.is_empty(), "{:?}", w.alarms);
 }
 
 #[test]
 fn an_interrupted_repair_is_not_replaced_by_a_queued_light_scrub() {
     let mut w = World::with_objects(&[("a", 10)]);
     w.order(true);
-    w.shard.parts.scrubber.request(PG, crate::context::ScrubLevel::Light);
+    w.request_scrub(ScrubLevel::Light);
     let (number, _, seen) = w.asked().unwrap();
     w.told(Body::Seen { number, seen: Seen { failed: true, ..seen } });
     w.go_on(11_000);
     assert!(w.state() & pg_state::DEEP_SCRUB != 0);
-    assert_eq!(w.shard.parts.scrubber.repairs(), Some(true));
+    assert_eq!(w.scrub_level(), Some(ScrubLevel::OrderedRepair));
 }
 
 #[test]
 fn a_light_order_does_not_replace_a_queued_repair() {
     let mut w = World::with_objects(&[("a", 10)]);
-    w.shard.parts.scrubber.request(PG, crate::context::ScrubLevel::Repair);
+    w.request_scrub(ScrubLevel::Repair);
     w.shard.order_scrubs(&ScrubOrder { pgs: vec![PG], deep: false, repair: false });
     w.go_on(0);
     assert!(w.state() & pg_state::DEEP_SCRUB != 0);
-    assert_eq!(w.shard.parts.scrubber.repairs(), Some(true));
+    assert_eq!(w.scrub_level(), Some(ScrubLevel::Repair));
 }
 
 #[test]
@@ -264,7 +293,7 @@ impl World {
                 return (seen, turns);
             }
             assert!(self.shard.wake_at() <= NOW.mono);
-            self.with(NOW, |parts, cx| parts.scanner.poll(cx));
+            self.with(NOW, |parts, cx| parts.run_tasks(cx));
         }
         panic!("the scan does not end");
     }
@@ -315,7 +344,7 @@ fn a_scan_that_a_write_has_overtaken_is_repeated_in_one_turn() {
 /// Both kinds of scrub are due, and the map has these flags.
 fn overdue(flags: u32) -> World {
     let mut w = World::with_objects(&[("a", 10)]);
-    std::rc::Rc::make_mut(&mut w.view.map).flags |= flags;
+    Rc::make_mut(&mut w.view.map).flags |= flags;
     let policy = &mut w.shard.shared.settings.scrub;
     (policy.light_every, policy.deep_every) = (Duration::from_secs(1), Duration::from_secs(1));
     w.shard.shared.pgs.get_mut(&PG).unwrap().set_record(Default::default());
@@ -333,11 +362,76 @@ fn each_flag_holds_back_only_its_own_kind_of_scrub() {
 #[test]
 fn an_interrupted_scrub_obeys_flags_that_were_set_meanwhile() {
     let mut w = overdue(0);
-    let map = std::rc::Rc::make_mut(&mut w.view.map);
-    map.flags |= NOSCRUB | NODEEP_SCRUB;
-    map.epoch = Epoch(4);
-    map.info[1].up_from = Epoch(4);
-    w.map();
+    assert!(w.scrub_level().is_some());
+    Rc::make_mut(&mut w.view.map).flags |= NOSCRUB | NODEEP_SCRUB;
+    w.end_interval();
     w.go_on(4000);
-    assert!(!w.shard.is_scrubbing() && !w.shard.parts.scrubber.is_queued(PG));
+    assert_eq!(w.scrub_level(), None);
+}
+
+fn at(seconds: u64) -> Now {
+    Now { mono: NOW.mono + Duration::from_secs(seconds), ..NOW }
+}
+
+#[test]
+fn slots_are_taken_in_the_order_of_the_osds_and_a_silent_one_is_waited_for() {
+    let mut w = World::with_acting(&[0, 2, 1]);
+    for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
+        [1, 2].into_iter().for_each(|osd| drop(w.told_by(OsdId(osd), Epoch(3), body.clone())));
+    }
+    w.request_scrub(ScrubLevel::Light);
+
+    for (last, second) in [(0, 0), (1, 100), (2, 200)] {
+        let mut requests = Vec::new();
+        for second in second..second + 100 {
+            requests = w.slot_requests(at(second));
+            assert!(requests.iter().map(|(osd, _)| osd.0).eq(0..=last), "{requests:?}");
+        }
+        assert_eq!(w.scrub_level(), None);
+        w.grant(OsdId(last), requests[0].1);
+    }
+    w.slot_requests(at(300));
+    assert_eq!(w.scrub_level(), Some(ScrubLevel::Light));
+    assert_eq!(w.slot_requests(at(301)).len(), 3, "it keeps them");
+}
+
+#[test]
+fn a_request_is_repeated_until_its_replica_counts_as_silent() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(false);
+    (0..240).for_each(|_| w.tick());
+    let looks = w.sent.iter().filter(|(_, body)| matches!(body, Body::Look { .. }));
+    assert_eq!((looks.count(), w.scrub_level()), (30, None));
+    assert_eq!(w.alarms, ["pg 1.0 is not scrubbed: osd.1 is silent"]);
+}
+
+#[test]
+fn a_scrub_ends_if_its_replies_are_never_of_one_version() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(false);
+    let mut tries = 0;
+    while let Some((number, _, seen)) = w.asked() {
+        w.reply_to_scrub(number, Seen { as_of: Seen::NOT_NOW, ..seen });
+        tries += 1;
+        w.go_on(tries * 20);
+    }
+    assert_eq!((tries, w.scrub_level(), w.alarms.len()), (200, None, 1));
+}
+
+#[test]
+fn a_repeated_request_does_not_start_a_second_scan() {
+    let mut w = World::replica_with(&omap(0..1, 1), 1);
+    (0..3).for_each(|_| w.deliver(look_at_object("x")));
+    w.settle();
+    assert_eq!(w.sent.len(), 1);
+}
+
+#[test]
+fn a_requested_scrub_outlives_its_interval() {
+    let mut w = World::with_objects(&[("a", 10)]);
+    w.order(true);
+    w.end_interval();
+    assert_eq!(w.scrub_level(), None);
+    w.go_on(1);
+    assert_eq!(w.scrub_level(), Some(ScrubLevel::OrderedRepair));
 }

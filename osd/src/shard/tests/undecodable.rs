@@ -196,12 +196,11 @@ fn a_scrub_keeps_its_findings_if_its_back_end_cannot_finish() {
     let mut pair = Pair::new();
     pair.osds[0].damage(&x(HEAD), LAYOUT_XATTR);
     pair.osds[0].order(false);
-    let Some((_, Body::Look { number, .. })) = pair.osds[0].sent.last().cloned() else {
-        panic!("no scrub has begun")
-    };
-    pair.exchange();
+    let (number, _, seen) = pair.osds[0].asked().unwrap();
+    let order = pair.osds[0].backend_order(number, seen);
     pair.osds[0].with(NOW, |parts, cx| {
-        cx.with_pg(PG, |cx| parts.scrubber.on_backend_scrubbed(cx, number, None, 0))
+        cx.tasks.answer(order.token, crate::context::task::Answer::Refused);
+        parts.run_tasks(cx);
     });
     assert_eq!(pair.errors(), 1);
 }
