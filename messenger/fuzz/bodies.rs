@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, RequestId};
 use messenger::messages::peer::{
-    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Excerpt, Look, OsdCores, Part,
+    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Digest, Excerpt, Look, OsdCores, Part,
     PastInterval, PeerMessage, Place, Remedy, RepAck, RepOp, Seen, SeenObject, Wanted,
 };
 use types::{EVersion, EntityAddr, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
@@ -99,17 +99,18 @@ pub fn bodies() -> Vec<Body> {
         Chunk { first: true, size: 7, beginning, ..Chunk::default() }
     };
     let from = Place { key: b("k"), no_omap: true, offset: 9 };
-    let look = Look { after: object.clone(), upto: HObject::max(), deep: true, from };
+    let look =
+        Look { after: object.clone(), upto: HObject::max(), deep: true, from, agreed: vec![6] };
     let seen_object = SeenObject {
         object: object.clone(),
         info: b("info"),
         size: 1,
-        xattrs: 2,
-        omap: 3,
-        data: 4,
+        xattrs: Digest { crc: 2, hash: Some(5) },
+        omap: Digest { crc: 3, hash: Some(6) },
+        data: Digest { crc: 4, hash: Some(7) },
         unreadable: true,
     };
-    let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2] };
+    let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2], has_old_blocks: true };
     let absent = Chunk { last: true, absent: true, ..Chunk::default() };
     let (block, value) = (Part::Block(4096), Part::Value { kind: 1, name: b("name") });
     let wanted = Wanted { number: 9, parts: vec![block.clone(), value.clone()] };

@@ -9,7 +9,7 @@ mod excerpt;
 mod losses;
 
 pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
-pub use super::scrub::{Look, Place, Seen, SeenObject};
+pub use super::scrub::{Digest, Look, Place, Seen, SeenObject};
 pub use excerpt::{Excerpt, Part, Wanted};
 pub use losses::LostValue;
 
@@ -452,6 +452,10 @@ impl PeerMessage {
                     Body::Log { executed, .. }
                     | Body::Activate { executed, .. }
                     | Body::Follow { executed, .. } => data.push(executed.clone()),
+                    Body::Look { look, .. } if !look.agreed.is_empty() => {
+                        data.push(Bytes::from(Encode::to_vec(&look.agreed)))
+                    }
+                    Body::Seen { seen, .. } => data.push(seen.encode_hashes()),
                     _ => {}
                 }
                 encode_flat(head, body)
@@ -679,7 +683,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             finish(b, root)
         }
         Body::Look { number, look } => {
-            let Look { after, upto, deep, from } = &**look;
+            let Look { after, upto, deep, from, .. } = &**look;
             let (after, upto, key) = (after.to_vec(), upto.to_vec(), &from.key[..]);
             let root = schema::PgLook::create(
                 b,
@@ -702,9 +706,9 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
                     name,
                     info,
                     o.size,
-                    o.xattrs,
-                    o.omap,
-                    o.data,
+                    o.xattrs.crc,
+                    o.omap.crc,
+                    o.data.crc,
                     o.unreadable,
                 )
             };
@@ -844,16 +848,8 @@ impl<'a> Front<'a> {
                 let (head, object, number) = self.about_object()?;
                 (head, Body::Repaired { object, number })
             }
-            kind::PG_LOOK => self.look()?,
-            kind::PG_SEEN => {
-                let t: schema::PgSeenRef<'_> = self.root()?;
-                let seen = Seen {
-                    as_of: self.value(t.as_of())?,
-                    failed: self.value(t.failed())?,
-                    objects: self.list(t.objects(), Self::seen_object)?,
-                };
-                (t.head(), Body::Seen { number: self.value(t.number())?, seen })
-            }
+            kind::PG_LOOK => self.look(data)?,
+            kind::PG_SEEN => self.seen(data)?,
             kind @ (kind::PG_SCRUBBED | kind::PG_SCRUB_OFFER) => {
                 let t: schema::PgScrubbedRef<'_> = self.root()?;
                 let is_offer = kind == kind::PG_SCRUB_OFFER;
@@ -891,7 +887,7 @@ impl<'a> Front<'a> {
         Ok((t.head(), self.hobject(t.object())?, self.value(t.sequence())?))
     }
 
-    fn look(&mut self) -> Result<(schema::Result<schema::PgHeadRef<'a>>, Body)> {
+    fn look(&mut self, data: &Data) -> Result<(schema::Result<schema::PgHeadRef<'a>>, Body)> {
         let t: schema::PgLookRef<'_> = self.root()?;
         let from = Place {
             key: self.copied(t.key())?,
@@ -903,8 +899,25 @@ impl<'a> Front<'a> {
             upto: self.hobject(t.upto())?,
             deep: self.value(t.deep())?,
             from,
+            agreed: if data.is_empty() {
+                Vec::new()
+            } else {
+                Decode::from_slice(&data.to_bytes())?
+            },
         };
         Ok((t.head(), Body::Look { number: self.value(t.number())?, look: Box::new(look) }))
+    }
+
+    fn seen(&mut self, data: &Data) -> Result<(schema::Result<schema::PgHeadRef<'a>>, Body)> {
+        let t: schema::PgSeenRef<'_> = self.root()?;
+        let mut seen = Seen {
+            as_of: self.value(t.as_of())?,
+            failed: self.value(t.failed())?,
+            objects: self.list(t.objects(), Self::seen_object)?,
+            has_old_blocks: false,
+        };
+        seen.decode_hashes(&data.to_bytes())?;
+        Ok((t.head(), Body::Seen { number: self.value(t.number())?, seen }))
     }
 
     fn seen_object(&mut self, t: schema::SeenObjectRef<'a>) -> Result<SeenObject> {
@@ -912,9 +925,9 @@ impl<'a> Front<'a> {
             object: self.hobject(t.object())?,
             info: self.copied(t.info())?,
             size: self.value(t.size())?,
-            xattrs: self.value(t.xattrs())?,
-            omap: self.value(t.omap())?,
-            data: self.value(t.data())?,
+            xattrs: Digest { crc: self.value(t.xattrs())?, hash: None },
+            omap: Digest { crc: self.value(t.omap())?, hash: None },
+            data: Digest { crc: self.value(t.data())?, hash: None },
             unreadable: self.value(t.unreadable())?,
         })
     }

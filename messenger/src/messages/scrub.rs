@@ -4,7 +4,7 @@ use super::TypedMessage;
 use super::internal::{build, flat, kind};
 use crate::message::{Data, Message};
 use bytes::Bytes;
-use types::enc::{DecodeError, Encode, Reader, Result};
+use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{HObject, PgId, PoolId};
 
 /// From the monitor: compare what the members of these PGs have. No PG: of all that the OSD leads.
@@ -77,6 +77,8 @@ pub struct Look {
     pub deep: bool,
     /// Where the first of them begins. With `after` as `upto` that object alone is looked at.
     pub from: Place,
+    /// In a repeated request, the fingerprints of the objects on which all replicas have agreed.
+    pub agreed: Vec<u64>,
 }
 
 /// A place within an object, behind which its omap and its data are still to be looked at.
@@ -95,11 +97,45 @@ pub struct Seen {
     /// The device does not say which objects there are.
     pub failed: bool,
     pub objects: Vec<SeenObject>,
+    /// Some of their blocks have a CRC32C as their stored checksum.
+    pub has_old_blocks: bool,
 }
 
 impl Seen {
     /// Nothing can be said now.
     pub const NOT_NOW: u64 = u64::MAX;
+
+    /// The data segment of the message, which is empty if the sender has no hashes.
+    pub(super) fn encode_hashes(&self) -> Bytes {
+        let digests = self.objects.iter().flat_map(|o| [o.xattrs, o.omap, o.data]);
+        let hashes: Option<Vec<u64>> = digests.map(|digest| digest.hash).collect();
+        hashes.map(|hashes| (self.has_old_blocks, hashes).to_vec().into()).unwrap_or_default()
+    }
+
+    pub(super) fn decode_hashes(&mut self, segment: &[u8]) -> Result<()> {
+        if segment.is_empty() {
+            return Ok(());
+        }
+
+        let (has_old_blocks, hashes) = <(bool, Vec<u64>)>::from_slice(segment)?;
+        if hashes.len() != 3 * self.objects.len() {
+            let value = hashes.len() as u64;
+            return Err(DecodeError::Invalid { what: "number of a scrub's hashes", value });
+        }
+        self.has_old_blocks = has_old_blocks;
+        let digests = self.objects.iter_mut().flat_map(SeenObject::digests_mut);
+        digests.zip(hashes).for_each(|(digest, hash)| digest.hash = Some(hash));
+        Ok(())
+    }
+}
+
+/// A summary of one part of an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Digest {
+    /// A CRC32C with the seed `!0`, which Ceph's tools show.
+    pub crc: u32,
+    /// It also tells apart bytes that end in their own CRC32C. Release 0.6.0 does not send it.
+    pub hash: Option<u64>,
 }
 
 /// What a member has of one object.
@@ -109,10 +145,16 @@ pub struct SeenObject {
     /// Versions and times, as the object's xattr has them.
     pub info: Bytes,
     pub size: u64,
-    /// Checksums (crc32c, seed `!0`) of other xattrs, of the omap, and of the data, as far as they were looked at.
-    pub xattrs: u32,
-    pub omap: u32,
-    pub data: u32,
+    /// Of the other xattrs, the omap and the data, as far as the request covers them.
+    pub xattrs: Digest,
+    pub omap: Digest,
+    pub data: Digest,
     /// Some of it cannot be read.
     pub unreadable: bool,
+}
+
+impl SeenObject {
+    pub fn digests_mut(&mut self) -> [&mut Digest; 3] {
+        [&mut self.xattrs, &mut self.omap, &mut self.data]
+    }
 }

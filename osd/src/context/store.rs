@@ -5,6 +5,7 @@ use super::faults::Faults;
 use super::{FailedRead, LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::replicate::WriteId;
 use crate::pg::{MetaChange, Token};
+use crate::scrub::copies::Rounds;
 use crate::space::{AMPLE, Space, Transfer, added_bytes};
 use maps::fullness::FullRatios;
 use messenger::messages::peer::SpaceReport;
@@ -37,6 +38,7 @@ pub struct LocalStore {
     pub shards: u16,
     pub lost: LostPages,
     pub faults: Faults,
+    pub rounds: Rounds,
     /// The ratios of the newest map.
     pub ratios: FullRatios,
     /// The device's fullness state and free space, as last reported to all primaries.
@@ -78,6 +80,7 @@ impl LocalStore {
             store: Store::open(config),
             lost: LostPages::default(),
             faults: Faults::default(),
+            rounds: Rounds::default(),
             ratios: FullRatios::default(),
             space_reported: (0, AMPLE),
             next_token: 1,

@@ -3,7 +3,8 @@
 use messenger::messages::peer::{Seen, SeenObject};
 use std::collections::BTreeMap;
 use std::fmt;
-use types::{HObject, OsdId};
+use twox_hash::XxHash3_64;
+use types::{Encode, HObject, OsdId};
 
 /// What is wrong with one member's copy, numbers as in librados' `err_t`.
 pub mod shard_error {
@@ -120,8 +121,23 @@ fn difference(right: &SeenObject, other: &SeenObject) -> (u64, u64) {
     differ.fold((0, 0), |(object, shard), (_, o, s)| (object | o, shard | s))
 }
 
-/// The objects on which the replies differ.
-pub fn differences(replies: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObject, Finding)> {
+/// The result of comparing the replies to one request.
+#[derive(Default)]
+pub struct Comparison {
+    pub findings: Vec<(HObject, Finding)>,
+    /// The fingerprints of the other objects.
+    pub agreed: Vec<u64>,
+}
+
+/// Identifies an object together with all that a scan has hashed of it.
+pub fn fingerprint(seen: &SeenObject) -> Option<u64> {
+    let mut bytes = seen.object.to_vec();
+    (seen.xattrs.hash?, (seen.omap.hash?, seen.data.hash?)).encode(&mut bytes);
+    bytes.extend(&seen.info);
+    (!seen.unreadable).then(|| XxHash3_64::oneshot(&bytes))
+}
+
+pub fn compare_replies(replies: BTreeMap<OsdId, Seen>) -> Comparison {
     let osds: Vec<OsdId> = replies.keys().copied().collect();
     let mut objects: BTreeMap<HObject, BTreeMap<OsdId, Option<SeenObject>>> = BTreeMap::new();
     for (osd, seen) in replies {
@@ -131,7 +147,22 @@ pub fn differences(replies: BTreeMap<OsdId, Seen>) -> impl Iterator<Item = (HObj
             copies.insert(osd, Some(object));
         }
     }
-    objects.into_iter().filter_map(|(object, copies)| Some((object, compare(&copies)?)))
+
+    let mut comparison = Comparison::default();
+    for (object, mut copies) in objects {
+        // Beside a replica of 0.6.0 only the CRCs can be compared.
+        if copies.values().flatten().any(|copy| copy.data.hash.is_none()) {
+            let digests = copies.values_mut().flatten().flat_map(SeenObject::digests_mut);
+            digests.for_each(|digest| digest.hash = None);
+        }
+        match compare(&copies) {
+            Some(finding) => comparison.findings.push((object, finding)),
+            None => {
+                comparison.agreed.extend(copies.values().flatten().next().and_then(fingerprint))
+            }
+        }
+    }
+    comparison
 }
 
 /// Compares what each member has of one object, all of the same version of the PG. `None` if that is the same
@@ -191,16 +222,18 @@ fn compare(copies: &BTreeMap<OsdId, Option<SeenObject>>) -> Option<Finding> {
 mod tests {
     use super::*;
     use bytes::Bytes;
+    use messenger::messages::peer::Digest;
     use types::PoolId;
 
-    fn seen(data: u32) -> Option<SeenObject> {
+    fn seen(data: u64) -> Option<SeenObject> {
+        let digest = |hash| Digest { crc: 0, hash: Some(hash) };
         Some(SeenObject {
             object: HObject::head(PoolId(1), "", "", "o"),
             info: Bytes::from_static(b"info"),
             size: 5,
-            xattrs: 1,
-            omap: 2,
-            data,
+            xattrs: digest(1),
+            omap: digest(2),
+            data: digest(data),
             unreadable: false,
         })
     }

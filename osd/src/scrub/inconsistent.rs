@@ -118,7 +118,7 @@ fn copy(object: &HObject, shown: &Shown, selected: bool, primary: bool, out: &mu
         xattrs.encode(out);
         seen.size.encode(out);
         // These are of the first part in which replicas differ, because an object has no overall checksum.
-        for sum in [seen.omap, seen.data] {
+        for sum in [seen.omap.crc, seen.data.crc] {
             (!seen.unreadable).encode(out);
             sum.encode(out);
         }

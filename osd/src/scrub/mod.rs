@@ -3,8 +3,10 @@
 //!
 //! * `schedule` chooses the next scrub. `scrubber` runs it on the primary, as one task.
 //! * `reserver` gets its [`Slots`], `scanner` reads each replica, and `compare` finds wrong copies.
+//! * `copies` verifies both copies of the store's metadata.
 
 mod compare;
+pub mod copies;
 pub mod inconsistent;
 pub mod records;
 pub mod reserver;

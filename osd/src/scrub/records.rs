@@ -64,6 +64,9 @@ fn send_to_all(cx: &mut PgContext<'_>, is_offer: bool) {
 fn store(cx: &mut PgContext<'_>, record: Record) {
     let change = cx.pg.set_record(record);
     cx.pg.mark_changed();
+    if std::mem::take(&mut cx.pg.scrubs.has_rehashed) {
+        cx.store.inner_mut().request_checkpoint();
+    }
     // The PG's meta object may be on a page that is lost.
     if !cx.store.lost.damages(cx.view, cx.pg.id()) {
         cx.store.submit_for(cx.pg.id(), [change]);

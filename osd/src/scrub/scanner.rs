@@ -4,17 +4,20 @@
 //! as of that moment. A scan pauses for metadata that is not in memory, and for other work. It then
 //! resumes at the same key, unless the log shows a change of one of its objects.
 
+use super::compare::fingerprint;
+use super::copies;
 use crate::context::task::Pending;
 use crate::context::{PgContext, PgTask, objects_in, range_of};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::own_xattrs;
 use crate::pg::scheme;
 use bytes::Bytes;
-use messenger::messages::peer::{Body, Look, Place, Seen, SeenObject};
-use seastore::{Miss, ReadError};
+use messenger::messages::peer::{Body, Digest, Look, Place, Seen, SeenObject};
+use seastore::{Contents, Miss, ReadError, VALUE_BYTES_MAX, ValueKey, ValueKind};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
+use twox_hash::XxHash3_64;
 use types::HObject;
 use types::bound::Bound;
 use types::hash::crc32c;
@@ -31,6 +34,9 @@ const TURN_BYTES: usize = 2 << 20;
 
 /// In a request the empty key stands for the beginning, so the least other key takes its place.
 const AFTER_EMPTY_KEY: &[u8] = &[0];
+
+/// The digest of no bytes.
+const EMPTY: Digest = Digest { crc: !0, hash: Some(0) };
 
 /// Sends a request on the route of writes, so that it follows those before it.
 pub(super) fn relay(cx: &mut PgContext<'_>, number: u32, look: &Look) {
@@ -66,10 +72,10 @@ pub struct Scanned {
 pub async fn scan(task: &PgTask, look: Look) -> Scanned {
     let nothing = |seen| Scanned { seen, rest: None };
     let shared = Rc::new(RefCell::new(Scan { look, progress: None, unreadable: Vec::new() }));
-    let (mut scanned, reads) = loop {
+    let Reading { mut scanned, reads, mut stored } = loop {
         let scan = shared.clone();
         match task.look_up(move |cx| scan.borrow_mut().advance(cx)).await {
-            Ok(Turn::Reading(scanned, reads)) => break (scanned, reads),
+            Ok(Turn::Reading(reading)) => break reading,
             Ok(Turn::Over) => task.io.sleep(Duration::ZERO).await,
             Ok(Turn::NotNow) => return nothing(Seen { as_of: Seen::NOT_NOW, ..Seen::default() }),
             // A large value lies in data blocks, so its damage concerns only its object.
@@ -82,22 +88,68 @@ pub async fn scan(task: &PgTask, look: Look) -> Scanned {
         }
     };
 
-    for (object, read) in scanned.seen.objects.iter_mut().zip(reads) {
-        let Some(read) = read else { continue };
-        match task.data(read).await {
-            Ok(data) => object.data = crc32c(object.data, &data.into_bytes()),
+    for DataRead { index, offset, read } in reads {
+        let object = &mut scanned.seen.objects[index];
+        match task.data(read).await.map(|data| data.into_bytes()) {
+            Ok(bytes) => {
+                add(&mut object.data, &bytes);
+                stored.push((index, Contents::Data { offset, bytes }));
+            }
             Err(_) => object.unreadable = true,
         }
+    }
+
+    let (look, seen) = (shared.borrow().look.clone(), &mut scanned.seen);
+    for (index, contents) in stored.into_iter().filter(|_| look.deep) {
+        let object = &seen.objects[index];
+        let is_agreed = fingerprint(object).is_some_and(|print| look.agreed.contains(&print));
+        seen.has_old_blocks |= rehash(task, (object, seen.as_of), contents, is_agreed).await;
     }
     scanned
 }
 
+/// Gives the old blocks of `contents` their hash if all replicas have agreed on them. Otherwise it
+/// returns whether there are any.
+async fn rehash(
+    task: &PgTask,
+    (seen, as_of): (&SeenObject, u64),
+    contents: Contents,
+    is_agreed: bool,
+) -> bool {
+    let object = seen.object.clone();
+    let look = move |cx: &mut PgContext<'_>| {
+        // The object must still have those contents.
+        if has_changed(cx, &object, &object, as_of) || awaits_repair(cx, &object) {
+            return Ok(false);
+        } else if !is_agreed {
+            return cx.store.has_old_blocks(&object, &contents);
+        }
+        cx.pg.scrubs.has_rehashed = true;
+        cx.store.inner_mut().rehash(&object, &contents).map(|()| false)
+    };
+    !seen.unreadable && task.look_up(look).await == Ok(true)
+}
+
 /// How a turn of a scan has ended.
 enum Turn {
-    /// The metadata have been scanned. Each object with data in the request's range has a read.
-    Reading(Scanned, Vec<Option<Pending>>),
+    Reading(Reading),
     Over,
     NotNow,
+}
+
+/// A scan that has seen all metadata.
+struct Reading {
+    scanned: Scanned,
+    reads: Vec<DataRead>,
+    /// What is stored in data blocks, each with the index of its object.
+    stored: Vec<(usize, Contents)>,
+}
+
+struct DataRead {
+    /// Of the object, in the reply.
+    index: usize,
+    offset: u64,
+    read: Pending,
 }
 
 /// Why a turn ends early.
@@ -123,6 +175,8 @@ struct Scan {
 #[derive(Default)]
 struct Progress {
     seen: Seen,
+    /// The large values, each with the index of its object.
+    stored: Vec<(usize, Contents)>,
     /// The latest version of the PG at which all this is known to hold.
     holds_at: u64,
     /// The position in the omap of the last object, unless its end was reached.
@@ -149,7 +203,11 @@ impl Scan {
         }
 
         let (look, head) = (&self.look, cx.pg.log().head().version);
-        if self.progress.take_if(|progress| has_changed(cx, look, progress.holds_at)).is_some() {
+        if self
+            .progress
+            .take_if(|old| has_changed(cx, &look.after, &look.upto, old.holds_at))
+            .is_some()
+        {
             cx.pg.scrubs.overtaken = Some(Box::new(look.clone()));
         }
         cx.pg.scrubs.overtaken.take_if(|other| **other != *look);
@@ -165,7 +223,7 @@ impl Scan {
             object.unreadable |= awaits_repair(cx, &object.object);
         }
         match result {
-            Ok(()) => Ok(std::mem::take(progress).read_data(cx, look)),
+            Ok(()) => Ok(Turn::Reading(std::mem::take(progress).read_data(cx, look))),
             Err(Pause::TurnIsOver) => Ok(Turn::Over),
             Err(Pause::Miss(miss)) => Err(miss),
         }
@@ -233,7 +291,8 @@ impl Progress {
             look.deep && !(alone && look.from.no_omap) && (!unreadable || cx.pg.is_primary());
         let after = (alone && !look.from.key.is_empty()).then(|| look.from.key.to_vec());
 
-        let (mut xattrs, mut omap) = (!0, !0);
+        let (mut xattrs, mut omap, index) = (EMPTY, EMPTY, self.seen.objects.len());
+        let mut stored = Vec::new();
         if !unreadable {
             self.awaited = Some(object.clone());
             cx.store.xattrs(object, &mut |name, value| {
@@ -241,23 +300,31 @@ impl Progress {
                 // Such a copy has no vote, so a single intact one prevails.
                 unreadable |= own_xattrs::check(object, name, value).is_err();
                 if name != INFO_XATTR {
-                    xattrs = pair(xattrs, name, value);
+                    add_pair(&mut xattrs, name, value);
+                    stored.extend(large_value(index, ValueKind::Xattr, name, value));
                 }
             })?;
             if has_omap && after.is_none() {
                 let header = cx.store.omap_header(object)?;
                 self.budget = self.budget.saturating_sub(header.len());
-                omap = crc32c(omap, header);
+                add(&mut omap, header);
+                stored.extend(large_value(index, ValueKind::OmapHeader, b"", header));
             }
-            if has_omap && after.as_deref() == Some(AFTER_EMPTY_KEY) {
-                // The cursor may have skipped this key, which is no part of the CRC.
-                cx.store.omap_get(object, AFTER_EMPTY_KEY)?;
+            // The cursor may have skipped this key, which 0.6.0 leaves out of the CRC.
+            if has_omap
+                && after.as_deref() == Some(AFTER_EMPTY_KEY)
+                && let Some(value) = cx.store.omap_get(object, AFTER_EMPTY_KEY)?
+            {
+                add_pair(&mut omap, AFTER_EMPTY_KEY, value);
+                omap.crc = EMPTY.crc;
+                stored.extend(large_value(index, ValueKind::OmapValue, AFTER_EMPTY_KEY, value));
             }
             self.awaited = None;
         }
 
         let info = Bytes::copy_from_slice(cx.store.xattr(object, INFO_XATTR)?.unwrap_or_default());
-        let (object, size, data) = (object.clone(), stat.size, !0);
+        let (object, size, data) = (object.clone(), stat.size, EMPTY);
+        self.stored.extend(stored);
         self.seen.objects.push(SeenObject { object, info, size, xattrs, omap, data, unreadable });
         self.omap = has_omap.then_some(OmapCursor { after, left: LOOK_PAIRS.get() });
         self.scan_omap(cx)
@@ -268,12 +335,13 @@ impl Progress {
         let Some(cursor) = self.omap.as_mut().filter(|cursor| cursor.left > 0) else {
             return Ok(());
         };
-        let seen = self.seen.objects.last_mut().expect("a cursor has its object");
+        let index = self.seen.objects.len() - 1;
+        let seen = &mut self.seen.objects[index];
         let (after, mut has_ended) = (cursor.after.clone(), true);
         let mut advance = |key: &[u8], len: usize| {
             key.clone_into(cursor.after.get_or_insert_default());
             // A large value ends the request, which bounds its memory.
-            cursor.left = if len > seastore::VALUE_BYTES_MAX { 0 } else { cursor.left - 1 };
+            cursor.left = if len > VALUE_BYTES_MAX { 0 } else { cursor.left - 1 };
             self.budget = self.budget.saturating_sub(key.len() + len);
             has_ended = cursor.left > 0 && self.budget > 0;
             has_ended
@@ -284,7 +352,8 @@ impl Progress {
             cx.store.omap_scan_lengths(object, after, b"", &mut advance)?;
         } else {
             let scanned = cx.store.omap_scan(object, after, b"", &mut |key, value| {
-                seen.omap = pair(seen.omap, key, value);
+                add_pair(&mut seen.omap, key, value);
+                self.stored.extend(large_value(index, ValueKind::OmapValue, key, value));
                 advance(key, value.len())
             });
             scanned.inspect_err(|_| self.awaited = Some(object.clone()))?;
@@ -298,19 +367,25 @@ impl Progress {
         Ok(())
     }
 
-    fn read_data(self, cx: &mut PgContext<'_>, look: &Look) -> Turn {
-        let Self { seen, omap, .. } = self;
+    fn read_data(self, cx: &mut PgContext<'_>, look: &Look) -> Reading {
+        let Self { seen, omap, stored, .. } = self;
         if !look.deep {
-            return Turn::Reading(Scanned { seen, rest: None }, Vec::new());
+            return Reading { scanned: Scanned { seen, rest: None }, reads: Vec::new(), stored };
+        }
+        // This is the first request of a scrub.
+        if look.after.name.is_empty() {
+            copies::request_round(cx);
         }
 
         cx.hints.clear_suspects(cx.store, |object| *object > look.after && *object <= look.upto);
         let start = if look.after == look.upto { look.from.offset } else { 0 };
         let end = start.saturating_add(LOOK_BYTES.get() as u64);
-        let read = |seen: &SeenObject| {
-            (start < seen.size).then(|| cx.tasks.read(cx, &seen.object, start..end))
-        };
-        let reads = seen.objects.iter().map(read).collect();
+        let with_data = seen.objects.iter().enumerate().filter(|(_, seen)| start < seen.size);
+        let reads = Vec::from_iter(with_data.map(|(index, seen)| DataRead {
+            index,
+            offset: start,
+            read: cx.tasks.read(cx, &seen.object, start..end),
+        }));
 
         let key = omap.and_then(|cursor| cursor.after).map(|key| key.max(AFTER_EMPTY_KEY.to_vec()));
         let last = seen.objects.last().filter(|last| last.object == look.upto);
@@ -319,14 +394,29 @@ impl Progress {
             key: key.unwrap_or_default().into(),
             offset: end.min(last.size.max(start)),
         });
-        Turn::Reading(Scanned { seen, rest }, reads)
+        Reading { scanned: Scanned { seen, rest }, reads, stored }
     }
 }
 
-/// Adds a name and a value with their lengths, so that moving a byte between them changes the sum.
-fn pair(sum: u32, name: &[u8], value: &[u8]) -> u32 {
+fn add(digest: &mut Digest, bytes: &[u8]) {
+    digest.crc = crc32c(digest.crc, bytes);
+    digest.hash = digest.hash.map(|seed| XxHash3_64::oneshot_with_seed(seed, bytes));
+}
+
+/// Adds a name and a value with their lengths, so that moving a byte between them changes the CRC.
+fn add_pair(digest: &mut Digest, name: &[u8], value: &[u8]) {
     let lengths = [name.len() as u32, value.len() as u32].map(u32::to_le_bytes);
-    crc32c(crc32c(crc32c(sum, lengths.as_flattened()), name), value)
+    [lengths.as_flattened(), name, value].into_iter().for_each(|bytes| add(digest, bytes));
+}
+
+fn large_value(
+    index: usize,
+    kind: ValueKind,
+    name: &[u8],
+    value: &[u8],
+) -> Option<(usize, Contents)> {
+    let key = || ValueKey { kind, name: Bytes::copy_from_slice(name) };
+    (value.len() > VALUE_BYTES_MAX).then(|| (index, Contents::LargeValue(key())))
 }
 
 /// Whether this copy of `object` is never read until a repair completes it. It has no vote.
@@ -337,8 +427,8 @@ fn awaits_repair(cx: &PgContext<'_>, object: &HObject) -> bool {
     }
 }
 
-/// Whether an object of `look` may have changed after `version`. A write may also change clones.
-fn has_changed(cx: &PgContext<'_>, Look { after, upto, .. }: &Look, version: u64) -> bool {
+/// Whether an object of this range may have changed after `version`. A write changes clones too.
+fn has_changed(cx: &PgContext<'_>, after: &HObject, upto: &HObject, version: u64) -> bool {
     let is_asked =
         |o: HObject| o.hash == after.hash || o.hash == upto.hash || *after < o && o < *upto;
     let log = cx.pg.log();

@@ -54,6 +54,8 @@ pub struct Scrubs {
     pub(super) findings: Option<Findings>,
     /// On a replica, the number of the request that is being scanned.
     pub(super) scanning: Option<u32>,
+    /// Blocks have got their hash, which only a checkpoint stores.
+    pub(super) has_rehashed: bool,
     /// The last request, if a write has overtaken its scan.
     pub(super) overtaken: Option<Box<Look>>,
 }

@@ -1,7 +1,7 @@
 //! A scrub, as one task on the primary: it reserves its slots, has every replica scan a few objects
 //! at a time, compares their replies, records the result, and hands wrong copies to the repair.
 
-use super::compare::differences;
+use super::compare::{Comparison, compare_replies};
 use super::reserver::Reservation;
 use super::scanner::{self, LOOK_BYTES, LOOK_PAIRS, Scanned};
 use super::schedule::{Choice, Phase, allows_scrub, choose};
@@ -89,14 +89,21 @@ async fn scrub(task: &PgTask, choice @ Choice { pg, level, .. }: Choice) -> Resu
             task.alarm(format!("Large omap object found: {object} has {keys} keys")).await;
             large_omaps += 1;
         }
-        for (object, finding) in differences(seen) {
+        let has_old_blocks = seen.values().any(|seen| seen.has_old_blocks);
+        let Comparison { findings: found, agreed } = compare_replies(seen);
+        for (object, finding) in found {
             task.alarm(format!("replicas of {object} are not the same: {finding}")).await;
             findings.add(object, finding);
         }
 
-        cursor = Cursor { after: plan.look.upto, rest };
         let bytes = (objects * object_bytes).min(LOOK_BYTES.get() as u64);
         task.io.take_turn(Class::Scrub, bytes).await;
+        cursor = Cursor { after: plan.look.upto.clone(), rest };
+        if has_old_blocks && !agreed.is_empty() {
+            // If a replica is silent, a later scrub finds its old blocks again.
+            _ = ask(task, &Look { agreed, ..plan.look }).await;
+            task.io.take_turn(Class::Scrub, bytes).await;
+        }
     }
 
     let backend_errors = scrub_backend(task, level, &findings).await?;
@@ -248,7 +255,13 @@ struct Plan {
 
 fn plan(cx: &PgContext<'_>, level: ScrubLevel, cursor: &Cursor) -> Result<Plan, Miss> {
     let (after, deep) = (&cursor.after, level >= ScrubLevel::Deep);
-    let look = |upto: &HObject, from| Look { after: after.clone(), upto: upto.clone(), deep, from };
+    let look = |upto: &HObject, from| Look {
+        after: after.clone(),
+        upto: upto.clone(),
+        deep,
+        from,
+        agreed: Vec::new(),
+    };
     if let Some(rest) = &cursor.rest {
         return Ok(Plan { look: look(after, rest.clone()), large_omaps: Vec::new() });
     }

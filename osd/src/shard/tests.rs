@@ -96,6 +96,23 @@ pub(crate) struct World {
     pub(crate) fetches: VecDeque<(u64, CopySource, Vec<Op>)>,
 }
 
+fn formatted_disk() -> Vec<u8> {
+    let params = MkfsParams {
+        cluster: Fsid([1; 16]),
+        osd: OsdId(0),
+        osd_uuid: Fsid([2; 16]),
+        store_uuid: Fsid([3; 16]),
+        device_bytes: DEVICE,
+        shards: 1,
+        zones: None,
+    };
+    let mut disk = vec![0; DEVICE as usize];
+    for (at, bytes) in mkfs_plan(&params).unwrap() {
+        disk[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
+    }
+    disk
+}
+
 impl World {
     pub(crate) fn new() -> Self {
         let world = Self::with_acting(&[0]);
@@ -115,19 +132,7 @@ impl World {
 
     /// All OSDs have said that they have these features.
     pub(crate) fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
-        let params = MkfsParams {
-            cluster: Fsid([1; 16]),
-            osd: OsdId(0),
-            osd_uuid: Fsid([2; 16]),
-            store_uuid: Fsid([3; 16]),
-            device_bytes: DEVICE,
-            shards: 1,
-            zones: None,
-        };
-        let mut disk = vec![0; DEVICE as usize];
-        for (at, bytes) in mkfs_plan(&params).unwrap() {
-            disk[at as usize..at as usize + bytes.len()].copy_from_slice(&bytes);
-        }
+        let disk = formatted_disk();
         let [a, b] = superblock_offsets(DEVICE).map(|at| &disk[at as usize..at as usize + 4096]);
         let superblock = probe(DEVICE, a, b).unwrap();
         let mut map = OsdMap::new(Fsid([1; 16]), NOW.wall);

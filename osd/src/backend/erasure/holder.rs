@@ -15,6 +15,7 @@ use crate::ops::layout::BLOCK;
 use crate::ops::{sparse_write, txn_op};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
+use crate::scrub::copies;
 use crate::space::Transfer;
 use bytes::Bytes;
 use maps::OsdMap;
@@ -124,6 +125,10 @@ impl Holder {
             if let Ok(Some(check)) = Check::load(cx.store, &object, chunk, range) {
                 return self.get(cx, io, Get { pg, from, id, check }, &object);
             }
+        }
+        // An OSD may have only chunks, so that no scan of a deep scrub reaches it.
+        if matches!(request, Request::Digest { .. }) {
+            copies::request_round(cx);
         }
         let pacing = pacing(&request).filter(|_| from != cx.me && cx.has_clients());
         // A change is submitted at once, so that it keeps its order with later requests.

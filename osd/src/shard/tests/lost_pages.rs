@@ -80,6 +80,7 @@ impl World {
             upto: HObject::max(),
             deep: true,
             from: Place::default(),
+            agreed: Vec::new(),
         };
         self.hears(Body::Look { number: 1, look: Box::new(look) });
     }

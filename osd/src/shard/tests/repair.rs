@@ -184,7 +184,13 @@ fn a_clone_of_a_head_whose_repair_has_failed_is_missing_too() {
 fn a_scrub_reports_an_object_whose_repair_has_failed_as_unreadable() {
     let mut w = World::replica_with_torn_head();
     let x = x_at(SnapId::HEAD);
-    let look = Look { after: x.clone(), upto: x, deep: true, from: Default::default() };
+    let look = Look {
+        after: x.clone(),
+        upto: x,
+        deep: true,
+        from: Default::default(),
+        agreed: Vec::new(),
+    };
     let sent = w.told(Body::Look { number: 1, look: Box::new(look) });
     let [(_, Body::Seen { seen, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(seen.as_of, 1);

@@ -1,5 +1,8 @@
 //! A primary with one other member, which says what the test wants it to.
 
+mod stored;
+mod trio;
+
 use super::{NOW, PG, PRIMARY as REPLICA, World, activate, entry, rep_op};
 use crate::context::{Action, BackendScrub, Out, ScrubLevel};
 use crate::scrub::scanner::{LOOK_BYTES, scan};
@@ -214,7 +217,7 @@ fn a_wrong_copy_is_named_and_replaced_when_that_is_asked_for() {
 fn copies_without_a_majority_stay_as_they_are() {
     let mut w = World::with_objects(&[("a", 10)]);
     w.order(true);
-    w.scrub(|objects| objects[0].data ^= 1);
+    w.scrub(|objects| objects[0].data.crc ^= 1);
     assert!(w.state() & pg_state::INCONSISTENT != 0);
     assert!(w.alarms[0].ends_with("no two replicas agree"), "{:?}", w.alarms);
     assert!(!w.shard.shared.pgs.get_mut(&PG).unwrap().orders().is_repairing());
@@ -254,7 +257,9 @@ fn a_deep_scrub_with_a_small_cache_reads_each_page_about_once() {
         w.order(false);
         (1..1000).for_each(|ms| w.go_on(ms));
         assert_eq!(w.shard.shared.pgs[&PG].record().deep.0.version, u64::from(count + count / 100));
-        let pages = w.shard.store().counters().page_reads - before;
+        // The round over both copies reads each page once more.
+        let round = w.shard.store().stored_pages(0).count() as u64;
+        let pages = w.shard.store().counters().page_reads - before - round;
         assert!(pages > 0 && pages <= u64::from(count) / 2, "{pages} pages for {count}");
     }
 }
@@ -301,7 +306,13 @@ impl World {
 
 fn look_at_object(name: &str) -> Body {
     let object = HObject::head(PG.pool, "", "", name);
-    let look = Look { after: object.clone(), upto: object, deep: true, from: Place::default() };
+    let look = Look {
+        after: object.clone(),
+        upto: object,
+        deep: true,
+        from: Place::default(),
+        agreed: Vec::new(),
+    };
     Body::Look { number: 1, look: Box::new(look) }
 }
 
@@ -316,7 +327,7 @@ fn a_scan_that_pauses_has_the_checksum_of_earlier_releases() {
         let mut w = World::replica_with(&pairs, miss_one_in);
         w.deliver(look_at_object("x"));
         let (seen, turns) = w.seen();
-        assert_eq!((seen.objects[0].omap, turns), (expected, 2), "{miss_one_in}");
+        assert_eq!((seen.objects[0].omap.crc, turns), (expected, 2), "{miss_one_in}");
     }
 }
 

@@ -94,7 +94,7 @@ fn a_scrub_reports_the_object_whose_large_value_is_damaged() {
         w.told(super::activate(&[]));
         let mut w = w.with_rotten(byte);
         let (after, upto) = (HObject::lower_bound(PG.pool, 0), HObject::max());
-        let look = Look { after, upto, deep: true, from: Place::default() };
+        let look = Look { after, upto, deep: true, from: Place::default(), agreed: Vec::new() };
         let [(PRIMARY, Body::Seen { seen, .. })] =
             &w.told(Body::Look { number: 1, look: Box::new(look) })[..]
         else {
