@@ -78,8 +78,7 @@ pub enum Request {
     Remove { chunks: Vec<ChunkId> },
     /// Remove a chunk that the OSD of its position has in `epoch`, unless there is a newer map.
     Release { chunk: ChunkId, epoch: Epoch },
-    /// Send the PG's receipt, and accept new ones from the interval that began at `since`. An OSD of 0.3.0 or earlier
-    /// takes this for an empty `List`. Only OSDs that reply with `Recalled` understand the requests below.
+    /// Send the PG's receipt, and accept new ones from the interval that began at `since`.
     Recall { since: Epoch },
     /// Store this receipt durably.
     Keep(Box<Receipt>),
@@ -97,8 +96,6 @@ pub enum Zeros {
     Verified,
     /// The chunk has no manifest and the range has holes, which may be lost blocks.
     Doubtful,
-    /// The sender runs 0.5.0 or earlier, and does not say.
-    Unchecked,
 }
 
 /// The requested range of one chunk.
@@ -128,7 +125,7 @@ impl ChunkData {
             return Err(DecodeError::Invalid { what: "length of a chunk", value: len.into() });
         }
         let data = segment.split_to(len as usize);
-        Ok(Self { position, data, bad: Vec::new(), zeros: Zeros::Unchecked })
+        Ok(Self::sound(position, data))
     }
 }
 
@@ -149,7 +146,7 @@ pub enum Reply {
     Full,
     /// The request was not carried out, or it is not known whether it was.
     Failed,
-    /// A listing or a removal needs metadata that cannot be read. Releases up to 0.5.0 take this for `Failed`.
+    /// A listing or a removal needs metadata that cannot be read.
     Unreadable,
     /// The receipt, if there is a valid one. Its pending hashes include those of all chunks that were written since.
     Recalled(Option<Box<Receipt>>),
@@ -171,7 +168,7 @@ pub enum ChunkMessage {
     /// has lost chunks.
     Notice,
     /// To the primary: the sender has lost its session, and perhaps its replies to the PG's
-    /// requests up to this one. Releases up to 0.5.0 take it for a failure of this one alone.
+    /// requests up to this one.
     RepliesLost(RequestId),
 }
 
@@ -420,7 +417,6 @@ impl Reply {
     }
 }
 
-/// Releases up to 0.5.0 stop after the first list. To them a chunk with bad blocks is unreadable.
 fn encode_data(chunks: &[ChunkData], unreadable: u32, out: &mut Vec<u8>, segment: &mut Data) {
     let whole = || chunks.iter().filter(|chunk| chunk.bad.is_empty());
     let partial = || chunks.iter().filter(|chunk| !chunk.bad.is_empty());
@@ -446,9 +442,6 @@ fn decode_data(r: &mut Reader<'_>, mut segment: Bytes) -> Result<Reply> {
     let mut chunks = Vec::new();
     for _ in 0..r.count("chunks", 5)? {
         chunks.push(ChunkData::decode(r, &mut segment)?);
-    }
-    if r.is_empty() {
-        return Ok(Reply::Data { chunks, unreadable });
     }
 
     let doubtful = r.u32()?;
@@ -496,8 +489,12 @@ mod tests {
             Request::Remove { chunks: vec![chunk, ChunkId::default()] },
             Request::Release { chunk, epoch: Epoch(10) },
         ];
+        let doubtful = ChunkData { zeros: Zeros::Doubtful, ..ChunkData::sound(1, "".into()) };
+        let partial = ChunkData { bad: vec![7], ..ChunkData::sound(4, "c".into()) };
+        let chunks = vec![ChunkData::sound(0, "ab".into()), doubtful, partial];
         let replies = [
             Reply::Done,
+            Reply::Data { chunks, unreadable: 0b100 },
             Reply::Listed { chunks: vec![chunk], is_last: true },
             Reply::Full,
             Reply::Failed,
@@ -520,67 +517,15 @@ mod tests {
         }
     }
 
-    /// Checks the round trip, and returns what the shortest front that still decodes means. That is what 0.5.0 reads.
-    fn as_old_release(reply: Reply) -> Reply {
+    #[test]
+    fn messages_that_share_a_code_differ_in_their_last_fields() {
         let id = RequestId { epoch: Epoch(11), number: 12 };
-        let body = Body::Chunks(ChunkMessage::Reply(id, reply));
-        let sent = PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body };
-        let mut wire = sent.encode();
-        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
-
-        let mut shorter = Vec::new();
-        while !wire.front.is_empty() {
-            wire.front.truncate(wire.front.len() - 1);
-            shorter.extend(PeerMessage::decode(&wire).map(|message| message.body));
+        let recall = ChunkMessage::Request(id, Request::Recall { since: Epoch(9) });
+        let unreadable = ChunkMessage::Reply(id, Reply::Unreadable);
+        for message in [recall, unreadable, ChunkMessage::RepliesLost(id)] {
+            let (pg, body) = (PgId { pool: PoolId(2), seed: 5 }, Body::Chunks(message));
+            let sent = PeerMessage { pg, epoch: id.epoch, body };
+            assert_eq!(PeerMessage::decode(&sent.encode()), Ok(sent));
         }
-        let [Body::Chunks(ChunkMessage::Reply(_, reply))] = &shorter[..] else {
-            panic!("{shorter:?}")
-        };
-        reply.clone()
-    }
-
-    #[test]
-    fn an_old_release_gets_no_chunk_with_bad_blocks_and_its_zeros_are_unchecked() {
-        let sound = ChunkData::sound(0, "ab".into());
-        let doubtful = ChunkData { zeros: Zeros::Doubtful, ..ChunkData::sound(1, "".into()) };
-        let partial = ChunkData { bad: vec![7], ..ChunkData::sound(4, "c".into()) };
-        let chunks = vec![sound.clone(), doubtful.clone(), partial];
-        let old = [sound, doubtful].map(|chunk| ChunkData { zeros: Zeros::Unchecked, ..chunk });
-        assert_eq!(
-            as_old_release(Reply::Data { chunks, unreadable: 0b100 }),
-            Reply::Data { chunks: old.into(), unreadable: 0b10100 }
-        );
-        assert_eq!(as_old_release(Reply::Unreadable), Reply::Failed);
-    }
-
-    #[test]
-    fn without_its_last_fields_a_loss_of_replies_fails_one_request() {
-        let id = RequestId { epoch: Epoch(11), number: 12 };
-        let body = Body::Chunks(ChunkMessage::RepliesLost(id));
-        let sent = PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body };
-        let mut wire = sent.encode();
-        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
-
-        wire.front.truncate(wire.front.len() - code::AND_EARLIER.len());
-        let failed = Body::Chunks(ChunkMessage::Reply(id, Reply::Failed));
-        assert_eq!(PeerMessage::decode(&wire).unwrap().body, failed);
-    }
-
-    /// Release 0.3.0 ignores what follows the fields that it knows, and does not reply to an unknown code.
-    #[test]
-    fn without_its_last_field_a_recall_is_a_listing_of_nothing() {
-        let id = RequestId { epoch: Epoch(11), number: 12 };
-        let recall = Body::Chunks(ChunkMessage::Request(id, Request::Recall { since: Epoch(9) }));
-        let sent =
-            PeerMessage { pg: PgId { pool: PoolId(2), seed: 5 }, epoch: id.epoch, body: recall };
-        let mut wire = sent.encode();
-        assert_eq!(PeerMessage::decode(&wire), Ok(sent));
-        wire.front.truncate(wire.front.len() - 4);
-        let Body::Chunks(ChunkMessage::Request(_, Request::List { from, last })) =
-            PeerMessage::decode(&wire).unwrap().body
-        else {
-            panic!("it is no listing");
-        };
-        assert!(from.stripe.reversed_hash > last);
     }
 }
