@@ -68,6 +68,8 @@ pub struct Receipt {
 pub enum Request {
     /// Store this chunk durably.
     Put { chunk: ChunkId, purpose: Purpose, data: Bytes },
+    /// Replace the blocks of this chunk from `offset` on, if `data` matches its manifest.
+    Patch { chunk: ChunkId, offset: u32, data: Bytes },
     /// Send this range of each chunk of the stripe whose bit is set in `positions`.
     Get { stripe: StripeId, positions: u32, offset: u32, len: u32 },
     /// Send the XOR of all blocks of this chunk.
@@ -259,6 +261,7 @@ mod code {
     pub const REVOKE: u8 = 8;
     pub const LIST_OF: u8 = 9;
     pub const DISOWN: u8 = 10;
+    pub const PATCH: u8 = 11;
     /// Codes from this one on are replies.
     pub const DONE: u8 = 128;
     pub const DATA: u8 = 129;
@@ -321,6 +324,10 @@ impl Request {
                 out.push(*purpose as u8);
                 segment.push(data.clone());
             }
+            Self::Patch { chunk, offset, data } => {
+                (code::PATCH, (*chunk, *offset)).encode(out);
+                segment.push(data.clone());
+            }
             Self::Get { stripe, positions, offset, len } => {
                 (code::GET, *stripe).encode(out);
                 [positions, offset, len].into_iter().for_each(|number| number.encode(out));
@@ -356,6 +363,7 @@ impl Request {
     fn decode(code: u8, r: &mut Reader<'_>, data: Bytes) -> Result<Self> {
         Ok(match code {
             code::PUT => Self::Put { chunk: r.get()?, purpose: Purpose::decode(r)?, data },
+            code::PATCH => Self::Patch { chunk: r.get()?, offset: r.u32()?, data },
             code::GET => {
                 Self::Get { stripe: r.get()?, positions: r.u32()?, offset: r.u32()?, len: r.u32()? }
             }
@@ -484,6 +492,7 @@ mod tests {
             Request::Disown { reversed_hash: 7, tags: vec![stripe.tag] },
             Request::Put { chunk, purpose: Purpose::Fold, data: "data".into() },
             Request::Get { stripe, positions: 5, offset: 4096, len: 100 },
+            Request::Patch { chunk, offset: 4096, data: "data".into() },
             Request::Digest { chunk },
             Request::List { from: chunk, last: 99 },
             Request::Remove { chunks: vec![chunk, ChunkId::default()] },

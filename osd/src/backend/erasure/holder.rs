@@ -5,6 +5,7 @@
 //! never changes, so a holder has no state to agree on and takes no part in peering.
 
 use super::manifest::{Check, MANIFEST_XATTR, manifest_of};
+use super::patch;
 use super::primary::is_intact;
 use super::receipts::{self, Receipts};
 use super::stripe::{Positions, bit, positions_in};
@@ -158,6 +159,9 @@ impl Holder {
                     get_any(io, pg.pool, stripe, positions, offset..offset.saturating_add(len))
                         .await
                 }
+                (.., Request::Patch { chunk, offset, data }) => {
+                    patch::store(io, pg.pool, chunk, offset, data).await
+                }
                 (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
                 (.., Request::List { from, last }) => {
                     list_durable(io, pg.pool, from, [from.stripe.reversed_hash..=last]).await
@@ -243,6 +247,7 @@ impl Holder {
                 None
             }
             Request::Get { .. }
+            | Request::Patch { .. }
             | Request::Digest { .. }
             | Request::Remove { .. }
             | Request::ListOf { .. }
@@ -290,6 +295,7 @@ fn changes(pool: PoolId, request: &Request) -> Option<Vec<TxnOp>> {
         }
         Request::Keep(_) | Request::Revoke { .. } => Vec::new(),
         Request::Get { .. }
+        | Request::Patch { .. }
         | Request::Digest { .. }
         | Request::List { .. }
         | Request::ListOf { .. }

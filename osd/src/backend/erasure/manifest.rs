@@ -182,7 +182,15 @@ impl Check {
         has_hole && !self.has_manifest()
     }
 
-    /// The same for a reply.
+    /// Whether `data` are exactly the requested range, in whole blocks that the manifest vouches for.
+    pub fn vouches_for(&self, data: &Bytes) -> bool {
+        let read = ReadData { pieces: vec![Piece::Data(data.clone())], crc: None };
+        self.has_manifest()
+            && (&self.wanted, self.wanted.len()) == (&self.extent, data.len())
+            && matches!(self.apply(read, Vec::new()), Checked::Sound(_))
+    }
+
+    /// The same as [`Self::apply`], for a reply.
     pub fn reply(&self, data: ReadData, bad: Vec<u32>) -> ChunkData {
         match self.apply(data, bad) {
             Checked::Sound(data) => ChunkData::sound(self.chunk.position, data.into_bytes()),

@@ -11,8 +11,8 @@
 //! Reading order: `stripe`, `manifest`, `holder` and `askers` (chunks), `primary` (what its tasks
 //! share), `blocks` and `gather`, `read`,
 //! `hedge`, `shortcut` and `replica_read`, `write`, `fold`, `ripeness` and `pressure`, `policy` and `backlog`,
-//! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild`, `repair` and `lost`, `moves`, `census`.
-//! They run as tasks of the shard (`context::task`).
+//! `garbage` and `walk`, `survey` and `page`, `ledger` and `receipts`, `rebuild`, `repair`, `patch`
+//! and `lost`, `moves`, `census`. They run as tasks of the shard (`context::task`).
 
 mod askers;
 mod backlog;
@@ -30,6 +30,7 @@ mod manifest;
 mod moves;
 mod page;
 mod parked;
+mod patch;
 mod policy;
 mod pressure;
 mod primary;

@@ -1,9 +1,11 @@
 //! Verifies the chunks of one stripe, and replaces those that are damaged.
 //!
-//! A chunk is replaced only by one of which every block is known. If a row cannot be decoded, the chunks that depend on it
-//! stay as they are, and `lost.rs` decides about the objects.
+//! Bad blocks are rewritten by themselves (`patch.rs`). Otherwise a chunk is replaced, and only by
+//! one of which every block is known. If a row cannot be decoded, its blocks stay as they are, and
+//! `lost.rs` decides about the objects.
 
 use super::gather::Gathered;
+use super::patch;
 use super::primary::Primary;
 use super::rebuild::{self, Outcome, bits};
 use super::stripe::{Encoded, Positions, bit};
@@ -57,6 +59,16 @@ fn describe(primary: &Primary, stripe: Encoded, object: &HObject, positions: Pos
 /// Reads all copies of the stripe's chunks, and replaces those at their positions that are damaged or have doubtful holes.
 /// The survey repeats a repair that leaves something to do.
 pub async fn repair(primary: &Primary, stripe: Encoded, object: &HObject, cause: Cause) -> Left {
+    if cause.wrong == 0
+        && let Some(patched) = patch::bad_blocks(primary, stripe, cause.unreadable).await
+    {
+        primary.survey.borrow_mut().set_damaged(stripe.id, false);
+        let chunks = describe(primary, stripe, object, patched);
+        primary.alarm(format!("{chunks} cannot be read, and has been rebuilt")).await;
+        let outcome = Outcome { is_repaired: true, ..Outcome::default() };
+        return Left { outcome, ..Left::default() };
+    }
+
     let mut found = Gathered::whole(primary, stripe);
     found.add_any(primary, cause.wrong, |_| false).await;
     if cause.is_ordered {
@@ -105,7 +117,9 @@ pub struct Digests {
     /// The XOR of the blocks of each chunk, by its index in the code.
     sums: Vec<Bytes>,
     pub unreadable: Positions,
-    doubtful: Positions,
+    pub doubtful: Positions,
+    /// For each unreadable chunk whose OSD has named its bad blocks, the position and those.
+    pub bad_blocks: Vec<(u8, Vec<u32>)>,
 }
 
 impl Digests {
@@ -116,11 +130,12 @@ impl Digests {
         let replies = join(places().map(digest), usize::MAX).await;
 
         let sums = vec![Bytes::new(); primary.code.chunk_count()];
-        let mut digests = Self { sums, unreadable: 0, doubtful: 0 };
+        let mut digests = Self { sums, unreadable: 0, doubtful: 0, bad_blocks: Vec::new() };
         for ((position, _), reply) in places().zip(replies) {
             let Reply::Data { mut chunks, .. } = reply else { return None };
-            let Some(digest) = chunks.pop().filter(|digest| digest.bad.is_empty()) else {
+            let Some(digest) = chunks.pop_if(|digest| digest.bad.is_empty()) else {
                 digests.unreadable |= bit(position);
+                digests.bad_blocks.extend(chunks.pop().map(|digest| (position, digest.bad)));
                 continue;
             };
             digests.doubtful |= if digest.zeros == Zeros::Doubtful { bit(position) } else { 0 };

@@ -1,5 +1,6 @@
 //! A primary with one other member, which says what the test wants it to.
 
+mod coded;
 mod stored;
 mod trio;
 
