@@ -1,4 +1,5 @@
-//! Holds the messages for a PG while the store fetches the omap pages or edge blocks that a replicated write needs.
+//! Holds the messages for a PG while the store fetches the omap pages or edge blocks that a replicated write needs,
+//! or while the primary [supplies](crate::repair::edges) an edge block that is bad here.
 //!
 //! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
 //! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.
@@ -164,8 +165,7 @@ fn may_wait(op: &RepOp) -> bool {
 fn write_of<'a>(cx: &Context<'_>, message: &'a PeerMessage) -> Option<(&'a RepOp, HObject)> {
     let Body::RepOp(op) = &message.body else { return None };
     let slot = cx.pgs.get(&message.pg)?;
-    // The messages about chunks have an order of their own, which is left alone.
-    if !may_wait(op) || message.epoch < slot.since() || slot.mapping().is_erasure_coded() {
+    if !may_wait(op) || message.epoch < slot.since() {
         return None;
     }
     Some((op, Entry::parse_with_object(&op.entry).ok()?.1))
