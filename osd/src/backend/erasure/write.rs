@@ -30,7 +30,7 @@ const IN_FLIGHT_MAX: usize = 8;
 /// ranges that have not been folded. The store limits the length of an xattr.
 pub const LAYOUT_BYTES_MAX: usize = seastore::VALUE_BYTES_MAX * 3 / 4;
 
-/// The writes whose stripes are being stored, by the hash of the object that each holds.
+/// The writes whose stripes are being stored, by the hash of the object that each has locked.
 #[derive(Default)]
 pub struct Staged(BTreeMap<u32, StagedWrite>);
 
@@ -341,7 +341,7 @@ fn commit(
     let mut staged = primary.staged.borrow_mut();
     let request = staged.0.get_mut(&hash).and_then(|write| write.request.take());
     let (Locked { mut op, lock }, mut execution) =
-        request.expect("a staged write holds its object until now");
+        request.expect("a write is staged until now");
     let Some((changes, result)) = stored else {
         // The usual cause is a full OSD, so the write has to be admitted again before its data go to the log.
         staged.0.remove(&hash);
