@@ -9,7 +9,6 @@ mod audit;
 pub mod auth;
 pub mod backend;
 pub mod client_op;
-mod compat;
 pub mod config;
 mod context;
 pub mod core_stats;

@@ -1,6 +1,5 @@
 //! The OSDMap as this core sees it, and recent epochs to pass on to those who lag.
 
-use crate::compat;
 use crate::pg::MapView;
 use crate::pg::interval::{Mapping, Member};
 use bytes::Bytes;
@@ -161,18 +160,12 @@ pub struct View {
     /// The map before, while an epoch that may have moved PGs is being applied.
     pub previous: Option<Rc<OsdMap>>,
     pub booted: bool,
-    /// Every OSD that exists knows of members that join: pools serve with `min_size`.
-    all_join: bool,
-    /// Every OSD forwards along chains, and counts recovery targets towards `min_size`.
-    all_forward: bool,
     /// As of the arrival of this map. Later answers name its epoch, and so confirm no lease of an earlier interval.
     answered: Rc<Answered>,
 }
 impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
-        let all_join = compat::all_serve_degraded(&map);
-        let all_forward = compat::all_forward(&map);
-        Self { map, previous: None, booted, all_join, all_forward, answered: answered.into() }
+        Self { map, previous: None, booted, answered: answered.into() }
     }
 }
 
@@ -237,8 +230,7 @@ impl MapView for View {
             primary: found.primary(),
             size: pool.size as u32,
             pg_num: pool.pg_num,
-            needed: pool.members_needed(self.all_join),
-            announced: self.all_join,
+            needed: pool.members_needed(true),
             sealed: pool.is_sealed(pg.seed),
             min_size: 0,
             is_chain: false,
@@ -258,7 +250,7 @@ impl MapView for View {
             let has_enough = k + m - mapping.holes() >= least;
             mapping.needed = if has_enough { (least - k + 1) as u32 } else { mapping.size + 1 };
         }
-        if self.all_forward && pool.is_replicated() {
+        if pool.is_replicated() {
             mapping.is_chain = Scheme::of(pool) == Scheme::Chain;
             mapping.count_targets();
         }

@@ -177,7 +177,7 @@ impl LostPages {
 pub fn acting_without(mapping: &Mapping, me: OsdId) -> Option<Vec<OsdId>> {
     let others: Vec<OsdId> =
         mapping.acting.iter().map(|m| m.osd).filter(|osd| *osd != me).collect();
-    (mapping.announced && others.len() >= mapping.copies_min().max(1)).then_some(others)
+    (others.len() >= mapping.copies_min().max(1)).then_some(others)
 }
 
 /// The positions of the objects of a PG that fixes `bits` bits of the hash.

@@ -5,7 +5,7 @@ use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
 use super::unfound::History;
-use super::{LEASE, LEASE_BEFORE, LocalCopy, MapView};
+use super::{LEASE, LocalCopy, MapView};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::{Epoch, Instant, OsdId};
@@ -236,7 +236,6 @@ impl Survey<'_> {
 
     /// The time at which the read leases have expired of those members of earlier intervals that have not replied.
     pub(super) fn old_leases_end(self, view: &dyn MapView, interval_began: Instant) -> Instant {
-        let lease = if self.local.info.mapping.announced { LEASE } else { LEASE_BEFORE };
         let known = self.knowledge();
         let silent = |osd: OsdId| {
             osd != self.local.me && !self.peering.replies.contains_key(&osd) && !view.is_dead(osd)
@@ -245,10 +244,10 @@ impl Survey<'_> {
             let served = i.acting.iter().copied().filter(|osd| silent(*osd));
             served.map(|osd| match i.acting.contains(&self.local.me) {
                 // Every member has to confirm a lease, so it began no later than our last answer.
-                true => view.answered_at(osd) + lease,
+                true => view.answered_at(osd) + LEASE,
                 // The members confirmed leases until they learned of this interval, which was no later than their
                 // replies.
-                false => interval_began.max(self.peering.heard_at) + lease,
+                false => interval_began.max(self.peering.heard_at) + LEASE,
             })
         });
         ends.max().unwrap_or(Instant::ZERO)
@@ -262,8 +261,8 @@ impl Survey<'_> {
         authority: &CopyInfo,
     ) -> Option<Vec<OsdId>> {
         let mapping = &self.local.info.mapping;
-        // OSDs of the first release cannot be recovery targets, and an empty PG needs no recovery.
-        if !mapping.announced || authority.head.version == 0 {
+        // An empty PG needs no recovery.
+        if authority.head.version == 0 {
             return None;
         }
         let own = self.local.copy_info();

@@ -100,7 +100,8 @@ impl Encode for PgInfo {
         self.mapping.encode(out);
         self.past.encode(out);
         self.mapping.needed.encode(out);
-        self.mapping.announced.encode(out);
+        // Its primary has raised `up_thru` if it has served.
+        true.encode(out);
         match format {
             FORMAT_POSITIONS => self.mapping.positions.encode(out),
             FORMAT_TARGETS => self.past.intervals.iter().for_each(|i| i.targets.encode(out)),
@@ -124,9 +125,14 @@ impl Decode for PgInfo {
             mapping: r.get()?,
             past: r.get()?,
         };
+        let mut has_up_thru = false;
         if format != FORMAT_ALL_NEEDED {
             info.mapping.needed = r.get()?;
-            info.mapping.announced = r.bool()?;
+            has_up_thru = r.bool()?;
+        }
+        // Early releases served without `up_thru`, so their maps do not tell which intervals count.
+        if !has_up_thru {
+            info.past.note_unknown_from(Epoch(0));
         }
         if format == FORMAT_POSITIONS {
             info.mapping.positions = r.get()?;
@@ -179,5 +185,24 @@ mod tests {
         }
         assert!(copy_state(&mut Reader::new(&[0])).is_err());
         assert!(copy_state(&mut Reader::new(&[4])).is_err());
+    }
+
+    #[test]
+    fn any_osd_may_have_served_after_an_info_that_was_stored_without_up_thru() {
+        let info = PgInfo {
+            state: CopyState::Complete,
+            last_started: Epoch(3),
+            log_tail: EVersion::default(),
+            log_head: EVersion::default(),
+            last_user_version: 0,
+            since: Epoch(3),
+            mapping: mapping(&[(0, 1)], 1),
+            past: PastIntervals::default(),
+        };
+        let mut stored = info.to_vec();
+        assert!(!PgInfo::from_slice(&stored).unwrap().past.unknown);
+
+        *stored.last_mut().unwrap() = 0;
+        assert!(PgInfo::from_slice(&stored).unwrap().past.unknown);
     }
 }

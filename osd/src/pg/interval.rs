@@ -38,17 +38,14 @@ pub struct Mapping {
     /// The pool's number of replicas.
     pub size: u32,
     pub pg_num: u32,
-    /// The smallest acting set that may serve. It is the pool's `min_size`, or its `size` while the cluster has OSDs of
-    /// a release that needs every replica.
+    /// The smallest acting set that may serve: the pool's `min_size`, less the targets that count.
     pub needed: u32,
-    /// Whether primaries record `up_thru` with the monitors before they serve.
-    pub announced: bool,
     /// The PG is about to be merged, so it peers but takes no requests. This is not stored.
     pub sealed: bool,
     /// In an erasure-coded pool, the OSD that is up for each of the k+m positions. All other fields
     /// then describe the log positions alone. Empty in a replicated pool.
     pub positions: Vec<Option<Member>>,
-    /// The pool's `min_size` if recovery targets count towards it, and otherwise 0. This is not stored.
+    /// The `min_size` of a replicated pool, towards which targets count; otherwise 0. Not stored.
     pub min_size: u32,
     /// Each replica passes writes on to the next one. This is not stored.
     pub is_chain: bool,
@@ -105,10 +102,6 @@ impl Mapping {
         let is_spare = |member: &Member| self.up.contains(member) && !up.contains(&Some(*member));
         (0..self.acting.len()).filter(|at| is_spare(&self.acting[*at])).collect()
     }
-    /// Whether every OSD respects the marks of unfound objects. In replicated pools, the releases that count targets do.
-    pub fn keeps_marks(&self) -> bool {
-        self.min_size > 0
-    }
     pub fn is_erasure_coded(&self) -> bool {
         !self.positions.is_empty()
     }
@@ -145,7 +138,6 @@ pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
         size,
         pg_num: _,
         needed,
-        announced,
         sealed,
         positions,
         min_size: _,
@@ -154,7 +146,7 @@ pub fn same_interval(a: &Mapping, b: &Mapping) -> bool {
     } = a;
     let served =
         *up == b.up && *acting == b.acting && *primary == b.primary && *positions == b.positions;
-    served && (*size, *needed, *announced, *sealed) == (b.size, b.needed, b.announced, b.sealed)
+    served && (*size, *needed, *sealed) == (b.size, b.needed, b.sealed)
 }
 
 /// The intervals since the PG's last known activation in which it may have served.
@@ -226,7 +218,7 @@ impl Decode for PastIntervals {
     }
 }
 
-/// This omits `needed` and `announced`, which [`super::info::PgInfo`] appends. Decoding assumes that every replica is needed.
+/// This omits `needed`, which [`super::info::PgInfo`] appends. Decoding takes it to be the size.
 impl Encode for Mapping {
     fn encode(&self, out: &mut Vec<u8>) {
         for set in [&self.up, &self.acting] {
@@ -256,7 +248,6 @@ impl Decode for Mapping {
             size,
             pg_num,
             needed: size,
-            announced: false,
             sealed: false,
             positions: Vec::new(),
             min_size: 0,
@@ -282,7 +273,6 @@ pub(crate) mod tests {
             size,
             pg_num: 8,
             needed: size,
-            announced: false,
             sealed: false,
             positions: Vec::new(),
             min_size: 0,

@@ -69,8 +69,6 @@ pub use unfound::{Verdict, verdict_writes};
 /// How long a primary may serve reads after its replicas last confirmed it, and so how long a new
 /// primary waits for an old one that does not respond.
 pub const LEASE: Duration = Duration::from_secs(4);
-/// The same while the cluster has OSDs of a release without recovery targets.
-const LEASE_BEFORE: Duration = Duration::from_secs(8);
 
 /// Key of the encoded [`PgInfo`] in the meta object's omap.
 pub const INFO_KEY: &[u8] = b"i";
@@ -717,7 +715,7 @@ impl Pg {
             let began = |primary| view.up_thru(primary) >= self.local.info.since;
             // The removal of an OSD erases that record.
             let is_erased = |primary| view.is_lost(primary) && view.up_thru(primary) == Epoch(0);
-            if !old.announced || old.primary.is_some_and(|osd| began(osd) || is_erased(osd)) {
+            if old.primary.is_some_and(|osd| began(osd) || is_erased(osd)) {
                 self.local.info.past.add(self.local.info.since, last, &old);
             }
             // An OSD without a stored map starts from the newest one, and may have imported copies.
@@ -767,8 +765,7 @@ impl Pg {
     }
 
     fn note_alive(&mut self, view: &dyn MapView) {
-        let since = self.local.info.since;
-        self.announced = !self.local.info.mapping.announced || view.up_thru(self.local.me) >= since;
+        self.announced = view.up_thru(self.local.me) >= self.local.info.since;
     }
 
     /// Requests the changes to the map that this interval needs.

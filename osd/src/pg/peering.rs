@@ -31,8 +31,7 @@ use super::log::{Entry, PgLog, Repair, compare};
 use super::missing::Copying;
 use super::unfound::{self, Search, Source};
 use super::{
-    Changed, Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded,
-    meta_object,
+    Effect, LocalCopy, MapView, MetaChange, Pg, PgState, Primary, Role, Token, decoded, meta_object,
 };
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk};
@@ -383,9 +382,7 @@ impl Pg {
                 let (info, dirty) = (self.local.copy_info(), self.local.dirty().cloned().collect());
                 match (Source { info, log: &self.local.log, dirty }).has_any(&log) {
                     true => self.yield_to(from, fx),
-                    false => {
-                        self.start_own(from, log, &executed, self.local.info.mapping.announced, fx)
-                    }
+                    false => self.start_own(from, log, &executed, true, fx),
                 }
             }
             Step::Search => {
@@ -401,10 +398,8 @@ impl Pg {
             }
             Step::Members(members) => {
                 let Some(step @ MemberStep::GetLog) = members.get_mut(&from) else { return };
-                let changed =
-                    Some(&self.local.changed).filter(|_| self.local.info.mapping.announced);
-                let repair = compare(&self.local.log, changed, &log);
-                *step = member_step(repair, dirty, changed, &self.local.log, after);
+                let repair = compare(&self.local.log, Some(&self.local.changed), &log);
+                *step = member_step(repair, dirty, &self.local.log, after);
                 if let Some(body) = prepare_body(step) {
                     fx.push(Effect::Send { to: from, body });
                 }
@@ -757,7 +752,7 @@ impl Pg {
         }
         let Role::Primary(Primary::Peering(p)) = &mut self.role else { return };
         let (survey, info) = (p.survey(&self.local), &self.local.info);
-        let can_serve = info.state == CopyState::Recovering && info.mapping.keeps_marks();
+        let can_serve = info.state == CopyState::Recovering && !info.mapping.is_erasure_coded();
         if !can_serve || survey.has_damaged_witness() {
             p.step = Step::Unfound;
             return;
@@ -822,7 +817,7 @@ impl Pg {
     pub fn on_own_damage(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) -> bool {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return false };
         let (mapping, mark) = (&self.local.info.mapping, (self.local.me, self.local.info.since));
-        if !mapping.announced || self.damaged.is_some_and(|damaged| damaged != mark) {
+        if self.damaged.is_some_and(|damaged| damaged != mark) {
             return false;
         }
         let whole = p.survey(&self.local).whole_others().filter(|osd| view.is_up(*osd));
@@ -855,7 +850,7 @@ impl Pg {
             _ => return,
         };
         acting.truncate(mapping.size as usize);
-        if mapping.announced && mapping.may_serve_with(&acting) {
+        if mapping.may_serve_with(&acting) {
             fx.push(Effect::PgTemp { acting });
         }
     }
@@ -950,13 +945,7 @@ fn log_from(tail: EVersion, entries: &[Bytes]) -> types::enc::Result<PgLog> {
     Ok(log)
 }
 
-fn member_step(
-    repair: Repair,
-    dirty: Vec<HObject>,
-    changed: Option<&Changed>,
-    log: &PgLog,
-    after: HObject,
-) -> MemberStep {
+fn member_step(repair: Repair, dirty: Vec<HObject>, log: &PgLog, after: HObject) -> MemberStep {
     match repair {
         Repair::Everything | Repair::Unnamed { .. } => MemberStep::Copy {
             keep: log.tail(),
@@ -970,8 +959,8 @@ fn member_step(
             if objects.is_empty() {
                 return MemberStep::Ready { keep, reset };
             }
-            let base = changed.map_or(0, |_| common.version);
-            MemberStep::Copy { keep, reset, copy: Box::new(Copying::objects(objects, base, other)) }
+            let copy = Box::new(Copying::objects(objects, common.version, other));
+            MemberStep::Copy { keep, reset, copy }
         }
     }
 }

@@ -356,7 +356,7 @@ impl Pg {
     /// Whether all writes are complete and the replicas do not know that. They usually learn it with the next write.
     pub fn has_unpublished_writes(&self) -> bool {
         let all = self.writes.len() == 0 && self.published < self.local.log.head().version;
-        self.is_active() && self.local.info.mapping.announced && all
+        self.is_active() && all
     }
 
     /// Informs the replicas when no write has come for a tick, so that they may serve reads.
@@ -371,8 +371,7 @@ impl Pg {
 
     /// Whether this is a replica, and all changes of `object` are known to be durable on the whole acting set.
     pub fn is_everywhere(&self, object: &HObject) -> bool {
-        let is_published = self.local.info.mapping.announced && self.published > 0;
-        is_published
+        self.published > 0
             && self.is_replica()
             && self.local.info.mapping.shortfall() == 0
             && self.local.changed.is_as_of(object, self.local.complete)

@@ -270,9 +270,7 @@ impl Targets {
     /// active.
     pub(super) fn start(&mut self, local: &LocalCopy, fx: &mut Vec<Effect>) {
         let mapping = &local.info.mapping;
-        // While the cluster has OSDs of the first release there are no targets, and replicas are recovered during
-        // peering.
-        let absent = mapping.up.iter().filter(|m| mapping.announced && !mapping.contains(m.osd));
+        let absent = mapping.up.iter().filter(|m| !mapping.contains(m.osd));
         self.shortfall = mapping.shortfall();
         let counts = self.are_needed();
         let target = |osd| Target { osd, step: Step::Log, idle: 0, short: false, counts };
@@ -464,7 +462,7 @@ impl Targets {
         let whole = |osd: OsdId| mapping.contains(osd) || joined.contains(&osd);
         let all =
             mapping.up.len() >= mapping.copies_min() && mapping.up.iter().all(|m| whole(m.osd));
-        if all || !mapping.announced {
+        if all {
             fx.push(Effect::PgTemp { acting: Vec::new() });
         } else if !joined.is_empty() && mapping.acting.len() < mapping.size as usize {
             let acting = mapping.acting.iter().map(|m| m.osd).chain(joined);

@@ -403,7 +403,6 @@ impl World {
             mapping.acting = lent;
         }
         mapping.needed = self.needed;
-        mapping.announced = self.needed < 3;
         mapping.is_chain = self.is_chain;
         if self.counts_targets {
             mapping.count_targets();
@@ -525,7 +524,7 @@ fn apply(disk: &mut Disk, txn: &PgTxn) {
 impl World {
     fn new(seed: u64, needed: u32) -> Self {
         let mapping = interval::tests::mapping(&[(0, 1), (1, 1), (2, 1)], 3);
-        let mapping = Mapping { needed, announced: needed < 3, ..mapping };
+        let mapping = Mapping { needed, ..mapping };
         let mut w = Self {
             pgs: vec![None, None, None],
             disks: vec![Disk::default(), Disk::default(), Disk::default()],

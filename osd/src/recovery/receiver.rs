@@ -588,7 +588,7 @@ fn is_background(pg: &Pg) -> bool {
 /// old contents then have to stay until the new ones are complete.
 fn keeps_old_contents(pg: &Pg) -> bool {
     let is_repair = pg.is_replica() || pg.is_active();
-    pg.mapping().announced && !is_background(pg) && !pg.is_incomplete() && !is_repair
+    !is_background(pg) && !pg.is_incomplete() && !is_repair
 }
 
 fn await_metadata(cx: &mut PgContext<'_>, miss: &Miss, id: ChunkId, chunk: Chunk) {
@@ -636,7 +636,7 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
 /// Whether `object` is a recovery target's outdated head that lists clones. If the sender were lost
 /// during the push, those could not be found without it.
 fn guards_snapshots(cx: &PgContext<'_>, object: &HObject) -> Result<bool, Miss> {
-    if !cx.pg.mapping().announced || !is_background(cx.pg) || cx.pg.is_incomplete() {
+    if !is_background(cx.pg) || cx.pg.is_incomplete() {
         return Ok(false);
     }
     let listed = cx.store.xattr(object, CLONES_XATTR)?.map(Clones::from_slice);

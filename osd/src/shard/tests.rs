@@ -127,11 +127,6 @@ impl World {
 
     /// One in `miss_one_in` accesses to metadata misses; 0: none.
     pub(crate) fn missing(acting: &[i32], miss_one_in: u32) -> Self {
-        Self::with_features(acting, miss_one_in, 0)
-    }
-
-    /// All OSDs have said that they have these features.
-    pub(crate) fn with_features(acting: &[i32], miss_one_in: u32, features: u64) -> Self {
         let disk = formatted_disk();
         let [a, b] = superblock_offsets(DEVICE).map(|at| &disk[at as usize..at as usize + 4096]);
         let superblock = probe(DEVICE, a, b).unwrap();
@@ -142,7 +137,8 @@ impl World {
             map.state[osd] = osd_state::EXISTS | osd_state::UP;
             map.weight[osd] = 0x10000;
             map.info[osd].up_from = Epoch(1);
-            map.xinfo[osd].features = features;
+            // There is no monitor, so every primary counts as alive in all its intervals.
+            map.info[osd].up_thru = Epoch(u32::MAX);
         }
         let size = acting.len() as u8;
         map.pools.insert(PG.pool, PgPool::new_replicated(size, 1, 0, Epoch(2), NOW.wall));
@@ -421,7 +417,7 @@ impl World {
 
 #[test]
 fn a_replica_answers_reads_of_what_all_members_have() {
-    let mut w = World::with_features(&[1, 0], 0, types::features::JOINS);
+    let mut w = World::with_acting(&[1, 0]);
     w.told(activate(&[]));
     w.flags = flag::BALANCE_READS;
     let read = |w: &mut World, tid| {
@@ -631,7 +627,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
 
 #[test]
 fn an_interval_counts_if_its_primary_is_purged_in_the_epoch_that_ends_it() {
-    let mut w = World::with_features(&[1, 0], 0, types::features::JOINS);
+    let mut w = World::with_acting(&[1, 0]);
     let map = Rc::make_mut(&mut w.view.map);
     map.info[1].up_thru = map.epoch;
     let mut purge = maps::Incremental::new(map.fsid, map.epoch.next(), NOW.wall);

@@ -1,6 +1,5 @@
 //! Writes in a PG whose only other copy is a recovery target that counts towards `min_size`.
 
-use super::unfound::FEATURES;
 use super::*;
 use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, ENTRIES_MAX, TRIM_BATCH};
@@ -32,7 +31,7 @@ impl Recovery {
     }
 
     fn with_objects(min_size: u8, op: Op, others: impl Iterator<Item = String>) -> Self {
-        let mut w = World::with_features(&[0], 0, FEATURES);
+        let mut w = World::with_acting(&[0]);
         w.next_interval();
         w.send(1, "x", write());
         w.snap_context = SnapContext { seq: 1, snaps: vec![1] };
@@ -40,7 +39,7 @@ impl Recovery {
         w.send(3, "y", op);
         (4..).zip(others).for_each(|(tid, name)| w.send(tid, &name, write()));
         w.settle();
-        let mut map = (*World::with_features(&[0, 1], 0, FEATURES).view.map).clone();
+        let mut map = (*World::with_acting(&[0, 1]).view.map).clone();
         (map.epoch, map.info[0].up_from, map.info[0].up_thru) = (Epoch(9), Epoch(9), Epoch(9));
         map.pools.get_mut(&PG.pool).unwrap().min_size = min_size;
         map.pg_upmap.insert(PG, vec![0, 1]);
@@ -319,7 +318,7 @@ fn the_log_keeps_all_entries_and_writes_wait_at_its_limit() {
 fn an_interrupted_push_leaves_the_old_object_with_a_member_and_with_a_target_that_counts() {
     let object = HObject::head(PG.pool, "", "", "x");
     for is_target in [false, true] {
-        let mut w = World::with_features(&[1, 0], 0, FEATURES);
+        let mut w = World::with_acting(&[1, 0]);
         let pairs = (0..2000).map(|n| (format!("{n:04}").into(), vec![7; 1000].into())).collect();
         w.shard.submit_raw(vec![TxnOp::OmapSet { o: object.clone().into(), pairs }].into());
         w.told(activate(&[]));

@@ -31,7 +31,7 @@ impl World {
     }
 
     fn with_uncached_objects(xattr_bytes: usize) -> Self {
-        let mut w = Self::with_features(&[1, 0], 0, types::features::JOINS);
+        let mut w = Self::with_acting(&[1, 0]);
         w.told(activate(&[]));
         w.do_chores(NOW);
         let xattr = Bytes::from(vec![7; xattr_bytes]);
@@ -248,7 +248,7 @@ fn a_copy_whose_log_cannot_be_read_is_never_reported_as_absent() {
 
 #[test]
 fn a_primary_waits_for_the_only_copy_while_that_cannot_be_loaded() {
-    let mut w = World::with_features(&[0, 1], 0, types::features::JOINS);
+    let mut w = World::with_acting(&[0, 1]);
     // This OSD has no copy of a PG that is older than its map.
     w.shard.shared.pgs.clear();
     w.with(NOW, |_, cx| reshape::create_pg(cx, PG, false));
@@ -274,7 +274,7 @@ fn a_page_that_can_be_read_again_is_forgotten() {
 
 #[test]
 fn a_verdict_does_not_take_a_list_of_clones_that_it_cannot_read_for_an_empty_one() {
-    let mut w = World::with_features(&[0], 0, super::unfound::FEATURES);
+    let mut w = World::with_acting(&[0]);
     w.next_interval();
     for n in 0..OBJECTS {
         let (o, value) = (Rc::new(object(n)), Bytes::from(vec![7; 300]));

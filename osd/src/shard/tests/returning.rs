@@ -1,6 +1,5 @@
 //! A primary and a replica that was away, each with a store. Both take themselves for osd.0, and the other for osd.1.
 
-use super::unfound::FEATURES;
 use super::*;
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
 
@@ -23,8 +22,8 @@ struct Pair {
 
 impl Pair {
     fn with_objects(count: u64, miss_one_in: u32) -> Self {
-        let primary = World::with_features(&[0, 1], miss_one_in, FEATURES);
-        let replica = World::with_features(&[1, 0], miss_one_in, FEATURES);
+        let primary = World::missing(&[0, 1], miss_one_in);
+        let replica = World::missing(&[1, 0], miss_one_in);
         let mut pair = Self { primary, replica, epoch: Epoch(3), tid: 0, bytes: 0, objects: 0 };
         pair.next_map(true, true);
         pair.exchange();

@@ -9,13 +9,32 @@ use crate::pg::info::{CopyInfo, CopyState};
 use crate::pg::log::{ENTRIES_KEPT, TRIM_BATCH};
 use types::Encode;
 
-pub(super) const FEATURES: u64 = types::features::JOINS | maps::replication::FEATURE;
+/// What a PG does until the verdict on its unfound objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Meanwhile {
+    Serves,
+    /// It is erasure-coded.
+    IsDown,
+}
 
 impl World {
+    /// The only copy of a PG.
+    fn alone(meanwhile: Meanwhile) -> Self {
+        let mut w = Self::new();
+        if meanwhile == Meanwhile::IsDown {
+            let map = Rc::make_mut(&mut w.view.map);
+            let pool = map.pools.get_mut(&PG.pool).unwrap();
+            pool.make_erasure_coded(1, 1);
+            pool.min_size = 1;
+            map.pg_temp.insert(PG, vec![0, maps::OSD_NONE]);
+        }
+        w.next_interval();
+        w
+    }
+
     /// The only copy of a PG has an old version of "x", and is missing "never" altogether.
     fn with_unfound() -> Self {
-        let mut w = Self::with_features(&[0], 0, FEATURES);
-        w.next_interval();
+        let mut w = Self::alone(Meanwhile::Serves);
         w.send(100, "x", Op::write_full(Bytes::from_static(b"old")));
         w.settle();
         for name in ["x", "never"] {
@@ -63,12 +82,10 @@ fn only_requests_for_an_unfound_object_wait_for_the_verdict() {
     }
 }
 
-/// Without marks the PG is down until the verdict.
 #[test]
 fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
-    for features in [FEATURES, types::features::JOINS] {
-        let mut w = World::with_features(&[0], 0, features);
-        w.next_interval();
+    for meanwhile in [Meanwhile::Serves, Meanwhile::IsDown] {
+        let mut w = World::alone(meanwhile);
         for (seq, data) in (0..).zip(["kept", "lost", "head"]) {
             w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
             w.send(seq, "x", Op::write_full(data.into()));
@@ -79,7 +96,7 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
             local.begin_repair(&HObject { snap, ..x() }, &mut Vec::new());
         }
         w.next_interval();
-        assert_eq!(w.shard.shared.pgs[&PG].awaits_verdict(), features != FEATURES);
+        assert_eq!(w.shard.shared.pgs[&PG].awaits_verdict(), meanwhile == Meanwhile::IsDown);
 
         let mut out = Vec::new();
         w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
@@ -119,8 +136,7 @@ impl World {
 /// After the restart, the transaction of the head waits for its metadata.
 #[test]
 fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
-    let mut w = World::with_features(&[0], 0, types::features::JOINS);
-    w.next_interval();
+    let mut w = World::alone(Meanwhile::IsDown);
     for (seq, data) in (0..).zip(["kept", "head"]) {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
         w.send(seq, "x", Op::write_full(data.into()));
@@ -148,8 +164,7 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
 /// The store reserves much more space for a transaction than it uses.
 #[test]
 fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
-    let mut w = World::with_features(&[0], 0, types::features::JOINS);
-    w.next_interval();
+    let mut w = World::alone(Meanwhile::IsDown);
     let names = Vec::from_iter((0..2000).map(|number| format!("x{number}")));
     for seq in 0..2 {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
@@ -178,8 +193,7 @@ fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
 /// The store needs several turns for these heads.
 #[test]
 fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() {
-    let mut w = World::with_features(&[0], 0, types::features::JOINS);
-    w.next_interval();
+    let mut w = World::alone(Meanwhile::IsDown);
     let names = Vec::from_iter((0..400).map(|number| format!("x{number}")));
     for seq in 0..2 {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
@@ -217,9 +231,8 @@ fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() 
 impl World {
     /// "x" has the clones 1 and 2, and each overlaps with the next. Then the `unfound` one is
     /// judged, which is absent if it is a clone. Returns the listed clones and their overlaps.
-    fn clones_after(features: u64, unfound: SnapId, verdict: Verdict) -> Vec<(u64, u64)> {
-        let mut w = World::with_features(&[0], 0, features);
-        w.next_interval();
+    fn clones_after(meanwhile: Meanwhile, unfound: SnapId, verdict: Verdict) -> Vec<(u64, u64)> {
+        let mut w = World::alone(meanwhile);
         for (seq, data) in (0..).zip(["first", "2", "3"]) {
             w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
             w.send(seq, "x", Op::write(0, data.into()));
@@ -252,18 +265,18 @@ impl World {
 /// An incremental backup leaves out what the overlaps claim.
 #[test]
 fn no_overlap_with_an_object_that_was_given_up_is_left() {
-    for features in [FEATURES, types::features::JOINS] {
+    for meanwhile in [Meanwhile::Serves, Meanwhile::IsDown] {
         for verdict in [Verdict::Delete, Verdict::Revert] {
-            assert_eq!(World::clones_after(features, SnapId(1), verdict), [(2, 4)]);
-            assert_eq!(World::clones_after(features, SnapId(2), verdict), [(1, 0)]);
-            assert_eq!(World::clones_after(features, SnapId::HEAD, verdict), [(1, 4), (2, 0)]);
+            assert_eq!(World::clones_after(meanwhile, SnapId(1), verdict), [(2, 4)]);
+            assert_eq!(World::clones_after(meanwhile, SnapId(2), verdict), [(1, 0)]);
+            assert_eq!(World::clones_after(meanwhile, SnapId::HEAD, verdict), [(1, 4), (2, 0)]);
         }
     }
 }
 
 #[test]
 fn a_head_with_clones_outlasts_a_push_of_all_of_it_that_does_not_end() {
-    let mut w = World::with_features(&[1, 2, 0], 0, FEATURES);
+    let mut w = World::with_acting(&[1, 2, 0]);
     let first = entry(3, 1);
     w.told(activate(&[]));
     w.told(rep_op(&first));
@@ -317,7 +330,7 @@ impl World {
     /// This OSD has the first version of "x", and as a recovery target has got only the `later` entries. Then its primary
     /// is lost, and it hears of the outdated replica, which has the first of them. Returns what it asks of that replica.
     fn after_sole_replica(later: &[Entry]) -> (Self, Vec<(OsdId, Body)>) {
-        let mut w = Self::with_features(&[1, 2, 0], 0, FEATURES);
+        let mut w = Self::with_acting(&[1, 2, 0]);
         let first = entry(3, 1);
         w.told(activate(&[]));
         w.told(rep_op(&first));
@@ -430,11 +443,10 @@ fn a_returning_primary_that_has_an_unfound_object_yields_and_pulls_nothing() {
     let log = other.told_in(other.view.map.epoch, Body::GetLog).pop().unwrap().1;
     let Body::Log { info, .. } = log.clone() else { panic!("{log:?}") };
 
-    let mut w = World::with_features(&[0], 0, types::features::JOINS);
-    w.next_interval();
+    let mut w = World::alone(Meanwhile::Serves);
     w.send(1, "x", Op::write_full(Bytes::from_static(b"new")));
     w.settle();
-    let mut map = (*World::with_features(&[0, 1], 0, types::features::JOINS).view.map).clone();
+    let mut map = (*World::with_acting(&[0, 1]).view.map).clone();
     map.epoch = Epoch(9);
     w.view = View::new(Rc::new(map), true, Default::default());
     w.map();

@@ -113,7 +113,7 @@ fn a_damaged_replica_sends_the_rest_at_once() {
 
 #[test]
 fn a_replica_that_cannot_serve_a_read_asks_for_a_repair() {
-    let mut w = World::with_features(&[1, 0], 0, types::features::JOINS);
+    let mut w = World::with_acting(&[1, 0]);
     w.told(activate(&[]));
     w.told(rep_op(&entry(3, 1)));
     w.told(Body::Whole { complete: 1 });
