@@ -210,8 +210,9 @@ impl Checkpoint {
                     }
                     let (checkpoint, journal, root) =
                         (self.output.root.checkpoint, self.journal, self.output.root_place);
+                    let is_after_cut = core.journal.is_cut();
                     core.write_anchor(
-                        &Anchor { checkpoint, journal, root, first_segments: None },
+                        &Anchor { checkpoint, journal, root, first_segments: None, is_after_cut },
                         copy,
                     );
                     self.in_flight += 1;

@@ -13,7 +13,7 @@ use crate::format::layout::Layout;
 use crate::journal::digest::Digest;
 use crate::journal::label::Label;
 use crate::journal::record::{
-    FILLS, FIRST, HASHED, HEADER_BYTES, Location, MORE, RAW, RESUMED, RecordHeader,
+    AFTER_CUT, FILLS, FIRST, HASHED, HEADER_BYTES, Location, MORE, RAW, RESUMED, RecordHeader,
 };
 use crate::segments::{Segments, Use};
 use crate::txn::ObjectName;
@@ -140,6 +140,8 @@ pub(crate) struct Journal {
     pub exhausted: bool,
     /// The next record stands for what could not be written in the segment before.
     pub resumed: bool,
+    /// The flags of every record.
+    common_flags: u16,
     pub writes: VecDeque<(u64, DeviceWrite)>,
     /// Where records are put together.
     pub memory: Rc<dyn WriteMemory>,
@@ -178,6 +180,7 @@ impl Journal {
             part_blocks_max: (part_bytes_max / BLOCK) as u32,
             exhausted: false,
             resumed: false,
+            common_flags: HASHED,
             writes: VecDeque::new(),
             memory: Rc::new(Heap),
         }
@@ -192,6 +195,16 @@ impl Journal {
     /// Nothing is open or on its way.
     pub fn is_idle(&self) -> bool {
         self.open.is_none() && self.in_flight.is_empty()
+    }
+    /// Whether records and anchors say that a mount has cut records off.
+    pub fn is_cut(&self) -> bool {
+        self.common_flags & AFTER_CUT != 0
+    }
+    pub fn note_cut(&mut self) {
+        self.common_flags |= AFTER_CUT;
+    }
+    pub fn forget_cut(&mut self) {
+        self.common_flags &= !AFTER_CUT;
     }
     /// Transactions in the open group.
     pub fn transactions(&self) -> usize {
@@ -416,7 +429,7 @@ impl Journal {
         self.check_record(&open, segments);
         let device_offset = self.device_offset(open.place);
         let used = ((HEADER_BYTES + self.deltas.len()) as u64).div_ceil(BLOCK) as u32;
-        let mut flags = HASHED;
+        let mut flags = self.common_flags;
         flags |= if self.group_goes_on { 0 } else { FIRST };
         flags |= if more { MORE } else { 0 };
         flags |= if open.raw { RAW } else { 0 };

@@ -190,6 +190,9 @@ impl Mount {
         });
         core.checkpoint.number = anchor.checkpoint;
         core.journal.start = anchor.journal.sequence;
+        if anchor.is_after_cut {
+            core.journal.note_cut();
+        }
         if let Some(owned) = anchor.first_segments {
             core.segments.mount_owned(owned);
         }
@@ -243,6 +246,9 @@ impl Mount {
         let (core, head) = (&mut self.core, self.chain.head());
         std::mem::take(&mut self.replay.folds).finish(core);
         self.report = MountReport { objects: core.meta.objects, ..self.chain.report() };
+        if self.report.tail_cut {
+            core.journal.note_cut();
+        }
         core.segments.replaying = false;
         core.meta.keeps_homes = core.config.superblock.keeps_homes();
         core.segments.reclassify_reused();

@@ -4,6 +4,7 @@
 //! call and each completion to the part concerned, and gives every part a step at the end of a loop iteration.
 
 mod inspect;
+mod last_records;
 mod many_pages;
 mod objects;
 mod retries;
@@ -34,6 +35,7 @@ use crate::tree::pages::Pages;
 use crate::txn::Transaction;
 use crate::write_queue::WriteQueue;
 use crate::{discard, garbage};
+use last_records::Activity;
 use retries::Retries;
 use std::ops::Range;
 use std::rc::Rc;
@@ -125,6 +127,7 @@ pub struct Store {
     reads: Reads,
     edge_reads: EdgeReads,
     retries: Retries,
+    activity: Activity,
     relocator: Relocator,
     page_sweep: PageSweep,
     checkpointer: Checkpointer,
@@ -147,6 +150,7 @@ impl Store {
             reads: Reads::default(),
             edge_reads: EdgeReads::default(),
             retries: Retries::default(),
+            activity: Activity::default(),
             relocator: Relocator::new(&config),
             page_sweep: PageSweep::default(),
             checkpointer: Checkpointer::default(),
@@ -198,6 +202,11 @@ impl Store {
     #[inline]
     pub fn on_time(&mut self, now: Instant) {
         if now >= self.relocator.period_end() {
+            self.activity.on_period_end(
+                &self.phase.core().journal,
+                self.relocator.period_end(),
+                now,
+            );
             self.phase.core_mut().now = Some(now);
             if self.core().is_ready() {
                 self.phase.core_mut().retry_fetches();

@@ -67,6 +67,7 @@ pub(crate) struct Region {
 /// |     72 |    4 | crc32c (seed !0) of the root                            |
 /// |     76 |    4 | first block of the root's second copy                   |
 /// |     80 |   96 | the first segments of a shard that was added            |
+/// |    176 |    1 | 1 if earlier records were cut off, otherwise 0          |
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Anchor {
@@ -75,6 +76,8 @@ pub(crate) struct Anchor {
     pub root: Option<RootPlace>,
     /// The segments that an added shard owns before its first checkpoint. A shard that `mkfs` made owns its region.
     pub first_segments: Option<[u32; FIRST_SEGMENTS]>,
+    /// As [`crate::journal::record::AFTER_CUT`], for a checkpoint that no record follows.
+    pub is_after_cut: bool,
 }
 
 /// Both copies of one number are damaged.
@@ -103,7 +106,7 @@ impl Anchor {
     /// Of an empty store, whose journal begins in segment 0 and goes on in segment 1.
     pub fn blank() -> Self {
         let journal = JournalPosition { sequence: 1, previous: 0, place: 0, segment: 0, next: 1 };
-        Self { checkpoint: 0, journal, root: None, first_segments: None }
+        Self { checkpoint: 0, journal, root: None, first_segments: None, is_after_cut: false }
     }
 
     /// Returns the anchor of an empty shard that resharding adds.
@@ -122,7 +125,13 @@ impl Anchor {
             segment: segments[0],
             next: segments[1],
         };
-        Self { checkpoint: 0, journal, root: None, first_segments: Some(segments) }
+        Self {
+            checkpoint: 0,
+            journal,
+            root: None,
+            first_segments: Some(segments),
+            is_after_cut: false,
+        }
     }
 
     /// For the blocks of numbers with this `parity`. A store without checkpoints has the blank
@@ -142,6 +151,7 @@ impl Anchor {
         let root = [first, root.blocks, root.crc, second];
         let words = [j.previous, j.place, j.segment, j.next].into_iter().chain(root);
         let words = words.chain(self.first_segments.into_iter().flatten());
+        b[176] = self.is_after_cut.into();
         b[12] = self.first_segments.is_some().into();
         for (i, word) in words.enumerate() {
             b[48 + 4 * i..52 + 4 * i].copy_from_slice(&word.to_le_bytes());
@@ -197,7 +207,8 @@ impl Anchor {
             && addr.iter().all(|addr| *addr as u64 + root.blocks as u64 <= end)
             && (checkpoint > 0) == (root.blocks > 0);
         let root = (root.blocks > 0).then_some(root);
-        sane.then_some(Self { checkpoint, journal, root, first_segments })
+        let is_after_cut = block[176] != 0;
+        sane.then_some(Self { checkpoint, journal, root, first_segments, is_after_cut })
     }
 }
 
@@ -250,7 +261,7 @@ mod tests {
             next: 5,
         };
         let root = (checkpoint > 0).then_some(RootPlace { addr: [900, 950], blocks: 2, crc: 9 });
-        Anchor { checkpoint, journal, root, first_segments: None }
+        Anchor { checkpoint, journal, root, first_segments: None, is_after_cut: false }
     }
     fn bytes(checkpoint: u64, parity: u16) -> Bytes {
         anchor(checkpoint).encode_as(&REGION.store, REGION.shard, parity)

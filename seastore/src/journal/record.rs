@@ -22,6 +22,8 @@ pub(crate) const RESUMED: u16 = 16;
 pub(crate) const FILLS: u16 = 32;
 /// Its hash covers the hashes of its blocks, and it has no `data_crc`. Releases up to 0.5.0 lack this.
 pub(crate) const HASHED: u16 = 64;
+/// A mount has cut records off the journal, and the store's user has not recorded that yet.
+pub(crate) const AFTER_CUT: u16 = 128;
 
 /// Header of a record. The deltas follow it, then from block `header_blocks` on the data.
 ///
@@ -36,7 +38,8 @@ pub(crate) const HASHED: u16 = 64;
 /// |     42 |    2 | flags: 1 first of a group, 2 more of the group follow,   |
 /// |        |      | 4 a part of one change, 8 written by the cleaner,        |
 /// |        |      | 16 in place of what a crash left in the zone before,     |
-/// |        |      | 32 some of its data is in holes, 64 hashes of blocks     |
+/// |        |      | 32 some of its data is in holes, 64 hashes of blocks,    |
+/// |        |      | 128 earlier records were cut off                         |
 /// |     44 |    4 | field 4 of the previous record                           |
 /// |     48 |    8 | records up to this sequence were durable when written    |
 /// |     56 |    8 | nonce of the run that wrote it                           |

@@ -19,7 +19,7 @@ use crate::format::BLOCK;
 use crate::journal::Head;
 use crate::journal::digest::Verifier;
 use crate::journal::record::{
-    COLD, FILLS, FIRST, HASHED, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader,
+    AFTER_CUT, COLD, FILLS, FIRST, HASHED, HEADER_BYTES, MORE, RAW, RESUMED, RecordHeader,
 };
 use crate::meta::change::Change;
 use crate::meta::change::reader::ChangeReader;
@@ -411,6 +411,11 @@ impl Chain {
         self.report.journal_bytes += record.header.total_blocks() * BLOCK;
         self.settled = record.next_head();
         let flags = record.header.flags;
+        if flags & AFTER_CUT != 0 {
+            core.journal.note_cut()
+        } else {
+            core.journal.forget_cut()
+        }
         // Earlier releases derived homes by other rules, and may have filled as a hole what would be a home now.
         core.meta.keeps_homes &= flags & HASHED != 0;
         if flags & FIRST != 0 {

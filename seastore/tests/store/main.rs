@@ -22,6 +22,7 @@ mod in_place;
 mod large;
 mod large_onodes;
 mod large_values;
+mod last_records;
 mod limits;
 mod memory;
 mod model;
