@@ -77,7 +77,7 @@ groups:
           description: Recovery is automatic if enough OSDs are up and in, and have free space.
 
       - alert: KermesDataDamaged
-        expr: ceph_health_detail{name=~"PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND"} == 1
+        expr: ceph_health_detail{name=~"PG_DAMAGED|PG_LOST|OSD_SCRUB_ERRORS|OBJECT_UNFOUND"} == 1
         labels: {severity: critical}
         annotations:
           summary: Replicas of objects differ or are missing ({{ $labels.name }})

@@ -36,6 +36,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     crate::sick::health::checks(&s.sick, map, &mut out);
     crate::fullness::checks(map, &mut out);
     pgs(s, map, &mut out);
+    lost_pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();
     health_scrubs::checks(s.stats.stamp, &patience, map, &s.stats, &mut out);
     pools(s, map, &mut out);
@@ -385,6 +386,16 @@ fn pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
         let summary =
             format!("Possible data damage: {}", plural(n, "pg inconsistent", "pgs inconsistent"));
         push(out, "PG_DAMAGED", Severity::Err, summary, damaged);
+    }
+}
+
+fn lost_pgs(s: &Services, map: &OsdMap, out: &mut Vec<Check>) {
+    let is_lost = |state| state & pg_state::INCOMPLETE != 0;
+    let count = s.stats.with_state(map, is_lost).count() as u64;
+    if count > 0 {
+        let summary = format!("Data loss: no copy is left of {}", plural(count, "pg", "pgs"));
+        let detail = pg_lines(s, is_lost);
+        out.push(Check { code: "PG_LOST", severity: Severity::Err, summary, count, detail });
     }
 }
 

@@ -51,6 +51,7 @@ pub mod rbd_tasks;
 pub mod rebuild;
 mod reply;
 pub mod scrub_orders;
+pub mod served;
 pub mod service_map;
 pub mod services;
 mod session;

@@ -810,6 +810,7 @@ fn tick_services(cx: &mut Context) {
     s.snap_purge.on_tick(now.mono, &s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
+    crate::served::on_tick(&mut s.osd, &s.stats);
     pg_num::follow_pg_targets(&mut s.osd, &s.stats);
     s.merges.on_tick(&mut s.osd, now.mono, &s.stats);
     s.balancer.on_tick(now, &mut s.osd, &s.mon, &s.stats, &s.config);

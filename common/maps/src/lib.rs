@@ -23,6 +23,7 @@ mod pool_dump;
 pub mod pool_options;
 pub mod release;
 pub mod replication;
+pub mod served;
 pub mod snaps;
 mod stamp;
 pub mod text;

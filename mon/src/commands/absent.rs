@@ -64,7 +64,6 @@ pub const COMMANDS: &[Spec] = absent! {
         "osd crush weight-set rm", "osd crush weight-set rm-compat";
     "Kermes peers a PG only when its mapping changes: `ceph osd down` on its primary forces that": "pg repeer";
     "Kermes has no primary_temp override: use `ceph osd primary-affinity`": "osd primary-temp";
-    "Kermes does not recreate a PG whose replicas are all lost: delete the pool and restore it": "osd force-create-pg";
     "Kermes does not stop OSDs through the map: stop the OSD's service on its host": "osd stop";
     "Kermes has no such internal step: use `ceph osd destroy` or `ceph osd purge`":
         "osd destroy-actual", "osd purge-actual";

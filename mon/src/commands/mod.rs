@@ -106,7 +106,7 @@ fn is_unconfirmed_removal(args: &Args) -> bool {
 /// Whether a command maps every PG. It then waits for [`OsdService::place_all_pgs`](crate::osd_service::OsdService).
 pub fn maps_all_pgs(args: &Args) -> bool {
     let prefix = args.prefix();
-    matches!(prefix, "osd ok-to-stop" | "osd safe-to-destroy" | "balancer optimize")
+    matches!(prefix, "osd ok-to-stop" | "osd safe-to-destroy" | "osd rm" | "balancer optimize")
         || is_unconfirmed_removal(args)
         || prefix.contains("reweight-by-")
         || prefix.strip_prefix("osd pool ").is_some_and(|verb| {

@@ -1,15 +1,18 @@
-//! New OSDs, and old ones that go for good.
+//! New OSDs, and the OSDs and PGs that go for good.
 
 use super::ciphers::{check_key_type, new_key};
 use super::listing::defer;
+use super::osd::need_pg;
 use super::osd_guards::{check_needed, osd_args};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
-use maps::{WEIGHT_IN, osd_state};
+use crate::pg_stats::{pg_state, state_name};
+use crate::{budget, served};
+use maps::{OsdMap, WEIGHT_IN, osd_state};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::{AuthName, EntityAuth};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{EntityKind, Epoch, Fsid, OsdId};
 
 pub const COMMANDS: &[Spec] = &[
@@ -29,7 +32,14 @@ pub const COMMANDS: &[Spec] = &[
         "create an OSD without a key",
         create,
     ),
-    cmd("osd rm", "ids:String,n=N", "osd", "rw", "remove OSDs that are down", rm),
+    cmd(
+        "osd rm",
+        "ids:String,n=N",
+        "osd",
+        "rw",
+        "remove OSDs that are down and that no PG needs",
+        rm,
+    ),
     cmd(
         "osd destroy",
         "id:OsdName force:Bool,req=false yes_i_really_mean_it:Bool,req=false",
@@ -53,6 +63,14 @@ pub const COMMANDS: &[Spec] = &[
         "rw",
         "remove an OSD that has never booted",
         purge,
+    ),
+    cmd(
+        "osd force-create-pg",
+        "pgid:Pgid yes_i_really_mean_it:Bool,req=false",
+        "osd",
+        "rw",
+        "give up the objects of a PG that has lost all its copies, and let it start empty",
+        force_create_pg,
     ),
 ];
 
@@ -239,6 +257,12 @@ fn forget(cx: &mut Cx<'_>, osd: OsdId) {
     }
 }
 
+/// Whether an OSD has been up, and its data have not been given up since.
+fn may_have_data(map: &OsdMap, osd: OsdId) -> bool {
+    let has_served = |info: &maps::OsdInfo| info.up_from > Epoch(0) && info.lost_at <= info.up_from;
+    map.exists(osd) && !map.is_destroyed(osd) && map.info_of(osd).is_some_and(has_served)
+}
+
 fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let osds = osd_args(cx, args)?;
     // Nothing is removed unless all can be.
@@ -246,6 +270,15 @@ fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let text = format!("osd.{osd} is still up; must be down before removal. ");
         return Err(Failure::new(errno::EBUSY, text));
     }
+    let map = cx.services.osd.view();
+    let holders = BTreeSet::from_iter(osds.iter().copied().filter(|osd| may_have_data(map, *osd)));
+    if !holders.is_empty() {
+        let how =
+            "\n`ceph osd lost` or `ceph osd purge --force` gives up what only these OSDs have.";
+        budget::finish(&cx.services.budget, check_needed(cx.services, holders))
+            .map_err(|Failure { code, status }| Failure::new(code, status + how))?;
+    }
+
     let mut status = Vec::new();
     for osd in osds {
         if cx.services.osd.view().exists(osd) {
@@ -264,7 +297,7 @@ pub fn is_confirmed(args: &Args) -> bool {
 
 /// Refuses a removal that has not been confirmed, with the reason if PGs need the OSD.
 fn refuse_removal(cx: &Cx<'_>, osd: OsdId) -> Outcome {
-    let check = check_needed(cx.services, osd);
+    let check = check_needed(cx.services, BTreeSet::from([osd]));
     Ok(defer(cx.services, async move {
         if let Err(Failure { code, status }) = check.await {
             let how = "You can proceed by passing --force, but be warned that this will likely";
@@ -325,4 +358,26 @@ fn purge(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         *cx.services.osd.edit_crush() = crush;
     }
     Ok(Reply::status(format!("purged osd.{osd}")))
+}
+
+fn force_create_pg(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let pg = need_pg(cx, args)?;
+    if !args.flag("yes_i_really_mean_it") {
+        let text = format!(
+            "This gives up all objects of pg {pg} for good, and images then read zeros in their \
+             place. Pass --yes-i-really-mean-it if no OSD that had it can be started or rescued."
+        );
+        return Err(Failure::new(errno::EPERM, text));
+    }
+
+    if served::is_recorded(&cx.services.osd, pg) {
+        let state = cx.services.stats.reported(pg).map_or(0, |stat| stat.state);
+        if state & pg_state::INCOMPLETE == 0 {
+            let state = state_name(state);
+            let text = format!("pg {pg} is {state}, and is not known to have lost all its copies");
+            return Err(Failure::new(errno::EBUSY, text));
+        }
+        served::forget(&mut cx.services.osd, pg);
+    }
+    Ok(Reply::status(format!("pg {pg} now creating, ok")))
 }

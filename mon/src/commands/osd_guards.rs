@@ -217,10 +217,13 @@ fn safe_to_destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }))
 }
 
-/// Whether nothing is lost with an OSD, as far as that is known now.
-pub fn check_needed(s: &Services, osd: OsdId) -> impl Future<Output = Result<(), Failure>> + use<> {
+/// Whether nothing is lost with these OSDs, as far as that is known now.
+pub fn check_needed(
+    s: &Services,
+    osds: BTreeSet<OsdId>,
+) -> impl Future<Output = Result<(), Failure>> + use<> {
     let reports = Reports::new(s);
-    async move { Needs::new(reports, &BTreeSet::from([osd])).await.check() }
+    async move { Needs::new(reports, &osds).await.check() }
 }
 
 /// OSDs by whether a PG needs them.

@@ -169,6 +169,8 @@ pub const KNOWN: &[Known] = &[
         "Replicas of some objects differ. `rados list-inconsistent-obj PGID` shows how, and `ceph pg repair PGID` repairs them."),
     known("PG_DEGRADED", Warn,
         "Some objects have fewer replicas than their pool's size. Recovery is automatic if enough OSDs are up and in."),
+    known("PG_LOST", Err,
+        "A PG has served, and no OSD has a copy of it. Start or rescue an OSD that had one. `ceph osd force-create-pg PGID` gives up its objects. Ceph has no such check."),
     known("PG_NOT_DEEP_SCRUBBED", Warn,
         "Deep scrubs are overdue. Check the `nodeep-scrub` flags and the scrub hours, or run `ceph pg deep-scrub PGID`."),
     known("PG_NOT_SCRUBBED", Warn,

@@ -180,6 +180,50 @@ fn an_osd_that_has_just_booted_does_not_make_it_ok_to_stop_the_next() {
 }
 
 #[test]
+fn osd_rm_refuses_an_osd_that_a_pg_may_need_unless_it_is_lost() {
+    let (mut w, admin, peers) = cluster(4, 2);
+    let acting = report_clean(&mut w, &peers);
+    let spare = (0..4).map(OsdId).find(|osd| !acting.contains(osd)).unwrap();
+    assert_eq!(ask(&mut w, admin, "down", spare), 0);
+    assert_eq!(ask(&mut w, admin, "rm", spare), 0);
+
+    assert_eq!(ask(&mut w, admin, "down", acting[0]), 0);
+    assert_eq!(ask(&mut w, admin, "rm", acting[0]), types::errno::EAGAIN);
+    let lost = format!(r#"{{"prefix":"osd lost","id":{},"yes_i_really_mean_it":true}}"#, acting[0]);
+    assert_eq!(w.command(admin, &lost).0, 0);
+    assert_eq!(ask(&mut w, admin, "rm", acting[0]), 0);
+}
+
+#[test]
+fn the_map_says_that_a_pg_has_served_until_it_is_lost_and_given_up() {
+    let (mut w, admin, peers) = cluster(3, 3);
+    let has_served = |w: &mut World| {
+        w.after(std::time::Duration::from_secs(2));
+        let served = maps::served::Served::of(&w.monitor().services().osd.map().pools[&PG.pool]);
+        served.is_some_and(|served| served.contains(PG.seed))
+    };
+    let order = |w: &mut World, is_confirmed: bool| {
+        let words = r#""prefix":"osd force-create-pg","pgid":"1.0","yes_i_really_mean_it""#;
+        w.command(admin, &format!("{{{words}:{is_confirmed}}}")).0
+    };
+    report(&mut w, &peers, |stat| stat.state = pg_state::PEERING);
+    assert!(!has_served(&mut w));
+    report_clean(&mut w, &peers);
+    assert!(has_served(&mut w));
+    assert_eq!(order(&mut w, true), EBUSY);
+
+    report(&mut w, &peers, |stat| stat.state = pg_state::DOWN | pg_state::INCOMPLETE);
+    assert_eq!(order(&mut w, false), types::errno::EPERM);
+    assert!(has_served(&mut w));
+    assert!(w.command(admin, r#"{"prefix":"health","format":"json"}"#).1.contains("PG_LOST"));
+    assert_eq!(order(&mut w, true), 0);
+    assert!(!has_served(&mut w));
+
+    report_clean(&mut w, &peers);
+    assert!(has_served(&mut w));
+}
+
+#[test]
 fn osd_rm_removes_all_or_none_and_purge_new_spares_osds_that_have_booted() {
     let (mut w, admin, _) = cluster(4, 3);
     assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
