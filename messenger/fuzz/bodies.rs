@@ -64,6 +64,7 @@ pub fn bodies() -> Vec<Body> {
         ],
         past_unknown: true,
         past_unknown_from: Epoch(0),
+        doubt: None,
     };
     let mut with_targets = info.clone();
     with_targets.past[0].targets = vec![OsdId(1)];
@@ -75,6 +76,7 @@ pub fn bodies() -> Vec<Body> {
         past: vec![],
         past_unknown: false,
         past_unknown_from: Epoch(0),
+        doubt: None,
     };
     // The same bytes many times: each is on the wire.
     let entries = vec![b("entry"); 20];

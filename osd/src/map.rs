@@ -4,6 +4,7 @@ use crate::pg::MapView;
 use crate::pg::interval::{Mapping, Member};
 use bytes::Bytes;
 use maps::replication::Scheme;
+use maps::served::Served;
 use maps::{Incremental, OsdMap};
 use messenger::messages::OsdMapUpdate;
 use std::collections::BTreeMap;
@@ -285,6 +286,9 @@ impl MapView for View {
         // An OSD that has never been up has nothing.
         let born = |o: &OsdId| self.map.info_of(*o).is_some_and(|i| i.up_from > Epoch(0));
         self.map.osds().filter(born).collect()
+    }
+    fn has_served(&self, pg: PgId) -> bool {
+        self.map.pool(pg.pool).and_then(Served::of).is_some_and(|served| served.contains(pg.seed))
     }
     fn booted(&self) -> bool {
         self.booted

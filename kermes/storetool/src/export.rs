@@ -176,7 +176,7 @@ impl Export {
         let index = copies.first().map_or(expected, |copy| copy.shard);
         let mut shard = Shard::mount(readers, sb, index, Mode::Look)?;
         if let Some(bits) = held {
-            self.range(&mut shard, range_of(pg, bits))?;
+            self.range(&mut shard, range_of(pg, bits), Lost::Objects)?;
         }
 
         let (start, end) = range_of_chunks(pg, chunk_bits);
@@ -184,23 +184,24 @@ impl Export {
             shard.look(|store| store.list(&start, &end, 1)).is_ok_and(|first| !first.is_empty())
         };
         if mapped.is_some() || has_chunks(&mut shard) {
-            self.range(&mut shard, (start.clone(), end.clone()))?;
+            self.range(&mut shard, (start.clone(), end.clone()), Lost::Chunks)?;
             drop(shard);
             // An import may have put chunks into any shard.
             let others = (0..sb.shards).filter(|other| *other != index);
             for mut shard in others.flat_map(|other| Shard::mount(readers, sb, other, Mode::Look)) {
                 if has_chunks(&mut shard) {
-                    self.range(&mut shard, (start.clone(), end.clone()))?;
+                    self.range(&mut shard, (start.clone(), end.clone()), Lost::Chunks)?;
                 }
             }
         }
         if held.is_none() && self.objects == 0 { Err(absent()) } else { Ok(()) }
     }
 
-    fn range(&mut self, shard: &mut Shard<'_>, (start, end): Range) -> Result<()> {
+    /// `lost` stands for what cannot be read of the range.
+    fn range(&mut self, shard: &mut Shard<'_>, (start, end): Range, lost: Lost) -> Result<()> {
         for finding in shard.outdated() {
             if finding.object.as_ref().is_none_or(|o| start <= **o && **o < end) {
-                self.damage(&finding, Lost::Objects)?;
+                self.damage(&finding, lost.clone())?;
             }
         }
         let mut scan = ObjectScan::new(&shard.store, &start, &end);
@@ -209,7 +210,7 @@ impl Export {
                 Next::Done => return Ok(()),
                 Next::Lost(mut finding) => {
                     finding.what += "; the objects on it are lost";
-                    self.damage(&finding, Lost::Objects)?;
+                    self.damage(&finding, lost.clone())?;
                 }
                 Next::Objects(found) => {
                     for (o, info) in found {
@@ -229,6 +230,9 @@ impl Export {
         self.put(&Frame::Object { name: (**o).clone(), size: info.size })?;
         self.xattrs(shard, o)?;
         self.omap(shard, o, info)?;
+        if let Some(pair) = shard.doubt_of(o) {
+            self.put(&Frame::Omap(vec![pair]))?;
+        }
         self.data(shard, o, info.size)?;
         self.objects += 1;
         self.put(&Frame::ObjectEnd)
@@ -260,7 +264,7 @@ impl Export {
     fn chunk(&mut self, shard: &mut Shard<'_>, o: &ObjectName, size: u64) -> Result<()> {
         let data = match shard.read(o, 0, size)?.result {
             Ok(data) => data,
-            Err(error) => return self.damage(&finding_of(o, 0, &error), Lost::Objects),
+            Err(error) => return self.damage(&finding_of(o, 0, &error), Lost::Chunks),
         };
         self.put(&Frame::Object { name: (**o).clone(), size })?;
         self.xattrs(shard, o)?;

@@ -49,6 +49,8 @@ pub enum Lost {
     Xattrs,
     /// Objects at this place.
     Objects,
+    /// Chunks of an erasure-coded PG, which the cluster finds missing by itself.
+    Chunks,
 }
 
 /// One frame.
@@ -127,6 +129,7 @@ impl Frame {
                     Lost::Omap => (2, 0, 0),
                     Lost::Xattrs => (3, 0, 0),
                     Lost::Objects => (4, 0, 0),
+                    Lost::Chunks => (5, 0, 0),
                 };
                 b.put_u8(kind);
                 b.put_u64_le(offset);
@@ -202,6 +205,7 @@ impl Frame {
                     2 => Lost::Omap,
                     3 => Lost::Xattrs,
                     4 => Lost::Objects,
+                    5 => Lost::Chunks,
                     other => {
                         return Err(DecodeError::Invalid { what: "loss", value: other as u64 });
                     }
@@ -335,6 +339,7 @@ mod tests {
             Frame::Lost(Lost::Omap),
             Frame::Lost(Lost::Xattrs),
             Frame::Lost(Lost::Objects),
+            Frame::Lost(Lost::Chunks),
             Frame::ObjectEnd,
             Frame::End { objects: 1 },
         ]

@@ -14,6 +14,8 @@ use cli::progress::Progress;
 use osd::backend::erasure::chunk_of;
 use osd::misplaced::StoredPg;
 use osd::ops::layout::STRIPE_BYTES_MAX;
+use osd::pg::doubt::{self, Doubt, Lack};
+use osd::pg::meta_object;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
@@ -141,7 +143,10 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
                 verified.objects += 1;
             }
             Frame::Lost(lost) => {
-                ensure!(inside || lost == Lost::Objects, "a loss belongs to no object");
+                ensure!(
+                    inside || matches!(lost, Lost::Objects | Lost::Chunks),
+                    "a loss belongs to no object"
+                );
                 if let (Lost::Data { offset, len }, Some((_, size))) = (lost, &object) {
                     ensure!(
                         len <= BLOCK_SIZE as u64 && offset < *size && offset + len <= *size,
@@ -174,6 +179,8 @@ struct Import<'a> {
     object: Option<(ObjectName, ObjectName)>,
     /// The last complete object. While another is imported, only a version of that one.
     previous: Option<ObjectName>,
+    /// The export has left out objects, xattrs or omap keys.
+    is_partial: bool,
     ops: Vec<TxnOp>,
     ops_bytes: usize,
     objects: u64,
@@ -194,6 +201,7 @@ impl<'a> Import<'a> {
             pg,
             object: None,
             previous: None,
+            is_partial: false,
             ops: Vec::new(),
             ops_bytes: 0,
             objects: 0,
@@ -396,7 +404,8 @@ impl<'a> Import<'a> {
             Frame::Lost(Lost::Data { offset, len }) => {
                 self.push(TxnOp::Lose { o: to()?, offset, len, known: None }, len as usize)?;
             }
-            Frame::Lost(_) => {}
+            Frame::Lost(Lost::Objects | Lost::Xattrs | Lost::Omap) => self.is_partial = true,
+            Frame::Lost(Lost::Chunks) => {}
             Frame::Begin(_) | Frame::End { .. } => bail!("a part is at a wrong place"),
         }
         // An OSD uses a chunk as soon as it exists, so it must never be there in part.
@@ -410,6 +419,10 @@ impl<'a> Import<'a> {
     /// Everything is on the device; a placement group becomes known.
     fn end(&mut self) -> Result<()> {
         if let Some((pg, bits)) = self.pg {
+            if self.is_partial {
+                let pairs = vec![doubt::stored(Doubt::undated(Lack::Objects))];
+                self.push(TxnOp::OmapSet { o: meta_object(pg).into(), pairs }, 64)?;
+            }
             self.push(TxnOp::CreateCollection { pg, bits }, 64)?;
         }
         if self.ops.is_empty() { Ok(()) } else { self.commit() }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use maps::OsdMap;
 use osd::misplaced::{StoredPg, shard_in};
+use osd::pg::doubt::{self, DOUBT_KEY, Doubt, Lack};
 use runtime::device::Device;
 use seastore::{
     Finding, IoCompletion, Miss, MountReport, ObjectInfo, ObjectName, ObjectScan, ReadData,
@@ -222,6 +223,16 @@ impl<'a> Shard<'a> {
                 }
             }
         }
+    }
+
+    /// If `o` is a PG's meta object in a journal that was cut, the omap pair that has to go with it.
+    pub fn doubt_of(&mut self, o: &ObjectName) -> Option<(Bytes, Bytes)> {
+        if !self.store.is_cut() || !o.name.is_empty() {
+            return None;
+        }
+        let stored = self.look(|store| Ok(store.omap_get(o, DOUBT_KEY)?.map(doubt::from_stored)));
+        let lack = stored.ok().flatten().map_or(Lack::LastWrites, |doubt| doubt.lack);
+        Some(doubt::stored(Doubt::undated(lack)))
     }
 
     /// What is to be said of a damaged journal, then of objects that are outdated.

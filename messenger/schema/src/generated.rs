@@ -19259,6 +19259,10 @@ mod root {
             pub past_unknown: bool,
             /// The field `past_unknown_from` in the table `CopyInfo`
             pub past_unknown_from: u32,
+            /// The field `doubt` in the table `CopyInfo`
+            pub doubt: u8,
+            /// The field `doubt_before` in the table `CopyInfo`
+            pub doubt_before: u32,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -19272,6 +19276,8 @@ mod root {
                     past: ::core::default::Default::default(),
                     past_unknown: false,
                     past_unknown_from: 0,
+                    doubt: 0,
+                    doubt_before: 0,
                 }
             }
         }
@@ -19295,6 +19301,8 @@ mod root {
                 >,
                 field_past_unknown: impl ::planus::WriteAsDefault<bool, bool>,
                 field_past_unknown_from: impl ::planus::WriteAsDefault<u32, u32>,
+                field_doubt: impl ::planus::WriteAsDefault<u8, u8>,
+                field_doubt_before: impl ::planus::WriteAsDefault<u32, u32>,
             ) -> ::planus::Offset<Self> {
                 let prepared_state = field_state.prepare(builder, &self::CopyState::Incomplete);
                 let prepared_last_started = field_last_started.prepare(builder, &0);
@@ -19303,8 +19311,10 @@ mod root {
                 let prepared_past = field_past.prepare(builder);
                 let prepared_past_unknown = field_past_unknown.prepare(builder, &false);
                 let prepared_past_unknown_from = field_past_unknown_from.prepare(builder, &0);
+                let prepared_doubt = field_doubt.prepare(builder, &0);
+                let prepared_doubt_before = field_doubt_before.prepare(builder, &0);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<18> =
+                let mut table_writer: ::planus::table_writer::TableWriter<22> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::Version>(2);
                 table_writer.write_entry::<self::Version>(3);
@@ -19318,11 +19328,17 @@ mod root {
                 if prepared_past_unknown_from.is_some() {
                     table_writer.write_entry::<u32>(6);
                 }
+                if prepared_doubt_before.is_some() {
+                    table_writer.write_entry::<u32>(8);
+                }
                 if prepared_state.is_some() {
                     table_writer.write_entry::<self::CopyState>(0);
                 }
                 if prepared_past_unknown.is_some() {
                     table_writer.write_entry::<bool>(5);
+                }
+                if prepared_doubt.is_some() {
+                    table_writer.write_entry::<u8>(7);
                 }
 
                 unsafe {
@@ -19342,6 +19358,11 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_past_unknown_from);
                         }
+                        if let ::core::option::Option::Some(prepared_doubt_before) =
+                            prepared_doubt_before
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_doubt_before);
+                        }
                         if let ::core::option::Option::Some(prepared_state) = prepared_state {
                             object_writer.write::<_, _, 1>(&prepared_state);
                         }
@@ -19349,6 +19370,9 @@ mod root {
                             prepared_past_unknown
                         {
                             object_writer.write::<_, _, 1>(&prepared_past_unknown);
+                        }
+                        if let ::core::option::Option::Some(prepared_doubt) = prepared_doubt {
+                            object_writer.write::<_, _, 1>(&prepared_doubt);
                         }
                     });
                 }
@@ -19389,6 +19413,8 @@ mod root {
                     &self.past,
                     self.past_unknown,
                     self.past_unknown_from,
+                    self.doubt,
+                    self.doubt_before,
                 )
             }
         }
@@ -19535,6 +19561,54 @@ mod root {
         }
 
         impl<T0, T1, T2, T3, T4, T5, T6> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)> {
+            /// Setter for the [`doubt` field](CopyInfo#structfield.doubt).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn doubt<T7>(self, value: T7) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)>
+            where
+                T7: ::planus::WriteAsDefault<u8, u8>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6) = self.0;
+                CopyInfoBuilder((v0, v1, v2, v3, v4, v5, v6, value))
+            }
+
+            /// Sets the [`doubt` field](CopyInfo#structfield.doubt) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn doubt_as_default(
+                self,
+            ) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, ::planus::DefaultValue)> {
+                self.doubt(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7)> {
+            /// Setter for the [`doubt_before` field](CopyInfo#structfield.doubt_before).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn doubt_before<T8>(
+                self,
+                value: T8,
+            ) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
+            where
+                T8: ::planus::WriteAsDefault<u32, u32>,
+            {
+                let (v0, v1, v2, v3, v4, v5, v6, v7) = self.0;
+                CopyInfoBuilder((v0, v1, v2, v3, v4, v5, v6, v7, value))
+            }
+
+            /// Sets the [`doubt_before` field](CopyInfo#structfield.doubt_before) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn doubt_before_as_default(
+                self,
+            ) -> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, ::planus::DefaultValue)>
+            {
+                self.doubt_before(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2, T3, T4, T5, T6, T7, T8> CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [CopyInfo].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<CopyInfo>
@@ -19553,8 +19627,10 @@ mod root {
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
             T6: ::planus::WriteAsDefault<u32, u32>,
+            T7: ::planus::WriteAsDefault<u8, u8>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAs<::planus::Offset<CopyInfo>>
-            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
 
@@ -19572,8 +19648,10 @@ mod root {
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
             T6: ::planus::WriteAsDefault<u32, u32>,
+            T7: ::planus::WriteAsDefault<u8, u8>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
         > ::planus::WriteAsOptional<::planus::Offset<CopyInfo>>
-            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             type Prepared = ::planus::Offset<CopyInfo>;
 
@@ -19594,12 +19672,15 @@ mod root {
             T4: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::PastInterval>]>>,
             T5: ::planus::WriteAsDefault<bool, bool>,
             T6: ::planus::WriteAsDefault<u32, u32>,
-        > ::planus::WriteAsOffset<CopyInfo> for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6)>
+            T7: ::planus::WriteAsDefault<u8, u8>,
+            T8: ::planus::WriteAsDefault<u32, u32>,
+        > ::planus::WriteAsOffset<CopyInfo>
+            for CopyInfoBuilder<(T0, T1, T2, T3, T4, T5, T6, T7, T8)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CopyInfo> {
-                let (v0, v1, v2, v3, v4, v5, v6) = &self.0;
-                CopyInfo::create(builder, v0, v1, v2, v3, v4, v5, v6)
+                let (v0, v1, v2, v3, v4, v5, v6, v7, v8) = &self.0;
+                CopyInfo::create(builder, v0, v1, v2, v3, v4, v5, v6, v7, v8)
             }
         }
 
@@ -19663,6 +19744,20 @@ mod root {
                     self.0.access(6, "CopyInfo", "past_unknown_from")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`doubt` field](CopyInfo#structfield.doubt).
+            #[inline]
+            pub fn doubt(&self) -> ::planus::Result<u8> {
+                ::core::result::Result::Ok(self.0.access(7, "CopyInfo", "doubt")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`doubt_before` field](CopyInfo#structfield.doubt_before).
+            #[inline]
+            pub fn doubt_before(&self) -> ::planus::Result<u32> {
+                ::core::result::Result::Ok(
+                    self.0.access(8, "CopyInfo", "doubt_before")?.unwrap_or(0),
+                )
+            }
         }
 
         impl<'a> ::core::fmt::Debug for CopyInfoRef<'a> {
@@ -19677,6 +19772,8 @@ mod root {
                 }
                 f.field("past_unknown", &self.past_unknown());
                 f.field("past_unknown_from", &self.past_unknown_from());
+                f.field("doubt", &self.doubt());
+                f.field("doubt_before", &self.doubt_before());
                 f.finish()
             }
         }
@@ -19700,6 +19797,8 @@ mod root {
                     past_unknown_from: ::core::convert::TryInto::try_into(
                         value.past_unknown_from()?,
                     )?,
+                    doubt: ::core::convert::TryInto::try_into(value.doubt()?)?,
+                    doubt_before: ::core::convert::TryInto::try_into(value.doubt_before()?)?,
                 })
             }
         }
@@ -19773,7 +19872,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:264`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:268`
         #[derive(
             Clone,
             Debug,
@@ -20234,7 +20333,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:267`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:271`
         #[derive(
             Clone,
             Debug,
@@ -20489,7 +20588,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:268`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:272`
         #[derive(
             Clone,
             Debug,
@@ -20795,7 +20894,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:271`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:275`
         #[derive(
             Clone,
             Debug,
@@ -21043,7 +21142,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:273`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:277`
         #[derive(
             Clone,
             Debug,
@@ -21325,7 +21424,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:275`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:279`
         #[derive(
             Clone,
             Debug,
@@ -21754,7 +21853,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:286`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:290`
         #[derive(
             Clone,
             Debug,
@@ -22053,7 +22152,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:290`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:294`
         #[derive(
             Clone,
             Debug,
@@ -22443,7 +22542,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:297`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:301`
         #[derive(
             Clone,
             Debug,
@@ -22835,7 +22934,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:299`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:303`
         #[derive(
             Clone,
             Debug,
@@ -24189,7 +24288,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:330`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:334`
         #[derive(
             Clone,
             Debug,
@@ -24548,7 +24647,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:331`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:335`
         #[derive(
             Clone,
             Debug,
@@ -24938,7 +25037,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:332`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:336`
         #[derive(
             Clone,
             Debug,
@@ -25321,7 +25420,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:336`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:340`
         #[derive(
             Clone,
             Debug,
@@ -25888,7 +25987,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:348`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:352`
         #[derive(
             Clone,
             Debug,
@@ -26330,7 +26429,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:349`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:353`
         #[derive(
             Clone,
             Debug,
@@ -26876,7 +26975,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:361`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:365`
         #[derive(
             Clone,
             Debug,
@@ -27173,7 +27272,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:370`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:374`
         #[derive(
             Clone,
             Debug,
@@ -27518,7 +27617,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:373`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:377`
         #[derive(
             Clone,
             Debug,
@@ -28632,7 +28731,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:396`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:400`
         #[derive(
             Clone,
             Debug,
@@ -29395,7 +29494,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:398`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:402`
         #[derive(
             Clone,
             Debug,
@@ -29672,7 +29771,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:400`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:404`
         #[derive(
             Clone,
             Debug,
@@ -30111,7 +30210,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:402`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:406`
         #[derive(
             Clone,
             Debug,
@@ -30510,7 +30609,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:405`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:409`
         #[derive(
             Clone,
             Debug,
@@ -31458,7 +31557,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:422`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:426`
         #[derive(
             Clone,
             Debug,
@@ -32136,7 +32235,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:437`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:441`
         #[derive(
             Clone,
             Debug,

@@ -5,11 +5,13 @@
 //! (`super::replication`). Bytes of objects are in the data segment. docs/formats.md
 
 pub mod chunks;
+mod doubt;
 mod excerpt;
 mod losses;
 
 pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Digest, Look, Place, Seen, SeenObject};
+pub use doubt::{Doubt, Lack};
 pub use excerpt::{Excerpt, Part, Wanted};
 pub use losses::LostValue;
 
@@ -146,6 +148,7 @@ pub struct CopyInfo {
     pub past_unknown: bool,
     /// All unknown epochs are this one or later. Releases up to 0.5.0 send 0.
     pub past_unknown_from: Epoch,
+    pub doubt: Option<Doubt>,
 }
 
 /// Part of one object on its way to a member. The first chunk replaces what is there, unless it says that
@@ -756,7 +759,20 @@ fn put_copy(b: &mut Builder, info: &CopyInfo) -> Offset<schema::CopyInfo> {
     let (head, tail) = (version_to_table(info.head), version_to_table(info.tail));
     let started = info.last_started.0;
     let unknown_from = info.past_unknown_from.0;
-    schema::CopyInfo::create(b, state, started, head, tail, past, info.past_unknown, unknown_from)
+    let (lack, before) = info.doubt.map_or((0, 0), |doubt| (doubt.lack as u8, doubt.before.0));
+    let unknown = info.past_unknown;
+    schema::CopyInfo::create(
+        b,
+        state,
+        started,
+        head,
+        tail,
+        past,
+        unknown,
+        unknown_from,
+        lack,
+        before,
+    )
 }
 
 /// Reads a FlatBuffer. Its offsets may name the same bytes many times; taking each item from what
@@ -990,6 +1006,7 @@ impl<'a> Front<'a> {
             past: self.list(t.past(), Self::interval)?,
             past_unknown: self.value(t.past_unknown())?,
             past_unknown_from: Epoch(self.value(t.past_unknown_from())?),
+            doubt: Doubt::from_numbers(self.value(t.doubt())?, self.value(t.doubt_before())?),
         })
     }
 

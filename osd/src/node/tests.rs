@@ -308,7 +308,9 @@ impl World {
                 self.told_place = (boot.crush_location.clone(), boot.crush_stays);
                 self.map.epoch = self.map.epoch.next();
                 self.map.state[0] = osd_state::EXISTS | osd_state::UP;
-                self.map.info[0].up_from = self.map.epoch;
+                // This monitor notes no `up_thru`, so the OSD counts as alive in all its intervals.
+                (self.map.info[0].up_from, self.map.info[0].up_thru) =
+                    (self.map.epoch, Epoch(u32::MAX));
                 self.map.addrs[0].client = boot.public_addrs.clone();
                 self.map.addrs[0].cluster = boot.cluster_addrs;
                 self.send_map(fx);

@@ -1,6 +1,7 @@
 //! The first half of peering: which OSDs to query, whose log is authoritative, and which OSDs should serve. [`Survey`] only
 //! draws conclusions, and `peering.rs` acts on them.
 
+use super::doubt::Lack;
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
@@ -31,6 +32,42 @@ fn was_there(copy: &CopyInfo, interval: &PastInterval) -> bool {
     copy.last_started > Epoch(0) || copy.past.intervals.iter().any(overlaps)
 }
 
+/// What the copy may have lost of `interval`.
+fn lack_in(copy: &CopyInfo, interval: &PastInterval) -> Option<Lack> {
+    copy.doubt.filter(|doubt| interval.first < doubt.before).map(|doubt| doubt.lack)
+}
+
+/// The copy with the authoritative log, and the proof that other logs may be cut back to it: each
+/// interval has a witness, or nothing more is to be learned of it. Only a [`Survey`] makes one.
+#[derive(Debug)]
+pub(super) struct Authority {
+    osd: OsdId,
+    copy: CopyInfo,
+}
+
+impl Authority {
+    pub fn osd(&self) -> OsdId {
+        self.osd
+    }
+    pub fn copy(&self) -> &CopyInfo {
+        &self.copy
+    }
+}
+
+/// What follows from the replies so far.
+#[derive(Debug)]
+pub(super) enum Conclusion {
+    /// These OSDs have yet to reply.
+    Ask(Vec<OsdId>),
+    /// An OSD that cannot reply may have the only copy of an acknowledged write.
+    Blocked,
+    /// The PG has served, and no OSD has a copy.
+    NoCopy,
+    /// The best copy is that of this OSD, but it is missing objects or another may have newer ones.
+    Damaged(OsdId),
+    Whole(Authority),
+}
+
 /// What a peering primary knows: its own copy, and the replies so far.
 #[derive(Clone, Copy)]
 pub(super) struct Survey<'a> {
@@ -39,6 +76,28 @@ pub(super) struct Survey<'a> {
 }
 
 impl Survey<'_> {
+    /// Chooses the authoritative log if that is possible. `damaged` has had a read error.
+    pub(super) fn conclude(self, view: &dyn MapView, damaged: Option<OsdId>) -> Conclusion {
+        let mut silent = Vec::from_iter(self.wanted(view));
+        silent.retain(|osd| !self.peering.replies.contains_key(osd));
+        if !silent.is_empty() {
+            return Conclusion::Ask(silent);
+        }
+        if !self.blocked_by(view).is_empty() {
+            return Conclusion::Blocked;
+        }
+
+        let (osd, copy) = self.best_copy(damaged);
+        if copy.state != CopyState::Complete || !self.irreplaceable().is_empty() {
+            return Conclusion::Damaged(osd);
+        }
+        let is_blank = self.knowledge().started == Epoch(0) && copy.head.version == 0;
+        if is_blank && view.has_served(self.local.id) {
+            return Conclusion::NoCopy;
+        }
+        Conclusion::Whole(Authority { osd, copy })
+    }
+
     pub(super) fn knowledge(self) -> Knowledge {
         let own = (&self.local.info.last_started, &self.local.info.past);
         let others = self.peering.replies.values().flatten().map(|i| (&i.last_started, &i.past));
@@ -81,7 +140,7 @@ impl Survey<'_> {
     }
 
     /// The OSDs that must reply before the authoritative log can be chosen.
-    pub(super) fn wanted(self, view: &dyn MapView) -> BTreeSet<OsdId> {
+    fn wanted(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let past = self.knowledge().past;
         let mut wanted: BTreeSet<OsdId> =
             past.intervals.iter().flat_map(|i| i.acting.clone()).collect();
@@ -103,17 +162,49 @@ impl Survey<'_> {
         wanted
     }
 
-    /// The intervals that may have acknowledged writes which no available complete copy has.
-    pub(super) fn in_doubt(self) -> Vec<PastInterval> {
+    /// The past intervals whose witnesses pass `test`, which gets what each of those may lack.
+    fn intervals_where(self, test: impl Fn(&[Option<Lack>]) -> bool) -> Vec<PastInterval> {
         let (Knowledge { started, mut past }, copies) = (self.knowledge(), self.copies());
         past.intervals.retain(|interval| {
-            !copies.iter().any(|(osd, copy)| match interval.first <= started {
+            let witnesses = copies.iter().filter(|(osd, copy)| match interval.first <= started {
                 true => is_whole_since(copy, started),
                 // A member that was not activated in it shows that it never served.
                 false => interval.acting.contains(osd) && was_there(copy, interval),
-            })
+            });
+            let lacks = witnesses.map(|(_, copy)| lack_in(copy, interval));
+            test(&Vec::from_iter(lacks.filter(|lack| *lack != Some(Lack::Objects))))
         });
         past.intervals
+    }
+
+    /// The intervals that may have acknowledged writes which no available complete copy has.
+    fn in_doubt(self) -> Vec<PastInterval> {
+        self.intervals_where(|witnesses| witnesses.is_empty())
+    }
+
+    /// The intervals whose only witness may have lost its last writes. Two such witnesses suffice,
+    /// because power cuts tear many journals, and corruption would have to strike both.
+    fn unconfirmed(self) -> Vec<PastInterval> {
+        self.intervals_where(|witnesses| witnesses == [Some(Lack::LastWrites)])
+    }
+
+    /// The intervals for whose other members the PG waits.
+    pub(super) fn unproven(self) -> impl Iterator<Item = PastInterval> {
+        self.in_doubt().into_iter().chain(self.unconfirmed())
+    }
+
+    /// The copies that lack unknown objects, and may have acknowledged writes that no whole one has.
+    fn irreplaceable(self) -> Vec<OsdId> {
+        let mut copies = self.copies();
+        let started = self.knowledge().started;
+        let has_whole =
+            started > Epoch(0) && copies.iter().any(|(_, copy)| is_whole_since(copy, started));
+        copies.retain(|(osd, copy)| {
+            copy.doubt.is_some_and(|doubt| doubt.lack == Lack::Objects)
+                && (copy.last_started == started && !has_whole
+                    || self.in_doubt().iter().any(|interval| interval.acting.contains(osd)))
+        });
+        copies.into_iter().map(|(osd, _)| osd).collect()
     }
 
     /// Whether the replies of `interval` waited for recovery targets, because its acting set was below `min_size`.
@@ -135,14 +226,13 @@ impl Survey<'_> {
             }
             targets
         };
-        self.in_doubt().into_iter().filter(left).flat_map(targets).collect()
+        self.unproven().filter(left).flat_map(targets).collect()
     }
 
     /// The OSDs that are down or cannot load their copy, are not marked lost, and may have the only copy of an acknowledged write.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
-        let mut down: BTreeSet<OsdId> =
-            self.in_doubt().into_iter().flat_map(|i| i.acting).collect();
+        let mut down: BTreeSet<OsdId> = self.unproven().flat_map(|i| i.acting).collect();
         if known.past.unknown {
             // An OSD that has been down in all unknown epochs has no writes of them.
             down.extend(view.osds().into_iter().filter(|osd| match known.started {
@@ -159,12 +249,13 @@ impl Survey<'_> {
     }
 
     /// The copy with the authoritative log. It is complete, unless all complete copies of the last interval are lost.
-    pub(super) fn best_copy(self, damaged: Option<OsdId>) -> (OsdId, CopyInfo) {
+    fn best_copy(self, damaged: Option<OsdId>) -> (OsdId, CopyInfo) {
         let (Knowledge { started, past }, copies) = (self.knowledge(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
         // Recovery targets have writes of intervals in which they were not activated.
-        let first_in_doubt = self.in_doubt().iter().map(|interval| interval.first).min();
+        let with_targets = self.unconfirmed().into_iter().filter(|i| self.counted_targets(i));
+        let first_in_doubt = self.in_doubt().into_iter().chain(with_targets).map(|i| i.first).min();
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),
             // An interval that began in a trimmed epoch is recorded with a later one.
@@ -174,6 +265,7 @@ impl Survey<'_> {
             }
             _ => first_in_doubt,
         };
+        let irreplaceable = self.irreplaceable();
         let counts = |copy: &CopyInfo| {
             let is_newer = lost_from.is_some_and(|first| copy.head.epoch >= first.0);
             is_whole_since(copy, started) || is_newer || usual.is_none()
@@ -181,14 +273,16 @@ impl Survey<'_> {
         let rank = |(osd, copy): &(OsdId, CopyInfo)| {
             // An outdated copy ranks above an unfinished backfill, which may have few objects. An empty copy does not.
             let has_all = copy.state != CopyState::Incomplete && copy.head.version > 0;
+            let is_partial = irreplaceable.contains(osd);
             let is_whole = copy.state == CopyState::Complete;
             // If no interval is lost, each candidate has every acknowledged write, so a damaged one can be avoided.
             let is_enough = lost_from.is_none() && usual.is_some();
             let is_avoided = is_enough && damaged == Some(*osd);
             (
                 !is_avoided,
-                has_all,
+                has_all || is_partial,
                 copy.head,
+                !is_partial,
                 is_whole,
                 *osd == self.local.me,
                 self.local.info.mapping.contains(*osd),
@@ -196,7 +290,7 @@ impl Survey<'_> {
         };
         copies
             .into_iter()
-            .filter(|(_, copy)| counts(copy))
+            .filter(|(osd, copy)| counts(copy) || irreplaceable.contains(osd))
             .max_by_key(rank)
             .expect("there is our own")
     }
@@ -229,9 +323,10 @@ impl Survey<'_> {
     /// overwrite them.
     pub(super) fn has_damaged_witness(self) -> bool {
         let in_doubt = self.in_doubt();
-        self.copies().iter().any(|(osd, copy)| {
+        let has_lost_log = |(osd, copy): &(OsdId, CopyInfo)| {
             copy.state == CopyState::Incomplete && in_doubt.iter().any(|i| i.acting.contains(osd))
-        })
+        };
+        self.copies().iter().any(has_lost_log) || !self.irreplaceable().is_empty()
     }
 
     /// The time at which the read leases have expired of those members of earlier intervals that have not replied.
@@ -258,9 +353,9 @@ impl Survey<'_> {
     pub(super) fn better_acting(
         &self,
         view: &dyn MapView,
-        authority: &CopyInfo,
+        authority: &Authority,
     ) -> Option<Vec<OsdId>> {
-        let mapping = &self.local.info.mapping;
+        let (mapping, authority) = (&self.local.info.mapping, authority.copy());
         // An empty PG needs no recovery.
         if authority.head.version == 0 {
             return None;

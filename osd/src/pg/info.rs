@@ -1,5 +1,6 @@
 //! The persistent state of a PG apart from its log and objects. It is stored in the PG's meta object.
 
+use super::doubt::Doubt;
 use super::interval::{Mapping, PastIntervals};
 use messenger::messages::peer;
 pub use messenger::messages::peer::CopyState;
@@ -14,6 +15,7 @@ pub struct CopyInfo {
     pub head: EVersion,
     pub tail: EVersion,
     pub past: PastIntervals,
+    pub doubt: Option<Doubt>,
 }
 
 impl From<peer::CopyInfo> for CopyInfo {
@@ -26,24 +28,25 @@ impl From<peer::CopyInfo> for CopyInfo {
             past,
             past_unknown,
             past_unknown_from,
+            doubt,
         } = info;
         let past = PastIntervals {
             intervals: past,
             unknown: past_unknown,
             unknown_from: past_unknown_from,
         };
-        Self { state, last_started, head, tail, past }
+        Self { state, last_started, head, tail, past, doubt }
     }
 }
 impl From<CopyInfo> for peer::CopyInfo {
     fn from(info: CopyInfo) -> Self {
-        let CopyInfo { state, last_started, head, tail, past } = info;
+        let CopyInfo { state, last_started, head, tail, past, doubt } = info;
         let PastIntervals {
             intervals: past,
             unknown: past_unknown,
             unknown_from: past_unknown_from,
         } = past;
-        Self { state, last_started, head, tail, past, past_unknown, past_unknown_from }
+        Self { state, last_started, head, tail, past, past_unknown, past_unknown_from, doubt }
     }
 }
 
@@ -162,6 +165,7 @@ mod tests {
                 head: EVersion { epoch: 3, version: 9 },
                 tail: EVersion { epoch: 2, version: 4 },
                 past: past.clone(),
+                doubt: Doubt::from_numbers(1, 8),
             };
             assert_eq!(CopyInfo::from(peer::CopyInfo::from(copy.clone())), copy);
             let info = PgInfo {

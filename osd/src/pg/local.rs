@@ -5,10 +5,11 @@
 //!
 //! A copy that is backfilled *keeps* its objects, and an object that is the same on the primary is not sent. So a
 //! backfill that a new interval interrupts continues where it was. Objects whose transfer has begun and not ended are
-//! dirty. Primaries of earlier releases do not request this, and then all objects are removed first, which is a *wipe*.
+//! dirty. If nothing is known of a copy's objects, all are removed first, which is a *wipe*.
 
 use super::changed::{Changed, Pulled};
 use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
+use super::doubt::Doubt;
 use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
@@ -35,6 +36,7 @@ pub struct LocalCopy {
     pub executed: Executed,
     pub(super) changed: Changed,
     pub(super) dirty: Dirty,
+    pub(super) doubt: Option<Doubt>,
     /// On a recovery target, the objects whose transfer has begun and has missed no write.
     pub(super) arriving: BTreeSet<HObject>,
     /// The objects that are about to be replaced and are not in the dirty set yet.
@@ -71,6 +73,7 @@ impl LocalCopy {
             log,
             executed: Executed::default(),
             dirty,
+            doubt: None,
             arriving: BTreeSet::new(),
             to_prepare: Vec::new(),
             former_osds: Vec::new(),
@@ -152,6 +155,7 @@ impl LocalCopy {
             head: self.log.head(),
             tail: self.log.tail(),
             past: self.info.past.clone(),
+            doubt: self.doubt,
         }
     }
 
@@ -239,6 +243,7 @@ impl LocalCopy {
         self.kept_head = None;
         self.to_prepare = Vec::new();
         let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
+        self.end_doubt(&mut meta);
         meta.push(self.keep_change(kept));
         meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
         self.executed = Executed::default();
@@ -321,6 +326,7 @@ impl LocalCopy {
     ) -> Vec<MetaChange> {
         let mut meta = self.take_log(keep, reset, entries, pulled);
         meta.extend(self.dirty.clear());
+        self.end_doubt(&mut meta);
         if self.kept.is_some() {
             meta.push(self.keep_change(false));
         }

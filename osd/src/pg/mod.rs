@@ -14,6 +14,7 @@ mod acks;
 mod authority;
 pub mod changed;
 mod dirty;
+pub mod doubt;
 pub mod executed;
 pub mod fence;
 mod in_flight;
@@ -39,9 +40,9 @@ mod unfound;
 mod world;
 
 use bytes::Bytes;
-use changed::Changed;
 use dirty::Dirty;
 pub use dirty::{DIRTY_PREFIX, Dirt, spare_of};
+use doubt::Lack;
 use in_flight::Writes;
 use info::{CopyState, PgInfo};
 use interval::{Mapping, PastIntervals, same_interval};
@@ -127,6 +128,8 @@ pub trait MapView {
     fn booted(&self) -> bool;
     /// Down since before the pool was created.
     fn died_before_pool(&self, osd: OsdId, pool: PoolId) -> bool;
+    /// Whether the monitors have recorded that the PG has served.
+    fn has_served(&self, pg: PgId) -> bool;
 }
 
 #[derive(Debug)]
@@ -402,15 +405,24 @@ pub enum PgState {
     ActiveClean,
 }
 
+/// What is known of a PG of which an OSD creates a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Creation {
+    /// Its pool was created in this epoch, so no other OSD can have a copy either.
+    InNewPool,
+    InOldPool,
+    /// The store has the objects of an earlier copy, whose info is lost.
+    OverRemains,
+}
+
 impl Pg {
-    /// A PG that has no copy here yet. `known_new`: the pool was created with the map before, so
-    /// no other OSD can have one either.
+    /// A PG that has no copy here yet.
     pub fn create(
         id: PgId,
         me: OsdId,
         now: Instant,
         view: &dyn MapView,
-        known_new: bool,
+        creation: Creation,
         fx: &mut Vec<Effect>,
     ) -> Option<Self> {
         let mapping = view.mapping(id)?;
@@ -422,12 +434,18 @@ impl Pg {
             last_user_version: 0,
             since: view.epoch(),
             mapping,
-            past: PastIntervals { unknown: !known_new, ..PastIntervals::default() },
+            past: PastIntervals {
+                unknown: creation != Creation::InNewPool,
+                ..PastIntervals::default()
+            },
         };
         let mut pg = Self::of(LocalCopy::new(id, me, info, PgLog::default(), Dirty::default()));
         pg.local.epoch = view.epoch();
         pg.tenure.known_since = view.epoch();
         pg.local.former_osds = view.former_osds(id);
+        if creation == Creation::OverRemains {
+            fx.push(Effect::meta(vec![pg.local.raise_doubt(Lack::Objects)], Token::Nothing));
+        }
         pg.local.persist_info(Token::Nothing, fx);
         pg.start_interval(now, view, fx);
         Some(pg)
@@ -679,6 +697,9 @@ impl Pg {
             self.local.wipe(fx);
             return;
         };
+        if view.booted() {
+            self.local.date_doubt(view.epoch(), fx);
+        }
         self.note_departed(view);
         let last = self.local.epoch;
         self.local.epoch = self.local.epoch.max(view.epoch());

@@ -23,7 +23,7 @@
 //! If all complete copies are lost, the OSD with the best remaining copy becomes the primary, and the objects that it
 //! is missing are *unfound* (`unfound.rs`). A PG with such objects runs a `Search` for them between stages 3 and 4.
 
-use super::authority::Survey;
+use super::authority::{Authority, Conclusion, Survey};
 use super::changed::Pulled;
 use super::executed::Executed;
 use super::info::{CopyInfo, CopyState};
@@ -64,6 +64,8 @@ pub(super) enum Step {
     OldLease,
     /// No complete copy is left. Ours is the best, but cannot serve until the operator gives up its missing objects.
     Unfound,
+    /// The PG has served and no copy is left. It starts empty only after `osd force-create-pg`.
+    NoCopy,
     /// The primary has requested a `pg_temp`, and waits for the map that has it.
     Lending,
     /// The primary waits for the authoritative log, and repeats `request`.
@@ -110,7 +112,7 @@ impl Peering {
 
     pub(super) fn state(&self) -> PgState {
         match self.step {
-            Step::Blocked | Step::Unfound => PgState::Down,
+            Step::Blocked | Step::Unfound | Step::NoCopy => PgState::Down,
             Step::Own { .. } | Step::Members(_) => PgState::Recovering,
             _ => PgState::Peering,
         }
@@ -121,7 +123,10 @@ impl Peering {
     }
     /// Whether replies to queries can still change the choice of the authoritative log.
     pub(super) fn is_asking(&self) -> bool {
-        matches!(self.step, Step::Info | Step::Blocked | Step::OldLease | Step::Unfound)
+        matches!(
+            self.step,
+            Step::Info | Step::Blocked | Step::OldLease | Step::Unfound | Step::NoCopy
+        )
     }
 }
 
@@ -130,7 +135,8 @@ impl Peering {
 pub struct Awaited {
     /// The acting sets of the past intervals for which it waits. An empty set stands for epochs whose maps were trimmed.
     pub acting_sets: Vec<Vec<OsdId>>,
-    /// The OSDs whose copies were activated with the others, and have since begun to replace an object.
+    /// The OSDs whose copies are no witnesses: they have begun to replace an object since their
+    /// activation, or may have lost something.
     pub in_repair: Vec<OsdId>,
 }
 
@@ -192,6 +198,7 @@ impl Pg {
             Step::Info => "Peering/GetInfo",
             Step::Blocked => "Peering/Down",
             Step::Unfound => "Peering/Unfound",
+            Step::NoCopy => "Peering/NoCopy",
             Step::OldLease => "Peering/WaitReadable",
             Step::Lending => "Peering/WaitActingChange",
             Step::AuthorityLog { .. } => "Peering/GetLog",
@@ -249,42 +256,40 @@ impl Pg {
         if !p.is_asking() {
             return;
         }
-        let wanted = p.survey(&self.local).wanted(view);
-        let missing: Vec<OsdId> =
-            wanted.iter().copied().filter(|o| !p.replies.contains_key(o)).collect();
-        let blocked = missing.is_empty() && !p.survey(&self.local).blocked_by(view).is_empty();
-        let lease_over = p.survey(&self.local).old_leases_end(view, self.interval_began) <= now;
+        let survey = p.survey(&self.local);
+        let is_lease_over = survey.old_leases_end(view, self.interval_began) <= now;
+        let conclusion = survey.conclude(view, self.damaged.map(|(osd, _)| osd));
+
         let p = self.peering().expect("the role was just looked at");
-        for osd in &missing {
-            if p.asked.insert(*osd) {
-                fx.push(Effect::Send { to: *osd, body: Body::Query });
+        p.step = match conclusion {
+            Conclusion::Ask(silent) => {
+                let unasked = silent.into_iter().filter(|osd| p.asked.insert(*osd));
+                fx.extend(unasked.map(|to| Effect::Send { to, body: Body::Query }));
+                Step::Info
             }
-        }
-        p.step = if blocked {
-            Step::Blocked
-        } else if !missing.is_empty() {
-            Step::Info
-        } else if !lease_over {
-            Step::OldLease
-        } else {
-            self.choose_authority(view, fx);
-            return;
+            Conclusion::Blocked => Step::Blocked,
+            _ if !is_lease_over => Step::OldLease,
+            Conclusion::NoCopy => Step::NoCopy,
+            Conclusion::Damaged(holder) => return self.on_no_whole_copy(view, holder, fx),
+            Conclusion::Whole(authority) => return self.follow_authority(view, &authority, fx),
         };
     }
 
-    /// Selects the authoritative log, and goes on with this acting set or requests a better one.
-    pub(super) fn choose_authority(&mut self, view: &dyn MapView, fx: &mut Vec<Effect>) {
+    /// Goes on with the authoritative log in this acting set, or requests a better one.
+    fn follow_authority(
+        &mut self,
+        view: &dyn MapView,
+        authority: &Authority,
+        fx: &mut Vec<Effect>,
+    ) {
         let me = self.local.me;
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
-        let (best, authority) = p.survey(&self.local).best_copy(self.damaged.map(|(osd, _)| osd));
-        if authority.state != CopyState::Complete {
-            return self.on_no_whole_copy(view, best, fx);
-        }
-        if let Some(acting) = p.survey(&self.local).better_acting(view, &authority) {
+        if let Some(acting) = p.survey(&self.local).better_acting(view, authority) {
             self.peering().expect("still peering").step = Step::Lending;
             fx.push(Effect::PgTemp { acting });
             return;
         }
+        let (best, authority) = (authority.osd(), authority.copy());
         self.search = Search::among(view, me, &self.local.log);
         // Copies that were activated together have one history, so ours can continue if it reaches the other's tail.
         let continues = self.local.info.state == CopyState::Complete
@@ -714,10 +719,10 @@ impl Pg {
         let survey = (p.state() == PgState::Down).then(|| p.survey(&self.local))?;
         let known = survey.knowledge();
         let unknown = known.past.unknown.then(Vec::new);
-        let acting_sets = survey.in_doubt().into_iter().map(|i| i.acting).chain(unknown).collect();
+        let acting_sets = survey.unproven().map(|i| i.acting).chain(unknown).collect();
         let in_repair = survey.copies().into_iter().filter_map(|(osd, copy)| {
-            (copy.state == CopyState::Recovering && copy.last_started == known.started)
-                .then_some(osd)
+            let repairs = copy.state == CopyState::Recovering && copy.last_started == known.started;
+            (repairs || copy.doubt.is_some()).then_some(osd)
         });
         Some(Awaited { acting_sets, in_repair: in_repair.collect() })
     }
@@ -725,6 +730,11 @@ impl Pg {
     /// Whether this primary serves no writes until the operator gives up the unfound objects with `mark_unfound_lost`.
     pub fn awaits_verdict(&self) -> bool {
         matches!(&self.role, Role::Primary(Primary::Peering(p)) if matches!(p.step, Step::Unfound))
+    }
+
+    /// Whether this primary waits for `osd force-create-pg`, because no OSD has a copy.
+    pub fn has_no_copy(&self) -> bool {
+        matches!(&self.role, Role::Primary(Primary::Peering(p)) if matches!(p.step, Step::NoCopy))
     }
 
     /// The unfound objects, if there are any. The list is incomplete for a copy whose backfill had not ended.
@@ -745,7 +755,7 @@ impl Pg {
             && self.local.dirty.iter().all(|unfound| unfound.hash != object.hash)
     }
 
-    /// Handles the case that the best remaining copy, that of `holder`, is not complete.
+    /// Handles the case that the best remaining copy, that of `holder`, may be missing something.
     fn on_no_whole_copy(&mut self, view: &dyn MapView, holder: OsdId, fx: &mut Vec<Effect>) {
         if holder != self.local.me {
             return self.yield_to(holder, fx);
@@ -894,7 +904,7 @@ impl Pg {
         self.tick_surplus_scan(fx);
         let Some(p) = self.peering() else { return };
         match &mut p.step {
-            Step::Info | Step::Blocked | Step::OldLease | Step::Unfound => {
+            Step::Info | Step::Blocked | Step::OldLease | Step::Unfound | Step::NoCopy => {
                 p.asked.clear();
                 fx.extend(
                     p.unreadable.iter().map(|to| Effect::Send { to: *to, body: Body::Query }),
@@ -902,7 +912,10 @@ impl Pg {
                 self.poll(now, view, fx);
             }
             // The OSDs of the requested `pg_temp` may have gone down, so the choice is made again.
-            Step::Lending => self.choose_authority(view, fx),
+            Step::Lending => {
+                p.step = Step::Info;
+                self.poll(now, view, fx);
+            }
             Step::Search => self.step_search(fx),
             Step::AuthorityLog { from, request } => {
                 fx.push(Effect::Send { to: *from, body: (**request).clone() });

@@ -76,6 +76,7 @@ impl LocalCopy {
             executed,
             complete: self.complete,
             durable: self.durable,
+            doubt: self.doubt,
             kept: self.kept,
             keeps_next: self.keeps_next,
             dropping: self.dropping,
@@ -88,6 +89,7 @@ impl LocalCopy {
         let mut theirs: Vec<MetaChange> = pg.log.after(0).map(set_entry).collect();
         theirs.extend(pg.dirty.store_all());
         theirs.extend(pg.executed.store_all());
+        theirs.extend(pg.doubt_change());
         if pg.kept.is_some() {
             theirs.push(pg.keep_change(true));
         }

@@ -311,8 +311,14 @@ mod tests {
         for count in 1..=3 {
             let theirs = log_of(&writes[..count]);
             let (state, head, tail) = (CopyState::Complete, theirs.head(), theirs.tail());
-            let info =
-                CopyInfo { state, last_started: Epoch(1), head, tail, past: Default::default() };
+            let info = CopyInfo {
+                state,
+                last_started: Epoch(1),
+                head,
+                tail,
+                past: Default::default(),
+                doubt: None,
+            };
             let mut source = Source { info, log: &theirs, dirty: BTreeSet::new() };
             let found = source.deliver(&log, Epoch(3)).expect("it was a replica");
             assert!(found.marks().is_empty());

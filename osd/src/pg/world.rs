@@ -5,6 +5,7 @@
 //! [`every`] tries every order of events in a short scenario. [`orders`] tries, in longer ones, every order that
 //! differs from the default in one choice.
 
+mod doubts;
 mod every;
 mod orders;
 mod returns;
@@ -63,6 +64,9 @@ impl MapView for Past<'_> {
     fn died_before_pool(&self, osd: OsdId, pool: PoolId) -> bool {
         self.0.died_before_pool(osd, pool)
     }
+    fn has_served(&self, pg: PgId) -> bool {
+        self.0.has_served(pg)
+    }
 }
 impl MapView for Map {
     fn epoch(&self) -> Epoch {
@@ -96,6 +100,9 @@ impl MapView for Map {
         true
     }
     fn died_before_pool(&self, _: OsdId, _: PoolId) -> bool {
+        false
+    }
+    fn has_served(&self, _: PgId) -> bool {
         false
     }
 }
@@ -330,7 +337,9 @@ impl World {
                 Then::Tell(token) => self.input(osd, Input::Durable(token)),
                 Then::Received(from, since) => {
                     if self.pgs[osd].as_ref().is_some_and(|pg| pg.since() == since) {
-                        let object = txn.object.unwrap();
+                        let (object, mut fx) = (txn.object.unwrap(), Vec::new());
+                        self.pgs[osd].as_mut().unwrap().local.on_last_chunk(&object, &mut fx);
+                        self.perform(osd, fx);
                         self.post(
                             osd,
                             OsdId(from),
@@ -432,6 +441,9 @@ impl World {
         let batches = Vec::from_iter(batches.map(|(k, v)| (k.clone(), v.clone())));
         pg.local.executed = executed::Executed::load(&batches).unwrap();
         pg.local.set_kept(disk.meta.get(KEPT_KEY).map(|mark| &mark[..]));
+        disk.meta
+            .get(doubt::DOUBT_KEY)
+            .inspect(|value| pg.local.set_doubt(doubt::from_stored(value)));
         let mut fx = Vec::new();
         for map in &self.history {
             pg.handle(Instant(1), &Past(map), Input::Map { gap: false }, &mut fx);
@@ -447,7 +459,7 @@ impl World {
         self.up_from[osd] = self.map.0.0 + 1;
         let mut fx = Vec::new();
         let me = OsdId(osd as u32);
-        self.pgs[osd] = Pg::create(ID, me, Instant(1), &self.map, false, &mut fx);
+        self.pgs[osd] = Pg::create(ID, me, Instant(1), &self.map, Creation::InOldPool, &mut fx);
         self.perform(osd, fx);
         self.remap();
     }
@@ -553,7 +565,8 @@ impl World {
         };
         for osd in 0..3 {
             let mut fx = Vec::new();
-            let pg = Pg::create(ID, OsdId(osd as u32), Instant(1), &w.map, true, &mut fx);
+            let pg =
+                Pg::create(ID, OsdId(osd as u32), Instant(1), &w.map, Creation::InNewPool, &mut fx);
             w.pgs[osd] = pg;
             w.perform(osd, fx);
         }
@@ -760,7 +773,8 @@ fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
     let known = w.pgs[1].as_ref().unwrap().local.copy_info();
     for (info, others) in [(Some(known.into()), vec![]), (None, vec![2])] {
         let mut fx = Vec::new();
-        let mut pg = Pg::create(ID, OsdId(0), Instant(1), &w.map, false, &mut fx).unwrap();
+        let mut pg =
+            Pg::create(ID, OsdId(0), Instant(1), &w.map, Creation::InOldPool, &mut fx).unwrap();
         assert_eq!(asked(&mut fx), [1]);
         let answer = Input::Message { from: OsdId(1), epoch: w.map.0, body: Body::Info { info } };
         pg.handle(Instant(1), &w.map, answer, &mut fx);

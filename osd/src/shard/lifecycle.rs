@@ -6,7 +6,7 @@ use super::loader::Late;
 use super::reshape::{self, target_of};
 use crate::backend::Event;
 use crate::context::{Context, Next};
-use crate::pg::{Input as PgInput, MapView};
+use crate::pg::{Creation, Input as PgInput, MapView};
 use maps::fullness::FullRatios;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{PgId, PoolId};
@@ -34,7 +34,11 @@ impl Parts {
         let has_log = |id: &PgId| cx.view.mapping(*id).is_some_and(|mapping| mapping.names(cx.me));
         let absent = mine.iter().copied().filter(|id| self.is_absent(cx, *id));
         for id in absent.filter(has_log).collect::<Vec<_>>() {
-            reshape::create_pg(cx, id, new_pools.contains(&id.pool));
+            let creation = match new_pools.contains(&id.pool) {
+                true => Creation::InNewPool,
+                false => self.loader.creation_of(cx, id),
+            };
+            reshape::create_pg(cx, id, creation);
             self.settle(cx);
         }
         self.requests.copies.resend(cx);
@@ -64,7 +68,7 @@ impl Parts {
             self.resume_wipe(cx, id);
             let target = target_of(cx.view, id);
             if self.is_absent(cx, target) {
-                reshape::create_if_served(cx, target);
+                reshape::create_if_served(cx, target, self.loader.creation_of(cx, target));
                 self.settle(cx);
             }
             self.create_children_of(cx, id);
@@ -103,7 +107,7 @@ impl Parts {
         let waited: Vec<PgId> = all.filter(waited).collect();
         for pg in waited {
             if self.loader.holder_of(cx, pg).is_none() {
-                reshape::create_pg(cx, pg, false);
+                reshape::create_pg(cx, pg, self.loader.creation_of(cx, pg));
                 self.settle(cx);
             }
         }
@@ -145,7 +149,7 @@ impl Parts {
         }
         for id in cx.store.lost.take_uncreated() {
             if self.is_absent(cx, id) {
-                reshape::create_if_served(cx, id);
+                reshape::create_if_served(cx, id, self.loader.creation_of(cx, id));
                 self.settle(cx);
             }
         }

@@ -5,12 +5,13 @@ use super::reshape::target_of;
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
 use crate::inventory::clone_index::COMPLETE_KEY;
+use crate::pg::doubt::{self, DOUBT_KEY, Lack};
 use crate::pg::executed::{EXECUTED_PREFIX, Executed};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
-use crate::pg::{self, MapView, Pg, meta_object};
+use crate::pg::{self, Creation, MapView, Pg, meta_object};
 use bytes::Bytes;
 use seastore::{Miss, MountReport, TxnOp};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use types::enc::Decode;
 use types::time::Now;
@@ -26,13 +27,16 @@ pub(crate) fn osd_object() -> HObject {
 
 /// What the store has of a PG.
 enum Loaded {
-    Whole {
+    Copy {
         pg: Box<Pg>,
+        /// Why it has only its info.
+        log_error: Option<DecodeError>,
         /// Its encoded scrub record.
         record: Option<Bytes>,
         is_indexed: bool,
     },
-    Damaged(DecodeError),
+    /// Objects without a usable info.
+    Remains,
     Nothing,
 }
 
@@ -51,6 +55,10 @@ pub struct Loader {
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
     /// PGs that count as not loaded, because one that they are to be merged with is not.
     unmerged: Vec<PgSlot>,
+    /// PGs of which the store had objects and no usable info.
+    remains: BTreeSet<PgId>,
+    /// The transactions before this token store the doubts that follow from a cut journal.
+    doubts_before: u64,
     stored_map: Option<Bytes>,
 }
 
@@ -163,7 +171,8 @@ impl Loader {
                 shared.store.wait_task(&miss, Task { work: Work::LoadPg(loading), is_logged }, out);
                 return None;
             }
-            Ok(Loaded::Whole { pg, record, is_indexed }) => {
+            Ok(Loaded::Copy { mut pg, log_error, record, is_indexed }) => {
+                self.raise_doubts(shared, &mut pg, log_error, out);
                 let stored = record.map(|record| {
                     Record::from_slice(&record).unwrap_or_else(|error| {
                         out.push(Out::Alarm(format!(
@@ -182,13 +191,53 @@ impl Loader {
                 }
                 shared.pgs.insert(id, slot);
             }
-            Ok(Loaded::Damaged(e)) => {
-                out.push(Out::Alarm(format!("pg {id}: its log cannot be read: {e}")))
+            Ok(Loaded::Remains) => {
+                out.push(Out::Alarm(format!("pg {id}: its info is lost or cannot be decoded")));
+                self.remains.insert(id);
             }
             Ok(Loaded::Nothing) => {}
         }
         shared.store.lost.note_loaded(id);
         self.finish(id, out)
+    }
+
+    /// Stores what a copy that has just been loaded may have lost.
+    fn raise_doubts(
+        &mut self,
+        shared: &mut Shared,
+        pg: &mut Pg,
+        log_error: Option<DecodeError>,
+        out: &mut Vec<Out>,
+    ) {
+        let id = pg.id();
+        let lack = match log_error {
+            Some(error) => {
+                out.push(Out::Alarm(format!("pg {id}: its log cannot be read: {error}")));
+                Lack::Objects
+            }
+            None if shared.store.is_cut() => Lack::LastWrites,
+            None => return,
+        };
+
+        shared.store.submit_for(id, [pg.local.raise_doubt(lack).into_op(meta_object(id).into())]);
+        self.doubts_before = shared.store.take_token();
+    }
+
+    /// Lets the store forget a cut of its journal, once every copy has stored its doubt.
+    pub fn on_tick(&self, shared: &mut Shared) {
+        let has_all = self.mounted && self.unloaded.is_empty();
+        if has_all && shared.store.is_cut() && shared.store.is_durable_before(self.doubts_before) {
+            shared.store.inner_mut().forget_cut();
+        }
+    }
+
+    /// How a copy of a PG in an existing pool is created.
+    pub fn creation_of(&self, cx: &Context<'_>, id: PgId) -> Creation {
+        // The removal of a copy takes its collection, and those objects with it.
+        match self.remains.contains(&id) && cx.store.collections().any(|(pg, _)| pg == id) {
+            true => Creation::OverRemains,
+            false => Creation::InOldPool,
+        }
     }
 
     /// The PG is loaded, or this copy counts as absent.
@@ -286,8 +335,10 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
         *last = Some(Bytes::copy_from_slice(key));
         true
     })?;
+    let doubt = shared.store.omap_get(&meta, DOUBT_KEY)?.map(doubt::from_stored);
     let Some(info) = shared.store.omap_get(&meta, pg::INFO_KEY)? else {
-        return Ok(Loaded::Nothing);
+        let is_partial = doubt.is_some_and(|doubt| doubt.lack == Lack::Objects);
+        return Ok(if is_partial { Loaded::Remains } else { Loaded::Nothing });
     };
     let copy = Bytes::copy_from_slice;
     for (prefix, pairs) in [(pg::DIRTY_PREFIX, &mut *dirty), (EXECUTED_PREFIX, &mut *executed)] {
@@ -297,21 +348,27 @@ fn try_load(shared: &Shared, loading: &mut Loading) -> Result<Loaded, Miss> {
             true
         })?;
     }
-    let mut pg =
-        match Pg::load(loading.pg, shared.me, info, dirty.iter().cloned(), entries.iter().cloned())
-        {
-            Ok(pg) => Box::new(pg),
-            Err(e) => return Ok(Loaded::Damaged(e)),
-        };
-    pg.local.executed = match Executed::load(executed) {
-        Ok(executed) => executed,
-        Err(e) => return Ok(Loaded::Damaged(e)),
+    let (id, me) = (loading.pg, shared.me);
+    let whole = Pg::load(id, me, info, dirty.iter().cloned(), entries.iter().cloned());
+    let whole = whole.and_then(|mut pg| {
+        pg.local.executed = Executed::load(executed)?;
+        Ok(pg)
+    });
+    let (mut pg, log_error) = match whole {
+        Ok(pg) => (pg, None),
+        Err(error) => match Pg::load_without_log(id, me, info) {
+            Ok(pg) => (pg, Some(error)),
+            Err(_) => return Ok(Loaded::Remains),
+        },
     };
+
     pg.local.check_spares(|spare| shared.store.exists(spare))?;
     pg.local.set_kept(shared.store.omap_get(&meta, pg::KEPT_KEY)?);
+    doubt.into_iter().for_each(|doubt| pg.local.set_doubt(doubt));
     let is_indexed = shared.store.omap_get(&meta, COMPLETE_KEY)?.is_some();
-    Ok(Loaded::Whole {
-        pg,
+    Ok(Loaded::Copy {
+        pg: Box::new(pg),
+        log_error,
         record: shared.store.omap_get(&meta, RECORD_KEY)?.map(copy),
         is_indexed,
     })

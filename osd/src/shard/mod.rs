@@ -292,6 +292,8 @@ impl Shard {
     pub fn on_tick(&mut self, now: Now, view: &View, out: &mut Vec<Out>) {
         self.shared.recorder.now = now;
         self.shared.pgs.values_mut().for_each(|pg| pg.local.executed.note_time(now.wall));
+        self.parts.loader.on_tick(&mut self.shared);
+        self.store_mut().confirm_if_idle(now.mono);
         let strays = now.mono >= self.strays_at;
         if strays {
             self.strays_at = now.mono + STRAYS_EVERY;

@@ -240,6 +240,7 @@ fn pg_stat(pg: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> 
         PgState::Active => active_state(pg),
         PgState::Undersized => pg_state::UNDERSIZED | pg_state::DEGRADED | pg_state::PEERED,
         PgState::Down if pg.awaits_verdict() => pg_state::DOWN | pg_state::RECOVERY_UNFOUND,
+        PgState::Down if pg.has_no_copy() => pg_state::DOWN | pg_state::INCOMPLETE,
         PgState::Down => pg_state::DOWN,
         PgState::Sealed => pg_state::PEERED | pg_state::PREMERGE,
         PgState::Recovering if pg.has_too_full_target() => {

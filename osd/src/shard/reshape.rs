@@ -6,7 +6,7 @@ use crate::context::{Context, Out, PgSlot, add_meta_ops};
 use crate::inventory::clone_index::COMPLETE_KEY;
 use crate::map::View;
 use crate::pg::scrub_record::Record;
-use crate::pg::{Child, MapView, Pg, meta_object};
+use crate::pg::{Child, Creation, MapView, Pg, meta_object};
 use crate::request::Watchers;
 use maps::pool::{child_seeds, parent_seed, split_bits};
 use seastore::TxnOp;
@@ -25,13 +25,13 @@ pub fn belongs_here(cx: &Context<'_>, id: PgId) -> bool {
 }
 
 /// Creates a PG that this OSD serves and has no copy of. No later map may come that would do so.
-pub fn create_if_served(cx: &mut Context<'_>, id: PgId) {
+pub fn create_if_served(cx: &mut Context<'_>, id: PgId, creation: Creation) {
     if cx.view.mapping(id).is_some_and(|mapping| mapping.names(cx.me)) {
-        create_pg(cx, id, false);
+        create_pg(cx, id, creation);
     }
 }
 
-pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
+pub fn create_pg(cx: &mut Context<'_>, id: PgId, creation: Creation) {
     if is_merged_here(cx, id) {
         return;
     }
@@ -39,12 +39,12 @@ pub fn create_pg(cx: &mut Context<'_>, id: PgId, known_new: bool) {
         return cx.store.lost.note_uncreated(id);
     }
     let mut fx = Vec::new();
-    let Some(pg) = Pg::create(id, cx.me, cx.now.mono, cx.view, known_new, &mut fx) else {
+    let Some(pg) = Pg::create(id, cx.me, cx.now.mono, cx.view, creation, &mut fx) else {
         return;
     };
     let bits = maps::pool::split_bits(id.seed, pg.mapping().pg_num) as u8;
     // Releases up to 0.5.0 may have left a log without a collection, which must not be loaded again.
-    let has_leftovers = !known_new
+    let has_leftovers = creation != Creation::InNewPool
         && cx.store.exists(&meta_object(id)) != Ok(false)
         && cx.store.collections().all(|(pg, _)| pg != id);
     cx.store.submit_all([TxnOp::CreateCollection { pg: id, bits }]);
@@ -154,5 +154,5 @@ pub fn remove(cx: &mut Context<'_>, id: PgId) {
     cx.store.submit_all(ops);
     cx.out.push(Out::StateChanged);
     // A map that came while the copy was wiped may place the PG here again.
-    create_if_served(cx, id);
+    create_if_served(cx, id, Creation::InOldPool);
 }

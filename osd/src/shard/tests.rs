@@ -3,6 +3,7 @@
 mod clones;
 mod cold_omap;
 mod degraded;
+mod doubts;
 mod edges;
 mod force;
 mod group;

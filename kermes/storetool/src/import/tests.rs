@@ -136,3 +136,60 @@ fn an_import_removes_no_object_of_another_pg() {
     }
     assert_eq!(names(&whole), names(&split));
 }
+
+/// What a copy of [`PG`] says that it may lack.
+fn lack_of(store: &DeviceArgs) -> Option<Lack> {
+    let meta = meta_object(PG);
+    let read = |store: &seastore::Store| {
+        Ok(store.omap_get(&meta, doubt::DOUBT_KEY)?.map(|value| doubt::from_stored(value).lack))
+    };
+    with_writer(store, |writer| writer.shard(0).look(read)).unwrap()
+}
+
+#[test]
+fn a_copy_that_is_imported_without_some_objects_or_keys_says_so() {
+    let scratch = Scratch::new("import-partial");
+    let whole = file_of(&scratch, vec![write("a", 0, 4096, 1)]);
+    let (target, partial) =
+        (empty_store(&scratch, "target", 32 * MIB), whole.with_extension("part"));
+    let cases = [
+        (Lost::Objects, Some(Lack::Objects)),
+        (Lost::Xattrs, Some(Lack::Objects)),
+        (Lost::Omap, Some(Lack::Objects)),
+        (Lost::Data { offset: 0, len: 4096 }, None),
+        (Lost::Chunks, None),
+    ];
+    for (lost, lack) in cases {
+        let mut frames = Frames::new(File::open(&whole).unwrap()).unwrap();
+        let mut out = crate::file::Writer::new(File::create(&partial).unwrap()).unwrap();
+        out.put(&Frame::Begin(frames.begin().unwrap())).unwrap();
+        let mut frame = frames.next().unwrap();
+        while frame != Frame::ObjectEnd {
+            out.put(&std::mem::replace(&mut frame, frames.next().unwrap())).unwrap();
+        }
+        let rest = [Frame::Lost(lost.clone()), frame, Frame::End { objects: 1 }];
+        rest.iter().for_each(|frame| out.put(frame).unwrap());
+        out.finish().unwrap();
+
+        import(&target, &partial, true).unwrap();
+        assert_eq!(lack_of(&target), lack, "{lost:?}");
+    }
+}
+
+#[test]
+fn a_copy_that_is_exported_from_a_cut_journal_says_so() {
+    let scratch = Scratch::new("import-cut");
+    let source = empty_store(&scratch, "source", 32 * MIB);
+    with_writer(&source, |writer| {
+        let meta = TxnOp::Touch { o: meta_object(PG).into() };
+        writer.commit(0, vec![TxnOp::CreateCollection { pg: PG, bits: 0 }, meta]).unwrap();
+        writer.commit(0, vec![write("a", 0, 4096, 0x5a)]).unwrap();
+    });
+    let mut bytes = std::fs::read(&source.device).unwrap();
+    bytes.chunks_exact_mut(4096).find(|block| **block == [0x5a; 4096]).unwrap()[100] ^= 1;
+    std::fs::write(&source.device, bytes).unwrap();
+
+    let target = empty_store(&scratch, "target", 32 * MIB);
+    import(&target, &exported(&source), false).unwrap();
+    assert_eq!(lack_of(&target), Some(Lack::LastWrites));
+}

@@ -195,7 +195,11 @@ fn finish(
             };
             copy_objects(&mut writer, held.shards[0], target, &range, &mut on_object)
                 .with_context(|| format!("cannot move PG {pg}"))?;
-            writer.commit(target, vec![TxnOp::CreateCollection { pg, bits: held.bits }])?;
+            let o = osd::pg::meta_object(pg).into();
+            let doubt = writer.shard(held.shards[0]).doubt_of(&o);
+            let doubt = doubt.map(|pair| TxnOp::OmapSet { o, pairs: vec![pair] });
+            let create = TxnOp::CreateCollection { pg, bits: held.bits };
+            writer.commit(target, doubt.into_iter().chain([create]).collect())?;
         }
         for &shard in held.shards.iter().filter(|shard| **shard != target) {
             remove_copy(&mut writer, &StoredPg { pg, bits: held.bits, shard })?;

@@ -68,7 +68,8 @@ impl PgContext<'_> {
 
     /// Gives an input to the state machine.
     pub fn input(&mut self, input: Input) {
-        let state_of = |pg: &Pg| (pg.state(), pg.awaits_verdict(), pg.blocks_writes());
+        let state_of =
+            |pg: &Pg| (pg.state(), pg.awaits_verdict(), pg.has_no_copy(), pg.blocks_writes());
         let state = state_of(self.pg);
         let mut fx = std::mem::take(&mut self.pending.pg_effects);
         self.pg.handle(self.now.mono, self.view, input, &mut fx);

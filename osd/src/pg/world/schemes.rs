@@ -78,7 +78,7 @@ fn a_write_that_is_lost_between_two_replicas_is_sent_directly() {
 }
 
 /// osd.1 has missed this many writes, or has a new disk, and osd.2 is gone. Returns when osd.0 has become active.
-fn short_of_min_size(seed: u64, writes: u64, has_new_disk: bool) -> World {
+pub(super) fn short_of_min_size(seed: u64, writes: u64, has_new_disk: bool) -> World {
     let mut w = World::new(seed, 2);
     w.counts_targets = true;
     w.crash(1);

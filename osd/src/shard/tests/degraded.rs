@@ -59,6 +59,7 @@ impl Recovery {
     fn follow_without_clone(&mut self) {
         let pg = &self.w.shard.shared.pgs[&PG];
         let info = CopyInfo {
+            doubt: None,
             state: CopyState::Recovering,
             last_started: Epoch(3),
             ..pg.local.copy_info()
@@ -71,7 +72,8 @@ impl Recovery {
 
     fn report(&mut self, state: CopyState) {
         let (none, past) = (EVersion::default(), Default::default());
-        let info = CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past };
+        let info =
+            CopyInfo { state, last_started: Epoch(3), head: none, tail: none, past, doubt: None };
         self.hear(Body::Log {
             info: info.into(),
             entries: Vec::new(),

@@ -251,7 +251,7 @@ fn a_primary_waits_for_the_only_copy_while_that_cannot_be_loaded() {
     let mut w = World::with_acting(&[0, 1]);
     // This OSD has no copy of a PG that is older than its map.
     w.shard.shared.pgs.clear();
-    w.with(NOW, |_, cx| reshape::create_pg(cx, PG, false));
+    w.with(NOW, |_, cx| reshape::create_pg(cx, PG, crate::pg::Creation::InOldPool));
     w.told(Body::Unreadable);
     assert_eq!(w.shard.shared.pgs[&PG].progress(&w.view).blocked_by, [PRIMARY]);
 

@@ -52,14 +52,24 @@ impl World {
     }
     /// A member whose objects `new` and `old` are to be replaced.
     fn prepared() -> Self {
-        Self::prepared_missing(0)
-    }
-    /// One in `miss_one_in` accesses to metadata misses.
-    fn prepared_missing(miss_one_in: u32) -> Self {
-        let mut w = Self::missing(&[1, 0], miss_one_in);
+        let mut w = Self::with_acting(&[1, 0]);
         w.put("old", 4 * MIB);
         assert_eq!(w.prepare(), [(PRIMARY, Body::Prepared)]);
         w
+    }
+    /// The same for a recovery target. One in `miss_one_in` accesses to metadata misses.
+    fn prepared_target(miss_one_in: u32) -> Self {
+        let mut w = Self::missing(&[1, 2, 0], miss_one_in);
+        w.put("old", 4 * MIB);
+        w.serve_with(&[1, 2]);
+        let objects = vec![named("new"), named("old")];
+        w.told_as_target(Body::Prepare { wipe: false, objects, keep: false });
+        let (keep, entries, executed) = Default::default();
+        w.told_as_target(Body::Follow { keep, reset: true, entries, executed });
+        w
+    }
+    fn told_as_target(&mut self, body: Body) -> Vec<(OsdId, Body)> {
+        self.told_in(Epoch(4), body)
     }
     fn prepare(&mut self) -> Vec<(OsdId, Body)> {
         let objects = vec![named("new"), named("old")];
@@ -69,10 +79,10 @@ impl World {
 
 #[test]
 fn a_copy_without_room_waits_alone_and_old_contents_make_room() {
-    let mut w = World::prepared();
-    assert_eq!(w.told(push(1 << 16, first())), ack(1 << 16));
+    let mut w = World::prepared_target(0);
+    assert_eq!(w.told_as_target(push(1 << 16, first())), ack(1 << 16));
     let mut seq = 1 << 16 | 1;
-    while w.told(push(seq, data(seq))) == ack(seq) {
+    while w.told_as_target(push(seq, data(seq))) == ack(seq) {
         assert!(w.holds("old"), "not before it has to go");
         seq += 1;
     }
@@ -80,8 +90,9 @@ fn a_copy_without_room_waits_alone_and_old_contents_make_room() {
     let total = w.shard.shared.store.statfs().total as usize;
     assert!(w.available() > total / 100, "{} of {total}", w.available());
     assert!(!w.holds("old"));
-    assert_eq!(w.prepare(), [(PRIMARY, Body::Prepared)], "other transactions go on");
-    let said = w.told(push(seq, data(seq)));
+    w.put("other", 0);
+    assert!(w.holds("other"), "other transactions go on");
+    let said = w.told_as_target(push(seq, data(seq)));
     let [(PRIMARY, Body::RepAck(report)), stored] = &said[..] else { panic!("{said:?}") };
     assert!(!report.space.refuses_transfers && *stored == ack(seq)[0]);
     assert!(w.shard.is_quiet());
@@ -100,14 +111,14 @@ fn a_dropped_chunk_is_taken_again_although_its_index_has_wrapped() {
 #[test]
 fn old_contents_make_room_when_their_metadata_have_been_fetched() {
     for rate in [1, 2, 5] {
-        let mut w = World::prepared_missing(rate);
-        assert_eq!(w.told(push(1 << 16, first())), ack(1 << 16));
+        let mut w = World::prepared_target(rate);
+        assert_eq!(w.told_as_target(push(1 << 16, first())), ack(1 << 16));
         let mut seq = 1 << 16 | 1;
-        while w.told(push(seq, data(seq))) == ack(seq) {
+        while w.told_as_target(push(seq, data(seq))) == ack(seq) {
             seq += 1;
         }
         assert!(seq & 0xffff > 20, "{seq:#x}");
-        assert_eq!(w.told(push(seq, data(seq))).last(), ack(seq).last(), "1 in {rate}");
+        assert_eq!(w.told_as_target(push(seq, data(seq))).last(), ack(seq).last(), "1 in {rate}");
     }
 }
 

@@ -35,7 +35,7 @@ impl World {
         let mut w = Self::with_acting(&[0, 1]);
         let (last, tail) = (entry(2, 1), EVersion::default());
         let (state, last_started, past) = (CopyState::Complete, Epoch(2), Default::default());
-        let info = CopyInfo { state, last_started, head: last.version, tail, past };
+        let info = CopyInfo { state, last_started, head: last.version, tail, past, doubt: None };
         w.told(Body::Info { info: Some(info.clone().into()) });
 
         let (entries, dirty, executed) = (vec![last.bytes().clone()], Vec::new(), Bytes::new());

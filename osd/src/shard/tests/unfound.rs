@@ -18,23 +18,27 @@ enum Meanwhile {
 }
 
 impl World {
-    /// The only copy of a PG.
-    fn alone(meanwhile: Meanwhile) -> Self {
-        let mut w = Self::new();
+    /// Begins the interval in which the missing objects of the only copy become unfound.
+    fn lose_source(&mut self, meanwhile: Meanwhile) {
         if meanwhile == Meanwhile::IsDown {
-            let map = Rc::make_mut(&mut w.view.map);
-            let pool = map.pools.get_mut(&PG.pool).unwrap();
-            pool.make_erasure_coded(1, 1);
-            pool.min_size = 1;
-            map.pg_temp.insert(PG, vec![0, maps::OSD_NONE]);
+            self.make_erasure_coded();
         }
-        w.next_interval();
-        w
+        self.next_interval();
+        assert_eq!(self.shard.shared.pgs[&PG].awaits_verdict(), meanwhile == Meanwhile::IsDown);
+    }
+
+    /// From the next map on, this OSD has the only log of a coded PG, whose objects are not encoded.
+    pub(super) fn make_erasure_coded(&mut self) {
+        let map = Rc::make_mut(&mut self.view.map);
+        map.pools.get_mut(&PG.pool).unwrap().make_erasure_coded(1, 1);
+        map.pg_temp.remove(&PG);
+        map.pg_upmap.insert(PG, vec![0, maps::OSD_NONE]);
     }
 
     /// The only copy of a PG has an old version of "x", and is missing "never" altogether.
     fn with_unfound() -> Self {
-        let mut w = Self::alone(Meanwhile::Serves);
+        let mut w = Self::new();
+        w.next_interval();
         w.send(100, "x", Op::write_full(Bytes::from_static(b"old")));
         w.settle();
         for name in ["x", "never"] {
@@ -85,7 +89,7 @@ fn only_requests_for_an_unfound_object_wait_for_the_verdict() {
 #[test]
 fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
     for meanwhile in [Meanwhile::Serves, Meanwhile::IsDown] {
-        let mut w = World::alone(meanwhile);
+        let mut w = World::new();
         for (seq, data) in (0..).zip(["kept", "lost", "head"]) {
             w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
             w.send(seq, "x", Op::write_full(data.into()));
@@ -95,8 +99,7 @@ fn the_deletion_of_an_unfound_head_keeps_the_snapshots_that_are_not_unfound() {
             let local = &mut w.shard.shared.pgs.get_mut(&PG).unwrap().local;
             local.begin_repair(&HObject { snap, ..x() }, &mut Vec::new());
         }
-        w.next_interval();
-        assert_eq!(w.shard.shared.pgs[&PG].awaits_verdict(), meanwhile == Meanwhile::IsDown);
+        w.lose_source(meanwhile);
 
         let mut out = Vec::new();
         w.shard.on_verdict(NOW, &w.view, PG, Verdict::Delete, &mut out);
@@ -136,7 +139,7 @@ impl World {
 /// After the restart, the transaction of the head waits for its metadata.
 #[test]
 fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
-    let mut w = World::alone(Meanwhile::IsDown);
+    let mut w = World::new();
     for (seq, data) in (0..).zip(["kept", "head"]) {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
         w.send(seq, "x", Op::write_full(data.into()));
@@ -144,6 +147,7 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
     }
     let lack = |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(&x(), fx));
     w.with(NOW, |_, cx| cx.with_pg(PG, lack));
+    w.lose_source(Meanwhile::IsDown);
     w.shard.shared.store.inner_mut().request_checkpoint();
     w.settle();
 
@@ -164,7 +168,7 @@ fn a_power_cut_during_a_verdict_does_not_bring_a_deleted_head_back() {
 /// The store reserves much more space for a transaction than it uses.
 #[test]
 fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
-    let mut w = World::alone(Meanwhile::IsDown);
+    let mut w = World::new();
     let names = Vec::from_iter((0..2000).map(|number| format!("x{number}")));
     for seq in 0..2 {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
@@ -178,7 +182,7 @@ fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
         let lack = |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(head, fx));
         w.with(NOW, |_, cx| cx.with_pg(PG, lack));
     }
-    w.settle();
+    w.lose_source(Meanwhile::IsDown);
 
     let mut w = w.restarted();
     w.order_deletion();
@@ -193,7 +197,7 @@ fn a_verdict_on_many_heads_with_clones_fits_a_small_store() {
 /// The store needs several turns for these heads.
 #[test]
 fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() {
-    let mut w = World::alone(Meanwhile::IsDown);
+    let mut w = World::new();
     let names = Vec::from_iter((0..400).map(|number| format!("x{number}")));
     for seq in 0..2 {
         w.snap_context = SnapContext { seq, snaps: (1..=seq).collect() };
@@ -209,7 +213,7 @@ fn after_a_power_cut_during_a_verdict_no_head_lists_a_clone_that_was_given_up() 
             |cx: &mut PgContext<'_>| _ = cx.update(|pg, fx| pg.local.begin_repair(&clone, fx));
         w.with(NOW, |_, cx| cx.with_pg(PG, lack));
     }
-    w.settle();
+    w.lose_source(Meanwhile::IsDown);
 
     let mut w = w.restarted();
     w.order_deletion();
@@ -232,7 +236,7 @@ impl World {
     /// "x" has the clones 1 and 2, and each overlaps with the next. Then the `unfound` one is
     /// judged, which is absent if it is a clone. Returns the listed clones and their overlaps.
     fn clones_after(meanwhile: Meanwhile, unfound: SnapId, verdict: Verdict) -> Vec<(u64, u64)> {
-        let mut w = World::alone(meanwhile);
+        let mut w = World::new();
         for (seq, data) in (0..).zip(["first", "2", "3"]) {
             w.snap_context = SnapContext { seq, snaps: (1..=seq).rev().collect() };
             w.send(seq, "x", Op::write(0, data.into()));
@@ -243,7 +247,7 @@ impl World {
             w.shard.submit_raw(vec![TxnOp::Remove { o: object.clone().into() }].into());
         }
         w.shard.shared.pgs.get_mut(&PG).unwrap().local.begin_repair(&object, &mut Vec::new());
-        w.next_interval();
+        w.lose_source(meanwhile);
 
         let mut out = Vec::new();
         w.shard.on_verdict(NOW, &w.view, PG, verdict, &mut out);
@@ -351,8 +355,14 @@ impl World {
         let mut past = w.shard.shared.pgs[&PG].local.copy_info().past;
         past.intervals.retain(|interval| interval.first >= Epoch(4));
         let (head, tail) = (later[0].version, EVersion::default());
-        let info =
-            CopyInfo { state: CopyState::Complete, last_started: Epoch(4), head, tail, past };
+        let info = CopyInfo {
+            state: CopyState::Complete,
+            last_started: Epoch(4),
+            head,
+            tail,
+            past,
+            doubt: None,
+        };
         let entries: Vec<Bytes> = bytes(&[first, later[0].clone()]);
         let mut sent = std::mem::take(&mut w.sent);
         for second in 1..40 {
@@ -381,7 +391,7 @@ impl World {
         panic!("the PG does not peer: {:?}", w.shard.shared.pgs[&PG].progress(&w.view));
     }
 
-    fn serve_with(&mut self, acting: &[i32]) {
+    pub(super) fn serve_with(&mut self, acting: &[i32]) {
         let mut map = (*self.view.map).clone();
         map.epoch = map.epoch.next();
         map.info[acting[0] as usize].up_thru = map.epoch;
@@ -443,7 +453,8 @@ fn a_returning_primary_that_has_an_unfound_object_yields_and_pulls_nothing() {
     let log = other.told_in(other.view.map.epoch, Body::GetLog).pop().unwrap().1;
     let Body::Log { info, .. } = log.clone() else { panic!("{log:?}") };
 
-    let mut w = World::alone(Meanwhile::Serves);
+    let mut w = World::new();
+    w.next_interval();
     w.send(1, "x", Op::write_full(Bytes::from_static(b"new")));
     w.settle();
     let mut map = (*World::with_acting(&[0, 1]).view.map).clone();

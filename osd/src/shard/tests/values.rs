@@ -236,7 +236,7 @@ fn a_primary_asks_another_whole_copy_before_it_waits_for_trust_in_checksums() {
 
     let (last, tail) = (super::entry(2, 1), Default::default());
     let (state, last_started, past) = (CopyState::Complete, Epoch(2), Default::default());
-    let info = CopyInfo { state, last_started, head: last.version, tail, past };
+    let info = CopyInfo { state, last_started, head: last.version, tail, past, doubt: None };
     let chunk = Box::new(Chunk { first: true, lost_values: vec![lost], ..Chunk::default() });
     let (mut sent, mut asked) = (VecDeque::from(std::mem::take(&mut w.sent)), Vec::new());
     while let Some((to, body)) = sent.pop_front() {
