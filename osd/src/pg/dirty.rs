@@ -6,7 +6,7 @@
 //!
 //! A recovery target that counts towards `min_size` may have the only other copy of an object too. It has adopted the new log
 //! already, so it keeps a spare only until the object is complete.
-//! Any other recovery target does that for a head with clones, if it has the space.
+//! Any other target, also in a backfill, does that if it has the space.
 
 use super::info::CopyState;
 use super::{Effect, LocalCopy, MetaChange, Token};
@@ -214,7 +214,7 @@ impl LocalCopy {
             Some(Dirt::Untouched) => true,
             Some(Dirt::Lacking) => becomes != Dirt::Lacking,
             Some(Dirt::Torn | Dirt::Spared | Dirt::Added | Dirt::Replacing) => false,
-            None => joins,
+            None => joins || becomes.has_spare(),
         };
         if changes {
             let mut meta = vec![self.dirty.set(object, becomes)];
@@ -232,6 +232,11 @@ impl LocalCopy {
 
     /// The last chunk of `object` is durable. A recovery target does not need it again in a later interval.
     pub fn on_last_chunk(&mut self, object: &HObject, fx: &mut Vec<Effect>) {
+        if self.is_kept() && self.dirt(object) == Some(Dirt::Replacing) {
+            let meta = self.dirty.remove(object).into_iter().chain([discard(spare_of(object))]);
+            return fx.push(Effect::meta(meta.collect(), Token::Nothing));
+        }
+
         let dirt = self.dirt(object).filter(|_| self.info.state == CopyState::Recovering);
         let was_torn = matches!(dirt, Some(Dirt::Torn | Dirt::Replacing));
         let change = match self.arriving.remove(object) {
@@ -259,7 +264,7 @@ impl LocalCopy {
         self.arriving.clear();
         self.to_prepare = Vec::new();
         self.kept_head = None;
-        if self.info.state != CopyState::Recovering {
+        if self.info.state == CopyState::Complete {
             return;
         }
         self.dirty.0.retain(|object, dirt| {
@@ -282,7 +287,7 @@ impl LocalCopy {
             fx.push(Effect::meta(meta, Token::Nothing));
             stays
         });
-        if self.dirty.is_empty() {
+        if self.dirty.is_empty() && self.info.state == CopyState::Recovering {
             self.info.state = CopyState::Complete;
             fx.push(Effect::meta(vec![none_stored(), self.info_change()], Token::Nothing));
         }

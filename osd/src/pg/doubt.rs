@@ -66,13 +66,8 @@ impl LocalCopy {
     }
 
     /// Ends the doubt of a copy that adopts or discards a whole log.
-    pub(super) fn end_doubt(&mut self, meta: &mut Vec<MetaChange>) {
-        let Some(doubt) = self.doubt.take() else { return };
-        meta.push(MetaChange::Remove { key: Bytes::from_static(DOUBT_KEY) });
-        if doubt.lack == Lack::Objects {
-            // The stored set may be one that could not be loaded.
-            meta.extend(self.dirty.store_all());
-        }
+    pub(super) fn end_doubt(&mut self) -> Option<MetaChange> {
+        self.doubt.take().map(|_| MetaChange::Remove { key: Bytes::from_static(DOUBT_KEY) })
     }
 }
 

@@ -243,7 +243,7 @@ impl LocalCopy {
         self.kept_head = None;
         self.to_prepare = Vec::new();
         let mut meta = if kept { self.dirty.give_up_old() } else { self.dirty.clear() };
-        self.end_doubt(&mut meta);
+        meta.extend(self.end_doubt());
         meta.push(self.keep_change(kept));
         meta.push(MetaChange::RemoveRange { first: log_key(0), last: log_key(u64::MAX) });
         self.executed = Executed::default();
@@ -326,10 +326,8 @@ impl LocalCopy {
     ) -> Vec<MetaChange> {
         let mut meta = self.take_log(keep, reset, entries, pulled);
         meta.extend(self.dirty.clear());
-        self.end_doubt(&mut meta);
-        if self.kept.is_some() {
-            meta.push(self.keep_change(false));
-        }
+        meta.extend(self.end_doubt());
+        self.end_backfill(&mut meta);
         self.info.state = CopyState::Complete;
         // The PG serves only when every replica has confirmed this log, so all of it counts as complete.
         self.complete = self.log.head().version;
@@ -371,21 +369,32 @@ impl LocalCopy {
         self.kept.is_none_or(|since| version.epoch < since.0)
     }
 
-    /// Marks an object as torn while a backfill replaces it. Returns the change to store with its first chunk. It does
+    /// Marks an object as dirty while a backfill replaces it. Returns the change to store with its first chunk. It does
     /// so on every call, because the store may have refused an earlier attempt.
-    pub fn begin_object(&mut self, object: &HObject) -> Option<MetaChange> {
-        self.is_kept().then(|| self.dirty.set(object, Dirt::Torn))
+    pub fn begin_object(&mut self, object: &HObject, becomes: Dirt) -> Option<MetaChange> {
+        self.is_kept().then(|| self.dirty.set(object, self.dirt(object).unwrap_or(becomes)))
     }
 
     /// The change to store with the last chunk of a backfilled object, which removes that mark.
+    /// An object with a rollback clone keeps both until that chunk is durable.
     pub fn end_change(&self, object: &HObject) -> Option<MetaChange> {
-        self.is_kept().then(|| MetaChange::Remove { key: dirty_key(object) })
+        let is_due = self.is_kept() && self.dirt(object) != Some(Dirt::Replacing);
+        is_due.then(|| MetaChange::Remove { key: dirty_key(object) })
     }
 
     /// Notes that the last chunk of a backfilled object is durable.
     pub fn end_object(&mut self, object: &HObject) {
         if self.is_kept() {
             self.dirty.remove(object);
+        }
+    }
+
+    /// Removes the marks of a backfill from a copy that is complete now.
+    pub(super) fn end_backfill(&mut self, meta: &mut Vec<MetaChange>) {
+        if self.kept.is_some() {
+            // The stored dirty set may have objects that the one in memory has not.
+            meta.extend(self.dirty.store_all());
+            meta.push(self.keep_change(false));
         }
     }
 

@@ -201,9 +201,7 @@ impl Pg {
             return;
         }
         let mut meta = self.local.dirty.clear();
-        if self.local.kept.is_some() {
-            meta.push(self.local.keep_change(false));
-        }
+        self.local.end_backfill(&mut meta);
         self.local.info.state = CopyState::Complete;
         meta.push(self.local.info_change());
         let token = Token::Activated(since);

@@ -18,7 +18,6 @@ use crate::context::{
     Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult,
     ReadTarget, Work,
 };
-use crate::ops::clones::{CLONES_XATTR, Clones};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::pg::{Dirt, Effect as PgEffect, Input as PgInput, MetaChange, Pg, Token};
 use crate::scrub::records;
@@ -212,7 +211,7 @@ impl Receiver {
 
         let mut ops = txn.ops;
         let is_first = opening.is_some();
-        let begun = if is_first { cx.pg.local.begin_object(&object) } else { None };
+        let begun = opening.and_then(|opening| cx.pg.local.begin_object(&object, opening.dirt?));
         let ended = if last { cx.pg.local.end_change(&object) } else { None };
         cx.index_received(&object, is_first, &mut ops);
         let meta = begun.into_iter().chain(ended);
@@ -606,11 +605,12 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
     let tears = !chunk.last && chunk.kept_holes().is_none();
     let unspared = if tears { Dirt::Torn } else { Dirt::Lacking };
     let is_needed = tears && keeps_old_contents(cx.pg);
+    // If the sender is lost during the push, `revert` needs the old version and its list of clones.
+    let is_outdated = is_background(cx.pg) || cx.pg.is_incomplete();
     let spared = match cx.pg.local.dirt(object) {
         Some(Dirt::Untouched) => Dirt::Spared,
-        Some(Dirt::Lacking) if is_needed || tears && guards_snapshots(cx, object)? => {
-            Dirt::Replacing
-        }
+        Some(Dirt::Lacking) if is_needed || tears && is_outdated => Dirt::Replacing,
+        None if tears && cx.pg.local.may_have(object) => Dirt::Replacing,
         _ => return Ok(Some(unspared)),
     };
     // A clone may need the lost page, and unlike a chunk it cannot be dropped.
@@ -631,16 +631,6 @@ fn becomes(cx: &PgContext<'_>, object: &HObject, chunk: &Chunk) -> Result<Option
     }
     let fits = omap <= ROLLBACK_OMAP_BYTES_MAX && space.fits(chunk.size.saturating_add(2 * omap));
     Ok(Some(if fits { spared } else { unspared }))
-}
-
-/// Whether `object` is a recovery target's outdated head that lists clones. If the sender were lost
-/// during the push, those could not be found without it.
-fn guards_snapshots(cx: &PgContext<'_>, object: &HObject) -> Result<bool, Miss> {
-    if !is_background(cx.pg) || cx.pg.is_incomplete() {
-        return Ok(false);
-    }
-    let listed = cx.store.xattr(object, CLONES_XATTR)?.map(Clones::from_slice);
-    Ok(matches!(listed, Some(Ok(clones)) if !clones.is_empty()))
 }
 
 /// The object's info in a first chunk.

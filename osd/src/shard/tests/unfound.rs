@@ -303,6 +303,43 @@ fn a_head_with_clones_outlasts_a_push_of_all_of_it_that_does_not_end() {
 }
 
 #[test]
+fn revert_keeps_the_old_version_of_an_object_whose_backfill_has_not_ended() {
+    for ends in [false, true] {
+        let mut w = World::with_acting(&[1, 2, 0]);
+        w.told(activate(&[]));
+        w.told(rep_op(&entry(3, 1)));
+        let old = TxnOp::Write { o: x().into(), offset: 0, data: "old".into() };
+        w.shard.submit_raw(vec![old].into());
+
+        w.serve_with(&[1, 2]);
+        w.told_in(Epoch(4), Body::Prepare { wipe: true, objects: Vec::new(), keep: true });
+        let (keep, entries, executed) = Default::default();
+        w.told_in(Epoch(4), Body::Follow { keep, reset: true, entries, executed });
+        let first = Chunk { first: true, size: 8, ..Chunk::default() };
+        let second = Chunk { last: ends, data: "newer".into(), ..Chunk::default() };
+        for (seq, chunk) in (1 << 16..).zip([first, second]) {
+            w.told_in(Epoch(4), Body::Push { object: x(), seq, chunk: Box::new(chunk) });
+        }
+
+        let map = Rc::make_mut(&mut w.view.map);
+        map.state[1..].fill(0);
+        map.pools.get_mut(&PG.pool).unwrap().min_size = 1;
+        w.serve_with(&[0]);
+        let mut w = w.restarted();
+        let (now, mut out) = (Now { mono: NOW.mono + crate::pg::LEASE, ..NOW }, Vec::new());
+        w.shard.on_tick(now, &w.view, &mut out);
+        assert!(w.shard.shared.pgs[&PG].awaits_verdict());
+        w.shard.on_verdict(now, &w.view, PG, Verdict::Revert, &mut out);
+        w.take(out);
+        w.settle();
+
+        let size = w.shard.store().stat(&x()).unwrap().map(|stat| stat.size);
+        assert_eq!(size, Some(if ends { 8 } else { 3 }));
+        assert_eq!(w.shard.store().exists(&crate::pg::spare_of(&x())), Ok(false));
+    }
+}
+
+#[test]
 fn objects_stay_unfound_while_the_log_is_trimmed() {
     let mut w = World::with_unfound();
     for tid in 0..10 * ENTRIES_KEPT as u64 {
