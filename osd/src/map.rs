@@ -231,7 +231,7 @@ impl MapView for View {
             primary: found.primary(),
             size: pool.size as u32,
             pg_num: pool.pg_num,
-            needed: pool.members_needed(true),
+            needed: pool.members_needed(),
             sealed: pool.is_sealed(pg.seed),
             min_size: 0,
             is_chain: false,

@@ -267,21 +267,6 @@ impl OsdMap {
         queue
     }
 
-    /// Whether every OSD knows of members that join while a PG serves without them. One that was never
-    /// up has no copy that could be behind.
-    pub fn all_join(&self) -> bool {
-        let joins = |osd: OsdId| {
-            let features = self.xinfo.get(osd.0 as usize).map_or(0, |x| x.features);
-            features & types::features::JOINS != 0
-        };
-        self.osds().all(|osd| joins(osd) || self.info_of(osd).is_none_or(|i| i.up_from == Epoch(0)))
-    }
-
-    /// How many members a PG of this pool needs to serve.
-    pub fn members_needed(&self, pool: &PgPool) -> u32 {
-        pool.members_needed(self.all_join())
-    }
-
     /// Puts a new CRUSH map in place. The version is the caller's to raise;
     /// [`OsdMap::apply`] does it.
     pub fn set_crush(&mut self, crush: CrushMap) {

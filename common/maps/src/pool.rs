@@ -209,9 +209,9 @@ pub struct PgPool {
 }
 
 impl PgPool {
-    /// How many members a PG needs to serve: `min_size`, or all while an OSD of the map does not know of joiners.
-    pub fn members_needed(&self, all_join: bool) -> u32 {
-        if all_join { self.min_size.max(1) as u32 } else { self.size as u32 }
+    /// How many members a PG needs to serve.
+    pub fn members_needed(&self) -> u32 {
+        self.min_size.max(1).into()
     }
 
     /// A pool as `ceph osd pool create` makes it: every PG exists at once, HASHPSPOOL and CREATING

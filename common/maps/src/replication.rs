@@ -3,9 +3,8 @@
 //! The scheme is a pool option under a number that Ceph does not use. Ceph's clients keep an unknown option and encode it
 //! again, so the map's checksum holds for them.
 
+use crate::PgPool;
 use crate::pool::PoolOption;
-use crate::{OsdMap, PgPool};
-use types::{Epoch, OsdId};
 
 /// An OSD's feature, at boot and in the map: it forwards writes along a chain, and counts recovery targets towards
 /// `min_size`. Ceph has retired this bit.
@@ -53,14 +52,4 @@ impl Scheme {
             _ => pool.options.insert(OPTION, PoolOption::Text(self.name().into())),
         };
     }
-}
-
-/// The first OSD that has ever been up and did not have [`FEATURE`] at its last boot. While there is one, every pool is
-/// replicated by its primary.
-pub fn osd_without_feature(map: &OsdMap) -> Option<OsdId> {
-    map.osds().find(|osd| {
-        let features = map.xinfo.get(osd.0 as usize).map_or(0, |extra| extra.features);
-        let has_booted = map.info_of(*osd).is_some_and(|info| info.up_from > Epoch(0));
-        features & FEATURE == 0 && has_booted && !map.is_destroyed(*osd)
-    })
 }

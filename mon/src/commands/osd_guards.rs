@@ -150,12 +150,12 @@ struct Without {
 impl Without {
     async fn new(mut reports: Reports, osds: &BTreeSet<OsdId>) -> Self {
         let (mut without, map) = (Self::default(), reports.map.clone());
-        let (stops_any, all_join) = (osds.iter().any(|osd| map.is_up(*osd)), map.all_join());
+        let stops_any = osds.iter().any(|osd| map.is_up(*osd));
         for (pg, stat) in std::mem::take(&mut reports.pgs) {
             let mapping = reports.mapping(pg).await;
             let acting = mapping.acting_osds().count();
             let left = mapping.acting_osds().filter(|osd| !osds.contains(osd)).count();
-            let needed = map.pools[&pg.pool].members_needed(all_join) as usize;
+            let needed = map.pools[&pg.pool].members_needed() as usize;
             // Until an erasure-coded PG is clean, a position may be missing chunks, and any OSD outside its acting
             // set may hold their only copy. Counting OSDs then says nothing of what can be read.
             let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();

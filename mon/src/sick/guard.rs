@@ -49,7 +49,7 @@ pub fn dispensable(
     let may_go = |candidate: &OsdId| {
         let serves = |(complete, stat): &(Vec<OsdId>, std::rc::Rc<PgStat>)| {
             let left = |osds| present(osds).filter(|o| o != candidate && !gone.contains(o)).count();
-            let needed = map.members_needed(&map.pools[&stat.pgid.pool]) as usize;
+            let needed = map.pools[&stat.pgid.pool].members_needed() as usize;
             left(complete).min(left(&stat.acting)) >= needed
         };
         let names = |stat: &PgStat| stat.acting.contains(candidate) || stat.up.contains(candidate);
