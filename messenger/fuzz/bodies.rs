@@ -1,10 +1,11 @@
 //! One or more messages of every kind that OSDs exchange, each optional part with and without.
 
 use bytes::Bytes;
+use messenger::messages::internal::pg_state::{ACTIVE, CLEAN};
 use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, RequestId};
 use messenger::messages::peer::{
     Beginning, Body, Change, Chunk, CopyInfo, CopyState, Digest, Excerpt, Look, OsdCores, Part,
-    PastInterval, PeerMessage, Place, Remedy, RepAck, RepOp, Seen, SeenObject, Wanted,
+    PastInterval, PeerMessage, Place, Redundant, Remedy, RepAck, RepOp, Seen, SeenObject, Wanted,
 };
 use types::{EVersion, EntityAddr, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
@@ -164,7 +165,7 @@ pub fn bodies() -> Vec<Body> {
             executed: Default::default(),
         },
         Body::Activated,
-        Body::Drop,
+        Body::Drop(Redundant::prove(ACTIVE | CLEAN, 0).expect("the PG is clean")),
         Body::Follow {
             keep: EVersion { epoch: 1, version: 2 },
             reset: false,

@@ -493,11 +493,6 @@ pub struct PgStat {
     pub blocked_by: Vec<OsdId>,
 }
 
-/// The deep scrub errors with which a PG may have lost a block: one that a push has left out is an
-/// error of its sender and of its receiver. Its primary then keeps the PG's strays, and the
-/// monitors call no OSD safe to destroy.
-pub const ERRORS_OF_LOST_BLOCK: u64 = 2;
-
 /// The last scrub of a PG and the last deep one: the version that it had then, and when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ScrubTimes {

@@ -8,12 +8,14 @@ pub mod chunks;
 mod doubt;
 mod excerpt;
 mod losses;
+mod redundant;
 
 pub use super::replication::{Change, RepAck, RepOp, RepOpHead, SpaceReport};
 pub use super::scrub::{Digest, Look, Place, Seen, SeenObject};
 pub use doubt::{Doubt, Lack};
 pub use excerpt::{Excerpt, Part, Wanted};
 pub use losses::LostValue;
+pub use redundant::{Needed, Redundant};
 
 use super::internal::{addrs_of, addrs_table, build, flat, kind};
 use super::sickness::{Condition, from_micros, micros};
@@ -315,7 +317,7 @@ pub enum Body {
     },
     Activated,
     /// Primary: your copy is no longer needed.
-    Drop,
+    Drop(Redundant),
     /// Primary: you do not serve yet. Go on with my log from `keep` on; objects that are named there
     /// lack. Answered with a `RepAck` up to the last of them; writes follow.
     Follow {
@@ -384,7 +386,7 @@ impl Body {
             Self::Listed { .. } => kind::PG_LISTED,
             Self::Activate { .. } => kind::PG_ACTIVATE,
             Self::Activated => kind::PG_ACTIVATED,
-            Self::Drop => kind::PG_DROP,
+            Self::Drop(_) => kind::PG_DROP,
             Self::Follow { .. } => kind::PG_FOLLOW,
             Self::Whole { .. } => kind::PG_WHOLE,
             Self::Look { .. } => kind::PG_LOOK,
@@ -582,7 +584,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
         | Body::GetLog
         | Body::Prepared
         | Body::Activated
-        | Body::Drop
+        | Body::Drop(_)
         | Body::Unreadable => {
             let root = schema::PgRequest::create(b, h);
             finish(b, root)
@@ -801,7 +803,7 @@ impl<'a> Front<'a> {
                 (t.head(), if head == 0 { Body::Prepared } else { Body::Kept { head } })
             }
             kind::PG_ACTIVATED => (self.request()?, Body::Activated),
-            kind::PG_DROP => (self.request()?, Body::Drop),
+            kind::PG_DROP => (self.request()?, Body::Drop(Redundant::of_sender())),
             kind::PG_WHOLE => {
                 let t: schema::PgWholeRef<'_> = self.root()?;
                 (t.head(), Body::Whole { complete: self.value(t.complete())? })

@@ -12,7 +12,7 @@ use crate::osd_service::placements::Placements;
 use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
 use maps::{Mapping, OsdMap};
-use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
+use messenger::messages::peer::{Needed, Redundant};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -107,6 +107,20 @@ impl Reports {
             && is_placed_as(stat, mapping)
             && present(&stat.acting).all(knows_boot)
             && self.has_stayed(stat).await
+    }
+
+    /// The proof that a PG needs no OSD outside its newest `mapping`.
+    async fn redundancy(
+        &mut self,
+        stat: Option<&PgStat>,
+        mapping: &Mapping,
+    ) -> Result<Redundant, Needed> {
+        match stat {
+            Some(stat) if self.show(Some(stat), mapping, pg_state::ACTIVE).await => {
+                Redundant::prove(stat.state, stat.sum.num_deep_scrub_errors as u64)
+            }
+            _ => Err(Needed::NotClean),
+        }
     }
 
     /// Whether every map that the primary has not reported on places the PG as its report does. A PG that has moved
@@ -241,11 +255,6 @@ struct Needs {
     damaged: Option<PgId>,
 }
 
-/// Whether a block may be unreadable on all OSDs of a PG. Its primary keeps its strays meanwhile.
-fn may_have_lost_blocks(stat: &PgStat, size: usize) -> bool {
-    stat.sum.num_deep_scrub_errors >= ERRORS_OF_LOST_BLOCK.min(size as u64) as i64
-}
-
 impl Needs {
     async fn new(mut reports: Reports, osds: &BTreeSet<OsdId>) -> Self {
         let (map, mut counts) = (reports.map.clone(), BTreeMap::<OsdId, usize>::new());
@@ -255,10 +264,8 @@ impl Needs {
         for (pg, stat) in std::mem::take(&mut reports.pgs) {
             let (mapping, size) = (reports.mapping(pg).await, map.pools[&pg.pool].size as usize);
             let stat = stat.as_deref().filter(|stat| present(&stat.acting).count() >= size);
-            all_clean =
-                all_clean && reports.show(stat, &mapping, pg_state::ACTIVE | pg_state::CLEAN).await;
-            if all_clean && stat.is_some_and(|stat| may_have_lost_blocks(stat, size)) {
-                (all_clean, needs.damaged) = (false, Some(pg));
+            if all_clean && let Err(why) = reports.redundancy(stat, &mapping).await {
+                (all_clean, needs.damaged) = (false, (why == Needed::Damaged).then_some(pg));
             }
 
             let named = mapping.named_osds().filter(|osd| osds.contains(osd));

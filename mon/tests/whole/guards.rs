@@ -135,7 +135,7 @@ fn an_osd_that_was_just_marked_out_is_not_safe_to_destroy() {
 
 #[test]
 fn no_osd_is_safe_to_destroy_while_a_pg_may_have_lost_a_block() {
-    for (errors, answer) in [(1, 0), (2, EBUSY)] {
+    for (errors, answer) in [(0, 0), (1, EBUSY)] {
         let (mut w, admin, peers) = cluster(4, 3);
         let holder = report_clean(&mut w, &peers)[0];
         assert_eq!(ask(&mut w, admin, "out", holder), 0);

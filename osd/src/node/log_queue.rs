@@ -105,7 +105,7 @@ mod tests {
         assert!(queue.next().is_none());
         queue.end_of_turn();
         assert!(matches!(queue.next().unwrap().1.body, Body::GetLog));
-        assert!(!passes(&mut queue, 2, Body::Drop));
+        assert!(!passes(&mut queue, 2, Body::Activated));
         assert_eq!(std::iter::from_fn(|| queue.next()).count(), 2);
         assert!(queue.counts.is_empty());
     }

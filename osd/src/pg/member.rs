@@ -11,7 +11,7 @@ use super::info::CopyState;
 use super::log::{Entry, EntryKind};
 use super::{Dirt, Effect, MapView, MetaChange, Pg, Role, Token, decoded, meta_object};
 use bytes::Bytes;
-use messenger::messages::peer::Body;
+use messenger::messages::peer::{Body, Redundant};
 use std::collections::BTreeSet;
 use types::{EVersion, HObject, OsdId};
 
@@ -209,7 +209,7 @@ impl Pg {
     }
 
     /// Removes this copy at the primary's request, but only if it is a stray.
-    pub(super) fn on_drop(&mut self, fx: &mut Vec<Effect>) {
+    pub(super) fn on_drop(&mut self, _: Redundant, fx: &mut Vec<Effect>) {
         if self.local.info.mapping.names(self.local.me) || self.local.dropping {
             return;
         }

@@ -283,6 +283,8 @@ pub enum Effect {
     List {
         after: HObject,
     },
+    /// This OSD has a stray copy, which is to be removed if that can be proved redundant.
+    Stray(OsdId),
     /// Removes all objects in bounded steps.
     Wipe,
     /// Removes the local objects after this one and up to the last of `objects`, or with `done` to the end, that are
@@ -605,7 +607,7 @@ impl Pg {
         full && self.targets.is_empty() && !mapping.has_pg_temp()
     }
 
-    /// The same, and no object is unfound: no other copy is of any use.
+    /// The same, and no object is unfound.
     fn is_clean(&self) -> bool {
         self.is_whole() && self.local.log.marks().is_empty()
     }
@@ -871,7 +873,7 @@ impl Pg {
                 self.on_follow(from, keep, reset, entries, &executed, fx)
             }
             Body::Whole { complete } => self.on_whole(complete, fx),
-            Body::Drop => self.on_drop(fx),
+            Body::Drop(proof) => self.on_drop(proof, fx),
             Body::Info { info } => self.on_info(now, view, from, info.map(Into::into), fx),
             Body::Unreadable => self.on_unreadable(now, view, from, fx),
             Body::Log { info, entries, dirty, executed } => {

@@ -350,15 +350,13 @@ impl Pg {
         self.on_info(now, view, from, None, fx);
     }
 
-    /// Handles the report of a stray: a copy on an OSD from which the PG has moved away. It is removed once the PG is
-    /// clean.
+    /// Handles the report of a stray: a copy on an OSD from which the PG has moved away.
     fn on_stray(&mut self, from: OsdId, info: &CopyInfo, fx: &mut Vec<Effect>) {
         if self.local.info.mapping.names(from) {
             return;
         }
-        if self.is_clean() {
-            fx.push(Effect::Send { to: from, body: Body::Drop });
-        } else if self.search.has_missed(&self.local.log, from, info) {
+        fx.push(Effect::Stray(from));
+        if self.search.has_missed(&self.local.log, from, info) {
             // The stray may have unfound objects. Any change of the acting set begins an interval, and with it a
             // search.
             let mapping = &self.local.info.mapping;
@@ -704,12 +702,8 @@ impl Pg {
         self.local.assert_activated();
         self.role = Role::Primary(Primary::Active);
         self.targets.start(&self.local, fx);
-        // Strays are kept until the PG is clean, because they may still be needed.
-        for osd in strays.into_iter().filter(|_| self.is_clean()) {
-            if !self.local.info.mapping.names(osd) && view.is_up(osd) {
-                fx.push(Effect::Send { to: osd, body: Body::Drop });
-            }
-        }
+        let is_stray = |osd: &OsdId| !self.local.info.mapping.names(*osd) && view.is_up(*osd);
+        fx.extend(strays.into_iter().filter(is_stray).map(Effect::Stray));
         fx.push(Effect::Active);
     }
 

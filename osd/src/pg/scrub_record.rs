@@ -2,7 +2,7 @@
 
 use maps::pool::PoolOption;
 use maps::{PgPool, pool_options};
-use messenger::messages::internal::{ERRORS_OF_LOST_BLOCK, ScrubTimes};
+use messenger::messages::internal::ScrubTimes;
 use std::time::Duration;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EVersion, PgId, UTime};
@@ -161,11 +161,10 @@ impl Record {
     pub fn supersedes(&self, other: &Self) -> bool {
         let is_of_scrub = |record: &Self| record.light.0 != EVersion::default();
         // A lost block is recorded between scrubs.
-        let [has_loss, other_has_loss] =
-            [self, other].map(|record| record.deep_errors >= ERRORS_OF_LOST_BLOCK);
+        let (errors, other_errors) = (self.deep_errors, other.deep_errors);
         match (is_of_scrub(self), is_of_scrub(other)) {
-            (true, true) => (self.light, has_loss) > (other.light, other_has_loss),
-            (false, false) if has_loss != other_has_loss => has_loss,
+            (true, true) => (self.light, errors) > (other.light, other_errors),
+            (false, false) if errors != other_errors => errors > other_errors,
             (false, false) => self.light.1 < other.light.1,
             (is_of_scrub, _) => is_of_scrub,
         }
@@ -224,7 +223,7 @@ mod tests {
             light: (EVersion { epoch: 2, version: 3 }, at(hours)),
             ..Record::default()
         };
-        let with_loss = |record| Record { deep_errors: ERRORS_OF_LOST_BLOCK, ..record };
+        let with_loss = |record| Record { deep_errors: 1, ..record };
         let ascending = [
             Record::new(at(9)),
             Record::new(at(3)),

@@ -283,6 +283,8 @@ impl World {
                 }
                 Effect::Interval => self.degraded.retain(|(primary, _)| *primary != osd),
                 Effect::Undecodable { from, error } => panic!("from osd.{from}: {error}"),
+                // The mapping of these worlds names every OSD that is up.
+                Effect::Stray(stray) => panic!("osd.{stray} is a stray"),
                 Effect::Active => {}
             }
         }
@@ -747,7 +749,8 @@ fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
     let mut w = World::new(1, 2);
     let (mut stray, mut fx) = (w.pgs[2].take().unwrap(), Vec::new());
     w.remap();
-    let drop = Input::Message { from: OsdId(0), epoch: w.map.0, body: Body::Drop };
+    let drop =
+        Input::Message { from: OsdId(0), epoch: w.map.0, body: crate::shard::tests::drop_order() };
     for input in [Input::Map { gap: false }, drop] {
         stray.handle(Instant(1), &w.map, input, &mut fx);
     }

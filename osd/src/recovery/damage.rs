@@ -50,7 +50,7 @@ impl Damage {
 pub fn declines(cx: &mut PgContext<'_>, order: &Body) -> bool {
     let id = cx.pg.id();
     match order {
-        Body::Drop => cx.store.lost.damages(cx.view, id),
+        Body::Drop(_) => cx.store.lost.damages(cx.view, id),
         Body::Prepare { .. } if cx.pg.has_declined_recovery() => {
             cx.store.lost.is_left_out(cx.view, id, cx.me) || ask_for_new_interval(cx)
         }

@@ -5,10 +5,12 @@
 
 use crate::context::{PgContext, ScrubLevel};
 use crate::pg::scrub_record::Record;
-use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
 use messenger::messages::peer::Body;
 use types::OsdId;
 use types::enc::{Decode, Encode};
+
+/// A block that a push has left out is an error of its sender and of its receiver.
+const ERRORS_OF_LOST_BLOCK: u64 = 2;
 
 /// Stores the record of a scrub that has just ended, here and on every replica.
 pub fn publish(cx: &mut PgContext<'_>, record: Record) {

@@ -275,7 +275,7 @@ impl Parts {
             }
             Body::Pull { object, base } if !push::on_pull(cx, from, object, *base) => return,
             Body::Info { info: Some(_) } => cx.pg.transfers_mut().note_holder(from),
-            Body::Prepare { .. } | Body::Drop if damage::declines(cx, &body) => return,
+            Body::Prepare { .. } | Body::Drop(_) if damage::declines(cx, &body) => return,
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.
             Body::Prepare { .. } | Body::Activate { .. } => cx.cancel_pushes_to_primary(),

@@ -496,6 +496,11 @@ pub(crate) fn activate(entries: &[Entry]) -> Body {
     Body::Activate { keep: EVersion::default(), reset: true, entries, executed: Default::default() }
 }
 
+pub(crate) fn drop_order() -> Body {
+    let proof = messenger::messages::peer::Redundant::prove(pg_state::ACTIVE | pg_state::CLEAN, 0);
+    Body::Drop(proof.unwrap())
+}
+
 fn rep_op(entry: &Entry) -> Body {
     let changes = vec![Change::Touch];
     Body::RepOp(RepOp {
@@ -594,7 +599,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
         assert_eq!(w.sent.len(), usize::from(speaks), "after {seconds} s");
         heard = speaks.then(|| info(&w.sent)).or(heard);
     }
-    let drop_it = PeerMessage { pg: PG, epoch: Epoch(4), body: Body::Drop };
+    let drop_it = PeerMessage { pg: PG, epoch: Epoch(4), body: drop_order() };
     let mut out = Vec::new();
     w.shard.on_peer(NOW, &view, PRIMARY, drop_it.clone(), &mut out);
     w.take(out);
@@ -622,7 +627,7 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     assert!(again.shard.shared.pgs.contains_key(&PG), "the map assigns it here again");
 
     let mut primary = World::new();
-    assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, Body::Drop)]);
+    assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, drop_order())]);
     assert_eq!(primary.told(Body::Info { info: None }), []);
 }
 

@@ -141,8 +141,6 @@ impl PgContext<'_> {
         match effect {
             Effect::Send { to, mut body } => {
                 match &mut body {
-                    // The stray reports again, and is removed once a scrub finds the errors gone.
-                    Body::Drop if self.pg.may_have_lost_blocks() => return None,
                     Body::Activated => self.report_space_first(to),
                     // So the primary sends it no writes. One that fetches the authoritative log ignores the state.
                     Body::Log { info, .. }
@@ -154,6 +152,12 @@ impl PgContext<'_> {
                     _ => {}
                 }
                 self.send(to, body)
+            }
+            // A stray that is kept reports again.
+            Effect::Stray(osd) => {
+                if let Ok(proof) = self.pg.redundancy() {
+                    self.send(osd, Body::Drop(proof))
+                }
             }
             Effect::Replicate { to, message } => self.out.push(Out::Peer { to, pg, message }),
             Effect::Persist { txn, token } => self.persist(txn, token, write_id),

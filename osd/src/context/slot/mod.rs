@@ -23,8 +23,8 @@ pub use blocked::Blocked;
 use bytes::Bytes;
 use maps::pool::split_bits;
 use maps::snaps::SnapSet;
-use messenger::messages::internal::ERRORS_OF_LOST_BLOCK;
-use messenger::messages::peer::SpaceReport;
+use messenger::messages::internal::pg_state::{ACTIVE, CLEAN};
+use messenger::messages::peer::{Needed, Redundant, SpaceReport};
 use seastore::{ObjectName, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -331,7 +331,12 @@ impl PgSlot {
     }
     /// Whether a block may be unreadable on all replicas, so that an outdated copy may be the only one that has it.
     pub fn may_have_lost_blocks(&self) -> bool {
-        self.record.deep_errors >= ERRORS_OF_LOST_BLOCK.min(self.mapping().size.into())
+        self.record.deep_errors > 0
+    }
+    /// The proof that this primary needs no copy outside the acting set.
+    fn redundancy(&self) -> Result<Redundant, Needed> {
+        let state = if self.state() == PgState::ActiveClean { ACTIVE | CLEAN } else { 0 };
+        Redundant::prove(state, self.record.deep_errors)
     }
     /// Counts repaired objects. The next scrub stores the count.
     pub fn count_repaired(&mut self, objects: u64) {

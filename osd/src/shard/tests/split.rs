@@ -116,7 +116,7 @@ fn a_copy_that_is_being_removed_goes_in_parts() {
         let (mut out, view) = (Vec::new(), w.view.clone());
         w.shard.on_map(NOW, &view, false, &[], &[], &mut out);
         if epoch == 4 {
-            let message = PeerMessage { pg: PG, epoch: Epoch(4), body: Body::Drop };
+            let message = PeerMessage { pg: PG, epoch: Epoch(4), body: drop_order() };
             w.shard.on_peer(NOW, &view, PRIMARY, message, &mut out);
         }
         w.take(out);

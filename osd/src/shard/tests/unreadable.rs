@@ -191,13 +191,13 @@ fn a_repair_keeps_a_block_that_its_source_has_lost() {
 fn a_stray_is_kept_while_the_pg_has_a_lost_block() {
     let mut w = World::new().with_rot();
     let report = Body::Info { info: Some(w.shard.shared.pgs[&PG].local.copy_info().into()) };
-    assert_eq!(w.told(report.clone()), [(PRIMARY, Body::Drop)]);
+    assert_eq!(w.told(report.clone()), [(PRIMARY, drop_order())]);
     w.with(NOW, |_, cx| cx.with_pg(PG, crate::scrub::records::note_lost_block));
     assert_eq!(w.told(report.clone()), []);
     let mut w = w.restarted();
     assert_eq!(w.told(report.clone()), []);
     w.shard.shared.pgs.get_mut(&PG).unwrap().set_record(Default::default());
-    assert_eq!(w.told(report), [(PRIMARY, Body::Drop)]);
+    assert_eq!(w.told(report), [(PRIMARY, drop_order())]);
 }
 
 /// A block that ends in its own CRC. All such blocks have one checksum, which with `seed` 0 is that of zeros.
