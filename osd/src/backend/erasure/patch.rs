@@ -53,7 +53,12 @@ pub async fn bad_blocks(
 }
 
 /// Returns whether the range can be decoded, and `None` if an OSD is silent or refuses the patch.
-async fn patch(primary: &Primary, stripe: Encoded, position: u8, range: Range<u32>) -> Option<bool> {
+async fn patch(
+    primary: &Primary,
+    stripe: Encoded,
+    position: u8,
+    range: Range<u32>,
+) -> Option<bool> {
     let osd = primary.osd_at(position)?;
     let mut found = Gathered::new(primary, stripe, range.clone().into());
     found.add_any(primary, 0, |found| found.suffices(bit(position))).await;
@@ -71,7 +76,8 @@ async fn patch(primary: &Primary, stripe: Encoded, position: u8, range: Range<u3
 /// The holder's part.
 pub async fn store(io: &Io, pool: PoolId, chunk: ChunkId, offset: u32, data: Bytes) -> Reply {
     let submit = move |cx: &mut Context<'_>| {
-        let (object, range) = (object_of(pool, chunk), offset..offset.saturating_add(data.len() as u32));
+        let (object, range) =
+            (object_of(pool, chunk), offset..offset.saturating_add(data.len() as u32));
         let check = Check::load(cx.store, &object, chunk, range)?;
         // A delayed transaction may remove the chunk, which the write would create again.
         let is_accepted = cx.store.is_current()
@@ -82,7 +88,13 @@ pub async fn store(io: &Io, pool: PoolId, chunk: ChunkId, offset: u32, data: Byt
     };
 
     match io.look_up(submit).await {
-        Ok(Some(write)) => if write.succeeded().await { Reply::Done } else { Reply::Failed },
+        Ok(Some(write)) => {
+            if write.succeeded().await {
+                Reply::Done
+            } else {
+                Reply::Failed
+            }
+        }
         _ => Reply::Failed,
     }
 }

@@ -340,8 +340,7 @@ fn commit(
     let Some(cx) = &mut primary.resolve(cx) else { return };
     let mut staged = primary.staged.borrow_mut();
     let request = staged.0.get_mut(&hash).and_then(|write| write.request.take());
-    let (Locked { mut op, lock }, mut execution) =
-        request.expect("a write is staged until now");
+    let (Locked { mut op, lock }, mut execution) = request.expect("a write is staged until now");
     let Some((changes, result)) = stored else {
         // The usual cause is a full OSD, so the write has to be admitted again before its data go to the log.
         staged.0.remove(&hash);

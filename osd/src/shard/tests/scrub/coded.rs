@@ -63,7 +63,8 @@ fn a_holder_takes_only_a_patch_that_matches_its_manifest() {
     let (_, chunk) = objects.iter().find_map(|o| crate::backend::erasure::chunk_of(o)).unwrap();
     let mut ask = |request| {
         let id = RequestId { epoch: Epoch(3), number: 1 };
-        match w.told_by(OsdId(0), id.epoch, Body::Chunks(ChunkMessage::Request(id, request))).pop() {
+        match w.told_by(OsdId(0), id.epoch, Body::Chunks(ChunkMessage::Request(id, request))).pop()
+        {
             Some((_, Body::Chunks(ChunkMessage::Reply(_, reply)))) => reply,
             other => panic!("{other:?}"),
         }

@@ -14,7 +14,7 @@ pub struct Trio {
 impl Trio {
     /// `change` alters the map before any OSD has seen it.
     pub fn new(change: impl FnOnce(&mut OsdMap)) -> Self {
-        let World { superblock, mut view, .. } = World::with_features(&[0, 1, 2], 0, u64::MAX);
+        let World { superblock, mut view, .. } = World::with_acting(&[0, 1, 2]);
         let map = Rc::make_mut(&mut view.map);
         map.info.iter_mut().for_each(|info| info.up_thru = map.epoch);
         map.pg_upmap.extend(map.pg_temp.pop_first());
