@@ -581,10 +581,6 @@ impl Pg {
     pub fn is_deleting(&self) -> bool {
         matches!(self.role, Role::Deleting)
     }
-    /// This copy is removed because its PG has moved away.
-    pub fn is_dropping(&self) -> bool {
-        self.local.dropping
-    }
     /// Its objects are being removed.
     pub fn is_wiping(&self) -> bool {
         self.local.wiping
