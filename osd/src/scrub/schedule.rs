@@ -11,6 +11,7 @@ use messenger::messages::internal::pg_state;
 use messenger::messages::peer::{Body, Look, Remedy};
 use messenger::messages::scrub::ScrubOrder;
 use std::time::Duration;
+use types::bound::counter_start;
 use types::{Instant, OsdId, PgId};
 
 /// The pause after a scrub that has failed or a repair that has not helped. It doubles each time.
@@ -47,8 +48,8 @@ pub struct Scrubs {
     paused_until: Instant,
     /// The errors for which the PG was last repaired, until a scrub finds another number.
     pub(super) repaired_errors: Option<u64>,
-    /// The number of the last request or reservation. Only a reply to that one counts.
-    last_number: u32,
+    /// Of the requests and reservations so far. Only a reply to the last one counts.
+    count: u64,
     pub(super) phase: Option<Phase>,
     /// What the last scrub of this interval has found.
     pub(super) findings: Option<Findings>,
@@ -105,8 +106,8 @@ impl Scrubs {
     }
 
     pub(super) fn next_number(&mut self) -> u32 {
-        self.last_number = self.last_number.wrapping_add(1);
-        self.last_number
+        self.count += 1;
+        (counter_start(u32::MAX.into()) + self.count) as u32
     }
 
     pub(super) fn pause(&mut self, now: Instant) {
