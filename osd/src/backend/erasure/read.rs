@@ -7,14 +7,17 @@
 //! Only the blocks with live bytes have to be decoded.
 
 use super::gather::{Gathered, Unavailable};
+use super::holder::object_of;
 use super::lost::possible_holders;
 use super::primary::{self, Primary, encoded};
 use super::stripe::{Encoded, bit};
 use super::survey;
 use crate::context::Context;
+use crate::context::faults::{Bad, Outlook, Verdict};
 use crate::context::task::{Pending, for_each, join};
-use crate::ops::layout::{Layout, Ranges, relative};
+use crate::ops::layout::{BLOCK, Layout, Ranges, relative};
 use bytes::Bytes;
+use messenger::messages::peer;
 use messenger::messages::peer::chunks::{ChunkId, Reply};
 use seastore::{Piece, ReadData, ReadError};
 use std::cell::RefCell;
@@ -30,9 +33,6 @@ const IN_FLIGHT_MAX: usize = 16;
 /// The pause before a client's read looks for missing chunks again. It doubles up to the maximum.
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-
-/// How often a client's read is tried while the devices refuse too many chunks.
-const UNREADABLE_TRIES: u32 = 3;
 
 /// A read that has waited this long for chunks is logged. It is also longer than a stray takes to report itself.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -203,12 +203,41 @@ impl Part {
             let found = RefCell::new(Gathered::new(primary, stripe, self.live.clone()));
             let read = ChunkRead { primary, position: self.position, found };
             let shortage = match read.run(object, sent.take()).await {
-                Ok(data) => return Ok(data),
+                Ok(data) => {
+                    if let Some((chunk, part)) = wait.fault.take().map(|fault| *fault) {
+                        primary.io.with(move |cx| cx.store.faults.clear(&chunk, &part)).await;
+                    }
+                    return Ok(data);
+                }
                 Err(shortage) => shortage,
             };
-            if !waits || !wait.pause(primary, object, stripe, shortage).await {
+
+            let is_lost = waits
+                && shortage == Unavailable::Unreadable
+                && self.is_lost(primary, &mut wait).await;
+            if !waits || is_lost || !wait.pause(primary, object, stripe, shortage).await {
                 return Err(Failure::Chunks(stripe));
             }
+        }
+    }
+
+    /// Asks the table of faults whether too many bad blocks have lasted. Their holders do not say
+    /// why they are bad, so the errors may pass.
+    async fn is_lost(&self, primary: &Primary, wait: &mut Wait) -> bool {
+        let chunk = object_of(primary.pg.pool, self.pin.stripe.chunk(self.position));
+        let part = peer::Part::Block(u64::from(self.extent().start) / BLOCK * BLOCK);
+        wait.fault = Some(Box::new((chunk.clone(), part.clone())));
+
+        let bad = Bad { part, error: ReadError::NotFound };
+        let judge = move |cx: &mut Context<'_>| {
+            cx.store.faults.judge(cx.now.mono, &chunk, bad, Outlook::MayPass)
+        };
+        match primary.io.with(judge).await {
+            Verdict::Transient(next_try) => {
+                wait.pause = wait.pause.min(next_try.since(primary.io.now())).max(RETRY_MIN);
+                false
+            }
+            Verdict::Lasting(_) => true,
         }
     }
 }
@@ -216,7 +245,8 @@ impl Part {
 /// A client's read between its attempts to get a chunk.
 struct Wait {
     pause: Duration,
-    unreadable_tries: u32,
+    /// The entry that the read has in the table of faults.
+    fault: Option<Box<(HObject, peer::Part)>>,
     /// When the wait is logged, unless it has been.
     log_at: Option<Instant>,
     /// The last time at which there was a reason to wait.
@@ -225,12 +255,7 @@ struct Wait {
 
 impl Wait {
     fn new(now: Instant) -> Self {
-        Self {
-            pause: RETRY_MIN,
-            unreadable_tries: 0,
-            log_at: Some(now + PATIENCE),
-            hopeful_at: now,
-        }
+        Self { pause: RETRY_MIN, fault: None, log_at: Some(now + PATIENCE), hopeful_at: now }
     }
 
     /// Waits until the next attempt is due. Returns false if the read has to fail instead.
@@ -241,8 +266,7 @@ impl Wait {
         stripe: Encoded,
         shortage: Unavailable,
     ) -> bool {
-        self.unreadable_tries += u32::from(shortage == Unavailable::Unreadable);
-        if self.unreadable_tries == UNREADABLE_TRIES || primary.is_giving_up_beside(stripe.id) {
+        if primary.is_giving_up_beside(stripe.id) {
             return false;
         }
 

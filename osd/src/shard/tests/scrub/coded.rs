@@ -57,6 +57,19 @@ fn a_row_that_is_lost_does_not_keep_the_others_from_their_repair() {
 }
 
 #[test]
+fn a_read_fails_only_once_the_errors_of_its_row_have_lasted() {
+    for (seconds, result) in [(10, 0), (20, errno::EIO)] {
+        let mut trio = with_bad_blocks(REQUIRE_0_7, &[]);
+        trio.osds[1..].iter_mut().for_each(|w| w.reads_fail = true);
+        trio.osds[0].send(99, "x", Op::read(0, 0));
+        trio.wait(seconds);
+        trio.osds.iter_mut().for_each(|w| w.reads_fail = false);
+        trio.wait(5);
+        assert_eq!(trio.osds[0].results(), [(99, result)]);
+    }
+}
+
+#[test]
 fn a_holder_takes_only_a_patch_that_matches_its_manifest() {
     let Trio { osds: [_, _, mut w], .. } = with_bad_blocks(REQUIRE_0_7, &[]);
     let objects = w.shard.store().list(&HObject::min(), &HObject::max(), 100).unwrap();
