@@ -321,7 +321,7 @@ impl Sender {
     }
 
     fn repair(&self) -> Repair {
-        Repair::for_push(&self.task, &self.push.object, self.push.to)
+        Repair::new(&self.task, &self.push.object)
     }
 
     /// Reads what would be sent, and offers no clone if that fails. A receiver that makes an object

@@ -178,8 +178,7 @@ impl Transfer {
     /// The chunk that reports the next block of an object of this size as lost.
     pub fn lost_chunk(&self, lost: &Lost, size: u64) -> Chunk {
         let (offset, len) = (self.offset, BLOCK.min(size.saturating_sub(self.offset)));
-        // A push of changes alone sends only blocks that were written, so the receiver has no copy to look for.
-        let lost_checksum = lost.error.checksum().filter(|_| len > 0 && !self.keeps);
+        let lost_checksum = lost.error.checksum().filter(|_| len > 0);
         Chunk { offset, lost: vec![(offset, len)], lost_checksum, ..Chunk::default() }
     }
 

@@ -39,6 +39,10 @@ impl Transfers {
         self.holders.insert(osd);
     }
 
+    pub fn forget_holder(&mut self, osd: OsdId) {
+        self.holders.remove(&osd);
+    }
+
     pub fn is_pulling(&self, object: &HObject) -> bool {
         self.pulls.contains_key(object)
     }

@@ -4,7 +4,7 @@
 //! the primary's block as it is now, applies the writes up to that version without the old block, and
 //! then stores the fetched one. Only the messages of that PG wait meanwhile (`shard/held.rs`).
 
-use super::fetch::{Fetch, sources};
+use super::fetch::Fetch;
 use super::{Contents, Repair};
 use crate::context::faults::Outlook;
 use crate::context::{Action, PgContext};
@@ -45,9 +45,13 @@ pub fn start(cx: &mut PgContext<'_>, object: HObject, offset: u64) {
 /// Returns `None` if the object's metadata cannot be read.
 async fn resolve(repair: &mut Repair, part: Part) -> Option<Outcome> {
     let mut fetch = Fetch::new(&repair.task, &repair.object);
-    let primary =
-        |cx: &mut PgContext<'_>| cx.pg.mapping().primary.filter(|osd| sources(cx).contains(osd));
-    let primary = repair.task.with(primary).await;
+    let look = |cx: &mut PgContext<'_>| {
+        // A primary of release 0.6.0 ignores a replica's fetch, and takes a target's for a pull.
+        let is_upgraded = cx.view.map.all_run_this_release();
+        let primary = cx.pg.mapping().primary.filter(|_| is_upgraded || cx.pg.is_replica());
+        (primary, if is_upgraded { Outlook::Unanswered } else { Outlook::MayPass })
+    };
+    let (primary, best_outlook) = repair.task.with(look).await;
     while repair.lost.is_empty() {
         let mut contents = Contents::new();
         let bad = repair.read_parts(vec![part.clone()], &mut contents).await.ok()?;
@@ -66,7 +70,7 @@ async fn resolve(repair: &mut Repair, part: Part) -> Option<Outcome> {
                 return Some(Outcome::Fetched { data, version: info.version });
             }
         }
-        repair.await_next_try(bad, outlook).await;
+        repair.await_next_try(bad, outlook.min(best_outlook)).await;
     }
     Some(Outcome::Lost)
 }

@@ -51,15 +51,17 @@ impl Fetch {
     }
 
     /// Asks each copy once, and removes from `bad` what has arrived. `info` is the local object's.
-    pub async fn run(&mut self, info: &Bytes, bad: &mut Vec<Bad>, skips: Option<OsdId>) -> Fetched {
+    pub async fn run(&mut self, info: &Bytes, bad: &mut Vec<Bad>) -> Fetched {
         let (object, wanted) = (self.object.clone(), bad.clone());
-        let begin = move |cx: &mut PgContext<'_>| (remembered(cx, &object, wanted), sources(cx));
-        let (mut fetched, sources) = self.task.with(begin).await;
+        let begin = move |cx: &mut PgContext<'_>| {
+            (remembered(cx, &object, wanted), sources(cx), BTreeSet::from_iter(cx.pg.others()))
+        };
+        let (mut fetched, sources, acting) = self.task.with(begin).await;
         bad.retain(|bad| !fetched.contents.contains_key(&bad.part));
 
         // A block without the right hash is taken only if no later copy has a better one.
         let mut proven = BTreeSet::new();
-        for osd in sources.into_iter().filter(|osd| Some(*osd) != skips) {
+        for osd in sources {
             let parts =
                 bad.iter().map(|bad| bad.part.clone()).filter(|part| !proven.contains(part));
             let parts = Vec::from_iter(parts);
@@ -67,10 +69,23 @@ impl Fetch {
                 break;
             }
 
-            let (excerpts, outlook) = self.ask(osd, parts).await;
+            let (excerpts, mut outlook) = self.ask(osd, parts).await;
+            if outlook == Outlook::Unanswered && !acting.contains(&osd) {
+                // Only the acting set is waited for. A stray that is still there reports again.
+                outlook = Outlook::MayPass;
+                self.task.with(move |cx| cx.pg.transfers_mut().forget_holder(osd)).await;
+            }
             fetched.outlook = fetched.outlook.max(outlook);
+
             for (from, excerpt) in excerpts {
-                let is_vouched = excerpt.info.is_some_and(|theirs| is_same_version(info, &theirs));
+                let is_acting = acting.contains(&from);
+                let is_vouched = excerpt.info.is_some_and(|theirs| {
+                    theirs == info || is_acting && stands_in_for(&theirs, info)
+                });
+                if is_acting && !is_vouched && !excerpt.parts.is_empty() {
+                    // The fetch may have overtaken a write.
+                    fetched.outlook = fetched.outlook.max(Outlook::MayPass);
+                }
                 for (part, data) in excerpt.parts {
                     let Some(bad) = bad.iter().find(|bad| bad.part == part) else { continue };
                     let is_proven = is_proven(bad, data.as_deref(), is_vouched);
@@ -174,7 +189,7 @@ fn remembered(cx: &PgContext<'_>, object: &HObject, wanted: Vec<Bad>) -> Fetched
 }
 
 /// The OSDs that may have a copy of the PG: the acting set, the recovery targets, and strays.
-pub fn sources(cx: &PgContext<'_>) -> Vec<OsdId> {
+fn sources(cx: &PgContext<'_>) -> Vec<OsdId> {
     let mapping = cx.pg.mapping();
     let members = mapping.acting.iter().chain(&mapping.up).map(|member| member.osd);
     let mut seen = BTreeSet::from([cx.me]);
@@ -184,11 +199,10 @@ pub fn sources(cx: &PgContext<'_>) -> Vec<OsdId> {
     all.filter(|osd| may_ask && cx.view.is_up(*osd) && seen.insert(*osd)).collect()
 }
 
-/// A complete copy has acknowledged every write, so its version stands in for one that cannot be
-/// decoded.
-fn is_same_version(ours: &[u8], theirs: &[u8]) -> bool {
+/// A replica has acknowledged every write, so its info stands in for one that cannot be decoded.
+fn stands_in_for(theirs: &[u8], ours: &[u8]) -> bool {
     let is_valid = |info| ObjectInfo::from_slice(info).is_ok();
-    ours == theirs || !ours.is_empty() && !is_valid(ours) && is_valid(theirs)
+    !ours.is_empty() && !is_valid(ours) && is_valid(theirs)
 }
 
 /// Whether no other copy could have better contents for `bad`.

@@ -26,7 +26,7 @@ use messenger::messages::peer::Part;
 use seastore::{Miss, ReadError, ValueKey};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use types::{HObject, Instant, OsdId};
+use types::{HObject, Instant};
 
 /// The most data that are read, fetched or rewritten at a time.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -41,8 +41,6 @@ type Contents = BTreeMap<Part, Option<Bytes>>;
 pub struct Repair {
     task: PgTask,
     object: HObject,
-    /// The OSD to which the object is being pushed. It looks for lost blocks by itself.
-    receiver: Option<OsdId>,
     /// The number of parts that have been rewritten.
     pub rewritten: usize,
     /// The parts that no copy has delivered, in order.
@@ -52,11 +50,7 @@ pub struct Repair {
 impl Repair {
     pub fn new(task: &PgTask, object: &HObject) -> Self {
         let (task, object) = (task.clone(), object.clone());
-        Self { task, object, receiver: None, rewritten: 0, lost: Vec::new() }
-    }
-
-    pub fn for_push(task: &PgTask, object: &HObject, to: OsdId) -> Self {
-        Self { receiver: Some(to), ..Self::new(task, object) }
+        Self { task, object, rewritten: 0, lost: Vec::new() }
     }
 
     /// Returns the data of `range`, with zeros for [lost](Self::lost) blocks.
@@ -144,7 +138,7 @@ impl Repair {
                 return Ok(contents);
             }
 
-            let fetched = fetch.run(&info, &mut bad, self.receiver).await;
+            let fetched = fetch.run(&info, &mut bad).await;
             self.rewritten += rewrite::store(&self.task, &self.object, &info, &fetched).await;
             contents.extend(fetched.contents);
 

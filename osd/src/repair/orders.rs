@@ -8,7 +8,7 @@ use crate::context::exchange::{Event, ExchangeId};
 use crate::context::{PgContext, PgTask, ScrubLevel};
 use crate::recovery::pull::{self, Trust};
 use crate::scrub::{Finding, Findings, shard_error};
-use messenger::messages::peer::{Body, Remedy};
+use messenger::messages::peer::{Body, DECLINED, Remedy};
 use types::{HObject, OsdId};
 
 /// The orders of one PG in one interval.
@@ -20,8 +20,8 @@ pub struct Orders {
     given: Option<Given>,
     /// The number of the last order that was given or taken.
     last: u32,
-    /// On a replica, whether it has been carried out.
-    is_done: bool,
+    /// On a replica, its reply to that order, once there is one.
+    reply: Option<Body>,
 }
 
 #[derive(Debug)]
@@ -71,27 +71,29 @@ pub fn start(cx: &mut PgContext<'_>, findings: &Findings, is_ordered: bool) {
 
 /// Returns whether all copies are right now.
 async fn repair_copies(task: &PgTask, me: OsdId, object: &HObject, finding: &Finding) -> bool {
-    let remedy_of = |osd: OsdId| match finding.shown[&osd].errors {
-        shard_error::READ => Remedy::Mend,
-        _ => Remedy::Replace,
-    };
     let is_bad = |osd: &OsdId| !finding.right.contains(osd);
     let others = Vec::from_iter(finding.shown.keys().copied().filter(|osd| *osd != me));
+    // A copy that cannot be read may differ too, which shows when its parts are not found.
+    let is_unreadable = |osd: OsdId| finding.shown[&osd].errors == shard_error::READ;
 
     let mut is_right = true;
     if finding.shown.contains_key(&me) && is_bad(&me) {
-        is_right = match finding.right.is_empty() {
-            true => apply(task, object, Remedy::Mend, &others, Trust::SameVersion).await,
-            false => apply(task, object, remedy_of(me), &finding.right, Trust::Any).await,
+        let own = async |remedy| match &finding.right[..] {
+            [] => {
+                remedy == Remedy::Mend
+                    && apply(task, object, remedy, &others, Trust::SameVersion).await
+            }
+            right => apply(task, object, remedy, right, Trust::Any).await,
         };
+        is_right = is_unreadable(me) && own(Remedy::Mend).await || own(Remedy::Replace).await;
     }
 
-    // Beside release 0.6.0 a replica cannot fetch parts, and needs an intact object to pull.
+    // Beside release 0.6.0 a replica cannot fetch parts.
     let may_mend = task.with(|cx| cx.view.map.all_run_this_release()).await;
     let mut are_right = is_right;
     for osd in others.into_iter().filter(is_bad) {
-        let remedy = if may_mend { remedy_of(osd) } else { Remedy::Replace };
-        are_right &= (is_right || remedy == Remedy::Mend) && order(task, osd, object, remedy).await;
+        are_right &= may_mend && is_unreadable(osd) && order(task, osd, object, Remedy::Mend).await
+            || is_right && order(task, osd, object, Remedy::Replace).await;
     }
     are_right
 }
@@ -118,7 +120,7 @@ async fn apply(
     false
 }
 
-/// Has a replica repair its copy. Returns false if it falls silent.
+/// Has a replica repair its copy. Returns false if it cannot, or falls silent.
 async fn order(task: &PgTask, to: OsdId, object: &HObject, remedy: Remedy) -> bool {
     let next = task.with(|cx| {
         let orders = cx.pg.orders();
@@ -128,9 +130,8 @@ async fn order(task: &PgTask, to: OsdId, object: &HObject, remedy: Remedy) -> bo
     });
     let Some(number) = next.await else { return false };
 
-    let exchange = task.exchange(move |from, body| {
-        from == to && matches!(body, Body::Repaired { number: done, .. } if *done == number)
-    });
+    let replies = [true, false].map(|is_repaired| reply_to(object, number, is_repaired));
+    let exchange = task.exchange(move |from, body| from == to && replies.contains(body));
     let given = Given { to, object: object.clone(), exchange: exchange.id() };
     task.with(|cx| cx.pg.orders().given = Some(given)).await;
     exchange.expect(to);
@@ -138,7 +139,7 @@ async fn order(task: &PgTask, to: OsdId, object: &HObject, remedy: Remedy) -> bo
         task.send(to, Body::Repair { object: object.clone(), number, remedy }).await;
         match exchange.next().await {
             Event::Repeat(_) => {}
-            event => break matches!(event, Event::Reply(..)),
+            event => break matches!(event, Event::Reply(_, Body::Repaired { .. })),
         }
     };
 
@@ -164,19 +165,28 @@ pub fn on_order(cx: &mut PgContext<'_>, from: OsdId, object: HObject, number: u3
     }
     let orders = cx.pg.orders();
     if number <= orders.last {
-        let is_done = number < orders.last || orders.is_done;
-        return is_done.then(|| cx.send(from, Body::Repaired { object, number })).unwrap_or(());
+        let reply = orders.reply.clone().filter(|_| number == orders.last);
+        return reply.into_iter().for_each(|reply| cx.send(from, reply));
     }
 
-    (orders.last, orders.is_done) = (number, false);
+    (orders.last, orders.reply) = (number, None);
     cx.spawn(async move |task| {
-        // The scrub that follows shows whether it has helped.
-        apply(&task, &object, remedy, &[from], Trust::Any).await;
+        let is_repaired = apply(&task, &object, remedy, &[from], Trust::Any).await;
+        let reply = reply_to(&object, number, is_repaired);
         task.with(move |cx| {
-            let orders = cx.pg.orders();
-            orders.is_done |= orders.last == number;
-            cx.send(from, Body::Repaired { object, number });
+            if cx.pg.orders().last == number {
+                cx.pg.orders().reply = Some(reply.clone());
+                cx.send(from, reply);
+            }
         })
         .await;
     });
+}
+
+fn reply_to(object: &HObject, number: u32, is_repaired: bool) -> Body {
+    let object = object.clone();
+    match is_repaired {
+        true => Body::Repaired { object, number },
+        false => Body::Have { object, seq: DECLINED },
+    }
 }

@@ -246,7 +246,9 @@ impl Parts {
             return self.on_pg_message(cx, (from, epoch), body);
         }
         if let Body::Fetch { object, wanted } = body {
-            let excerpt = Box::new(Excerpt { number: wanted.number, ..Excerpt::default() });
+            let may_pass = self.loader.holder_of(cx, pg).is_some();
+            let excerpt =
+                Box::new(Excerpt { number: wanted.number, may_pass, ..Excerpt::default() });
             return cx.send_as_of(cx.view.map.epoch, pg, from, Body::Excerpt { object, excerpt });
         }
         if matches!(body, Body::Query) {

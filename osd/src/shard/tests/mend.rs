@@ -22,6 +22,21 @@ fn with_sectors(offsets: &[usize]) -> Bytes {
     data.into()
 }
 
+impl World {
+    /// Gives `x` another info, and ones in its block 4.
+    fn make_another_version(&mut self) {
+        let (o, name) = (Rc::new(x_at(HEAD)), INFO_XATTR.into());
+        let mut value = self.shard.store().xattr(&o, INFO_XATTR).unwrap().unwrap().to_vec();
+        value[1] ^= 0x40;
+        let ops = vec![
+            TxnOp::Write { o: o.clone(), offset: 4 * BLOCK as u64, data: blocks(1, 1) },
+            TxnOp::SetXattr { o, name, value: value.into() },
+        ];
+        self.shard.submit_raw(ops.into());
+        self.settle();
+    }
+}
+
 impl Group {
     /// Starts the repairs for a scrub that has found these errors in the copies of `object`.
     pub(super) fn repair(&mut self, object: HObject, errors: &[u64]) {
@@ -173,12 +188,7 @@ fn a_silent_replica_delays_a_read_for_one_timeout_or_fails_it_after_a_minute() {
 fn only_the_right_hash_or_the_same_version_makes_a_block_good() {
     // The replica has another version, whose block 3 is the same and whose block 4 is not.
     let mut group = Group::with_x(2);
-    let (o, name) = (Rc::new(x_at(HEAD)), INFO_XATTR.into());
-    let ops = vec![
-        TxnOp::Write { o: o.clone(), offset: 4 * BLOCK as u64, data: blocks(1, 1) },
-        TxnOp::SetXattr { o, name, value: "another".into() },
-    ];
-    group.osds[1].shard.submit_raw(ops.into());
+    group.osds[1].make_another_version();
     [103, 104].into_iter().for_each(|byte| group.osds[0].rot(byte));
     assert!(group.run(Op::read(3 * BLOCK as u64, 10)).is_ok());
     assert_eq!(group.run(Op::read(4 * BLOCK as u64, 10)), Err(errno::EIO));
@@ -352,6 +362,35 @@ fn a_copy_that_differs_is_replaced_and_keeps_its_holes() {
         group.assert_copies(&x_at(HEAD), &expected);
         assert!(group.osds.iter().all(|w| !w.shard.shared.pgs[&PG].is_being_copied()));
     }
+}
+
+#[test]
+fn an_unreadable_copy_that_differs_too_is_replaced() {
+    for (wrong, errors) in [(0, [shard_error::READ, 0]), (1, [0, shard_error::READ])] {
+        let mut group = Group::with_x(2);
+        group.osds[wrong].make_another_version();
+        group.osds[wrong].rot(1);
+        group.repair(x_at(HEAD), &errors);
+        group.wait(20);
+        group.assert_copies(&x_at(HEAD), &blocks(100, 8));
+    }
+}
+
+#[test]
+fn a_stray_that_has_gone_delays_one_read_of_a_lost_block() {
+    let mut group = Group::with_x(3);
+    group.osds.iter_mut().for_each(|w| w.rot(103));
+    let w = &mut group.osds[0];
+    let map = Rc::make_mut(&mut w.view.map);
+    map.set_max_osd(4);
+    map.state[3] = osd_state::EXISTS | osd_state::UP;
+    w.shard.shared.pgs.get_mut(&PG).unwrap().transfers_mut().note_holder(OsdId(3));
+    group.cut_off = vec![3];
+
+    assert_eq!(group.run(read_all()), Err(errno::EIO));
+    let ticks = group.ticks;
+    assert!((8..4 * 5).contains(&ticks), "{ticks}");
+    assert_eq!((group.run(read_all()), group.ticks), (Err(errno::EIO), ticks));
 }
 
 #[test]
