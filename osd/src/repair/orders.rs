@@ -38,6 +38,7 @@ impl Orders {
         given.map(|given| given.exchange)
     }
 
+    #[cfg(test)]
     pub fn is_repairing(&self) -> bool {
         self.is_repairing
     }
