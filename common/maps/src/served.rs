@@ -1,4 +1,4 @@
-//! Which PGs of a pool have served. One that has, and of which no OSD has a copy, has lost its data.
+//! Which PGs of a pool have served. One that has, and has no copy, has lost its data.
 //!
 //! The record is a pool option under a number that Ceph does not use. docs/formats.md#served-pgs
 

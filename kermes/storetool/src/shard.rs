@@ -225,7 +225,7 @@ impl<'a> Shard<'a> {
         }
     }
 
-    /// If `o` is a PG's meta object in a journal that was cut, the omap pair that has to go with it.
+    /// The omap pair that has to go with `o`, if that is a PG's meta object in a cut journal.
     pub fn doubt_of(&mut self, o: &ObjectName) -> Option<(Bytes, Bytes)> {
         if !self.store.is_cut() || !o.name.is_empty() {
             return None;

@@ -193,7 +193,7 @@ impl Survey<'_> {
         self.in_doubt().into_iter().chain(self.unconfirmed())
     }
 
-    /// The copies that lack unknown objects, and may have acknowledged writes that no whole one has.
+    /// The copies that lack unknown objects, and may have writes that no whole one has.
     fn irreplaceable(self) -> Vec<OsdId> {
         let mut copies = self.copies();
         let started = self.knowledge().started;

@@ -369,8 +369,8 @@ impl LocalCopy {
         self.kept.is_none_or(|since| version.epoch < since.0)
     }
 
-    /// Marks an object as dirty while a backfill replaces it. Returns the change to store with its first chunk. It does
-    /// so on every call, because the store may have refused an earlier attempt.
+    /// Marks an object as dirty while a backfill replaces it. Returns the change to store with its
+    /// first chunk. It does so on every call, because the store may have refused an earlier one.
     pub fn begin_object(&mut self, object: &HObject, becomes: Dirt) -> Option<MetaChange> {
         self.is_kept().then(|| self.dirty.set(object, self.dirt(object).unwrap_or(becomes)))
     }

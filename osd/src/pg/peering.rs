@@ -135,9 +135,10 @@ impl Peering {
 pub struct Awaited {
     /// The acting sets of the past intervals for which it waits. An empty set stands for epochs whose maps were trimmed.
     pub acting_sets: Vec<Vec<OsdId>>,
-    /// The OSDs whose copies are no witnesses: they have begun to replace an object since their
-    /// activation, or may have lost something.
+    /// The OSDs whose copies were activated with the others, and have since begun to replace an object.
     pub in_repair: Vec<OsdId>,
+    /// The OSDs whose copies say that they may have lost something.
+    pub in_doubt: Vec<OsdId>,
 }
 
 /// How far a primary has got with peering and recovery, as reported to operators.
@@ -714,11 +715,13 @@ impl Pg {
         let known = survey.knowledge();
         let unknown = known.past.unknown.then(Vec::new);
         let acting_sets = survey.unproven().map(|i| i.acting).chain(unknown).collect();
-        let in_repair = survey.copies().into_iter().filter_map(|(osd, copy)| {
-            let repairs = copy.state == CopyState::Recovering && copy.last_started == known.started;
-            (repairs || copy.doubt.is_some()).then_some(osd)
+        let osds_where = |test: &dyn Fn(&CopyInfo) -> bool| {
+            survey.copies().iter().filter(|(_, copy)| test(copy)).map(|(osd, _)| *osd).collect()
+        };
+        let in_repair = osds_where(&|copy| {
+            copy.state == CopyState::Recovering && copy.last_started == known.started
         });
-        Some(Awaited { acting_sets, in_repair: in_repair.collect() })
+        Some(Awaited { acting_sets, in_repair, in_doubt: osds_where(&|copy| copy.doubt.is_some()) })
     }
 
     /// Whether this primary serves no writes until the operator gives up the unfound objects with `mark_unfound_lost`.

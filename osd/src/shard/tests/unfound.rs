@@ -27,7 +27,7 @@ impl World {
         assert_eq!(self.shard.shared.pgs[&PG].awaits_verdict(), meanwhile == Meanwhile::IsDown);
     }
 
-    /// From the next map on, this OSD has the only log of a coded PG, whose objects are not encoded.
+    /// From the next map on, this OSD has the only log of a coded PG. No object is encoded.
     pub(super) fn make_erasure_coded(&mut self) {
         let map = Rc::make_mut(&mut self.view.map);
         map.pools.get_mut(&PG.pool).unwrap().make_erasure_coded(1, 1);

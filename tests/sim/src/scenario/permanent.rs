@@ -122,13 +122,15 @@ fn first_wrong_or_late_reply(c: &mut Cluster, probe: &Probe) -> Result<Option<St
 
 /// Whether some PGs are `down`, and each has to be: `victim` was the whole acting set of an interval, or may have been in
 /// epochs that are trimmed. Where disks are damaged, a member does not count while it waits for the repair of an object.
+/// Nor does one whose journal was torn.
 fn must_wait_for(c: &Cluster, plan: &Plan, victim: OsdId) -> bool {
     let others = c.osds.iter().filter(|osd| osd.id != victim.0).flat_map(|osd| c.cores_of(osd));
     let down = Vec::from_iter(others.flat_map(|core| core.down_pgs()));
     !down.is_empty()
         && down.iter().all(|pg| {
             let is_damaged = |osd: &OsdId| plan.habits.read_errors && pg.in_repair.contains(osd);
-            let is_of_no_help = |osd: &OsdId| *osd == victim || is_damaged(osd);
+            let is_of_no_help =
+                |osd: &OsdId| *osd == victim || is_damaged(osd) || pg.in_doubt.contains(osd);
             pg.acting_sets.iter().any(|acting| acting.iter().all(is_of_no_help))
         })
 }

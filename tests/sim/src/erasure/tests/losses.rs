@@ -96,8 +96,15 @@ fn no_scrub_removes_the_chunks_of_a_lost_log_until_the_operator_gives_them_up() 
     pool.write_objects(1, 64 * KIB);
     let (pg, up) = pool.locate("0");
     let (lost, survivor) = (&up[..2], up[2] as usize);
+    // The monitors note at their next tick that the PG has served.
+    pool.cluster.world.run_for(Duration::from_secs(5));
     take_out(&mut pool, lost);
     declare_lost(&mut pool, lost);
+    pool.wait_until("without a copy", |pool| pool.has_state("incomplete"));
+    let pgid = pg.to_string();
+    pool.order(
+        json!({ "prefix": "osd force-create-pg", "pgid": pgid, "yes_i_really_mean_it": true }),
+    );
     assert_eq!(pool.run_one("0", Op::write_full("new".into())).0, 0);
 
     // In the next interval nothing but the mark shows that the log was lost.
