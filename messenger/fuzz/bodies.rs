@@ -37,12 +37,8 @@ pub fn changes() -> Vec<Change> {
     ]
 }
 
-pub fn bodies() -> Vec<Body> {
-    let b = bytes;
-    let copies = vec![Change::CopyOf { snap: SnapId::HEAD }, Change::CopyOf { snap: SnapId(3) }];
-    let object = HObject::head(PoolId(1), "ns", "key", "o");
-    let objects = vec![object.clone(), HObject::min(), HObject::max(), object.clone()];
-    let info = CopyInfo {
+fn info() -> CopyInfo {
+    CopyInfo {
         state: CopyState::Recovering,
         last_started: Epoch(3),
         head: EVersion { epoch: 3, version: 9 },
@@ -66,9 +62,35 @@ pub fn bodies() -> Vec<Body> {
         past_unknown: true,
         past_unknown_from: Epoch(0),
         doubt: None,
-    };
-    let mut with_targets = info.clone();
-    with_targets.past[0].targets = vec![OsdId(1)];
+    }
+}
+
+fn chunk() -> Chunk {
+    let b = bytes;
+    Chunk {
+        first: true,
+        last: false,
+        absent: false,
+        size: 7,
+        xattrs: vec![(b("_"), b("info")), (b("_a"), b("info"))],
+        omap_header: b("h"),
+        omap: vec![(b("k"), b("v")), (b("k2"), b("v")), (b("k3"), b("v"))],
+        offset: 9,
+        data: b("data"),
+        as_of: 0,
+        ..Chunk::default()
+    }
+}
+
+/// Recorded inputs go by number: what is new comes last.
+pub fn bodies() -> Vec<Body> {
+    [first_bodies(), later_bodies()].concat()
+}
+
+fn first_bodies() -> Vec<Body> {
+    let b = bytes;
+    let object = HObject::head(PoolId(1), "ns", "key", "o");
+    let objects = vec![object.clone(), HObject::min(), HObject::max(), object.clone()];
     let empty = CopyInfo {
         state: CopyState::Complete,
         last_started: Epoch(0),
@@ -81,44 +103,7 @@ pub fn bodies() -> Vec<Body> {
     };
     // The same bytes many times: each is on the wire.
     let entries = vec![b("entry"); 20];
-    let chunk = Chunk {
-        first: true,
-        last: false,
-        absent: false,
-        size: 7,
-        xattrs: vec![(b("_"), b("info")), (b("_a"), b("info"))],
-        omap_header: b("h"),
-        omap: vec![(b("k"), b("v")), (b("k2"), b("v")), (b("k3"), b("v"))],
-        offset: 9,
-        data: b("data"),
-        as_of: 0,
-        ..Chunk::default()
-    };
-    let parts = Chunk { keep: true, parts: vec![(9, 1), (u64::MAX, 3)], ..chunk.clone() };
-    let lost = Chunk { data: b(""), lost: vec![(4096, 4096), (1, u64::MAX)], ..parts.clone() };
-    let begins = |clone| {
-        let beginning =
-            Some(Box::new(Beginning { clone, holes: vec![(0, 4096), (8192, u64::MAX)] }));
-        Chunk { first: true, size: 7, beginning, ..Chunk::default() }
-    };
-    let from = Place { key: b("k"), no_omap: true, offset: 9 };
-    let look =
-        Look { after: object.clone(), upto: HObject::max(), deep: true, from, agreed: vec![6] };
-    let seen_object = SeenObject {
-        object: object.clone(),
-        info: b("info"),
-        size: 1,
-        xattrs: Digest { crc: 2, hash: Some(5) },
-        omap: Digest { crc: 3, hash: Some(6) },
-        data: Digest { crc: 4, hash: Some(7) },
-        unreadable: true,
-    };
-    let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2], has_old_blocks: true };
     let absent = Chunk { last: true, absent: true, ..Chunk::default() };
-    let (block, value) = (Part::Block(4096), Part::Value { kind: 1, name: b("name") });
-    let wanted = Wanted { number: 9, parts: vec![block.clone(), value.clone()] };
-    let found = vec![(block, Some(b("data"))), (value, None)];
-    let excerpt = Excerpt { number: 9, info: Some(b("info")), parts: found, may_pass: true };
     vec![
         Body::RepOp(RepOp {
             session: None,
@@ -140,11 +125,11 @@ pub fn bodies() -> Vec<Body> {
         }),
         Body::Query,
         Body::Info { info: None },
-        Body::Info { info: Some(info.clone()) },
+        Body::Info { info: Some(info()) },
         Body::Info { info: Some(empty.clone()) },
         Body::GetLog,
         Body::Log {
-            info,
+            info: info(),
             entries: entries.clone(),
             dirty: objects.clone(),
             executed: Default::default(),
@@ -153,7 +138,7 @@ pub fn bodies() -> Vec<Body> {
         Body::Prepare { wipe: true, objects: objects.clone(), keep: false },
         Body::Prepared,
         Body::Pull { object: object.clone(), base: None },
-        Body::Push { object: object.clone(), seq: 3, chunk: Box::new(chunk) },
+        Body::Push { object: object.clone(), seq: 3, chunk: Box::new(chunk()) },
         Body::Push { object: object.clone(), seq: u32::MAX.into(), chunk: Box::new(absent) },
         Body::PushAck { object: object.clone(), seq: 3, begun: false },
         Body::List { after: HObject::min() },
@@ -173,7 +158,40 @@ pub fn bodies() -> Vec<Body> {
             executed: Default::default(),
         },
         Body::Whole { complete: 0 },
-        // Recorded inputs go by number: what is new comes last.
+    ]
+}
+
+fn later_bodies() -> Vec<Body> {
+    let b = bytes;
+    let object = HObject::head(PoolId(1), "ns", "key", "o");
+    let mut with_targets = info();
+    with_targets.past[0].targets = vec![OsdId(1)];
+    let copies = vec![Change::CopyOf { snap: SnapId::HEAD }, Change::CopyOf { snap: SnapId(3) }];
+    let parts = Chunk { keep: true, parts: vec![(9, 1), (u64::MAX, 3)], ..chunk() };
+    let lost = Chunk { data: b(""), lost: vec![(4096, 4096), (1, u64::MAX)], ..parts.clone() };
+    let begins = |clone| {
+        let beginning =
+            Some(Box::new(Beginning { clone, holes: vec![(0, 4096), (8192, u64::MAX)] }));
+        Chunk { first: true, size: 7, beginning, ..Chunk::default() }
+    };
+    let from = Place { key: b("k"), no_omap: true, offset: 9 };
+    let look =
+        Look { after: object.clone(), upto: HObject::max(), deep: true, from, agreed: vec![6] };
+    let seen_object = SeenObject {
+        object: object.clone(),
+        info: b("info"),
+        size: 1,
+        xattrs: Digest { crc: 2, hash: Some(5) },
+        omap: Digest { crc: 3, hash: Some(6) },
+        data: Digest { crc: 4, hash: Some(7) },
+        unreadable: true,
+    };
+    let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2], has_old_blocks: true };
+    let (block, value) = (Part::Block(4096), Part::Value { kind: 1, name: b("name") });
+    let wanted = Wanted { number: 9, parts: vec![block.clone(), value.clone()] };
+    let found = vec![(block, Some(b("data"))), (value, None)];
+    let excerpt = Excerpt { number: 9, info: Some(b("info")), parts: found, may_pass: true };
+    vec![
         Body::Pull { object: object.clone(), base: Some(7) },
         Body::Push { object: object.clone(), seq: 4, chunk: Box::new(parts) },
         Body::Whole { complete: 7 },

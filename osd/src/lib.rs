@@ -21,6 +21,7 @@ pub mod node;
 pub mod observe;
 pub mod ops;
 pub mod pg;
+mod pull;
 mod recovery;
 mod repair;
 mod request;

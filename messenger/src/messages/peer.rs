@@ -614,6 +614,37 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgPrepare::create(b, h, *wipe, objects, *keep);
             finish(b, root)
         }
+        Body::Pull { .. }
+        | Body::Fetch { .. }
+        | Body::Excerpt { .. }
+        | Body::List { .. }
+        | Body::Repair { .. }
+        | Body::Repaired { .. }
+        | Body::PushAck { .. }
+        | Body::Have { .. } => encode_about_object(b, h, body),
+        Body::Push { object, seq, chunk } => encode_push(b, h, object, *seq, chunk),
+        Body::Look { .. } | Body::Seen { .. } => encode_scrub(b, h, body),
+        Body::Listed { after, objects, done } => {
+            let objects = put_objects(b, objects);
+            let root = schema::PgListed::create(b, h, after.to_vec(), objects, *done);
+            finish(b, root)
+        }
+        Body::Activate { keep, reset, entries, .. } | Body::Follow { keep, reset, entries, .. } => {
+            let entries = put_blobs(b, entries);
+            let keep = version_to_table(*keep);
+            let root = schema::PgActivate::create(b, h, keep, *reset, entries);
+            finish(b, root)
+        }
+        Body::Scrubbed { record, .. } => {
+            let root = schema::PgScrubbed::create(b, h, &record[..]);
+            finish(b, root)
+        }
+    }
+}
+
+/// The messages whose table is `PgObject`.
+fn encode_about_object(b: &mut Builder, h: schema::PgHead, body: &Body) -> Vec<u8> {
+    match body {
         Body::Pull { object, base } => {
             let base = base.unwrap_or(0);
             let root = schema::PgObject::create(b, h, object.to_vec(), 0, base, false);
@@ -638,55 +669,56 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgObject::create(b, h, object.to_vec(), *seq as u32, 0, false);
             finish(b, root)
         }
-        Body::Push { object, seq, chunk } => {
-            let c = chunk;
-            let xattrs = put_pairs(b, &c.xattrs);
-            let omap = put_pairs(b, &c.omap);
-            let gone = (!c.omap_gone.is_empty()).then(|| put_pairs(b, &c.omap_gone));
-            let (object, header) = (object.to_vec(), &c.omap_header[..]);
-            let (first, last, absent) = (c.first, c.last, c.absent);
-            let flat = |parts: &[(u64, u64)]| -> Vec<u64> {
-                parts.iter().flat_map(|(at, len)| [*at, *len]).collect()
-            };
-            let (parts, lost) = (flat(&c.parts), flat(&c.lost));
-            let beginning = c.beginning.as_ref().map(|beginning| {
-                let (clone, info) = beginning.clone.clone().unwrap_or((SnapId(0), Bytes::new()));
-                schema::Beginning::create(b, clone.0, &info[..], flat(&beginning.holes))
-            });
-            let root = schema::PgPush::create(
-                b,
-                h,
-                object,
-                *seq as u32,
-                first,
-                last,
-                absent,
-                c.lost_checksum.map_or(c.size, |checksum| HAS_CHECKSUM | u64::from(checksum)),
-                xattrs,
-                header,
-                omap,
-                c.offset,
-                c.as_of,
-                c.keep,
-                parts,
-                lost,
-                beginning,
-                c.keys_follow,
-                gone,
-            );
-            finish(b, root)
-        }
-        Body::Listed { after, objects, done } => {
-            let objects = put_objects(b, objects);
-            let root = schema::PgListed::create(b, h, after.to_vec(), objects, *done);
-            finish(b, root)
-        }
-        Body::Activate { keep, reset, entries, .. } | Body::Follow { keep, reset, entries, .. } => {
-            let entries = put_blobs(b, entries);
-            let keep = version_to_table(*keep);
-            let root = schema::PgActivate::create(b, h, keep, *reset, entries);
-            finish(b, root)
-        }
+        _ => unreachable!("{body:?} has another table"),
+    }
+}
+
+fn encode_push(
+    b: &mut Builder,
+    h: schema::PgHead,
+    object: &HObject,
+    seq: u64,
+    c: &Chunk,
+) -> Vec<u8> {
+    let xattrs = put_pairs(b, &c.xattrs);
+    let omap = put_pairs(b, &c.omap);
+    let gone = (!c.omap_gone.is_empty()).then(|| put_pairs(b, &c.omap_gone));
+    let (object, header) = (object.to_vec(), &c.omap_header[..]);
+    let (first, last, absent) = (c.first, c.last, c.absent);
+    let flat = |parts: &[(u64, u64)]| -> Vec<u64> {
+        parts.iter().flat_map(|(at, len)| [*at, *len]).collect()
+    };
+    let (parts, lost) = (flat(&c.parts), flat(&c.lost));
+    let beginning = c.beginning.as_ref().map(|beginning| {
+        let (clone, info) = beginning.clone.clone().unwrap_or((SnapId(0), Bytes::new()));
+        schema::Beginning::create(b, clone.0, &info[..], flat(&beginning.holes))
+    });
+    let root = schema::PgPush::create(
+        b,
+        h,
+        object,
+        seq as u32,
+        first,
+        last,
+        absent,
+        c.lost_checksum.map_or(c.size, |checksum| HAS_CHECKSUM | u64::from(checksum)),
+        xattrs,
+        header,
+        omap,
+        c.offset,
+        c.as_of,
+        c.keep,
+        parts,
+        lost,
+        beginning,
+        c.keys_follow,
+        gone,
+    );
+    finish(b, root)
+}
+
+fn encode_scrub(b: &mut Builder, h: schema::PgHead, body: &Body) -> Vec<u8> {
+    match body {
         Body::Look { number, look } => {
             let Look { after, upto, deep, from, .. } = &**look;
             let (after, upto, key) = (after.to_vec(), upto.to_vec(), &from.key[..]);
@@ -721,10 +753,7 @@ fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgSeen::create(b, h, *number, seen.as_of, seen.failed, objects);
             finish(b, root)
         }
-        Body::Scrubbed { record, .. } => {
-            let root = schema::PgScrubbed::create(b, h, &record[..]);
-            finish(b, root)
-        }
+        _ => unreachable!("{body:?} is not of a scrub"),
     }
 }
 
@@ -828,6 +857,42 @@ impl<'a> Front<'a> {
                 let keep = self.value(t.keep())?;
                 (t.head(), Body::Prepare { wipe: self.value(t.wipe())?, objects, keep })
             }
+            kind::PG_LOOK => self.look(data)?,
+            kind::PG_SEEN => self.seen(data)?,
+            kind @ (kind::PG_SCRUBBED | kind::PG_SCRUB_OFFER) => {
+                let t: schema::PgScrubbedRef<'_> = self.root()?;
+                let is_offer = kind == kind::PG_SCRUB_OFFER;
+                (t.head(), Body::Scrubbed { record: self.copied(t.record())?, is_offer })
+            }
+            kind::PG_LISTED => {
+                let t: schema::PgListedRef<'_> = self.root()?;
+                let after = self.hobject(t.after())?;
+                let objects = self.list(t.objects(), Self::object)?;
+                (t.head(), Body::Listed { after, objects, done: self.value(t.done())? })
+            }
+            kind::PG_ACTIVATE | kind::PG_FOLLOW => {
+                let t: schema::PgActivateRef<'_> = self.root()?;
+                let keep = version_from_table(self.value(t.keep())?);
+                let entries = self.list(t.entries(), Self::entry)?;
+                let (reset, executed) = (self.value(t.reset())?, data.to_bytes());
+                let body = match kind {
+                    kind::PG_ACTIVATE => Body::Activate { keep, reset, entries, executed },
+                    _ => Body::Follow { keep, reset, entries, executed },
+                };
+                (t.head(), body)
+            }
+            kind => self.transfer(kind, data)?,
+        };
+        Ok((head_from_table(self.value(head)?), body))
+    }
+
+    /// The messages of pushes, pulls and repairs.
+    fn transfer(
+        &mut self,
+        kind: u16,
+        data: &Data,
+    ) -> Result<(schema::Result<schema::PgHeadRef<'a>>, Body)> {
+        Ok(match kind {
             kind::PG_PULL if !data.is_empty() => {
                 let (head, object, _) = self.about_object()?;
                 (head, Body::Fetch { object, wanted: Wanted::from_slice(&data.to_bytes())?.into() })
@@ -866,33 +931,8 @@ impl<'a> Front<'a> {
                 let (head, object, number) = self.about_object()?;
                 (head, Body::Repaired { object, number })
             }
-            kind::PG_LOOK => self.look(data)?,
-            kind::PG_SEEN => self.seen(data)?,
-            kind @ (kind::PG_SCRUBBED | kind::PG_SCRUB_OFFER) => {
-                let t: schema::PgScrubbedRef<'_> = self.root()?;
-                let is_offer = kind == kind::PG_SCRUB_OFFER;
-                (t.head(), Body::Scrubbed { record: self.copied(t.record())?, is_offer })
-            }
-            kind::PG_LISTED => {
-                let t: schema::PgListedRef<'_> = self.root()?;
-                let after = self.hobject(t.after())?;
-                let objects = self.list(t.objects(), Self::object)?;
-                (t.head(), Body::Listed { after, objects, done: self.value(t.done())? })
-            }
-            kind::PG_ACTIVATE | kind::PG_FOLLOW => {
-                let t: schema::PgActivateRef<'_> = self.root()?;
-                let keep = version_from_table(self.value(t.keep())?);
-                let entries = self.list(t.entries(), Self::entry)?;
-                let (reset, executed) = (self.value(t.reset())?, data.to_bytes());
-                let body = match kind {
-                    kind::PG_ACTIVATE => Body::Activate { keep, reset, entries, executed },
-                    _ => Body::Follow { keep, reset, entries, executed },
-                };
-                (t.head(), body)
-            }
             kind => return Err(DecodeError::Invalid { what: "peer message", value: kind as u64 }),
-        };
-        Ok((head_from_table(self.value(head)?), body))
+        })
     }
 
     fn request(&self) -> Result<schema::Result<schema::PgHeadRef<'a>>> {

@@ -1,13 +1,11 @@
 //! The effects of a shard's parts: [`Out`] for the core, and [`Action`] for one another.
 
-use super::ReadId;
+use super::{Edge, ReadId, Repaired};
 use crate::client_op::{ClientOp, Origin};
 use crate::ops::copy::CopySource;
 use crate::ops::{Execution, Op};
 use crate::pg;
 use crate::pg::queue::ObjectLock;
-use crate::repair::edges::Edge;
-use crate::request::Repaired;
 use crate::scheduler::Class;
 use crate::watch::WatchMessage;
 use messenger::message::Message;

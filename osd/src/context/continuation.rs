@@ -5,7 +5,7 @@ use super::FailedRead;
 use crate::pg;
 use bytes::Bytes;
 use messenger::messages::peer::Chunk;
-use types::{Epoch, HObject, Instant, OsdId, PgId, SnapId};
+use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, SnapId};
 
 /// What follows when a transaction is durable.
 #[derive(Debug)]
@@ -201,4 +201,32 @@ pub struct SurplusPage {
     pub page: Page,
     /// The objects up to this one have been compared.
     pub from: HObject,
+}
+
+/// The result of a repair for a request.
+#[derive(Debug)]
+pub enum Repaired {
+    /// The data of each needed range. Without any, the request runs again.
+    Data(Vec<Bytes>),
+    /// An edge block is new on the device, so another failure of the request is not the same one.
+    Edge,
+    Failed,
+}
+
+/// How a replica goes on with a write whose edge block it could not read.
+#[derive(Debug)]
+pub struct Edge {
+    pub object: HObject,
+    pub offset: u64,
+    pub outcome: EdgeOutcome,
+}
+
+#[derive(Debug)]
+pub enum EdgeOutcome {
+    /// The device has delivered the block after all.
+    Read(Bytes),
+    /// The primary's block, as the write with this version has left it.
+    Fetched { data: Bytes, version: EVersion },
+    /// The error lasts, and no copy has delivered the block.
+    Lost,
 }

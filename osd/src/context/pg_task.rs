@@ -1,7 +1,7 @@
 //! [`PgTask`]: the handle of a task that works on one PG, and ends with its interval.
 
 use super::exchange::Exchange;
-use super::task::{Answer, Io, Pending, TaskId};
+use super::task::{Answer, Io, Pending};
 use super::{FailedRead, PgContext};
 use crate::pg::queue::ObjectLock;
 use messenger::messages::peer::Body;
@@ -16,19 +16,11 @@ pub struct PgTask {
     since: Epoch,
 }
 
-impl PgContext<'_> {
-    /// Starts a task when the calling part has returned.
-    pub fn spawn<F>(&mut self, task: impl FnOnce(PgTask) -> F) -> TaskId
-    where
-        F: Future<Output = ()> + 'static,
-    {
-        let (io, pg, since) = (self.tasks.clone(), self.pg.id(), self.pg.since());
-        self.run_tasks_soon();
-        self.tasks.spawn(Some(pg), task(PgTask { io, pg, since }))
-    }
-}
-
 impl PgTask {
+    pub(super) fn of(cx: &PgContext<'_>) -> Self {
+        Self { io: cx.tasks.clone(), pg: cx.pg.id(), since: cx.pg.since() }
+    }
+
     /// Runs `job` with the PG's state. Nothing else happens while it runs.
     pub async fn with<T: 'static>(&self, job: impl FnOnce(&mut PgContext<'_>) -> T + 'static) -> T {
         let Self { pg, since, .. } = *self;

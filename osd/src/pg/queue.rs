@@ -5,7 +5,7 @@
 //! Any other read waits here, and later requests wait behind it. Objects are identified by their placement hash, so two
 //! objects with the same hash wait for each other, which is harmless.
 
-use crate::context::task::Token;
+use executor::Token;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};

@@ -209,39 +209,10 @@ impl World {
                     assert!(is_avoided, "a bad block replaces a good one");
                     self.perform(primary.0 as usize, fx);
                 }
-                Effect::Push { to, object, base } => {
-                    // One chunk has all that is sent, with offsets in place of keys.
-                    let found = self.visible(osd).objects.remove(&object);
-                    let pg = self.pgs[osd].as_mut().unwrap();
-                    pg.targets.on_begun(to, &object);
-                    let parts = base.and_then(|base| pg.local.changed.parts(&object, base));
-                    let is_sent = |at: &u64| parts.iter().all(|p| p.next(*at, at + 1).is_some());
-                    let blocks = found.into_iter().flatten().filter(|(at, _)| is_sent(at));
-                    let omap = blocks.map(|(at, data)| (at.to_le_bytes().to_vec().into(), data));
-                    let keep = parts.is_some();
-                    self.parts_sent += keep as usize;
-                    self.wholes_sent += !keep as usize;
-                    let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
-                    self.blocks_sent += chunk.omap.len();
-                    self.post(osd, to, Body::Push { object, seq: 0, chunk: Box::new(chunk) });
-                }
+                Effect::Push { to, object, base } => self.push(osd, to, object, base),
                 Effect::Reply { write_id: WriteId(write_id) }
                 | Effect::TailReply(TailReply { user_version: write_id, .. }) => {
-                    let block = (object_of(write_id), offset_of(write_id));
-                    let has_it = |disk: &&Disk| {
-                        let data =
-                            disk.objects.get(&block.0).and_then(|blocks| blocks.get(&block.1));
-                        data.is_some_and(|data| {
-                            u64::from_le_bytes(data[..].try_into().unwrap()) >= write_id
-                        })
-                    };
-                    let copies = self.disks.iter().filter(has_it).count();
-                    assert!(
-                        copies >= self.needed as usize,
-                        "write {write_id} is acknowledged with {copies} copies"
-                    );
-                    let last = self.acked.entry(block).or_default();
-                    *last = write_id.max(*last);
+                    self.check_acknowledged(write_id);
                     match effect {
                         Effect::Reply { .. } => self.acked_count += 1,
                         _ => self.tail_replies.push(write_id),
@@ -288,6 +259,36 @@ impl World {
                 Effect::Active => {}
             }
         }
+    }
+    fn push(&mut self, osd: usize, to: OsdId, object: HObject, base: Option<u64>) {
+        // One chunk has all that is sent, with offsets in place of keys.
+        let found = self.visible(osd).objects.remove(&object);
+        let pg = self.pgs[osd].as_mut().unwrap();
+        pg.targets.on_begun(to, &object);
+        let parts = base.and_then(|base| pg.local.changed.parts(&object, base));
+        let is_sent = |at: &u64| parts.iter().all(|p| p.next(*at, at + 1).is_some());
+        let blocks = found.into_iter().flatten().filter(|(at, _)| is_sent(at));
+        let omap = blocks.map(|(at, data)| (at.to_le_bytes().to_vec().into(), data));
+        let keep = parts.is_some();
+        self.parts_sent += keep as usize;
+        self.wholes_sent += !keep as usize;
+        let chunk = Chunk { omap: omap.collect(), keep, ..Chunk::default() };
+        self.blocks_sent += chunk.omap.len();
+        self.post(osd, to, Body::Push { object, seq: 0, chunk: Box::new(chunk) });
+    }
+    fn check_acknowledged(&mut self, write_id: u64) {
+        let block = (object_of(write_id), offset_of(write_id));
+        let has_it = |disk: &&Disk| {
+            let data = disk.objects.get(&block.0).and_then(|blocks| blocks.get(&block.1));
+            data.is_some_and(|data| u64::from_le_bytes(data[..].try_into().unwrap()) >= write_id)
+        };
+        let copies = self.disks.iter().filter(has_it).count();
+        assert!(
+            copies >= self.needed as usize,
+            "write {write_id} is acknowledged with {copies} copies"
+        );
+        let last = self.acked.entry(block).or_default();
+        *last = write_id.max(*last);
     }
     fn post(&mut self, from: usize, to: OsdId, body: Body) {
         let epoch = self.pgs[from].as_ref().map_or(self.map.0, Pg::epoch);

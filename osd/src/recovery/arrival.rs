@@ -1,40 +1,9 @@
 //! Where a chunk that has arrived belongs among those of its object. Sessions may repeat, delay or lose chunks.
 
-/// The low bits of a chunk's number are its index, and the others the number of its transfer. The
-/// index of a long transfer carries, so that takes several numbers.
-const INDEX_BITS: u32 = 16;
+use crate::context::transfers::transfer_of;
 
 /// Release 0.6.0 sends and repeats only the low half of a number, in which transfers wrap around.
 const LOW_HALF: u64 = u32::MAX as u64;
-
-/// The numbers of the chunks that one OSD sends for one PG. None is used twice.
-#[derive(Debug)]
-pub struct ChunkNumbers {
-    highest: u64,
-}
-
-impl Default for ChunkNumbers {
-    /// The low half wraps soon, so that every test crosses that point.
-    fn default() -> Self {
-        Self { highest: 0x1_fff0 << INDEX_BITS }
-    }
-}
-
-impl ChunkNumbers {
-    /// The number of the first chunk of a new transfer.
-    pub fn next_transfer(&mut self) -> u64 {
-        self.highest = (transfer_of(self.highest) + 1) << INDEX_BITS;
-        self.highest
-    }
-
-    pub fn note_used(&mut self, seq: u64) {
-        self.highest = self.highest.max(seq);
-    }
-}
-
-fn transfer_of(seq: u64) -> u64 {
-    seq >> INDEX_BITS
-}
 
 /// Whether an acknowledgement with the number `acked` is that of the chunk `sent`.
 pub fn acknowledges(acked: u64, sent: u64) -> bool {

@@ -8,6 +8,7 @@
 use super::BLOCK;
 use super::old_blocks::{READS, counts_as_equal};
 use crate::context::faults::Lost;
+use crate::repair::kind_of;
 use bytes::Bytes;
 use messenger::messages::peer::{Chunk, LostValue};
 use seastore::txn::{LARGE_VALUE_BYTES_MAX, VALUE_BYTES_MAX};
@@ -83,12 +84,6 @@ impl ValueCheck {
     pub fn unless_lost<T>(&self, found: Result<Option<T>, Miss>) -> Result<Option<T>, Miss> {
         found.or_else(|miss| if self.lost_name(&miss).is_some() { Ok(None) } else { Err(miss) })
     }
-}
-
-/// The kind of value that has this number in messages.
-pub fn kind_of(number: u8) -> Option<ValueKind> {
-    let kinds = [ValueKind::Xattr, ValueKind::OmapHeader, ValueKind::OmapValue];
-    kinds.into_iter().find(|kind| *kind as u8 == number)
 }
 
 /// Returns `None` if `lost` describes no large value.

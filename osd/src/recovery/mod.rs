@@ -2,7 +2,7 @@
 //! objects move ([`crate::pg`]); this module reads, sends, receives and removes them.
 //!
 //! * [`push`] sends an object chunk by chunk, when the [`PushQueue`] lets it. `transfer.rs` makes the chunks,
-//!   and `sharing.rs` keeps clones shared. [`pull`] requests an object.
+//!   and `sharing.rs` keeps clones shared.
 //! * [`Receiver`] stores them, within the limits of `reservations.rs`. `arrival.rs` orders the chunks, `start.rs` decides
 //!   what becomes of the old contents, and `chunk_ops.rs` makes the changes. `old_blocks.rs` keeps what the sender has lost.
 //!   `lost_values.rs` does that for large values.
@@ -14,7 +14,6 @@ mod chunk_ops;
 pub mod damage;
 mod lost_values;
 mod old_blocks;
-pub mod pull;
 pub mod push;
 mod queue;
 mod receiver;
@@ -23,18 +22,13 @@ pub mod scan;
 mod sharing;
 mod start;
 mod transfer;
-mod transfers;
 
 use crate::context::Context;
 use crate::pg::changed;
-pub use arrival::ChunkNumbers;
+use crate::repair::BLOCK;
 pub use damage::Damage;
-pub use lost_values::kind_of;
 pub use queue::PushQueue;
 pub use receiver::Receiver;
-pub use transfers::Transfers;
-
-pub const BLOCK: u64 = types::node::BLOCK_SIZE as u64;
 
 /// Keeps the PGs' records of changes within this shard's part of their memory.
 pub fn limit_changes(cx: &mut Context<'_>) {

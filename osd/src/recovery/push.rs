@@ -9,10 +9,10 @@
 
 use super::queue::PushQueue;
 use super::transfer::{Base, Sharing, Transfer};
-use super::transfers::Running;
 use super::{BLOCK, arrival};
 use crate::context::exchange::{Event, ExchangeId};
 use crate::context::faults::{Lost, Outlook};
+use crate::context::transfers::RunningPush;
 use crate::context::{Action, PgContext, PgTask, Queue};
 use crate::ops::own_xattrs;
 use crate::pg::Input as PgInput;
@@ -23,6 +23,7 @@ use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk, DECLINED, Part};
 use seastore::ReadError;
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 use types::bound::Bound;
 use types::{HObject, OsdId};
@@ -43,14 +44,14 @@ const CHUNK_BYTES_BESIDE_CLIENTS: u64 = 128 << 10;
 const URGENT_BYTES: u64 = 16 << 20;
 
 /// What the task of a push shares with its PG.
-pub(super) struct Push {
+struct Push {
     object: HObject,
     to: OsdId,
     base: Base,
     /// The receiver has requested it, and repeats that request instead of this OSD its chunks.
     is_pulled: bool,
     queue: PushQueue,
-    pub transfer: RefCell<Transfer>,
+    transfer: RefCell<Transfer>,
     /// That of the chunk in flight.
     exchange: Cell<Option<ExchangeId>>,
 }
@@ -83,7 +84,7 @@ impl From<ReadError> for Stop {
 
 /// Pushes `object` to `to`, which has it as of version `base`. An earlier push of it ends.
 pub fn start(cx: &mut PgContext<'_>, queue: &PushQueue, to: OsdId, object: HObject, base: Base) {
-    cx.cancel_push(to, &object);
+    cx.pg.transfers_mut().cancel_push(cx.tasks, to, &object);
     let push = Rc::new(Push {
         object: object.clone(),
         to,
@@ -95,34 +96,49 @@ pub fn start(cx: &mut PgContext<'_>, queue: &PushQueue, to: OsdId, object: HObje
     });
     let own = push.clone();
     let task = cx.spawn(|task| Sender { task, push: own, lost: Vec::new() }.run());
-    cx.pg.transfers_mut().pushes.insert((object, to), Running { task, push });
+    cx.pg.transfers_mut().add_push(to, object, task, push);
 }
 
 /// Takes a request for an object. Returns true if a push has to start.
 pub fn on_pull(cx: &mut PgContext<'_>, from: OsdId, object: &HObject, base: Base) -> bool {
     // A push to a replica could undo writes, unless a repair has the object's lock.
     let is_ordered = cx.pg.orders().given_to(from, object).is_some();
-    let Some(running) = cx.pg.transfers().pushes.get(&(object.clone(), from)) else {
-        return is_ordered || !cx.pg.is_primary();
-    };
+    match cx.pg.transfers().push_of(from, object) {
+        Some(push) => push.on_pull(cx, base),
+        None => is_ordered || !cx.pg.is_primary(),
+    }
+}
 
-    let push = running.push.clone();
-    let transfer = push.transfer.borrow();
-    let is_in_flight = transfer.sent.is_some();
-    let has_lost_base = transfer.keeps && base.is_none();
-    // A replica cannot tell a repeated request from that of a later repair.
-    let may_be_old = cx.pg.is_replica()
-        && (is_in_flight || cx.pg.log().may_have_changed(object, transfer.began_at));
-    if has_lost_base || may_be_old || is_in_flight && transfer.outdated {
-        return true;
+/// Cancels the pushes of a copy that is not the primary, because the primary has given them up.
+pub fn cancel_to_primary(cx: &mut PgContext<'_>) {
+    if !cx.pg.is_primary() {
+        cx.pg.transfers_mut().cancel_pushes(cx.tasks);
+    }
+}
+
+impl RunningPush for Push {
+    fn on_written(&self, ranges: &[Range<u64>]) {
+        self.transfer.borrow_mut().note_written(ranges);
     }
 
-    drop(transfer);
-    if let Some(exchange) = push.exchange.get().filter(|_| is_in_flight) {
-        cx.tasks.exchanges().note_progress(exchange, from);
-        push.send(cx);
+    fn on_pull(&self, cx: &mut PgContext<'_>, base: Base) -> bool {
+        let transfer = self.transfer.borrow();
+        let is_in_flight = transfer.sent.is_some();
+        let has_lost_base = transfer.keeps && base.is_none();
+        // A replica cannot tell a repeated request from that of a later repair.
+        let may_be_old = cx.pg.is_replica()
+            && (is_in_flight || cx.pg.log().may_have_changed(&self.object, transfer.began_at));
+        if has_lost_base || may_be_old || is_in_flight && transfer.outdated {
+            return true;
+        }
+
+        drop(transfer);
+        if let Some(exchange) = self.exchange.get().filter(|_| is_in_flight) {
+            cx.tasks.exchanges().note_progress(exchange, self.to);
+            self.send(cx);
+        }
+        false
     }
-    false
 }
 
 impl Push {
@@ -211,7 +227,7 @@ impl Sender {
 
         self.with(move |cx, push| {
             let object = push.object.clone();
-            cx.pg.transfers_mut().pushes.remove(&(object.clone(), to));
+            cx.pg.transfers_mut().remove_push(to, &object);
             cx.defer(Action::Resume(Queue::Pushes));
             if is_pushed {
                 cx.pg.count_recovered(1, 0);

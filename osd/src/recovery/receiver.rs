@@ -10,10 +10,10 @@ use super::arrival::{self, Arrival, Place, Position};
 use super::chunk_ops::{self, Zeros};
 use super::lost_values::{Obstacle, OldValues};
 use super::old_blocks::OldBlocks;
-use super::pull::{Pull, Trust};
 use super::reservations::{Held, Reservations, SENDERS};
 use super::start::{self, Offered, Old, Room, Sent, Situation, Start};
 use super::{BLOCK, pushes_max, sharing};
+use crate::context::transfers::{Pull, Trust};
 use crate::context::{
     Action, ChunkId, Context, OldBlockRead, OnDurable, PgContext, Queue, REMOVALS_MAX, ReadResult,
     ReadTarget, Work,

@@ -7,30 +7,11 @@
 use super::fetch::Fetch;
 use super::{Contents, Repair};
 use crate::context::faults::Outlook;
-use crate::context::{Action, PgContext};
+use crate::context::{Action, Edge, EdgeOutcome, PgContext};
 use crate::ops::info::ObjectInfo;
-use bytes::Bytes;
 use messenger::messages::peer::Part;
 use seastore::TxnOp;
-use types::{Decode, EVersion, HObject};
-
-/// How a replica goes on with a write whose edge block it could not read.
-#[derive(Debug)]
-pub struct Edge {
-    object: HObject,
-    offset: u64,
-    outcome: Outcome,
-}
-
-#[derive(Debug)]
-enum Outcome {
-    /// The device has delivered the block after all.
-    Read(Bytes),
-    /// The primary's block, as the write with this version has left it.
-    Fetched { data: Bytes, version: EVersion },
-    /// The error lasts, and no copy has delivered the block.
-    Lost,
-}
+use types::{Decode, HObject};
 
 /// Gets the block at `offset`. [`Action::Release`] follows, unless the interval ends.
 pub fn start(cx: &mut PgContext<'_>, object: HObject, offset: u64) {
@@ -43,7 +24,7 @@ pub fn start(cx: &mut PgContext<'_>, object: HObject, offset: u64) {
 }
 
 /// Returns `None` if the object's metadata cannot be read.
-async fn resolve(repair: &mut Repair, part: Part) -> Option<Outcome> {
+async fn resolve(repair: &mut Repair, part: Part) -> Option<EdgeOutcome> {
     let mut fetch = Fetch::new(&repair.task, &repair.object);
     let look = |cx: &mut PgContext<'_>| {
         // A primary of release 0.6.0 ignores a replica's fetch, and takes a target's for a pull.
@@ -56,7 +37,7 @@ async fn resolve(repair: &mut Repair, part: Part) -> Option<Outcome> {
         let mut contents = Contents::new();
         let bad = repair.read_parts(vec![part.clone()], &mut contents).await.ok()?;
         if let Some(data) = contents.remove(&part).flatten() {
-            return Some(Outcome::Read(data));
+            return Some(EdgeOutcome::Read(data));
         }
 
         let (excerpts, outlook) = match primary {
@@ -67,39 +48,33 @@ async fn resolve(repair: &mut Repair, part: Part) -> Option<Outcome> {
             if let Some(Ok(info)) = excerpt.info.as_deref().map(ObjectInfo::from_slice)
                 && let Some((_, Some(data))) = excerpt.parts.pop().filter(|(of, _)| *of == part)
             {
-                return Some(Outcome::Fetched { data, version: info.version });
+                return Some(EdgeOutcome::Fetched { data, version: info.version });
             }
         }
         repair.await_next_try(bad, outlook.min(best_outlook)).await;
     }
-    Some(Outcome::Lost)
+    Some(EdgeOutcome::Lost)
 }
 
-impl Edge {
-    pub fn offset(&self) -> u64 {
-        self.offset
-    }
-
-    /// Lets the store apply the waiting write without reading the device.
-    pub fn stage(&self, cx: &mut PgContext<'_>) {
-        let store = cx.store.inner_mut();
-        match &self.outcome {
-            Outcome::Read(data) => store.supply_edge(&self.object, self.offset, data),
-            Outcome::Fetched { .. } | Outcome::Lost => {
-                store.give_up_edge(&self.object, self.offset)
-            }
+/// Lets the store apply the waiting write without reading the device.
+pub fn stage(cx: &mut PgContext<'_>, edge: &Edge) {
+    let store = cx.store.inner_mut();
+    match &edge.outcome {
+        EdgeOutcome::Read(data) => store.supply_edge(&edge.object, edge.offset, data),
+        EdgeOutcome::Fetched { .. } | EdgeOutcome::Lost => {
+            store.give_up_edge(&edge.object, edge.offset)
         }
     }
+}
 
-    /// Stores the fetched block if the log has just reached its version. Returns false if that is
-    /// yet to come. A block that is never stored is left to the scrub that the store's error causes.
-    pub fn complete(&self, cx: &mut PgContext<'_>) -> bool {
-        let Outcome::Fetched { data, version } = &self.outcome else { return true };
-        let head = cx.pg.log().head();
-        if head == *version && !data.is_empty() {
-            let (o, offset, data) = (self.object.clone().into(), self.offset, data.clone());
-            cx.store.submit_for(cx.pg.id(), [TxnOp::Write { o, offset, data }]);
-        }
-        head.version >= version.version
+/// Stores the fetched block if the log has just reached its version. Returns false if that is
+/// yet to come. A block that is never stored is left to the scrub that the store's error causes.
+pub fn complete(cx: &mut PgContext<'_>, edge: &Edge) -> bool {
+    let EdgeOutcome::Fetched { data, version } = &edge.outcome else { return true };
+    let head = cx.pg.log().head();
+    if head == *version && !data.is_empty() {
+        let (o, offset, data) = (edge.object.clone().into(), edge.offset, data.clone());
+        cx.store.submit_for(cx.pg.id(), [TxnOp::Write { o, offset, data }]);
     }
+    head.version >= version.version
 }

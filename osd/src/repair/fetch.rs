@@ -3,6 +3,7 @@
 //! Any copy may supply a block whose hash is the local one's, even an outdated copy or a stray. Any
 //! other part must come from a copy that vouches for the same version of the object.
 
+use super::BLOCK;
 use super::Contents;
 use crate::context::exchange::{Event, Exchange};
 use crate::context::faults::{Bad, Outlook, hash_of};
@@ -10,7 +11,6 @@ use crate::context::{PgContext, PgTask};
 use crate::ops::info::{INFO_XATTR, ObjectInfo};
 use crate::ops::own_xattrs;
 use crate::pg::MapView;
-use crate::recovery::BLOCK;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Chunk, DECLINED, Excerpt, Part, Wanted};
 use seastore::{ReadError, ValueKind};

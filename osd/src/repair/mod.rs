@@ -3,14 +3,13 @@
 //! * [`Repair`] is the one loop of reading, fetching, rewriting and waiting. Requests, pushes and
 //!   scrubs all use it, and take the bytes that it returns instead of reading the device again.
 //! * `fetch.rs` asks the other copies, `serve.rs` answers, and `rewrite.rs` stores the parts.
-//! * [`orders`] repairs what a scrub has found, and [`edges`] what a replica needs for a write.
+//! * [`edges`] fetches what a replica needs for a write.
 //!
 //! A repair takes no lock, because it accepts only a block that has the local one's hash, or a part
 //! of the same version of the object. docs/design/0009-scrub.md
 
 pub mod edges;
 mod fetch;
-pub mod orders;
 mod rewrite;
 pub mod serve;
 
@@ -19,14 +18,15 @@ use crate::context::task::join;
 use crate::context::{PgContext, PgTask};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::own_xattrs;
-use crate::recovery::{BLOCK, kind_of};
 use bytes::{Bytes, BytesMut};
 use fetch::Fetch;
 use messenger::messages::peer::Part;
-use seastore::{Miss, ReadError, ValueKey};
+use seastore::{Miss, ReadError, ValueKey, ValueKind};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::{HObject, Instant};
+
+pub const BLOCK: u64 = types::node::BLOCK_SIZE as u64;
 
 /// The most data that are read, fetched or rewritten at a time.
 const PIECE_BYTES: u64 = 1 << 20;
@@ -93,10 +93,9 @@ impl Repair {
         let object = self.object.clone();
         let parts = self.task.look_up(move |cx| {
             let large = cx.store.large_values(&object)?.into_iter().map(|value| value.key);
-            let own = own_xattrs::NAMES.into_iter().map(|name| ValueKey {
-                kind: seastore::ValueKind::Xattr,
-                name: Bytes::from_static(name),
-            });
+            let own = own_xattrs::NAMES
+                .into_iter()
+                .map(|name| ValueKey { kind: ValueKind::Xattr, name: Bytes::from_static(name) });
             Ok(Vec::from_iter(own.chain(large).map(part_of)))
         });
         for part in parts.await? {
@@ -207,6 +206,12 @@ impl Repair {
     }
 }
 
+/// The kind of value that has this number in messages.
+pub fn kind_of(number: u8) -> Option<ValueKind> {
+    let kinds = [ValueKind::Xattr, ValueKind::OmapHeader, ValueKind::OmapValue];
+    kinds.into_iter().find(|kind| *kind as u8 == number)
+}
+
 fn part_of(key: ValueKey) -> Part {
     Part::Value { kind: key.kind as u8, name: key.name }
 }
@@ -241,7 +246,7 @@ async fn read_part(
     let object = object.clone();
     task.look_up(move |cx| {
         let Some(value) = cx.store.value(&object, &key)? else { return Ok(None) };
-        if key.kind == seastore::ValueKind::Xattr {
+        if key.kind == ValueKind::Xattr {
             own_xattrs::check(&object, &key.name, value)?;
         }
         Ok(Some(Bytes::copy_from_slice(value)))

@@ -1,10 +1,10 @@
 //! Writes fetched parts over the bad ones. Holes stay holes, and a block that clones share stays shared.
 
+use super::BLOCK;
 use super::fetch::Fetched;
 use super::{info_in, key_of};
 use crate::context::{PgContext, PgTask};
 use crate::ops::clones::{CLONES_XATTR, Clones};
-use crate::recovery::BLOCK;
 use crate::space::{Transfer, added_bytes};
 use bytes::Bytes;
 use messenger::messages::peer::Part;

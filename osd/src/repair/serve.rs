@@ -1,10 +1,10 @@
 //! Answers another OSD's fetch with the parts that this copy can read now. It waits for no bad sector.
 
+use super::BLOCK;
 use super::{PIECE_BYTES, READS_MAX, info_in, read_part};
 use crate::context::faults::Outlook;
 use crate::context::task::join;
 use crate::context::{PgContext, PgTask};
-use crate::recovery::BLOCK;
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Excerpt, Part, Wanted};
 use seastore::{Miss, ReadError};

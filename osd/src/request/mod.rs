@@ -38,7 +38,6 @@ use admission::Admission;
 use copy_from::Copies;
 use detour::Detour;
 use read::{EarlierWrites, Goal, Reads};
-pub use repair::Repaired;
 use seastore::{EdgeMiss, Miss, SubmitError};
 use std::collections::VecDeque;
 use std::time::Duration;

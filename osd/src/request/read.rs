@@ -1,12 +1,12 @@
 //! Requests that wait for reads: for data or metadata that they need to execute, or for the data of their reply.
 
-use super::repair::{self, Need, Repaired};
+use super::repair::{self, Need};
 use super::write::Acknowledged;
 use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, Reply, ReplyVersions};
 use crate::context::faults::Outlook;
 use crate::context::{
-    Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, acting_without,
+    Context, FailedRead, Next, PgContext, ReadId, ReadResult, ReadTarget, Repaired, acting_without,
 };
 use crate::observe::{Kind, Stage};
 use crate::ops::{DataRange, OpOutcome, Piece};

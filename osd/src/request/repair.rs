@@ -1,10 +1,9 @@
 //! Repairs what a request could not read, while the request has the lock on its object.
 
-use crate::context::{Action, PgContext, PgTask, Progress};
-use crate::recovery::BLOCK;
-use crate::recovery::pull::{self, Trust};
-use crate::repair::Repair;
-use bytes::Bytes;
+use crate::context::transfers::Trust;
+use crate::context::{Action, PgContext, PgTask, Progress, Repaired};
+use crate::pull;
+use crate::repair::{BLOCK, Repair};
 use seastore::{Backoff, ReadError};
 use std::ops::Range;
 use types::HObject;
@@ -21,15 +20,6 @@ pub enum Need {
     Page,
     /// All of it, because an earlier repair has left it torn.
     Object,
-}
-
-#[derive(Debug)]
-pub enum Repaired {
-    /// The data of each needed range. Without any, the request runs again.
-    Data(Vec<Bytes>),
-    /// An edge block is new on the device, so another failure of the request is not the same one.
-    Edge,
-    Failed,
 }
 
 /// Starts the repair for `job`, whose request has had `repairs` before. [`Progress::Repaired`] follows.

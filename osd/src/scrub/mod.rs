@@ -1,4 +1,4 @@
-//! Scrubs find the copies that differ or cannot be read, for [`crate::repair::orders`] to repair.
+//! Scrubs find the copies that differ or cannot be read, for [`orders`] to repair.
 //! docs/design/0009-scrub.md
 //!
 //! * `schedule` chooses the next scrub. `scrubber` runs it on the primary, as one task.
@@ -8,6 +8,7 @@
 mod compare;
 pub mod copies;
 pub mod inconsistent;
+pub mod orders;
 pub mod records;
 pub mod reserver;
 pub mod scanner;

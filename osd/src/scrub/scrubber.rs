@@ -2,6 +2,7 @@
 //! at a time, compares their replies, records the result, and hands wrong copies to the repair.
 
 use super::compare::{Comparison, compare_replies};
+use super::orders;
 use super::reserver::Reservation;
 use super::scanner::{self, LOOK_BYTES, LOOK_PAIRS, Scanned};
 use super::schedule::{Choice, Phase, allows_scrub, choose};
@@ -12,7 +13,6 @@ use crate::context::{
     Action, BackendScrub, Context, OBJECT_BYTES, OBJECTS_AT_HAND, PgContext, PgTask, ScrubLevel,
     objects_in, range_of,
 };
-use crate::repair::orders;
 use crate::scheduler::Class;
 use messenger::messages::peer::{Body, Look, Place, Seen};
 use seastore::{Miss, ObjectName};

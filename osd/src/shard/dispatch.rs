@@ -9,14 +9,15 @@ use crate::backend::{Backends, Event};
 use crate::client_op::{ClientOp, Locked};
 use crate::context::task::{Answer, Call};
 use crate::context::{
-    Action, ChunkId, Context, DAMAGE_REPORT, FailedRead, Next, OnDurable, Out, Page, PgContext,
-    Progress, Queue, ReadResult, ReadTarget, Step, Task, Work,
+    Action, ChunkId, Context, DAMAGE_REPORT, Edge, FailedRead, Next, OnDurable, Out, Page,
+    PgContext, Progress, Queue, ReadResult, ReadTarget, Step, Task, Work,
 };
 use crate::pg::{Effect as PgEffect, Input as PgInput, Token};
-use crate::recovery::{Damage, PushQueue, Receiver, damage, pull, push, scan};
-use crate::repair::edges::Edge;
-use crate::repair::{orders, serve};
+use crate::pull;
+use crate::recovery::{Damage, PushQueue, Receiver, damage, push, scan};
+use crate::repair::serve;
 use crate::request::Requests;
+use crate::scrub::orders;
 use crate::scrub::{records, scanner, schedule};
 use crate::snaps::pruner::{self, RemovalQueues};
 use crate::snaps::trimmer;
@@ -280,7 +281,7 @@ impl Parts {
             Body::Prepare { .. } | Body::Drop(_) if damage::declines(cx, &body) => return,
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.
-            Body::Prepare { .. } | Body::Activate { .. } => cx.cancel_pushes_to_primary(),
+            Body::Prepare { .. } | Body::Activate { .. } => push::cancel_to_primary(cx),
             _ => {}
         }
         match body {

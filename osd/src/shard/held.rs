@@ -4,11 +4,11 @@
 //! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
 //! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.
 
-use crate::context::{Action, Context, PgContext, ReadTarget};
+use crate::context::{Action, Context, Edge, PgContext, ReadTarget};
 use crate::ops::Change;
 use crate::ops::paging::{load_omaps, needs_many_pages};
 use crate::pg::log::Entry;
-use crate::repair::edges::{self, Edge};
+use crate::repair::edges;
 use crate::request;
 use messenger::messages::peer::{Body, PeerMessage, RepOp};
 use seastore::{EdgeMiss, Miss};
@@ -78,7 +78,7 @@ impl HeldMessages {
             return None;
         }
 
-        cx.with_pg(pg, |cx| held.edges.iter().for_each(|edge| edge.stage(cx)));
+        cx.with_pg(pg, |cx| held.edges.iter().for_each(|edge| edges::stage(cx, edge)));
         held.given_up.append(&mut held.edges);
         held.waits = 0;
         Some((from, message))
@@ -87,7 +87,7 @@ impl HeldMessages {
     /// Stores the fetched edge blocks whose version the last message has brought.
     pub fn on_routed(&mut self, cx: &mut Context<'_>, pg: PgId) {
         if let Some((held, mut cx)) = self.by_pg.get_mut(&pg).zip(cx.resolve(pg)) {
-            held.given_up.retain(|edge| !edge.complete(&mut cx));
+            held.given_up.retain(|edge| !edges::complete(&mut cx, edge));
         }
     }
 
@@ -131,8 +131,8 @@ impl Held {
         object: HObject,
         changes: &[Change],
     ) -> Option<Miss> {
-        let resolved = Vec::from_iter(self.edges.iter().map(Edge::offset));
-        self.edges.iter().for_each(|edge| edge.stage(cx));
+        let resolved = Vec::from_iter(self.edges.iter().map(|edge| edge.offset));
+        self.edges.iter().for_each(|edge| edges::stage(cx, edge));
         let store = cx.store.inner_mut();
         match request::edges::check(store, &object, changes, &resolved, &mut self.waits) {
             Ok(()) => None,

@@ -21,7 +21,7 @@ impl Parts {
         if !cx.view.booted {
             // A primary abandons what it receives from an OSD that is down, even within an interval.
             for id in cx.pgs.keys().copied().collect::<Vec<_>>() {
-                cx.with_pg(id, |cx| cx.cancel_pushes_to_primary());
+                cx.with_pg(id, crate::recovery::push::cancel_to_primary);
             }
         }
         self.merge_all(cx);

@@ -1,7 +1,8 @@
 //! Runs a PG's state machine and performs its effects, with the other operations of a [`PgContext`].
 
 use crate::client_op::{ClientOp, Reply, tail_reply};
-use crate::context::{Action, Next, OnDurable, Out, PgContext, Progress, add_meta_ops};
+use crate::context::task::TaskId;
+use crate::context::{Action, Next, OnDurable, Out, PgContext, PgTask, Progress, add_meta_ops};
 use crate::ops::txn_op;
 use crate::ops::usage::UsageChange;
 use crate::pg::info::CopyState;
@@ -13,6 +14,15 @@ use seastore::{Miss, ObjectName};
 use types::{HObject, OsdId};
 
 impl PgContext<'_> {
+    /// Starts a task when the calling part has returned.
+    pub fn spawn<F>(&mut self, task: impl FnOnce(PgTask) -> F) -> TaskId
+    where
+        F: Future<Output = ()> + 'static,
+    {
+        self.run_tasks_soon();
+        self.tasks.spawn(Some(self.pg.id()), task(PgTask::of(self)))
+    }
+
     /// Sends a message about the PG to another OSD.
     pub fn send(&mut self, to: OsdId, body: Body) {
         self.send_as_of(self.pg.epoch(), self.pg.id(), to, body);

@@ -7,6 +7,7 @@ mod acks;
 mod blocked;
 mod effects;
 mod index;
+pub mod transfers;
 
 use crate::client_op::{ClientOp, Locked, Origin};
 use crate::inventory::Inventory;
@@ -15,8 +16,6 @@ use crate::pg::fence::RecentWrites;
 use crate::pg::queue::{ObjectLock, ObjectQueues};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
 use crate::pg::{Pg, PgState, meta_object};
-use crate::recovery::{ChunkNumbers, Transfers};
-use crate::repair::orders::Orders;
 use crate::scrub::schedule::Scrubs;
 use crate::space::ROOM_CAP;
 pub use blocked::Blocked;
@@ -28,6 +27,7 @@ use messenger::messages::peer::{Needed, Redundant, SpaceReport};
 use seastore::{ObjectName, TxnOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
+use transfers::{ChunkNumbers, Orders, Transfers};
 use types::{Encode, HObject, OsdId, UTime};
 
 /// A backfill or recovery target gets a write's data only if this many bytes stay free above its reserve.

@@ -48,12 +48,12 @@ impl Group {
 
         let w = &mut self.osds[0];
         w.with(w.now, |_, cx| {
-            cx.with_pg(PG, |cx| crate::repair::orders::start(cx, &findings, true))
+            cx.with_pg(PG, |cx| crate::scrub::orders::start(cx, &findings, true))
         });
     }
 
     pub(super) fn is_repairing(&mut self) -> bool {
-        self.osds[0].shard.shared.pgs.get_mut(&PG).unwrap().orders().is_repairing()
+        self.osds[0].shard.shared.pgs.get_mut(&PG).unwrap().orders().is_repairing
     }
 
     fn assert_copies(&mut self, object: &HObject, expected: &Bytes) {

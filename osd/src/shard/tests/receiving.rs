@@ -27,7 +27,7 @@ fn first() -> Chunk {
 }
 
 fn data(seq: u64) -> Chunk {
-    let offset = (seq & 0xffff) as u64 * MIB as u64;
+    let offset = (seq & 0xffff) * MIB as u64;
     Chunk { offset, data: Bytes::from(vec![9; MIB]), ..Chunk::default() }
 }
 

@@ -221,7 +221,7 @@ fn copies_without_a_majority_stay_as_they_are() {
     w.scrub(|objects| objects[0].data.crc ^= 1);
     assert!(w.state() & pg_state::INCONSISTENT != 0);
     assert!(w.alarms[0].ends_with("no two replicas agree"), "{:?}", w.alarms);
-    assert!(!w.shard.shared.pgs.get_mut(&PG).unwrap().orders().is_repairing());
+    assert!(!w.shard.shared.pgs.get_mut(&PG).unwrap().orders().is_repairing);
 }
 
 #[test]

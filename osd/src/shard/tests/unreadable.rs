@@ -2,7 +2,7 @@
 
 use super::*;
 use super::{NOW, PG, PRIMARY, World, activate};
-use crate::recovery::BLOCK;
+use crate::repair::BLOCK;
 use bytes::Bytes;
 use messenger::messages::op::Op;
 use messenger::messages::peer::{Body, Remedy};

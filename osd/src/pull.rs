@@ -1,27 +1,10 @@
-//! Pulls: this OSD requests a whole object, which its [`Receiver`](super::Receiver) then stores.
+//! Pulls: this OSD requests a whole object, which its [`Receiver`](crate::recovery::Receiver) then stores.
 
-use crate::context::exchange::{Event, Exchange, ExchangeId};
+use crate::context::exchange::{Event, Exchange};
+use crate::context::transfers::{Pull, Trust};
 use crate::context::{PgContext, PgTask};
 use messenger::messages::peer::{Body, DECLINED};
 use types::{HObject, OsdId};
-
-/// Which copy of an object may replace the local one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trust {
-    /// Peering or a scrub has chosen the source.
-    Any,
-    /// Only one with the local copy's version. Replicas that disagree replace nothing.
-    SameVersion,
-}
-
-/// An object that this OSD has requested.
-#[derive(Debug, Clone, Copy)]
-pub struct Pull {
-    pub from: OsdId,
-    pub trust: Trust,
-    /// The receiver reports the progress to it.
-    pub exchange: ExchangeId,
-}
 
 /// Pulls an object that this peering primary is missing, until it has arrived.
 pub fn start(cx: &mut PgContext<'_>, from: OsdId, object: HObject, base: Option<u64>) {

@@ -3,46 +3,14 @@
 //! The primary repairs its own copy first, and then orders each replica to do the same. A copy that
 //! only cannot be read gets its bad parts. One that differs from the right copies is replaced.
 
-use super::Repair;
-use crate::context::exchange::{Event, ExchangeId};
+use super::{Finding, Findings, shard_error};
+use crate::context::exchange::Event;
+use crate::context::transfers::{Given, Trust};
 use crate::context::{PgContext, PgTask, ScrubLevel};
-use crate::recovery::pull::{self, Trust};
-use crate::scrub::{Finding, Findings, shard_error};
+use crate::pull;
+use crate::repair::Repair;
 use messenger::messages::peer::{Body, DECLINED, Remedy};
 use types::{HObject, OsdId};
-
-/// The orders of one PG in one interval.
-#[derive(Debug, Default)]
-pub struct Orders {
-    /// On the primary, whether a task gives orders.
-    is_repairing: bool,
-    /// The order whose replica may pull its object from this primary.
-    given: Option<Given>,
-    /// The number of the last order that was given or taken.
-    last: u32,
-    /// On a replica, its reply to that order, once there is one.
-    reply: Option<Body>,
-}
-
-#[derive(Debug)]
-struct Given {
-    to: OsdId,
-    object: HObject,
-    exchange: ExchangeId,
-}
-
-impl Orders {
-    /// The exchange of the order for which this primary has locked `object`, if `osd` has one.
-    pub fn given_to(&self, osd: OsdId, object: &HObject) -> Option<ExchangeId> {
-        let given = self.given.as_ref().filter(|given| given.to == osd && given.object == *object);
-        given.map(|given| given.exchange)
-    }
-
-    #[cfg(test)]
-    pub fn is_repairing(&self) -> bool {
-        self.is_repairing
-    }
-}
 
 /// Repairs each finding that has a right copy, and then requests a deep scrub. With `is_ordered`,
 /// copies that all have bad parts also complete each other.
@@ -148,7 +116,7 @@ async fn order(task: &PgTask, to: OsdId, object: &HObject, remedy: Remedy) -> bo
     task.with(move |cx| {
         // No chunk may follow when clients use the object again.
         cx.pg.orders().given = None;
-        cx.cancel_push(to, &own);
+        cx.pg.transfers_mut().cancel_push(cx.tasks, to, &own);
     })
     .await;
     task.alarm(match is_done {
