@@ -216,6 +216,35 @@ impl Store {
         }
     }
 
+    /// Confirms the records of an idle journal with an empty one, so that no mount cuts them off.
+    /// Call it from time to time, before [`Store::end_of_turn`].
+    pub fn confirm_if_idle(&mut self, now: Instant) {
+        self.on_time(now);
+        let core = self.core();
+        let may_write = core.is_ready() && !core.config.salvage && core.is_idle();
+        if !may_write || !self.activity.wants_confirmation(&core.journal, now) {
+            return;
+        }
+
+        let core = self.phase.core_mut();
+        core.request_confirmation();
+        if !core.journal.is_idle() {
+            self.activity.confirmation = core.journal.newest();
+        }
+    }
+
+    /// Whether a mount has cut off records, which may have been reported as durable. Later mounts
+    /// say so too, until [`Store::forget_cut`].
+    pub fn is_cut(&self) -> bool {
+        self.core().journal.is_cut()
+    }
+
+    /// Ends [`Store::is_cut`]. The caller's own record of the cut must be durable.
+    pub fn forget_cut(&mut self) {
+        self.phase.core_mut().journal.forget_cut();
+        self.activity.confirmation = 0;
+    }
+
     /// When [`Store::end_of_turn`] is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
         if self.wants_turn() {

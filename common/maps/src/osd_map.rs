@@ -9,12 +9,15 @@ use crate::pool::{PgPool, pool_flags};
 use crate::release::Release;
 use crate::snaps::SnapSet;
 use crate::stamp::MapStamp;
+use crate::upgrade::PEERING_FEATURES;
 use bytes::Bytes;
 use crush::CrushMap;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use types::enc::{Decode, Encode};
-use types::{AddrKind, EntityAddr, EntityAddrVec, Epoch, Fsid, OsdId, PgId, PoolId, UTime};
+use types::{
+    AddrKind, EntityAddr, EntityAddrVec, Epoch, Fsid, OsdId, PgId, PoolId, UTime, features,
+};
 
 /// Bounds the memory that an incremental can ask for; the largest known clusters have 10^4 OSDs.
 pub const OSD_COUNT_MAX: u32 = 1 << 20;
@@ -265,6 +268,21 @@ impl OsdMap {
         let mut queue = self.removed_snaps_queue.get(&pool).cloned().unwrap_or_default();
         queue.subtract(purged);
         queue
+    }
+
+    /// Whether all monitors and OSDs run this release or a later one, also those that start later.
+    /// Only then may a daemon send or store what the previous release would misread.
+    pub fn all_run_this_release(&self) -> bool {
+        self.has_flag(map_flags::REQUIRE_0_7)
+    }
+
+    /// The OSDs that have booted last without [`PEERING_FEATURES`], including destroyed ones.
+    pub fn osds_of_first_release(&self) -> impl Iterator<Item = OsdId> {
+        self.osds().filter(|osd| {
+            let offered = self.xinfo.get(osd.0 as usize).map_or(0, |extra| extra.features);
+            let has_booted = self.info_of(*osd).is_some_and(|info| info.up_from > Epoch(0));
+            has_booted && !features::has(offered, PEERING_FEATURES)
+        })
     }
 
     /// Puts a new CRUSH map in place. The version is the caller's to raise;

@@ -1,10 +1,10 @@
 //! Which releases of Kermes run together: a daemon runs beside its own release and the adjacent
 //! ones, and refuses others.
 
-use crate::{OsdMap, map_flags, replication};
+use crate::replication;
 use serde_json::Value;
 use std::fmt;
-use types::{Epoch, OsdId, features};
+use types::features;
 
 /// The features that the map has for every OSD since 0.2.0. OSDs of 0.6.0 still look for them.
 pub const PEERING_FEATURES: u64 = features::JOINS | replication::FEATURE;
@@ -74,23 +74,6 @@ pub fn incompatible_daemon(versions: &Value) -> Option<String> {
         let incompatible = releases.find_map(|release| release.check().err())?;
         Some(format!("{daemon} {incompatible}"))
     })
-}
-
-impl OsdMap {
-    /// Whether all monitors and OSDs run this release or a later one, also those that start later.
-    /// Only then may a daemon send or store what the previous release would misread.
-    pub fn all_run_this_release(&self) -> bool {
-        self.has_flag(map_flags::REQUIRE_0_7)
-    }
-
-    /// The OSDs that have booted last without [`PEERING_FEATURES`], including destroyed ones.
-    pub fn osds_of_first_release(&self) -> impl Iterator<Item = OsdId> {
-        self.osds().filter(|osd| {
-            let offered = self.xinfo.get(osd.0 as usize).map_or(0, |extra| extra.features);
-            let has_booted = self.info_of(*osd).is_some_and(|info| info.up_from > Epoch(0));
-            has_booted && !features::has(offered, PEERING_FEATURES)
-        })
-    }
 }
 
 #[cfg(test)]

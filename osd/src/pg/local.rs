@@ -9,7 +9,7 @@
 
 use super::changed::{Changed, Pulled};
 use super::dirty::{Dirt, Dirty, SPARES_MAX, dirty_key};
-use super::doubt::Doubt;
+use super::doubt::{DOUBT_KEY, Doubt, Lack, change_to};
 use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
@@ -418,6 +418,43 @@ impl LocalCopy {
         self.info.state = CopyState::Recovering;
         meta.push(self.info_change());
         fx.push(Effect::meta(meta, Token::Nothing));
+    }
+}
+
+/// What this copy may have lost (`doubt.rs`).
+impl LocalCopy {
+    /// Takes on a doubt that is stored already.
+    pub fn set_doubt(&mut self, doubt: Doubt) {
+        self.doubt = Some(doubt);
+        if doubt.lack == Lack::Objects {
+            // A backfill trusts none of the objects, but keeps each until it is replaced.
+            (self.info.state, self.kept) = (CopyState::Incomplete, Some(Epoch(0)));
+        }
+    }
+
+    /// Adds to the doubt of this copy, and returns the change to store.
+    pub fn raise_doubt(&mut self, lack: Lack) -> MetaChange {
+        let doubt = Doubt::undated(self.doubt.map_or(lack, |known| known.lack.max(lack)));
+        self.set_doubt(doubt);
+        change_to(doubt)
+    }
+
+    /// Notes that the OSD is up in `epoch`. This copy has lost nothing of later intervals.
+    pub(super) fn date_doubt(&mut self, epoch: Epoch, fx: &mut Vec<Effect>) {
+        if let Some(doubt) = self.doubt.as_mut().filter(|doubt| doubt.before > epoch) {
+            doubt.before = epoch;
+            fx.push(Effect::meta(vec![change_to(*doubt)], Token::Nothing));
+        }
+    }
+
+    /// The change that gives a new child this copy's doubt.
+    pub(super) fn doubt_change(&self) -> Option<MetaChange> {
+        self.doubt.map(change_to)
+    }
+
+    /// Ends the doubt of a copy that adopts or discards a whole log.
+    pub(super) fn end_doubt(&mut self) -> Option<MetaChange> {
+        self.doubt.take().map(|_| MetaChange::Remove { key: Bytes::from_static(DOUBT_KEY) })
     }
 }
 

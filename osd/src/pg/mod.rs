@@ -63,6 +63,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 pub use targets::Targets;
+use types::enc::Decode;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, SnapId};
 use unfound::Search;
 pub use unfound::{Verdict, verdict_writes};
@@ -464,6 +465,14 @@ impl Pg {
         entries: impl Iterator<Item = Bytes>,
     ) -> types::enc::Result<Self> {
         LocalCopy::load(id, me, info, dirty, entries).map(Self::of)
+    }
+
+    /// Loads a copy of which only the info can be decoded. The caller raises the doubt.
+    pub fn load_without_log(id: PgId, me: OsdId, info: &[u8]) -> types::enc::Result<Self> {
+        let info = PgInfo::from_slice(info)?;
+        let (mut log, epoch) = (PgLog::new(info.log_head), info.since);
+        log.raise_user_version(info.last_user_version);
+        Ok(Self::of(LocalCopy { epoch, ..LocalCopy::new(id, me, info, log, Dirty::default()) }))
     }
 
     fn of(local: LocalCopy) -> Self {

@@ -14,8 +14,9 @@ mod schemes;
 use super::log::EntryKind;
 use super::replicate::NewWrite;
 use super::*;
+use messenger::messages::internal::pg_state;
 use messenger::messages::peer::Change;
-use messenger::messages::peer::{Chunk, PeerMessage, RepAck};
+use messenger::messages::peer::{Chunk, PeerMessage, Redundant, RepAck};
 use std::collections::{BTreeMap, VecDeque};
 use types::enc::Decode;
 use types::{EntityName, ReqId};
@@ -750,8 +751,11 @@ fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
     let mut w = World::new(1, 2);
     let (mut stray, mut fx) = (w.pgs[2].take().unwrap(), Vec::new());
     w.remap();
-    let drop =
-        Input::Message { from: OsdId(0), epoch: w.map.0, body: crate::shard::tests::drop_order() };
+    let drop = Input::Message {
+        from: OsdId(0),
+        epoch: w.map.0,
+        body: Body::Drop(Redundant::prove(pg_state::ACTIVE | pg_state::CLEAN, 0).unwrap()),
+    };
     for input in [Input::Map { gap: false }, drop] {
         stray.handle(Instant(1), &w.map, input, &mut fx);
     }

@@ -496,7 +496,7 @@ pub(crate) fn activate(entries: &[Entry]) -> Body {
     Body::Activate { keep: EVersion::default(), reset: true, entries, executed: Default::default() }
 }
 
-pub(crate) fn drop_order() -> Body {
+fn drop_order() -> Body {
     let proof = messenger::messages::peer::Redundant::prove(pg_state::ACTIVE | pg_state::CLEAN, 0);
     Body::Drop(proof.unwrap())
 }
