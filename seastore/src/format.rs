@@ -1,12 +1,12 @@
 //! Superblock, division of the device into regions, and what `mkfs` writes. docs/formats.md#seastore
 
 pub(crate) mod anchor;
-pub(crate) mod features;
+mod features;
 mod grow;
 pub(crate) mod layout;
 mod reshard;
 
-pub use crate::migrate::versions::{
+pub use features::{
     FORMAT_VERSION, FORMAT_VERSION_RESHARDED, FORMAT_VERSION_SHARED, FORMAT_VERSION_ZONED,
 };
 pub use grow::{Growth, GrowthLimit};

@@ -4,9 +4,9 @@
 //!
 //! | format | where |
 //! | --- | --- |
+//! | the superblock's versions 7 to 16 | `format/features.rs` |
 //! | groups of the LBA tree in their old encoding | `meta/group/old.rs` |
 //! | pages with one copy | `tree/table.rs`; `page_sweep.rs` converts them |
 //! | blocks with a CRC32C | `checksum.rs`, `quarantine.rs` |
 
 pub(crate) mod listed;
-pub(crate) mod versions;

@@ -4,28 +4,46 @@
 //! gets that version only if no earlier one fits, so earlier releases open every store whose features they all know.
 
 use super::{BLOCK, ProbeError};
-use crate::migrate::versions::VERSIONS;
 
+/// The base format, which has none of the features.
+pub const FORMAT_VERSION: u32 = 7;
+pub const FORMAT_VERSION_ZONED: u32 = 8;
+pub const FORMAT_VERSION_SHARED: u32 = 9;
+pub const FORMAT_VERSION_RESHARDED: u32 = 10;
 /// The superblock has a mask of features in place of the block size.
 const FORMAT_VERSION_MASK: u32 = 17;
 
 /// Segments are zones.
-pub(crate) const ZONED: u32 = 1 << 0;
+pub(super) const ZONED: u32 = 1 << 0;
 /// Segments change their owner.
-pub(crate) const SHARED: u32 = 1 << 1;
+pub(super) const SHARED: u32 = 1 << 1;
 /// The number of shards has been changed.
-pub(crate) const RESHARDED: u32 = 1 << 2;
+pub(super) const RESHARDED: u32 = 1 << 2;
 /// The store may hold homes and large values.
-pub(crate) const EXTENDED: u32 = 1 << 3;
+pub(super) const EXTENDED: u32 = 1 << 3;
 /// Segments have been added.
-pub(crate) const GROWN: u32 = 1 << 4;
+pub(super) const GROWN: u32 = 1 << 4;
 /// Logical addresses may have versions.
-pub(crate) const VERSIONED: u32 = 1 << 5;
+pub(super) const VERSIONED: u32 = 1 << 5;
 /// Segments begin at multiples of 64 KiB.
-pub(crate) const ALIGNED: u32 = 1 << 6;
+pub(super) const ALIGNED: u32 = 1 << 6;
 /// Checksums may be hashes, and the store may hold every other encoding that releases up to 0.5.0 lack.
-pub(crate) const HASHED: u32 = 1 << 7;
+pub(super) const HASHED: u32 = 1 << 7;
 const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED | HASHED;
+
+/// The versions that need no mask, with their features. A new feature gets a bit, and no row.
+const VERSIONS: [(u32, u32); 10] = [
+    (FORMAT_VERSION, 0),
+    (FORMAT_VERSION_ZONED, ZONED),
+    (FORMAT_VERSION_SHARED, SHARED),
+    (FORMAT_VERSION_RESHARDED, SHARED | RESHARDED),
+    (11, EXTENDED),
+    (12, EXTENDED | ZONED),
+    (13, EXTENDED | SHARED),
+    (14, EXTENDED | SHARED | RESHARDED),
+    (15, EXTENDED | SHARED | GROWN),
+    (16, EXTENDED | SHARED | RESHARDED | GROWN),
+];
 
 /// Returns the version of a store with these features, and the field that is its block size or its mask.
 pub(super) fn encode(features: u32) -> (u32, u32) {
