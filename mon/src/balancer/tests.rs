@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::kv;
-use crate::migrate::HoleSwap;
+use crate::osd_service::migrate::HoleSwap;
 use crate::osd_service::tests::{World, at};
 use crate::pg_stats::tests::active;
 use crate::pg_stats::{OsdStat, PgStat};

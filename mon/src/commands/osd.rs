@@ -3,7 +3,7 @@
 use super::args::parse_osd;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, errno};
-use crate::migrate::HoleSwap;
+use crate::osd_service::migrate::HoleSwap;
 use crate::osd_service::upmaps::Rules;
 use crate::text;
 use maps::{AFFINITY_DEFAULT, Release, WEIGHT_IN, WEIGHT_OUT, osd_state};

@@ -7,6 +7,7 @@
 pub mod gateways;
 pub mod health;
 pub mod history;
+mod migrate;
 pub mod state;
 
 use crate::failure::Failure;
@@ -65,7 +66,7 @@ impl NvmeofService {
     /// A copy of [`NvmeofService::view`] with a complete history.
     pub fn edit(&self) -> State {
         let mut state = self.view().clone();
-        crate::migrate::namespace_ids(&mut state);
+        migrate::namespace_ids(&mut state);
         let known = std::mem::replace(&mut state.history.extent.last_gap, self.last_gap);
         if known < self.last_gap && state.epoch > 0 {
             state.history.assume_more(SKIPPED_IDS_MAX);

@@ -16,6 +16,7 @@ mod holds;
 mod lent;
 pub mod liveness;
 pub mod merges;
+pub(crate) mod migrate;
 pub mod pg_num;
 pub mod placements;
 pub mod snaps;

@@ -97,7 +97,7 @@ impl Swaps {
         if swap.is_some_and(|osds| !is_swap(map, pg, &placements.raw(map, pg), osds)) {
             map.pg_upmap.remove(&pg);
         }
-        crate::migrate::hole_swap(self, map, pg, placements);
+        super::migrate::hole_swap(self, map, pg, placements);
     }
 }
 
