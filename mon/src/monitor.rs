@@ -345,19 +345,7 @@ impl Monitor {
                 peers::send_standing(cx, conn);
                 self.proposer.enqueue(Request { conn, msg, number: 0 });
             }
-            kind::MON_CALLER => match Caller::from_message(&msg)? {
-                Caller { session: barrier::SESSION, .. } => {}
-                Caller { session, gone: true, .. } => {
-                    cx.callers
-                        .remove((conn, session))
-                        .into_iter()
-                        .for_each(|id| cx.remove_session(id));
-                }
-                caller => {
-                    let (id, manager) = (cx.callers.add((conn, caller.session)), caller.manager);
-                    cx.open_session(id, callers::peer_info(caller), manager);
-                }
-            },
+            kind::MON_CALLER => self.on_caller(conn, Caller::from_message(&msg)?),
             kind::MON_FORWARD => match Forward::from_message(&msg)? {
                 // A barrier gets its reply at once, also while an entry is in flight, but only under the lease: without it,
                 // another leader may have committed more.
@@ -379,6 +367,21 @@ impl Monitor {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Opens or closes the session of a client of another monitor.
+    fn on_caller(&mut self, conn: ConnId, caller: Caller) {
+        let cx = &mut self.cx;
+        match caller {
+            Caller { session: barrier::SESSION, .. } => {}
+            Caller { session, gone: true, .. } => {
+                cx.callers.remove((conn, session)).into_iter().for_each(|id| cx.remove_session(id));
+            }
+            caller => {
+                let (id, manager) = (cx.callers.add((conn, caller.session)), caller.manager);
+                cx.open_session(id, callers::peer_info(caller), manager);
+            }
+        }
     }
 
     fn on_tick(&mut self) {

@@ -227,14 +227,7 @@ fn change(
     sure: bool,
 ) -> Result<(), Failure> {
     if let Some(bit) = flag(var) {
-        if bit == pool_flags::HASHPSPOOL && !sure {
-            return Err(Failure::new(
-                errno::EPERM,
-                "are you SURE?  this will remap all placement groups in this pool, this triggers large data movement, pass --yes-i-really-mean-it if you really do.",
-            ));
-        }
-        pool.flags = if parse_bool(val)? { pool.flags | bit } else { pool.flags & !bit };
-        return Ok(());
+        return set_flag(pool, bit, val, sure);
     }
     if matches!(var, "read_ratio" | "pct_update_delay" | "allow_ec_optimizations") {
         let text =
@@ -259,41 +252,8 @@ fn change(
         }
         "replication" => set_replication(pool, val),
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
-        "min_size" => {
-            let (n, least) = (parse_int(val)?, pool.data_chunk_count() as i64);
-            if n < least || n > pool.size as i64 {
-                return Err(Failure::invalid(format!(
-                    "pool min_size must be between {least} and size, which is set to {}",
-                    pool.size
-                )));
-            }
-            pool.min_size = n as u8;
-            Ok(())
-        }
-        "pgp_num" | "pgp_num_actual" => {
-            if pool.has_flag(pool_flags::NOPGCHANGE) {
-                return Err(Failure::new(
-                    errno::EPERM,
-                    "pool pgp_num change is disabled; you must unset nopgchange flag for the pool first",
-                ));
-            }
-            let n = parse_int(val)?;
-            let most = if var == "pgp_num" { pool.pg_num_target } else { pool.pg_num };
-            if n <= 0 {
-                return Err(Failure::invalid(format!(
-                    "specified pgp_num must > 0, but you set to {n}"
-                )));
-            }
-            if n > most as i64 {
-                return Err(Failure::invalid(format!("specified pgp_num {n} > pg_num {most}")));
-            }
-            // What clients see follows in steps.
-            pool.pgp_num_target = n as u32;
-            if var == "pgp_num_actual" {
-                pool.pgp_num = n as u32;
-            }
-            Ok(())
-        }
+        "min_size" => set_min_size(pool, parse_int(val)?),
+        "pgp_num" | "pgp_num_actual" => set_pgp_num(pool, var, val),
         "crush_rule" => {
             let crush = cx.services.osd.crush_view();
             let id = crush
@@ -336,6 +296,53 @@ fn change(
         }
         _ => options::set(cx.services.osd.view(), pool, var, val),
     }
+}
+
+fn set_flag(pool: &mut PgPool, bit: u64, val: &str, sure: bool) -> Result<(), Failure> {
+    if bit == pool_flags::HASHPSPOOL && !sure {
+        return Err(Failure::new(
+            errno::EPERM,
+            "are you SURE?  this will remap all placement groups in this pool, this triggers large data movement, pass --yes-i-really-mean-it if you really do.",
+        ));
+    }
+    pool.flags = if parse_bool(val)? { pool.flags | bit } else { pool.flags & !bit };
+    Ok(())
+}
+
+fn set_min_size(pool: &mut PgPool, n: i64) -> Result<(), Failure> {
+    let least = pool.data_chunk_count() as i64;
+    if n < least || n > pool.size as i64 {
+        return Err(Failure::invalid(format!(
+            "pool min_size must be between {least} and size, which is set to {}",
+            pool.size
+        )));
+    }
+    pool.min_size = n as u8;
+    Ok(())
+}
+
+/// `var` is `pgp_num` or `pgp_num_actual`.
+fn set_pgp_num(pool: &mut PgPool, var: &str, val: &str) -> Result<(), Failure> {
+    if pool.has_flag(pool_flags::NOPGCHANGE) {
+        return Err(Failure::new(
+            errno::EPERM,
+            "pool pgp_num change is disabled; you must unset nopgchange flag for the pool first",
+        ));
+    }
+    let n = parse_int(val)?;
+    let most = if var == "pgp_num" { pool.pg_num_target } else { pool.pg_num };
+    if n <= 0 {
+        return Err(Failure::invalid(format!("specified pgp_num must > 0, but you set to {n}")));
+    }
+    if n > most as i64 {
+        return Err(Failure::invalid(format!("specified pgp_num {n} > pg_num {most}")));
+    }
+    // What clients see follows in steps.
+    pool.pgp_num_target = n as u32;
+    if var == "pgp_num_actual" {
+        pool.pgp_num = n as u32;
+    }
+    Ok(())
 }
 
 fn set_replication(pool: &mut PgPool, name: &str) -> Result<(), Failure> {

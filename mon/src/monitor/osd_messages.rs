@@ -118,35 +118,7 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         return cx.log_line(LogLevel::Warn, format!("boot of osd.{} refused: {why}", boot.osd));
     }
     let session = &cx.sessions[&conn];
-    // Our clients find the core that serves a PG in these addresses (docs/formats.md). All values are strings, as in Ceph.
-    let core_addrs: Vec<String> = boot.core_addrs.iter().map(|a| a.to_string()).collect();
-    let ceph = maps::CephVersion::of(&boot.version);
-    let mut metadata = json!({
-        "id": boot.osd.0,
-        "hostname": boot.hostname,
-        "ceph_version": boot.version,
-        "ceph_version_short": ceph.number,
-        "ceph_release": ceph.release.name(),
-        "front_addr": boot.public_addrs.to_string(),
-        "back_addr": boot.cluster_addrs.to_string(),
-        "hb_front_addr": boot.public_addrs.to_string(),
-        "hb_back_addr": boot.cluster_addrs.to_string(),
-        "osd_objectstore": "seastore",
-        "default_device_class": boot.device_class,
-        "bluestore_bdev_size": boot.space.total.to_string(),
-        "kermes_store_shards": boot.store_shards.to_string(),
-        "kermes_shard_addrs": core_addrs.join(" "),
-        "kermes_features": FEATURES_FOR_0_6,
-    });
-    for (key, value) in host {
-        if metadata.get(&key).is_none() {
-            metadata[key] = value.into();
-        }
-    }
-    if let Some(disk) = boot.device_node.rsplit('/').next().filter(|disk| !disk.is_empty()) {
-        metadata["bluestore_bdev_dev_node"] = boot.device_node.as_str().into();
-        metadata["devices"] = disk.into();
-    }
+    let metadata = metadata_of(&boot, host);
     let weight = match boot.crush_weight {
         asked if asked >= 0.0 => asked,
         // The weight is the size in TiB, rounded to five decimals as in Ceph.
@@ -193,6 +165,40 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         }
     }
     note_remarks(cx);
+}
+
+/// What `osd metadata` shows of an OSD that boots.
+fn metadata_of(boot: &internal::OsdBoot, host: HostMetadata) -> serde_json::Value {
+    // Our clients find the core that serves a PG in these addresses (docs/formats.md). All values are strings, as in Ceph.
+    let core_addrs: Vec<String> = boot.core_addrs.iter().map(|a| a.to_string()).collect();
+    let ceph = maps::CephVersion::of(&boot.version);
+    let mut metadata = json!({
+        "id": boot.osd.0,
+        "hostname": boot.hostname,
+        "ceph_version": boot.version,
+        "ceph_version_short": ceph.number,
+        "ceph_release": ceph.release.name(),
+        "front_addr": boot.public_addrs.to_string(),
+        "back_addr": boot.cluster_addrs.to_string(),
+        "hb_front_addr": boot.public_addrs.to_string(),
+        "hb_back_addr": boot.cluster_addrs.to_string(),
+        "osd_objectstore": "seastore",
+        "default_device_class": boot.device_class,
+        "bluestore_bdev_size": boot.space.total.to_string(),
+        "kermes_store_shards": boot.store_shards.to_string(),
+        "kermes_shard_addrs": core_addrs.join(" "),
+        "kermes_features": FEATURES_FOR_0_6,
+    });
+    for (key, value) in host {
+        if metadata.get(&key).is_none() {
+            metadata[key] = value.into();
+        }
+    }
+    if let Some(disk) = boot.device_node.rsplit('/').next().filter(|disk| !disk.is_empty()) {
+        metadata["bluestore_bdev_dev_node"] = boot.device_node.as_str().into();
+        metadata["devices"] = disk.into();
+    }
+    metadata
 }
 
 /// Writes the warnings about flapping OSDs to the cluster log.

@@ -472,29 +472,8 @@ impl World {
         if step["clones"] == true {
             return self.list_clones(&object, &step["answer"]["clones"]);
         }
-        let no_ops = Vec::new();
-        let rollback = step["rollback"]
-            .as_u64()
-            .map(|snap| with_args(OpCode::ROLLBACK, &[(0, &snap.to_le_bytes())], Bytes::new()));
-        let ops = step["ops"].as_array().unwrap_or(&no_ops);
-        let sent = match rollback {
-            Some(op) => vec![op],
-            None => ops.iter().map(|op| encoded(op, seen)).collect(),
-        };
-        let mut request = message(&object, sent);
-        if let Some(snaps) = step["context"].as_array() {
-            let snaps: Vec<u64> = snaps.iter().map(|snap| snap.as_u64().unwrap()).collect();
-            request.snap_context = SnapContext { seq: snaps[0], snaps };
-        }
-        if step["write"] == false {
-            request.mtime = UTime::default();
-        }
-        if ops.is_empty() {
-            request.mtime = UTime { sec: 1, nsec: 0 };
-        }
-        if step["returnvec"] == true {
-            request.flags = RETURN_VEC;
-        }
+        let ops = step["ops"].as_array().map_or(&[][..], Vec::as_slice);
+        let request = request_of(step, &object, ops, seen);
         let memory = self.objects.entry(object.clone()).or_default();
         let shown = step["at"].as_u64().map(|snap| memory.at(snap));
         let memory = shown.as_ref().unwrap_or(memory);
@@ -550,6 +529,32 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// The request of a step with these `ops`. `seen` is the last known version of the object.
+fn request_of(step: &Value, object: &HObject, ops: &[Value], seen: u64) -> OpRequest {
+    let rollback = step["rollback"]
+        .as_u64()
+        .map(|snap| with_args(OpCode::ROLLBACK, &[(0, &snap.to_le_bytes())], Bytes::new()));
+    let sent = match rollback {
+        Some(op) => vec![op],
+        None => ops.iter().map(|op| encoded(op, seen)).collect(),
+    };
+    let mut request = message(object, sent);
+    if let Some(snaps) = step["context"].as_array() {
+        let snaps: Vec<u64> = snaps.iter().map(|snap| snap.as_u64().unwrap()).collect();
+        request.snap_context = SnapContext { seq: snaps[0], snaps };
+    }
+    if step["write"] == false {
+        request.mtime = UTime::default();
+    }
+    if ops.is_empty() {
+        request.mtime = UTime { sec: 1, nsec: 0 };
+    }
+    if step["returnvec"] == true {
+        request.flags = RETURN_VEC;
+    }
+    request
 }
 
 #[test]
