@@ -13,6 +13,7 @@ pub mod config;
 mod context;
 pub mod core_stats;
 pub mod crush_place;
+mod findings;
 mod gate;
 pub mod inventory;
 pub mod map;

@@ -40,7 +40,7 @@ pub use objects::{OBJECTS_AT_HAND, objects_in};
 pub use pg_task::PgTask;
 pub use range::{OBJECT_BYTES, REMOVALS_MAX, pg_range, range_of};
 use seastore::StoreConfig;
-pub use slot::{Blocked, PgSlot, transfers};
+pub use slot::{Blocked, PgSlot, scrubs, transfers};
 use std::collections::{BTreeMap, BTreeSet};
 pub use store::{LocalStore, ReadResult, Refusal, UNREADABLE, add_meta_ops};
 use task::{Answer, Io};

@@ -5,7 +5,6 @@ use super::faults::Faults;
 use super::{FailedRead, LostPages, OnDurable, Out, ReadTarget, Task, Work};
 use crate::pg::replicate::WriteId;
 use crate::pg::{MetaChange, Token};
-use crate::scrub::copies::Rounds;
 use crate::space::{AMPLE, Space, Transfer, added_bytes};
 use maps::fullness::FullRatios;
 use messenger::messages::peer::SpaceReport;
@@ -28,6 +27,13 @@ pub struct Refusal {
     pub token: u64,
     /// `Full`, `Invalid` or [`UNREADABLE`].
     pub error: SubmitError,
+}
+
+/// The rounds in which a task verifies both copies of the store's metadata.
+#[derive(Debug, Default)]
+pub struct Rounds {
+    pub is_requested: bool,
+    pub has_task: bool,
 }
 
 /// Dereferences to the [`Store`], for metadata and statistics.

@@ -17,12 +17,6 @@ const REST_PER_PAGE: Duration = Duration::from_millis(100);
 
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Default)]
-pub struct Rounds {
-    is_requested: bool,
-    has_task: bool,
-}
-
 pub fn request_round<All, One>(cx: &mut Context<'_, All, One>) {
     cx.store.rounds.is_requested = true;
     if !std::mem::replace(&mut cx.store.rounds.has_task, true) {

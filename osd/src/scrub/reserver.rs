@@ -3,7 +3,8 @@
 //! All primaries take the slots one at a time, in the order of the OSDs' IDs, so they cannot wait
 //! for each other in a cycle.
 
-use super::schedule::{Choice, Phase, allows_scrub, choose};
+use super::schedule::{allows_scrub, choose};
+use crate::context::scrubs::{Choice, Phase};
 use crate::context::task::{Answer, race};
 use crate::context::{Out, PgTask, Shared};
 use messenger::messages::scrub::{ScrubSlot, SlotStep};

@@ -5,9 +5,10 @@ use super::compare::{Comparison, compare_replies};
 use super::orders;
 use super::reserver::Reservation;
 use super::scanner::{self, LOOK_BYTES, LOOK_PAIRS, Scanned};
-use super::schedule::{Choice, Phase, allows_scrub, choose};
+use super::schedule::{allows_scrub, choose};
 use super::{Findings, records};
 use crate::context::exchange::Event;
+use crate::context::scrubs::{Choice, Phase};
 use crate::context::task::{Answer, race};
 use crate::context::{
     Action, BackendScrub, Context, OBJECT_BYTES, OBJECTS_AT_HAND, PgContext, PgTask, ScrubLevel,

@@ -209,6 +209,10 @@ impl Core {
         }
     }
 
+    pub fn fetch_copies(&mut self, id: PageId, waiter: Waiter) {
+        pages::fetch_copies(self, id, waiter);
+    }
+
     /// Adds a waiter to a fetch. Returns whether the fetch is new, so that the caller has to read from `place`.
     pub fn join_fetch(&mut self, key: FetchKey, place: u32, waiter: Waiter) -> bool {
         if let Some(waiters) = self.fetcher.waiters.get_mut(&key) {

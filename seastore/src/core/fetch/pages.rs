@@ -33,12 +33,10 @@ pub(super) fn fetch_page(core: &mut Core, id: PageId, waiter: Waiter) {
     }
 }
 
-impl Core {
-    /// As a fetch of the page, which verifies both its copies.
-    pub fn fetch_copies(&mut self, id: PageId, waiter: Waiter) {
-        fetch_page(self, id, waiter);
-        self.fetcher.pages.entry(id).and_modify(|read| read.reads_both = true);
-    }
+/// As a fetch of the page, which verifies both its copies.
+pub(super) fn fetch_copies(core: &mut Core, id: PageId, waiter: Waiter) {
+    fetch_page(core, id, waiter);
+    core.fetcher.pages.entry(id).and_modify(|read| read.reads_both = true);
 }
 
 /// Its segment must have been pinned.
