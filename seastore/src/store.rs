@@ -7,12 +7,13 @@ mod inspect;
 mod last_records;
 mod many_pages;
 mod objects;
+mod old_blocks;
 mod retries;
-mod scrub;
 
+pub use inspect::StoredPage;
 pub use many_pages::OmapPart;
 pub use objects::{Apart, LargeValue};
-pub use scrub::{Contents, StoredPage};
+pub use old_blocks::Contents;
 
 use crate::checkpointer::Checkpointer;
 use crate::config::{StoreConfig, StoreCounters};

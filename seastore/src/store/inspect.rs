@@ -3,15 +3,26 @@
 use super::Store;
 use crate::check::{Check, CheckStep, Finding};
 use crate::event::{ReadError, StatFs};
+use crate::format::BLOCK;
 use crate::lost_page::LostPage;
 use crate::meta::has_old_groups;
-use crate::miss::Miss;
+use crate::miss::{Miss, MissKind};
 use crate::report::{self, SingleCopies, SpaceReport, Usage};
 use crate::scan::{ObjectScan, Scanned};
 use crate::segments::Use;
 use crate::sharing;
-use crate::tree::pages::Pages;
+use crate::tree::pages::{PageId, Pages};
 use types::HObject;
+
+/// A page of metadata that is stored twice.
+#[derive(Debug, Clone)]
+pub struct StoredPage {
+    pub number: u32,
+    /// Of both copies.
+    pub bytes: u64,
+    /// [`Store::fetch`] of this reads both copies, and has them rewritten if one is bad.
+    pub miss: Miss,
+}
 
 impl Check {
     /// Begins the check of a store that is mounted and idle.
@@ -28,6 +39,21 @@ impl ObjectScan {
 }
 
 impl Store {
+    /// The pages that are stored twice, from the number `first` on.
+    pub fn stored_pages(&self, first: u32) -> impl Iterator<Item = StoredPage> {
+        let pager = &self.core().meta.pager;
+        (first..pager.id_end() as u32).map(PageId).filter_map(|id| {
+            let place = pager.place_of(id).filter(|place| place.copy_count() > 1)?;
+            let miss = Miss(MissKind::Copies(id));
+            Some(StoredPage { number: id.0, bytes: place.total_blocks() * BLOCK, miss })
+        })
+    }
+
+    /// Whether too many pages wait for a checkpoint. No page is repaired or rehashed meanwhile.
+    pub fn is_checkpoint_overdue(&self) -> bool {
+        self.core().is_checkpoint_overdue()
+    }
+
     /// This shard's part of the usage of the device: the parts of all shards add up to it. The capacity
     /// is that of the shard's region, so a shard that has acquired segments may use more.
     pub fn usage(&self) -> Usage {

@@ -4,6 +4,7 @@
 //! not in memory, or if a transaction on its object is still in the write queue.
 
 use super::Store;
+use super::old_blocks::{Contents, OldBlocks};
 use crate::event::ObjectInfo;
 use crate::format::BLOCK;
 use crate::injected_misses::Access;
@@ -181,6 +182,20 @@ impl Store {
             }
         }
         Ok(checksums)
+    }
+
+    /// Whether some block of these contents has a CRC32C as its checksum.
+    pub fn has_old_blocks(&self, o: &HObject, contents: &Contents) -> Result<bool, Miss> {
+        Ok(!OldBlocks::find(self, o, contents)?.is_empty())
+    }
+
+    /// Gives those blocks their hash, as far as there is space for the changed pages. The caller
+    /// vouches for the contents. The blocks stay where they are, and shared with whom they are.
+    pub fn rehash(&mut self, o: &HObject, contents: &Contents) -> Result<(), Miss> {
+        if self.queue.is_within_transaction() {
+            return Err(Miss(MissKind::Queue));
+        }
+        OldBlocks::find(self, o, contents)?.rehash(self.phase.core_mut())
     }
 
     /// The sum of [`attribute_cost`] over the xattrs and the large omap values of `o`.
