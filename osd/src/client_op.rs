@@ -1,5 +1,5 @@
-//! A client's request as the OSD keeps it from its arrival to its reply. The OSD's own trims are requests too,
-//! so that they wait in the same queues.
+//! A client's request as the OSD keeps it from its arrival to its reply. The OSD's own trims are
+//! requests too, so that they wait in the same queues.
 
 use crate::observe::{Kept, Kind, Stage, Track};
 use crate::ops::kinds::{op_frees, op_is_small, op_is_unwatch, op_writes};

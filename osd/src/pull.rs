@@ -1,4 +1,5 @@
-//! Pulls: this OSD requests a whole object, which its [`Receiver`](crate::recovery::Receiver) then stores.
+//! Pulls: this OSD requests a whole object, which its [`Receiver`](crate::recovery::Receiver) then
+//! stores.
 
 use crate::context::exchange::{Event, Exchange};
 use crate::context::transfers::{Pull, Trust};

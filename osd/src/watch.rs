@@ -194,8 +194,8 @@ impl Watches {
     pub fn is_full(&self) -> bool {
         self.notified_bytes >= NOTIFIED_BYTES_MAX
     }
-    /// The first of `count` IDs for notifications that no others of this shard have. They begin anew
-    /// in each epoch, so that a late answer to another primary's notification finds none.
+    /// The first of `count` IDs for notifications that no others of this shard have. They begin
+    /// anew in each epoch, so that a late answer to another primary's notification finds none.
     pub fn take_ids(&mut self, epoch: types::Epoch, count: u64) -> u64 {
         let first = self.next_notification.max(u64::from(epoch.0) << 32 | 1);
         self.next_notification = first + count;

@@ -44,7 +44,8 @@ impl EdgeReads {
         }
     }
 
-    /// Begins to read the blocks that a write of `range` keeps a part of, and that are not in memory.
+    /// Begins to read the blocks that a write of `range` keeps a part of, and that are not in
+    /// memory.
     pub fn load_kept(
         &mut self,
         core: &mut Core,

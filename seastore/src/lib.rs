@@ -14,7 +14,8 @@
 //!
 //! The modules form four layers, and none imports from a later one:
 //!
-//! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `table_log`, `device`, `migrate`.
+//! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `table_log`, `device`,
+//!    `migrate`.
 //! 2. `core`, which holds one of each for a shard, with the space accounting and the fetching of pages.
 //! 3. The parts, each with state of its own and a step that takes the core: `mount`, `write_queue`, `reads`,
 //!    `checkpointer`, `page_sweep`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`,

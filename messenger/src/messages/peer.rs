@@ -343,8 +343,8 @@ pub enum Body {
         number: u32,
         seen: Seen,
     },
-    /// The primary orders a replica to repair its copy of an object. No request runs on the object until
-    /// [`Body::Repaired`] follows, and later orders have greater numbers.
+    /// The primary orders a replica to repair its copy of an object. No request runs on the object
+    /// until [`Body::Repaired`] follows, and later orders have greater numbers.
     ///
     /// With the number 0, a replica reports to the primary that a part of its copy is lost.
     Repair {

@@ -52,7 +52,8 @@ pub enum Earlier {
     NotExecuted,
     Executed(Record),
     /// It may be among the forgotten requests of its client, for which this *horizon* stands. That has their highest
-    /// ID, and the lowest versions that any of them gave to an object. See also [`Record::excludes`].
+    /// ID, and the lowest versions that any of them gave to an object. See also
+    /// [`Record::excludes`].
     Forgotten(Record),
 }
 

@@ -5,8 +5,9 @@
 //! records which objects will be replaced (`Prepare`): those changed since it left, or all if their names are
 //! unknown. From then on it receives and acknowledges every write like an acting replica, so that its log cannot fall
 //! behind; for an object that it is missing, it receives only the log entry. Missing objects are pushed meanwhile; one that
-//! is written while its push is in flight gets the write too (`recovery/push.rs` keeps the order). When nothing is
-//! left, the primary notifies the target (`Whole`) and asks the monitor to let it serve.
+//! is written while its push is in flight gets the write too (`recovery/push.rs` keeps the order).
+//! When nothing is left, the primary notifies the target (`Whole`) and asks the monitor to let it
+//! serve.
 //!
 //! A target never has the authoritative log: it was last activated before it was left out, and remembers the later
 //! intervals in which others may have served.

@@ -1,8 +1,8 @@
 //! Moves objects between the OSDs of a PG, for recovery, backfill and repair. The PG's state machine decides which
 //! objects move ([`crate::pg`]); this module reads, sends, receives and removes them.
 //!
-//! * [`push`] sends an object chunk by chunk, when the [`PushQueue`] lets it. `transfer.rs` makes the chunks,
-//!   and `sharing.rs` keeps clones shared.
+//! * [`push`] sends an object chunk by chunk, when the [`PushQueue`] lets it. `transfer.rs` makes
+//!   the chunks, and `sharing.rs` keeps clones shared.
 //! * [`Receiver`] stores them, within the limits of `reservations.rs`. `arrival.rs` orders the chunks, `start.rs` decides
 //!   what becomes of the old contents, and `chunk_ops.rs` makes the changes. `old_blocks.rs` keeps what the sender has lost.
 //!   `lost_values.rs` does that for large values.

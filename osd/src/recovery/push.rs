@@ -1,11 +1,12 @@
 //! A push: one task that sends an object to another OSD, with one chunk in flight.
 //!
-//! A recovery target receives objects while clients write to them. A write that follows the read of a
-//! chunk may reach the target first, and the chunk must not overwrite it, so the chunk is read again.
-//! Each chunk names the last write that it contains, so that the target can refuse one that is late.
+//! A recovery target receives objects while clients write to them. A write that follows the read of
+//! a chunk may reach the target first, and the chunk must not overwrite it, so the chunk is read
+//! again. Each chunk names the last write that it contains, so that the target can refuse one that
+//! is late.
 //!
-//! What cannot be read here is [repaired](crate::repair) from another copy. What no copy has is sent
-//! as lost, so that one bad block keeps no PG from serving or moving.
+//! What cannot be read here is [repaired](crate::repair) from another copy. What no copy has is
+//! sent as lost, so that one bad block keeps no PG from serving or moving.
 
 use super::queue::PushQueue;
 use super::transfer::{Base, Sharing, Transfer};
@@ -438,7 +439,8 @@ impl Sender {
         Ok(sent.await?)
     }
 
-    /// Records that a part is about to be sent as lost. Fails if another copy takes this one's role.
+    /// Records that a part is about to be sent as lost. Fails if another copy takes this one's
+    /// role.
     async fn report_loss(&self, lost: &Lost) -> Result<(), Stop> {
         let error = lost.error.clone();
         self.with(move |cx, push| {

@@ -54,7 +54,8 @@ impl PushQueue {
         place
     }
 
-    /// Starts the pushes that have waited: of forced PGs first, and then of those with the fewest copies.
+    /// Starts the pushes that have waited: of forced PGs first, and then of those with the fewest
+    /// copies.
     pub fn admit(&self, cx: &mut Context<'_>) {
         let mut waiting = Vec::from_iter(self.0.borrow().waiting.clone());
         let rank = |slot: &PgSlot| (slot.forced() == 0, slot.margin());
@@ -84,7 +85,8 @@ impl PushQueue {
         }
     }
 
-    /// Repairs and pushes to an OSD that is too full do not count, or they could stop all other PGs.
+    /// Repairs and pushes to an OSD that is too full do not count, or they could stop all other
+    /// PGs.
     fn is_busy(&self, cx: &Context<'_>) -> bool {
         let moves = |route: &&Route| {
             let counts = |slot: &PgSlot| !slot.is_repair(route.to) && !slot.is_too_full(route.to);

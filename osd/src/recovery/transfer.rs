@@ -38,7 +38,8 @@ pub enum Sharing {
     #[default]
     Unchecked,
     On,
-    /// Some of that cannot be read. An outdated head may still be offered, because it stays as it is.
+    /// Some of that cannot be read. An outdated head may still be offered, because it stays as it
+    /// is.
     Off,
     /// The receiver has declined an offer.
     Declined,
@@ -137,7 +138,8 @@ impl Transfer {
                 .is_some_and(|offer| offer.is_sparse && offer.beginning.clone.is_some())
     }
 
-    /// Moves on from the chunk in flight, and returns it. With `begun` the receiver has taken the offer.
+    /// Moves on from the chunk in flight, and returns it. With `begun` the receiver has taken the
+    /// offer.
     pub fn on_stored(&mut self, begun: bool, bytes_max: u64) -> Chunk {
         if let Some(offer) = self.offer.take().filter(|_| begun) {
             (self.parts, self.keeps) = (Some(offer.parts), false);

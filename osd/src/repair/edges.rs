@@ -1,8 +1,9 @@
 //! A replica that cannot read the rest of a block which a replicated write covers in part.
 //!
-//! The other copies have the write already, so none has the old block. The replica therefore fetches
-//! the primary's block as it is now, applies the writes up to that version without the old block, and
-//! then stores the fetched one. Only the messages of that PG wait meanwhile (`shard/held.rs`).
+//! The other copies have the write already, so none has the old block. The replica therefore
+//! fetches the primary's block as it is now, applies the writes up to that version without the old
+//! block, and then stores the fetched one. Only the messages of that PG wait meanwhile
+//! (`shard/held.rs`).
 
 use super::fetch::Fetch;
 use super::{Contents, Repair};

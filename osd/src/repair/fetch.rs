@@ -172,7 +172,8 @@ fn value_in(pairs: &[(Bytes, Bytes)], name: &[u8]) -> Option<Bytes> {
     pairs.iter().find(|(other, _)| other == name).map(|(_, value)| value.clone())
 }
 
-/// The blocks that an earlier repair has fetched. Only those with wrong contents are rewritten again.
+/// The blocks that an earlier repair has fetched. Only those with wrong contents are rewritten
+/// again.
 fn remembered(cx: &PgContext<'_>, object: &HObject, wanted: Vec<Bad>) -> Fetched {
     let mapping = cx.pg.mapping();
     let is_copy_away = mapping.up.len().max(mapping.acting.len()) < mapping.size as usize;

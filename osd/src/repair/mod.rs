@@ -176,7 +176,8 @@ impl Repair {
         Ok(bad)
     }
 
-    /// Has the parts judged that no copy has delivered. Returns those to try again, when they are due.
+    /// Has the parts judged that no copy has delivered. Returns those to try again, when they are
+    /// due.
     async fn await_next_try(&mut self, bad: Vec<Bad>, others: Outlook) -> Vec<Part> {
         let object = self.object.clone();
         let verdicts = self.task.with(move |cx| {

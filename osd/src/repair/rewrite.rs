@@ -1,4 +1,5 @@
-//! Writes fetched parts over the bad ones. Holes stay holes, and a block that clones share stays shared.
+//! Writes fetched parts over the bad ones. Holes stay holes, and a block that clones share stays
+//! shared.
 
 use super::BLOCK;
 use super::fetch::Fetched;
@@ -17,8 +18,8 @@ use types::{Decode, HObject, SnapId};
 /// away get a block of their own when they are repaired.
 const NEIGHBOURS_MAX: Bound = Bound { name: "osd.repaired_clones", value: 128, least: 1 };
 
-/// Stores what has to be rewritten, unless the object's info is no longer `info`. Returns the number
-/// of parts that are durable.
+/// Stores what has to be rewritten, unless the object's info is no longer `info`. Returns the
+/// number of parts that are durable.
 pub async fn store(task: &PgTask, object: &HObject, info: &Bytes, fetched: &Fetched) -> usize {
     let part_of = |part: &Part| (part.clone(), fetched.contents[part].clone());
     let parts = Vec::from_iter(fetched.sources.keys().map(part_of));

@@ -1,4 +1,5 @@
-//! Answers another OSD's fetch with the parts that this copy can read now. It waits for no bad sector.
+//! Answers another OSD's fetch with the parts that this copy can read now. It waits for no bad
+//! sector.
 
 use super::BLOCK;
 use super::{PIECE_BYTES, READS_MAX, info_in, read_part};

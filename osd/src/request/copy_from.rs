@@ -1,8 +1,9 @@
 //! The operation copy-from, whose source object is fetched from its primary, chunk by chunk, before the request runs.
 //!
-//! The request does not lock its object meanwhile. Otherwise two objects that are copied onto each other, or a source
-//! with the placement hash of its target, would deadlock. Later requests of the same client for the object wait behind
-//! it, because a client relies on the order of its own requests.
+//! The request does not lock its object meanwhile. Otherwise two objects that are copied onto each
+//! other, or a source with the placement hash of its target, would deadlock. Later requests of the
+//! same client for the object wait behind it, because a client relies on the order of its own
+//! requests.
 
 use crate::client_op::{ClientOp, Origin};
 use crate::context::{Action, Blocked, Context, Next, Out, PgContext, Queue};

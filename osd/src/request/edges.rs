@@ -1,8 +1,9 @@
 //! An unaligned write needs the old contents of its first and last block. They are read when it arrives, together with
 //! those of the other writes to its object, and only that object waits for them.
 //!
-//! The store gives up the rest of an edge block that is unreadable or corrupt. So no OSD submits such a
-//! write: the primary has the block repaired first, and a replica [fetches it](crate::repair::edges).
+//! The store gives up the rest of an edge block that is unreadable or corrupt. So no OSD submits
+//! such a write: the primary has the block repaired first, and a replica [fetches
+//! it](crate::repair::edges).
 
 use crate::client_op::ClientOp;
 use crate::context::PgContext;
@@ -36,8 +37,9 @@ pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
     miss
 }
 
-/// Fails unless the old bytes that `changes` leave in their edge blocks are in memory, and then begins
-/// to read all of them. It ignores the blocks at the offsets `given_up`. `waits` counts how often the write has waited for that.
+/// Fails unless the old bytes that `changes` leave in their edge blocks are in memory, and then
+/// begins to read all of them. It ignores the blocks at the offsets `given_up`. `waits` counts how
+/// often the write has waited for that.
 pub fn check(
     store: &mut Store,
     object: &HObject,

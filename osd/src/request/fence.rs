@@ -5,7 +5,8 @@ use crate::context::PgContext;
 use crate::pg::fence::{RecentWrites, Write};
 use messenger::messages::fence::{Fence, REFUSED};
 
-/// Returns the write `op` unless its fence refuses it. A write that waits without a lock is checked again.
+/// Returns the write `op` unless its fence refuses it. A write that waits without a lock is checked
+/// again.
 pub fn check(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
     let Some(fence) = Fence::of(&op.request.ops) else { return Some(op) };
     let now = cx.now.mono;

@@ -1,7 +1,8 @@
 //! Writes that wait for free space, until it appears or a map marks their pool as full.
 //!
-//! Such a write does not lock its object: another client must be able to read the object and to delete it. Later
-//! requests of the same client for the same object wait behind it, so that they keep their order.
+//! Such a write does not lock its object: another client must be able to read the object and to
+//! delete it. Later requests of the same client for the same object wait behind it, so that they
+//! keep their order.
 
 use crate::client_op::ClientOp;
 use crate::space::Claim;

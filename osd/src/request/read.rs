@@ -272,7 +272,8 @@ impl Reads {
         let (error, op) = (job.error().expect("a read has failed"), &job.op);
         cx.alarm(format!("pg {}: {}: {error}", op.pg, op.request.object));
         let is_repairable = match error {
-            // A repair concerns only the request's own object, and a trim can wait for the scrub that follows.
+            // A repair concerns only the request's own object, and a trim can wait for the scrub
+            // that follows.
             ReadError::Undecodable(what) => *what.object == op.request.object && op.trims.is_none(),
             error => Outlook::of(error).is_some(),
         };

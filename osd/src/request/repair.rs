@@ -22,7 +22,8 @@ pub enum Need {
     Object,
 }
 
-/// Starts the repair for `job`, whose request has had `repairs` before. [`Progress::Repaired`] follows.
+/// Starts the repair for `job`, whose request has had `repairs` before. [`Progress::Repaired`]
+/// follows.
 pub fn start(cx: &mut PgContext<'_>, job: u64, object: HObject, need: Need, repairs: u8) {
     cx.spawn(async move |task| {
         // A device that fails again after a repair gets the time in which its error may pass.

@@ -1,7 +1,7 @@
 //! Reads both copies of all pages of a store's metadata, so that the store repairs the bad ones.
 //!
-//! A page belongs to no single PG. So each deep scrub requests a round over the whole shard, and one
-//! round serves all the requests before it.
+//! A page belongs to no single PG. So each deep scrub requests a round over the whole shard, and
+//! one round serves all the requests before it.
 
 use crate::context::task::{Io, Pending, join};
 use crate::context::{Context, ReadTarget};
@@ -49,7 +49,8 @@ async fn run(io: Io) {
     }
 }
 
-/// Waits until the store repairs pages. Returns whether it had ceased to, and so may have left some.
+/// Waits until the store repairs pages. Returns whether it had ceased to, and so may have left
+/// some.
 async fn await_checkpoint(io: &Io) -> bool {
     let mut has_waited = false;
     while io.with(|cx| cx.store.is_checkpoint_overdue()).await {

@@ -1,5 +1,6 @@
-//! Holds the messages for a PG while the store fetches the omap pages or edge blocks that a replicated write needs,
-//! or while the primary [supplies](crate::repair::edges) an edge block that is bad here.
+//! Holds the messages for a PG while the store fetches the omap pages or edge blocks that a
+//! replicated write needs, or while the primary [supplies](crate::repair::edges) an edge block that
+//! is bad here.
 //!
 //! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
 //! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.

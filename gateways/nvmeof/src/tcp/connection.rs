@@ -21,7 +21,8 @@ pub enum Arrival {
     Terminated(Fault),
 }
 
-/// Tags wrap. One that is in use is skipped, and a host sends nothing for a transfer that has ended.
+/// Tags wrap. One that is in use is skipped, and a host sends nothing for a transfer that has
+/// ended.
 struct NextTag(u16);
 
 impl Default for NextTag {

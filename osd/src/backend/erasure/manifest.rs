@@ -182,7 +182,8 @@ impl Check {
         has_hole && !self.has_manifest()
     }
 
-    /// Whether `data` are exactly the requested range, in whole blocks that the manifest vouches for.
+    /// Whether `data` are exactly the requested range, in whole blocks that the manifest vouches
+    /// for.
     pub fn vouches_for(&self, data: &Bytes) -> bool {
         let read = ReadData { pieces: vec![Piece::Data(data.clone())], crc: None };
         self.has_manifest()

@@ -1,7 +1,7 @@
 //! Writes that wait until their PG's back end takes them: for folds, or for the PG's first survey.
 //!
-//! Each has its object's lock, so that later requests keep their order. It is executed again when it is
-//! resumed, so a fold may change the object meanwhile.
+//! Each has its object's lock, so that later requests keep their order. It is executed again when
+//! it is resumed, so a fold may change the object meanwhile.
 
 use super::policy;
 use super::primary::Primary;

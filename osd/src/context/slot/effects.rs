@@ -34,7 +34,8 @@ impl PgContext<'_> {
         self.out.push(Out::StateChanged);
     }
 
-    /// Locks the objects with this hash, for the request or the task that their queue has let through.
+    /// Locks the objects with this hash, for the request or the task that their queue has let
+    /// through.
     pub fn lock(&mut self, hash: u32) -> ObjectLock {
         let pg = self.pg.id();
         self.pg.queues().lock(pg, hash, &self.pending.unlocked)

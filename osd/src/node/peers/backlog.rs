@@ -27,8 +27,8 @@ fn charge(message: &Message) -> usize {
 impl Backlog {
     /// Appends a message. Returns false if more than `bytes_max` wait then.
     ///
-    /// Chunks and excerpts have a bound of their own, beyond which they are dropped. They are repeated
-    /// anyway, and would end the next session too.
+    /// Chunks and excerpts have a bound of their own, beyond which they are dropped. They are
+    /// repeated anyway, and would end the next session too.
     pub fn push(&mut self, pg: PgId, message: Message, bytes_max: usize) -> bool {
         if is_repeated(&message) && self.push_bytes >= bytes_max {
             return true;

@@ -70,8 +70,9 @@ impl Record {
     }
 
     /// Whether a request with this `mtime` is too young to be among those of this horizon. Clients
-    /// stamp a write when they submit it, and keep the stamp when they resend it. Without this test,
-    /// the horizon of [`ALL_CLIENTS`] would refuse the writes that any failover makes them resend.
+    /// stamp a write when they submit it, and keep the stamp when they resend it. Without this
+    /// test, the horizon of [`ALL_CLIENTS`] would refuse the writes that any failover makes them
+    /// resend.
     pub fn excludes(&self, mtime: UTime) -> bool {
         mtime.sec > !self.hash
     }

@@ -122,7 +122,8 @@ fn clones_take_no_more_room_on_a_member_that_gets_them() {
     }
 }
 
-/// The low half of the chunks' numbers repeats after 65,536 transfers, and looks older after half as many.
+/// The low half of the chunks' numbers repeats after 65,536 transfers, and looks older after half
+/// as many.
 #[test]
 fn an_object_is_replaced_however_many_were_pushed_since_its_last_push() {
     for others in [0, 40_000, 65_535] {
