@@ -140,6 +140,39 @@ fn format(
     }
 }
 
+fn add_mons(world: &mut World, count: usize) -> Vec<Mon> {
+    let mut new_mon = |name: &str, number: u8| {
+        let sock = SocketAddr::from(([10, 0, 0, number], 3300));
+        let host = world.add_host(&format!("mon.{name}"), Disk::new(0), Some(sock));
+        let addr = EntityAddrVec::one(EntityAddr::msgr2(sock, 0));
+        Mon { name: name.into(), host, addr, mon_host: Vec::new() }
+    };
+    let names = ["a", "b", "c", "d", "e"].into_iter().take(count);
+    names.zip(1..).map(|(name, number)| new_mon(name, number)).collect()
+}
+
+/// The section, name and value of each option.
+fn central_config(seed: u64, plan: &Plan) -> Vec<(String, String, String)> {
+    let option = |name: &str, value: String| ("global".into(), name.into(), value);
+    let mut config = vec![option("osd_pool_default_size", plan.size.to_string())];
+    config.extend(plan.options.iter().map(|(name, value)| option(name, (*value).into())));
+    if plan.trims {
+        config.push(option("mon_min_osdmap_epochs", "2".into()));
+        // In these worlds the history is lost even if a PG needs it.
+        config.extend(seed.is_multiple_of(2).then(|| option("mon_max_osdmap_bytes", "0".into())));
+    }
+    if let Some(seconds) = plan.short_ticket_ttl() {
+        config.push(option("auth_service_ticket_ttl", seconds.to_string()));
+    }
+    if plan.scrubs {
+        config.push(option("osd_scrub_min_interval", "1".into()));
+        config.push(option("osd_deep_scrub_interval", "3".into()));
+        config.push(option("osd_scrub_auto_repair", "true".into()));
+        config.push(option("osd_scrub_auto_repair_num_errors", "1000".into()));
+    }
+    config
+}
+
 impl Cluster {
     /// `others`: clients with fewer capabilities than everything, which share the administrator's key.
     pub(crate) fn new(
@@ -153,14 +186,7 @@ impl Cluster {
         let mut chance = Chance::new(seed ^ 0x6b65_726d_6573);
         let mut zoned = Chance::new(seed ^ 0x7a6f_6e65_6473);
         let all_zoned = plan.habits.full && zoned.once_in(plan.zoned_one_in);
-        let mut new_mon = |name: &str, number: u8| {
-            let sock = SocketAddr::from(([10, 0, 0, number], 3300));
-            let host = world.add_host(&format!("mon.{name}"), Disk::new(0), Some(sock));
-            let addr = EntityAddrVec::one(EntityAddr::msgr2(sock, 0));
-            Mon { name: name.into(), host, addr, mon_host: Vec::new() }
-        };
-        let names = ["a", "b", "c", "d", "e"].into_iter().take(plan.mons);
-        let mons: Vec<Mon> = names.zip(1..).map(|(name, number)| new_mon(name, number)).collect();
+        let mons = add_mons(&mut world, plan.mons);
         let fsid_value = fsid(&mut chance);
         let mut new_osds = Vec::new();
         let mut osds = Vec::new();
@@ -183,24 +209,6 @@ impl Cluster {
             osds.push(Osd { id, host, key, addr });
         }
         let admin_key = key(&mut chance);
-        let option = |name: &str, value: String| ("global".into(), name.into(), value);
-        let mut config = vec![option("osd_pool_default_size", plan.size.to_string())];
-        config.extend(plan.options.iter().map(|(name, value)| option(name, (*value).into())));
-        if plan.trims {
-            config.push(option("mon_min_osdmap_epochs", "2".into()));
-            // In these worlds the history is lost even if a PG needs it.
-            config
-                .extend(seed.is_multiple_of(2).then(|| option("mon_max_osdmap_bytes", "0".into())));
-        }
-        if let Some(seconds) = plan.short_ticket_ttl() {
-            config.push(option("auth_service_ticket_ttl", seconds.to_string()));
-        }
-        if plan.scrubs {
-            config.push(option("osd_scrub_min_interval", "1".into()));
-            config.push(option("osd_deep_scrub_interval", "3".into()));
-            config.push(option("osd_scrub_auto_repair", "true".into()));
-            config.push(option("osd_scrub_auto_repair_num_errors", "1000".into()));
-        }
         let changes = mon::mkfs(&mon::MkfsParams {
             fsid: fsid_value,
             now: UTime { sec: 1_767_225_600, nsec: 0 },
@@ -210,7 +218,7 @@ impl Cluster {
             osds: new_osds,
             entities: others.iter().map(|(name, caps)| entity(name, caps, admin_key)).collect(),
             chooseleaf_type: plan.racks.map_or(0, |_| Racks::BUCKET_TYPE),
-            config,
+            config: central_config(seed, plan),
         });
         let changes = changes.expect("the parameters are right");
         for mon in &mons {
@@ -240,9 +248,7 @@ impl Cluster {
             fsid: fsid_value,
             nonce: 1,
         };
-        for index in 0..cluster.mons.len() {
-            cluster.start_mon(index);
-        }
+        (0..cluster.mons.len()).for_each(|index| cluster.start_mon(index));
         for index in 0..(plan.osds - plan.spare_osds) as usize {
             cluster.start_osd(index);
         }

@@ -101,6 +101,36 @@ struct Args {
 }
 
 impl Args {
+    /// The function that runs the chosen kind of world.
+    fn world(&self) -> fn(u64, LogLevel) -> Outcome {
+        match self {
+            Args { small: true, .. } => sim::scenario::run_small,
+            Args { unfound: true, .. } => sim::unfound::run,
+            Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
+            Args { drain: true, .. } => sim::drain::run,
+            Args { nvmeof: true, .. } => sim::gateways::run,
+            Args { shares: true, .. } => sim::shares::run,
+            Args { fleet: true, .. } => sim::shares::fleet::run,
+            Args { sick: true, .. } => sim::sick::stories::run,
+            Args { healthy: true, .. } => sim::sick::healthy::run,
+            _ => run,
+        }
+    }
+
+    fn is_ordinary(&self) -> bool {
+        let is_story = self.small
+            || self.sick
+            || self.healthy
+            || self.unfound
+            || self.sole_replica
+            || self.nvmeof
+            || self.drain
+            || self.shares;
+        let is_selection =
+            self.full || self.pg_num || self.erasure || self.drives || self.rot || self.backups;
+        !(is_selection || is_story)
+    }
+
     fn selects(&self, plan: &Plan) -> bool {
         (!self.full || plan.habits.full)
             && (!self.pg_num || plan.splits)
@@ -148,6 +178,10 @@ fn main() -> ExitCode {
         let ended = sim::papers::run(page, args.osds, level);
         return ExitCode::from(u8::from(ended.inspect_err(|error| eprintln!("{error}")).is_err()));
     }
+    run_seeds(&args, level)
+}
+
+fn run_seeds(args: &Args, level: LogLevel) -> ExitCode {
     let seeds = match args.seed {
         Some(seed) => seed..seed + 1,
         None => args.first..args.first + args.seeds,
@@ -157,18 +191,7 @@ fn main() -> ExitCode {
         println!("seed {}: panic", SEED.load(Relaxed));
         usual(panic)
     }));
-    let run = match args {
-        Args { small: true, .. } => sim::scenario::run_small,
-        Args { unfound: true, .. } => sim::unfound::run,
-        Args { sole_replica: true, .. } => sim::unfound::run_sole_replica,
-        Args { drain: true, .. } => sim::drain::run,
-        Args { nvmeof: true, .. } => sim::gateways::run,
-        Args { shares: true, .. } => sim::shares::run,
-        Args { fleet: true, .. } => sim::shares::fleet::run,
-        Args { sick: true, .. } => sim::sick::stories::run,
-        Args { healthy: true, .. } => sim::sick::healthy::run,
-        _ => run,
-    };
+    let run = args.world();
     let begin = Instant::now();
     let (mut failed, mut events, mut answered, mut crashes) = (0u64, 0u64, 0u64, 0u64);
     let (mut refused, mut lost, mut snapshots) = (0, 0, 0);
@@ -216,18 +239,7 @@ fn main() -> ExitCode {
     for (state, worlds) in campaign.counts().iter().filter(|_| args.coverage) {
         println!("{worlds:6} {state:?}");
     }
-    let is_story = args.small
-        || args.sick
-        || args.healthy
-        || args.unfound
-        || args.sole_replica
-        || args.nvmeof
-        || args.drain
-        || args.shares;
-    let is_selection =
-        args.full || args.pg_num || args.erasure || args.drives || args.rot || args.backups;
-    let is_ordinary = !(is_selection || is_story);
-    let missed = if is_ordinary { campaign.missed() } else { Vec::new() };
+    let missed = if args.is_ordinary() { campaign.missed() } else { Vec::new() };
     missed.iter().for_each(|state| println!("no world has reached {state:?}"));
     ExitCode::from(u8::from(failed > 0 || !missed.is_empty()))
 }

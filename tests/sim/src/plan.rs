@@ -17,7 +17,7 @@ pub use episode::Episode;
 use osd::backend::erasure::Tuning;
 pub use program::Program;
 use serde_json::{Value, json};
-pub use small::{Step, Walk};
+pub use small::{Step, Walk, small_plan};
 use std::ops::Range;
 use std::time::Duration;
 use types::zone::ZoneTraits;

@@ -23,6 +23,8 @@ pub enum Rare {
     ToleranceExceeded,
     DamagedOsdDrained,
     UnfoundGivenUp,
+    /// An OSD was moved to a new drive by `kermes store`.
+    Rescued,
     ResentAcrossMerge,
 }
 
@@ -55,6 +57,7 @@ fn all() -> impl Iterator<Item = Rare> {
         Rare::ToleranceExceeded,
         Rare::DamagedOsdDrained,
         Rare::UnfoundGivenUp,
+        Rare::Rescued,
         Rare::ResentAcrossMerge,
     ])
 }

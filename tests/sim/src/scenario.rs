@@ -12,7 +12,7 @@ use crate::editor::{self, Editor};
 use crate::erasure::Inspector;
 use crate::linear;
 use crate::operator::SharedReport;
-use crate::plan::{Fault, Plan, chaos_of, plan_of};
+use crate::plan::{Fault, Plan, chaos_of, plan_of, small_plan};
 use crate::rare::Rare;
 use crate::tally::{self, Tally};
 use crate::workload::{History, LastLook, SharedHistory};
@@ -34,7 +34,7 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
 
 /// One small world from one seed.
 pub fn run_small(seed: u64, log: LogLevel) -> Outcome {
-    run_plan(seed, log, Duration::ZERO, |plan| *plan = Plan::small(seed))
+    run_plan(seed, log, Duration::ZERO, |plan| *plan = small_plan(seed))
 }
 
 /// The world of [`plan_of`] a seed after `change`, with this duration of chaos.
@@ -55,26 +55,7 @@ pub fn run_plan(
     let mut epochs = Epochs::default();
     let mut failures = Vec::new();
     let report = cluster.add_operator(&plan);
-    let patience = cluster.world.now() + HEAL_PATIENCE;
-    while !report.borrow().clean && cluster.world.now() < patience {
-        cluster.world.run_for(Duration::from_millis(100));
-    }
-    if !report.borrow().clean {
-        failures.push(format!("a new cluster is not clean: {}", report.borrow().last));
-    }
-    if plan.streams_commands {
-        failures.extend(episodes::stream_commands(&mut cluster).err());
-    }
-    if plan.faults.contains(&Fault::ClockJumps) {
-        report.borrow_mut().orders.push_back(monitors::fence());
-    }
-    if let Some(iops) = plan.iops_limit {
-        let settings = [format!("iops={iops}")];
-        let order = serde_json::json!({
-            "prefix": "osd qos set", "scope": "pool", "spec": crate::cluster::POOL, "settings": settings,
-        });
-        report.borrow_mut().orders.push_back(order);
-    }
+    prepare_pool(&mut cluster, &plan, &report, &mut failures);
     let end = cluster.world.now() + chaos;
     let history = cluster.add_clients(plan.habits, end);
     let mut inspector = plan.erasure.map(|coding| Inspector::new(&mut cluster, &plan, coding));
@@ -131,15 +112,48 @@ pub fn run_plan(
     for bound in shrunk.iter().flat_map(Shrunk::reached) {
         cluster.world.coverage.note(Rare::Bound(bound));
     }
+    note_coverage(&mut cluster, &report);
+    let history = history.borrow();
+    let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);
+    Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
+}
+
+/// Waits until the new pool is clean, and gives the orders that precede the chaos.
+fn prepare_pool(
+    cluster: &mut Cluster,
+    plan: &Plan,
+    report: &SharedReport,
+    failures: &mut Vec<String>,
+) {
+    let patience = cluster.world.now() + HEAL_PATIENCE;
+    while !report.borrow().clean && cluster.world.now() < patience {
+        cluster.world.run_for(Duration::from_millis(100));
+    }
+    if !report.borrow().clean {
+        failures.push(format!("a new cluster is not clean: {}", report.borrow().last));
+    }
+    if plan.streams_commands {
+        failures.extend(episodes::stream_commands(cluster).err());
+    }
+    if plan.faults.contains(&Fault::ClockJumps) {
+        report.borrow_mut().orders.push_back(monitors::fence());
+    }
+    if let Some(iops) = plan.iops_limit {
+        let settings = [format!("iops={iops}")];
+        let order = serde_json::json!({
+            "prefix": "osd qos set", "scope": "pool", "spec": crate::cluster::POOL, "settings": settings,
+        });
+        report.borrow_mut().orders.push_back(order);
+    }
+}
+
+fn note_coverage(cluster: &mut Cluster, report: &SharedReport) {
     let report = report.borrow();
     cluster.world.coverage.merge(&report.coverage);
     for scheme in report.done.iter().filter_map(|(order, _)| Scheme::named(order["val"].as_str()?))
     {
         cluster.world.coverage.note(Rare::Scheme(scheme.name()));
     }
-    let history = history.borrow();
-    let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);
-    Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
 }
 
 /// Checks what a crash would leave on the disks. `clean` is the clients' history, if the cluster is clean.

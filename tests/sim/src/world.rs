@@ -610,47 +610,29 @@ impl World {
                 self.fold(id, 6, bytes as u64);
                 Input::Sent { conn, bytes }
             }
+            of_device => match self.complete(id, of_device) {
+                Some(input) => input,
+                None => return,
+            },
+        };
+        self.deliver(id, input);
+    }
+
+    /// Ends a request to a disk or a key-value store.
+    fn complete(&mut self, id: ProcessId, what: Happening) -> Option<Input<()>> {
+        Some(match what {
             Happening::ReadDone { io, offset, len } => {
-                let fails = self.weather.read_error_once_in;
-                let mut refused = self.host(id).refused_reads.remove(&offset).unwrap_or(0);
-                if fails == 0 {
-                    refused = 0;
-                } else if refused == 0 && self.chance.once_in(fails) {
-                    // Some go well when they are tried again, some do not.
-                    refused = *self.chance.pick(&[1, 2, 3, 6]);
-                }
-                if refused > 0 {
-                    self.host(id).refused_reads.insert(offset, refused - 1);
-                }
-                let disk = &mut self.hosts[id.0 as usize].disk;
-                let range = offset..offset + len as u64;
-                let result = if refused > 0 || disk.fails_read(self.now, range, &mut self.chance) {
-                    self.failed_reads.push(self.now);
-                    Err(IoError::Os(-EIO))
-                } else {
-                    Ok(self.host(id).disk.read(offset, len))
-                };
+                let result = self.read_disk(id, offset, len);
                 self.fold(id, 7, offset);
                 Input::ReadDone { io, result }
             }
-            Happening::WriteDone { io, id: write, .. } if self.host(id).disk.fails_write() => {
-                self.host(id).disk.complete(write, false);
-                self.note(id, LogLevel::Info, "its drive fails a write");
-                Input::WriteDone { io, result: Err(IoError::Os(-EIO)) }
-            }
-            Happening::FlushDone { io } if self.host(id).disk.fails_write() => {
-                self.note(id, LogLevel::Info, "its drive fails a flush");
-                Input::FlushDone { io, result: Err(IoError::Os(-EIO)) }
-            }
             Happening::WriteDone { io, id: write, durable } => {
-                self.host(id).disk.complete(write, durable);
                 self.fold(id, 8, io.0);
-                Input::WriteDone { io, result: Ok(()) }
+                Input::WriteDone { io, result: self.end_write(id, write, durable) }
             }
             Happening::FlushDone { io } => {
-                self.host(id).disk.flush();
                 self.fold(id, 9, io.0);
-                Input::FlushDone { io, result: Ok(()) }
+                Input::FlushDone { io, result: self.end_flush(id) }
             }
             Happening::DiscardDone { io, offset, len } => {
                 self.host(id).disk.discard(offset, len);
@@ -669,13 +651,54 @@ impl World {
             }
             Happening::Persisted => {
                 let host = self.host(id);
-                let Some((batch, changes)) = host.kv_pending.pop_front() else { return };
+                let (batch, changes) = host.kv_pending.pop_front()?;
                 apply(&mut host.kv, &changes);
                 self.fold(id, 10, batch);
                 Input::Persisted { id: batch, result: Ok(()) }
             }
-        };
-        self.deliver(id, input);
+            _ => unreachable!("only requests to devices are left"),
+        })
+    }
+
+    fn read_disk(&mut self, id: ProcessId, offset: u64, len: usize) -> Result<Bytes, IoError> {
+        let fails = self.weather.read_error_once_in;
+        let mut refused = self.host(id).refused_reads.remove(&offset).unwrap_or(0);
+        if fails == 0 {
+            refused = 0;
+        } else if refused == 0 && self.chance.once_in(fails) {
+            // Some go well when they are tried again, some do not.
+            refused = *self.chance.pick(&[1, 2, 3, 6]);
+        }
+        if refused > 0 {
+            self.host(id).refused_reads.insert(offset, refused - 1);
+        }
+        let disk = &mut self.hosts[id.0 as usize].disk;
+        let range = offset..offset + len as u64;
+        if refused > 0 || disk.fails_read(self.now, range, &mut self.chance) {
+            self.failed_reads.push(self.now);
+            Err(IoError::Os(-EIO))
+        } else {
+            Ok(self.host(id).disk.read(offset, len))
+        }
+    }
+
+    /// A write that fails may still reach the media.
+    fn end_write(&mut self, id: ProcessId, write: u64, durable: bool) -> Result<(), IoError> {
+        let result = self.outcome_of_write(id);
+        self.host(id).disk.complete(write, durable && result.is_ok());
+        result
+    }
+
+    fn end_flush(&mut self, id: ProcessId) -> Result<(), IoError> {
+        self.outcome_of_write(id).map(|()| self.host(id).disk.flush())
+    }
+
+    fn outcome_of_write(&mut self, id: ProcessId) -> Result<(), IoError> {
+        if !self.host(id).disk.fails_write() {
+            return Ok(());
+        }
+        self.note(id, LogLevel::Info, "its drive fails a write or a flush");
+        Err(IoError::Os(-EIO))
     }
 
     fn deliver(&mut self, id: ProcessId, input: Input<()>) {

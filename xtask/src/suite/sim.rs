@@ -4,7 +4,7 @@ use super::Outcome;
 use super::job::Job;
 use crate::cargo;
 use anyhow::ensure;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 /// The option of each kind of world, and its number of seeds in the step `sim-long`. The longest come first.
@@ -22,20 +22,28 @@ const CAMPAIGN: &[(&str, u32)] = &[
     ("--nvmeof", 1500),
 ];
 
-/// Runs each seed twice, with the seeds divided among the CPUs.
-pub fn twice(job: &Job<'_>) -> anyhow::Result<Outcome> {
-    let seeds = job.args.seeds();
+const SMALL_WORLDS: u32 = 100_000;
+
+/// Divides the seeds among the CPUs, and returns whether all have passed.
+fn divide(job: &Job<'_>, program: &Path, option: &str, seeds: u32) -> anyhow::Result<bool> {
     let parts = (std::thread::available_parallelism()?.get() as u32).clamp(1, seeds.max(1));
     let mut children = Vec::new();
     for index in 0..parts {
         let (first, end) = (seeds * index / parts, seeds * (index + 1) / parts);
         let range = [format!("--first={first}"), format!("--seeds={}", end - first)];
-        children.push(job.command(cargo::program("sim"))?.arg("--twice").args(range).spawn()?);
+        children.push(job.command(program)?.arg(option).args(range).spawn()?);
     }
     let mut all_passed = true;
     for child in children {
         all_passed &= job.wait(child)?.success();
     }
+    Ok(all_passed)
+}
+
+/// Runs each seed twice.
+pub fn twice(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let seeds = job.args.seeds();
+    let all_passed = divide(job, &cargo::program("sim"), "--twice", seeds)?;
     ensure!(all_passed, "seeds failed; `cargo run -p kermes-sim -- SEED` replays one");
     Ok(Outcome::Passed(format!("{seeds} seeds, each twice")))
 }
@@ -56,6 +64,13 @@ pub fn large(job: &Job<'_>) -> anyhow::Result<Outcome> {
     job.run(&program, &["--scale=2000"])?;
     job.run(&program, &["--large", "--osds=300"])?;
     Ok(Outcome::Passed(String::new()))
+}
+
+/// Runs [`SMALL_WORLDS`] with all debug assertions, with the seeds divided among the CPUs.
+pub fn small(job: &Job<'_>) -> anyhow::Result<Outcome> {
+    let all_passed = divide(job, &build(job, "campaign")?, "--small", SMALL_WORLDS)?;
+    ensure!(all_passed, "seeds failed; `cargo run -p kermes-sim -- --small SEED` replays one");
+    Ok(Outcome::Passed(format!("{SMALL_WORLDS} seeds")))
 }
 
 /// Runs [`CAMPAIGN`] with all debug assertions, one kind of world on each CPU.

@@ -351,6 +351,7 @@ pub const STEPS: &[Step] = &[
         sim::campaign,
     )
     .long(),
+    Step::cpu("sim-small", "100,000 small worlds of recovery and repair", sim::small).long(),
     Step::cpu("sim-large", "a simulated cluster of 300 OSDs fails and grows", sim::large).long(),
     Step::mutants("mutants-seastore", "each broken rule of the store fails a test"),
     Step::mutants("mutants-messenger", "each broken rule of sessions fails a test"),

@@ -38,7 +38,10 @@ impl Mounted {
     fn open(disk: Disk, superblock: Superblock, shard: u16) -> Result<Self, String> {
         // Few misses: enough that they are met.
         let defaults = StoreConfig::new(superblock, shard, u64::MAX);
-        let config = StoreConfig { miss_one_in: 100, ..defaults };
+        Self::with_config(disk, StoreConfig { miss_one_in: 100, ..defaults })
+    }
+
+    fn with_config(disk: Disk, config: StoreConfig) -> Result<Self, String> {
         let store = Store::open(config);
         let mut mounted = Self { store, disk, next_write: 1, events: Vec::new() };
         let mut fx = Vec::new();
@@ -384,6 +387,28 @@ fn mount_chunks(disk: Disk) -> (Mounted, Vec<seastore::ObjectName>) {
 #[cfg(test)]
 pub(crate) fn chunks_on(disk: Disk) -> Vec<u8> {
     mount_chunks(disk).1.iter().filter_map(|name| Some(chunk_of(name)?.1.position)).collect()
+}
+
+/// What a store has of a pool.
+#[derive(Default)]
+pub(crate) struct Held {
+    pub pgs: BTreeSet<PgId>,
+    pub has_chunks: bool,
+}
+
+/// Returns `None` if the store is too damaged even to be salvaged.
+pub(crate) fn pgs_on(disk: &Disk) -> Option<Held> {
+    let superblock = disk.superblock().ok()?;
+    let mut held = Held::default();
+    for shard in 0..superblock.shards {
+        let config = StoreConfig { salvage: true, ..StoreConfig::new(superblock, shard, 0) };
+        let mut mounted = Mounted::with_config(disk.clone(), config).ok()?;
+        held.pgs.extend(mounted.store.collections().map(|(pg, _)| pg).filter(|pg| pg.pool.0 > 0));
+
+        let names = mounted.look(|s| s.list(&HObject::min(), &HObject::max(), usize::MAX));
+        held.has_chunks |= names.ok()?.iter().any(|name| chunk_of(name).is_some());
+    }
+    Some(held)
 }
 
 /// The bytes of object data on a disk.

@@ -135,6 +135,16 @@ impl Cluster {
         }
     }
 
+    /// An empty store with the IDs of an OSD's current one, on a disk without zones.
+    pub(crate) fn empty_disk_for(&mut self, osd: OsdId) -> Disk {
+        let old = &self.world.host(self.osds[osd.0 as usize].host).disk;
+        let superblock = old.superblock().expect("mkfs wrote it");
+        let mut disk = Disk::new(old.size());
+        let ids = (osd, superblock.osd_uuid);
+        format(&mut disk, self.fsid, ids, superblock.shards, &mut self.world.chance);
+        disk
+    }
+
     /// Puts in an empty disk, and returns the last of the orders that make it known.
     fn replace_disk(&mut self, host: ProcessId, report: &SharedReport) -> Value {
         let osd = self.osds.iter().find(|osd| osd.host == host).expect("it had a disk");

@@ -24,6 +24,8 @@ pub enum Defect {
     UnreadableFor(Duration),
     /// Reads fail until the block is written again.
     Unreadable,
+    /// Reads fail even after that.
+    Unwritable,
     /// It has the contents from before its last write.
     LostWrite,
     /// The same, and that write has replaced another block.
@@ -100,6 +102,8 @@ impl Harm {
 pub struct Defects {
     /// The time until which each of these blocks is unreadable.
     unreadable: BTreeMap<u64, Instant>,
+    /// Those of them that a write does not cure.
+    unwritable: BTreeSet<u64>,
     all_unreadable_until: Instant,
     traps: Vec<Trap>,
     /// The number of writes and flushes that succeed before one fails.
@@ -120,11 +124,26 @@ pub struct Defects {
 impl Defects {
     pub(super) fn on_write(&mut self, offset: u64, data: &[u8]) {
         // A drive remaps a bad sector when it is written.
-        self.unreadable.extract_if(offset..offset + data.len() as u64, |_, _| true).for_each(drop);
+        let range = offset..offset + data.len() as u64;
+        self.unreadable
+            .extract_if(range.clone(), |at, _| !self.unwritable.contains(at))
+            .for_each(drop);
+        for at in Vec::from_iter(self.unwritable.range(range).copied()) {
+            let block = Bytes::copy_from_slice(&data[(at - offset) as usize..][..BLOCK_SIZE]);
+            self.note_harm(block, Instant::NEVER, format!("its bad block at {at:#x} is written"));
+        }
 
         let blocks = data.chunks(BLOCK_SIZE).zip((offset..).step_by(BLOCK_SIZE));
         for (page, offset) in blocks.filter(|(block, _)| block.starts_with(PAGE_MAGIC)) {
             self.pages.insert([page[4], page[5], page[6], page[7]], offset);
+        }
+    }
+
+    fn note_harm(&mut self, block: Bytes, until: Instant, description: String) {
+        if is_stored_twice(&block) && self.hit_copies.insert(block.clone()) {
+            self.harmless.push(description + ", in one copy");
+        } else {
+            self.harms.push(Harm { block: Some(block), until, description });
         }
     }
 }
@@ -156,13 +175,14 @@ impl Disk {
         left == Some(0)
     }
 
-    /// Flips a bit in the last record with data, whether or not a later one confirms it.
-    pub fn rot_last_write(&mut self, chance: &mut Chance) {
+    /// Flips a bit in the last record with data, whether or not a later one confirms it. The bit
+    /// is among these bytes of its block.
+    pub fn rot_last_write(&mut self, bytes: Range<usize>, chance: &mut Chance) {
         let Some(record) = self.last_record_with_data() else { return };
-        let blocks = Vec::from_iter(record.step_by(BLOCK_SIZE));
-        let offset = *chance.pick(&blocks);
+        let offset = *chance.pick(&Vec::from_iter(record.step_by(BLOCK_SIZE)));
+        let bit = chance.within(8 * bytes.start as u64..8 * bytes.end as u64);
         self.note_harm(offset, Instant::NEVER, Defect::FlippedBit);
-        self.stable.insert(offset, flip_bit(&self.stable_block(offset), chance.word()));
+        self.stable.insert(offset, flip_bit(&self.stable_block(offset), bit));
     }
 
     /// Returns the harms since the last call.
@@ -274,6 +294,10 @@ impl Disk {
                 return self.make_unreadable(offset, now + duration, defect);
             }
             Defect::Unreadable => return self.make_unreadable(offset, Instant::NEVER, defect),
+            Defect::Unwritable => {
+                self.defects.unwritable.extend(self.may_fail(offset).then_some(offset));
+                return self.make_unreadable(offset, Instant::NEVER, defect);
+            }
             Defect::FlippedBit => vec![(offset, flip_bit(&intact, chance.word()))],
             Defect::LostWrite => vec![(offset, older)],
             Defect::MisdirectedWrite => {
@@ -310,21 +334,31 @@ impl Disk {
         true
     }
 
-    /// A block with a write in flight has no contents that a harm could name.
     fn may_fail(&self, offset: u64) -> bool {
-        let mut writes = self.pending.iter().map(|w| w.offset..w.offset + w.data.len() as u64);
-        !self.superblock_offsets().contains(&offset) && !writes.any(|w| w.contains(&offset))
+        !self.superblock_offsets().contains(&offset)
+    }
+
+    pub fn stays_unreadable(&self, offset: u64) -> bool {
+        self.defects.unreadable.get(&offset) == Some(&Instant::NEVER)
     }
 
     fn note_harm(&mut self, offset: u64, until: Instant, defect: Defect) {
         let block = self.stable_block(offset);
         let description =
             format!("its block at {offset:#x} ({:?}): {defect:?}", self.kind_at(offset));
-        if is_stored_twice(&block) && self.defects.hit_copies.insert(block.clone()) {
-            self.defects.harmless.push(description + ", in one copy");
-        } else {
-            self.defects.harms.push(Harm { block: Some(block), until, description });
+
+        // A crash decides whether the block has its old contents or those of a write in flight.
+        for block in self.blocks_in_flight(offset).into_iter().chain([block]) {
+            self.defects.note_harm(block, until, description.clone());
         }
+    }
+
+    fn blocks_in_flight(&self, offset: u64) -> Vec<Bytes> {
+        let blocks = self.pending.iter().filter_map(|write| {
+            let start = offset.checked_sub(write.offset)? as usize;
+            write.data.get(start..start + BLOCK_SIZE).map(|block| write.data.slice_ref(block))
+        });
+        blocks.collect()
     }
 
     fn kind_at(&self, offset: u64) -> Kind {

@@ -34,13 +34,12 @@ impl Disk {
         with_data.max_by_key(|record| record.sequence).map(|record| record.extent)
     }
 
-    /// Whether a mount has to look here for the header of a record that none confirms. The store
-    /// must have one shard. On a zoned disk the write pointers answer that without a read.
+    /// Whether a mount has to look here for the header of a record that none confirms. On a
+    /// zoned disk the write pointers answer that without a read.
     pub(super) fn may_continue_journal(&self, offset: u64) -> bool {
         let Some(superblock) = self.superblock().ok().filter(|_| self.zones.is_none()) else {
             return false;
         };
-        assert_eq!(superblock.shards, 1, "the segments of several shards are not modelled");
 
         let stable = self.stable.iter().map(|(offset, block)| (*offset, &block[..]));
         let completed = self.pending.iter().filter(|write| write.done);
@@ -49,9 +48,12 @@ impl Disk {
         let records = stable.chain(completed).filter_map(|(at, block)| Record::at(at, block));
         let records = Vec::from_iter(records);
 
-        let confirmed = records.iter().map(|record| record.confirms).max().unwrap_or(0);
-        let mut last = records.iter().filter(|record| record.sequence >= confirmed);
-        last.any(|record| record.may_be_followed_at(offset, &superblock))
+        (0..u64::from(superblock.shards)).any(|shard| {
+            let of_shard = || records.iter().filter(move |record| record.shard == shard);
+            let confirmed = of_shard().map(|record| record.confirms).max().unwrap_or(0);
+            let mut last = of_shard().filter(|record| record.sequence >= confirmed);
+            last.any(|record| record.may_be_followed_at(offset, &superblock))
+        })
     }
 }
 
@@ -97,14 +99,20 @@ impl Record {
     }
 
     fn may_be_followed_at(&self, offset: u64, superblock: &Superblock) -> bool {
-        // Two anchors precede the segments.
-        let first = superblock.region_offset(0) + 2 * BLOCK;
+        // Two anchors precede the segments of each region.
+        let in_region = |offset: u64| {
+            offset.wrapping_sub(superblock.region_offset(0) + 2 * BLOCK) % superblock.region_bytes
+        };
         let segment_bytes = u64::from(superblock.segment_bytes);
-        let used = self.extent.end - first;
+        let used = in_region(self.extent.end - BLOCK) + BLOCK;
         let left = used.next_multiple_of(segment_bytes) - used;
 
-        left > 0 && offset == self.extent.end
-            || left <= SKIPPED_MAX && offset == first + self.next_segment * segment_bytes
+        // Shards lend segments to each other, so the next one may be in any region.
+        let is_next_segment = match superblock.shards {
+            1 => in_region(offset) == self.next_segment * segment_bytes,
+            _ => in_region(offset) % segment_bytes == 0,
+        };
+        left > 0 && offset == self.extent.end || left <= SKIPPED_MAX && is_next_segment
     }
 }
 

@@ -6,7 +6,7 @@ use super::model::{Action, EVERYTHING, Load, Model, Object, ReadKind, Reply, Sha
 use super::model::{Request as Sent, Task, name};
 use crate::chance::Chance;
 use crate::cluster::{Cluster, POOL};
-use crate::plan::Drives;
+use crate::plan::{Drives, Plan};
 use bytes::Bytes;
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
@@ -50,6 +50,8 @@ pub struct Client {
     chance: Chance,
     model: SharedModel,
     drives: Drives,
+    /// Writes may wait for space, and reads and removals then overtake them.
+    may_be_full: bool,
     in_flight: BTreeMap<RequestId, Purpose>,
     /// The requests of batches that are sent at a later time.
     delayed: BTreeMap<Place, Instant>,
@@ -62,14 +64,15 @@ pub struct Client {
 
 impl Client {
     /// Starts a client whose first tasks are to write all objects.
-    pub fn start(cluster: &mut Cluster, drives: &Drives) -> SharedModel {
+    pub fn start(cluster: &mut Cluster, plan: &Plan, drives: &Drives) -> SharedModel {
         let mut chance = Chance::new(cluster.world.chance.word());
-        let model = Rc::new(RefCell::new(Model::new(&drives.object_blocks)));
+        let model = Rc::new(RefCell::new(Model::new(drives)));
         let client = Self {
             client: cluster.new_client("client", chance.seed()),
             chance,
             model: model.clone(),
             drives: drives.clone(),
+            may_be_full: plan.habits.full || plan.habits.refusals,
             in_flight: BTreeMap::new(),
             delayed: BTreeMap::new(),
             closed: 0,
@@ -113,7 +116,7 @@ impl Client {
         let kind = match self.chance.within(0..8) {
             0 | 1 if object.snapshot.is_some() => ReadKind::Snapshot,
             2 | 3 => ReadKind::Plain,
-            4 => ReadKind::Ordered,
+            4 if !self.may_be_full => ReadKind::Ordered,
             _ => ReadKind::Whole,
         };
         Action::Read(kind, range)
@@ -122,7 +125,7 @@ impl Client {
     /// A zero must end within the object, whose size is known only to the first request of a batch.
     fn draw_write(&mut self, index: usize, object: &Object, range: Range<usize>) -> Action {
         match (self.chance.within(0..24), object.rollback()) {
-            (0, _) => Action::Write(Change::Remove),
+            (0, _) if !self.may_be_full || object.batch.is_empty() => Action::Write(Change::Remove),
             (1 | 2, _) if object.batch.is_empty() && !object.may_end_before(range.end + 1) => {
                 Action::Write(Change::Zero(range))
             }
@@ -189,6 +192,9 @@ impl Client {
                 kinds.map(|kind| Action::Read(kind, EVERYTHING)).collect()
             }
             Task::Replace => vec![self.replacement(index, object)],
+            Task::Restore if index >= self.drives.object_blocks.len() => {
+                vec![Action::Write(Change::Remove)]
+            }
             Task::Restore => vec![Action::Write(Change::Remove), self.replacement(index, object)],
             Task::Write(ranges) => ranges.into_iter().map(|it| self.write(index, it)).collect(),
             Task::Snapshot => {
@@ -204,7 +210,7 @@ impl Client {
     /// Draws the next batch of the load, and returns whether there is one.
     fn continue_load(&mut self, now: Now, model: &mut Model) -> bool {
         let is_hot = model.load == Load::Mixed && self.chance.once_in(2);
-        let count = model.objects.len().div_ceil(if is_hot { HOT_ONE_IN } else { 1 });
+        let count = self.drives.object_blocks.len().div_ceil(if is_hot { HOT_ONE_IN } else { 1 });
         let first = self.chance.within(0..count as u64) as usize;
         // Large writes take the least CPU time. Other objects keep their defects for the cleaner.
         let is_suited = |object: &Object| {

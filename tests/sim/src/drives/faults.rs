@@ -3,8 +3,7 @@
 use super::Trial;
 use super::contents::{Address, stamp_of};
 use super::ledger::Ledger;
-use super::model::Load;
-use super::status;
+use super::model::{Load, Task};
 use crate::chance::Chance;
 use crate::disk::{Defect, Disk, Harm, Kind, Trap};
 use crate::plan::DriveFault;
@@ -21,7 +20,7 @@ const ABSENCE: Duration = Duration::from_secs(2);
 impl Trial<'_> {
     /// The drives of the first PG fail first, so that they matter even if it is the only one.
     pub(super) fn choose_failing_drives(&mut self) {
-        let map = status::map(&self.cluster).expect("a monitor leads");
+        let map = crate::erasure::map_of(&self.cluster);
         let mapping = map.pg_to_up_acting(types::PgId { pool: self.probe.pool, seed: 0 });
         let mut osds = Vec::from_iter(mapping.acting_osds().map(|osd| osd.0));
         let first = self.cluster.world.chance.within(0..osds.len() as u64);
@@ -35,6 +34,7 @@ impl Trial<'_> {
     }
 
     pub(super) fn inject_faults(&mut self) {
+        self.give_ballast(Task::Replace);
         self.set_load(Load::Mixed);
         self.cluster.world.weather = self.plan.weather.clone();
         let end = self.cluster.world.now() + CHAOS;
@@ -49,11 +49,19 @@ impl Trial<'_> {
                 7 if self.drives.moves_pgs => out = self.move_pgs(out),
                 _ => self.plan.misfortune(&mut self.cluster, &self.report),
             }
+            self.observe();
             let calm = self.cluster.world.chance.within(1..self.plan.calm_ms_max);
             self.wait(Duration::from_millis(calm), |_| false);
         }
         // The repairs of the last faults meet clients too.
         self.wait(2 * ABSENCE, |_| false);
+        self.give_ballast(Task::Restore);
+    }
+
+    fn give_ballast(&mut self, task: Task) {
+        let first = self.drives.object_blocks.len();
+        (first..first + self.drives.ballast)
+            .for_each(|object| self.give_task(object, task.clone()));
     }
 
     fn order_scrub(&mut self) {
@@ -168,6 +176,7 @@ impl Trial<'_> {
         let defect = match fault {
             DriveFault::BlockUnreadableForAWhile => Defect::UnreadableFor(a_while),
             DriveFault::BlockUnreadable => Defect::Unreadable,
+            DriveFault::BlockUnwritable => Defect::Unwritable,
             DriveFault::FlippedBit => Defect::FlippedBit,
             DriveFault::LostWrite => Defect::LostWrite,
             DriveFault::MisdirectedWrite => Defect::MisdirectedWrite,
@@ -178,6 +187,7 @@ impl Trial<'_> {
                 self.cluster.world.note(host, LogLevel::Info, "its drive dies");
                 self.cluster.crash(host);
                 self.oracle.on_death(id);
+                self.dead_drives.insert(id);
                 return;
             }
         };

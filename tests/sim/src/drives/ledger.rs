@@ -119,8 +119,8 @@ impl Ledger {
         self.absent |= 1 << osd;
     }
 
-    /// A write to a block that was bad before allows no loss: it either replaces the whole block, or
-    /// needs the rest of it.
+    /// A write to a block that was bad before allows no loss: it either replaces the whole block,
+    /// or needs the rest of it.
     pub fn on_write(&mut self, write: &Write) {
         let blocks = match self.redundancy.uses_outdated_copies {
             true => blocks_of(&write.bytes),

@@ -2,6 +2,7 @@
 //! commands show, and the oracle judges each loss that they name.
 
 use super::model::{Loss, Task, name};
+use super::rescue::rescue;
 use super::status::{self, PgRow};
 use super::{Checked, PATIENCE, REPORT_DELAY, STEP, Trial};
 use crate::check::monitors::have_snapshots_to_trim;
@@ -71,11 +72,15 @@ impl Trial<'_> {
             self.undo_moves()?;
             let not_starting = self.oracle.not_starting();
             if !not_starting.is_empty() {
-                not_starting.iter().try_for_each(|osd| self.replace_undrained(*osd))?;
+                not_starting.iter().try_for_each(|osd| self.rescue_or_replace(*osd))?;
                 replaced.extend(not_starting);
                 rounds = 0;
             } else if let Some(&osd) = self.damaged_osds()?.first() {
                 self.drain_and_replace(osd)?;
+                replaced.push(osd);
+                rounds = 0;
+            } else if let Some(osd) = self.awaited_osd() {
+                self.replace_undrained(osd)?;
                 replaced.push(osd);
                 rounds = 0;
             } else if self.remedy_objects()? && self.is_all_well()? {
@@ -207,6 +212,9 @@ impl Trial<'_> {
             }
 
             let verdict = *self.cluster.world.chance.pick(&["delete", "revert"]);
+            // A stripe that is unfound has no older version.
+            let is_of_stripes = self.plan.erasure.is_some() && !pg.is(pg_state::DOWN);
+            let verdict = if is_of_stripes { "delete" } else { verdict };
             let mark = json!({ "prefix": "mark_unfound_lost", "pgid": pgid, "mulcmd": verdict });
             let status = tell(&mut self.cluster, primary, mark).map(|reply| reply.status);
             self.note(&format!("pg {pgid} mark_unfound_lost {verdict}: {status:?}"));
@@ -312,7 +320,27 @@ impl Trial<'_> {
             let failure = format!("osd.{osd} cannot be drained, within the tolerance: {health}");
             self.oracle.failures.push(failure);
         }
-        self.replace_undrained(osd)
+        self.rescue_or_replace(osd)
+    }
+
+    /// An OSD that a PG waits for although all are up, because its copy may lack something.
+    fn awaited_osd(&self) -> Option<u32> {
+        let down = status::pgs(&self.cluster).into_iter().filter(|pg| pg.is(pg_state::DOWN));
+        down.filter_map(|pg| Some(pg.stat?.blocked_by.first()?.0)).next()
+    }
+
+    fn rescue_or_replace(&mut self, osd: u32) -> Checked {
+        self.check_is_harmed(osd);
+        let host = self.host_of(osd);
+        self.cluster.crash(host);
+        let tries = !self.dead_drives.contains(&osd) && self.cluster.world.chance.once_in(2);
+        if !(tries && rescue(self, osd)?) {
+            return self.replace_undrained(osd);
+        }
+
+        self.oracle.on_new_drive(osd);
+        self.cluster.away.remove(&host);
+        self.command(json!({ "prefix": "osd in", "ids": [osd.to_string()] })).map(drop)
     }
 
     fn becomes_safe_to_destroy(&mut self, osd: u32) -> Checked<bool> {
@@ -340,12 +368,7 @@ impl Trial<'_> {
         self.oracle.on_death(osd);
         self.step();
 
-        self.oracle.ledger.on_destroyed(self.cluster.world.now(), osd);
-        for (index, object) in self.oracle.model.borrow_mut().objects.iter_mut().enumerate() {
-            if self.oracle.ledger.allows_silent_loss(index) {
-                object.give_up(Loss::Writes);
-            }
-        }
+        self.oracle.on_writes_given_up(self.cluster.world.now(), osd);
         self.command(json!({ "prefix": "osd down", "ids": [osd.to_string()] }))?;
         self.command(json!({ "prefix": "osd lost", "id": osd, "yes_i_really_mean_it": true }))?;
         self.replace(osd)
@@ -354,6 +377,7 @@ impl Trial<'_> {
     fn replace(&mut self, osd: u32) -> Checked {
         let host = self.cluster.osds[osd as usize].host;
         self.cluster.lose_disk_of(host);
+        self.dead_drives.remove(&osd);
         self.oracle.on_new_drive(osd);
         self.cluster.away.remove(&host);
 

@@ -15,6 +15,7 @@ mod ledger;
 mod manual;
 mod model;
 mod oracle;
+mod rescue;
 mod small;
 mod status;
 
@@ -53,6 +54,8 @@ struct Trial<'a> {
     oracle: Oracle,
     /// The OSDs whose drives fail.
     failing: Vec<u32>,
+    /// The OSDs whose drives deliver nothing, not even to a rescue.
+    dead_drives: BTreeSet<u32>,
     /// What the walk of a small world has ordered.
     has_upmap: bool,
     holds_recovery: bool,
@@ -104,6 +107,7 @@ pub(crate) fn run(seed: u64, log: LogLevel, plan: &Plan, drives: &Drives) -> Out
         probe,
         oracle,
         failing: Vec::new(),
+        dead_drives: BTreeSet::new(),
         has_upmap: false,
         holds_recovery: false,
         is_too_full: false,
@@ -165,10 +169,11 @@ impl Trial<'_> {
         if self.drives.walk.is_none() || self.oracle.ledger.has_harmed_store() {
             self.note("the power is cut");
             crate::faults::power_cut(&mut self.cluster);
+            self.cluster.restart_some(1);
             self.follow_manual()?;
         }
         if self.drives.measures_costs && !self.oracle.ledger.has_any_lasting_harm() {
-            self.check_cost_of_repair()?;
+            costs::check_cost_of_repair(self)?;
         }
         self.come_to_rest();
         Ok(())
@@ -293,6 +298,7 @@ impl Trial<'_> {
         self.oracle.forget_exits();
 
         // An OSD that was set aside for its slow drive returns in stages otherwise, which takes minutes.
+        self.wait(PATIENCE, |trial| status::map(&trial.cluster).is_some());
         let map = crate::erasure::map_of(&self.cluster);
         let aside = self.cluster.osds.iter().filter(|osd| map.is_aside(OsdId(osd.id)));
         self.restart(&Vec::from_iter(aside.map(|osd| osd.host)));
@@ -305,9 +311,15 @@ impl Trial<'_> {
     /// Checks the second and the third rule. The oracle judges the errors.
     fn read_without_operator(&mut self) -> Checked {
         self.read_all();
+        if !self.is_no_sound_osd_named()? {
+            return Err(format!(
+                "health names an OSD whose faults have passed: {}",
+                self.health()?
+            ));
+        }
         if !self.oracle.ledger.has_any_lasting_harm() {
             let is_back = self.settle() && self.oracle.model.borrow().waiting().is_empty();
-            if !is_back || !self.is_no_osd_named()? {
+            if !is_back {
                 let (health, pgs) = (self.health()?, status::summary(&self.cluster));
                 return Err(format!(
                     "all faults have passed, and the cluster is not back: {health}{pgs}"
@@ -327,6 +339,8 @@ impl Trial<'_> {
             let needs_absent_osd = self.oracle.ledger.allows_error(object, &(0..usize::MAX));
             let is_named = health.names(pg, mapping.named_osds())
                 || needs_absent_osd && health.has("OSD_DOWN")
+                || self.plan.habits.full
+                    && (health.has("OSD_FULL") || health.has("OSD_BACKFILLFULL"))
                 || health.has("OBJECT_UNFOUND")
                     && mapping
                         .primary()
@@ -339,11 +353,11 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Waits until health names no OSD as damaged, which takes a probe of each page and a report.
-    fn is_no_osd_named(&mut self) -> Checked<bool> {
+    /// Waits until health names no sound OSD, which takes a probe of each page and a report.
+    fn is_no_sound_osd_named(&mut self) -> Checked<bool> {
         let end = self.cluster.world.now() + PATIENCE;
         while self.cluster.world.now() < end {
-            if self.health()?.damaged_osds().is_empty() {
+            if self.damaged_osds()?.iter().all(|osd| self.oracle.ledger.has_lasting_harm(*osd)) {
                 return Ok(true);
             }
             self.wait(REPORT_DELAY, |_| false);

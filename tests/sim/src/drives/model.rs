@@ -5,11 +5,12 @@
 
 use super::contents::{self, Change, Contents};
 use super::ledger::{BLOCKS_MAX, Write};
+use crate::plan::Drives;
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
-use types::errno::{EIO, ENOENT};
+use types::errno::{EIO, ENOENT, ENOSPC};
 use types::node::BLOCK_SIZE;
 use types::{Instant, SnapContext};
 
@@ -38,7 +39,7 @@ pub enum Load {
 pub enum Task {
     /// Reads all of the object and of its snapshot.
     Read,
-    /// Removes the object and its snapshot, and writes it again, as from a backup.
+    /// Removes the object and its snapshot. Unless it is ballast, it is written again.
     Restore,
     Replace,
     Snapshot,
@@ -202,7 +203,7 @@ impl Object {
             let reply = request.reply.as_ref().expect("all requests have a reply");
             match &request.action {
                 Action::Write(change) => {
-                    self.write(change, request.stamp, reply.result)?;
+                    self.write(change, request.stamp, reply)?;
                     states.push(self.possible.clone());
                 }
                 Action::Read(kind, bytes) => {
@@ -260,7 +261,7 @@ impl Object {
         }
     }
 
-    fn write(&mut self, change: &Change, stamp: u64, result: i32) -> Checked {
+    fn write(&mut self, change: &Change, stamp: u64, reply: &Reply) -> Checked {
         self.has_had_holes |= match change {
             Change::Write { offset, .. } => *offset > 0 && self.may_end_before(*offset),
             Change::Zero(_) => true,
@@ -270,12 +271,14 @@ impl Object {
         let may_be_absent = self.loss != Loss::None || self.possible.contains(&None);
         let apply = |before: &State| change.apply(stamp, before.as_ref());
         let after = Vec::from_iter(self.possible.iter().map(apply));
-        match (result, change) {
+        match (reply.result, change) {
             (0, _) => self.possible.clear(),
             (ENOENT, Change::Remove) if may_be_absent => self.possible.clear(),
             (ENOENT, Change::Touch) if may_be_absent => {}
-            (EIO, _) => {}
-            _ => return Err(format!("a write fails with {result}")),
+            (EIO, _) if !reply.may_be_resent => return Ok(()),
+            // An earlier attempt may have run. A removal does not wait for space.
+            (EIO, _) | (ENOSPC, Change::Remove) => {}
+            (result, _) => return Err(format!("a write fails with {result}")),
         }
 
         for state in after {
@@ -330,9 +333,12 @@ pub fn name(object: usize) -> String {
 }
 
 impl Model {
-    /// The objects have up to these numbers of blocks. Their first task is to be written.
-    pub fn new(blocks: &[usize]) -> Self {
-        let objects = blocks.iter().map(|blocks| Object::new(blocks * BLOCK_SIZE)).collect();
+    /// The first task of each object is to be written. The ballast follows them, and is absent.
+    pub fn new(drives: &Drives) -> Self {
+        let objects = drives.object_blocks.iter().map(|blocks| Object::new(blocks * BLOCK_SIZE));
+        let ballast =
+            (0..drives.ballast).map(|_| Object { task: None, ..Object::new(EVERYTHING.end) });
+        let objects = objects.chain(ballast).collect();
         Self { objects, load: Load::None, events: Vec::new(), anomalies: Vec::new(), answered: 0 }
     }
 

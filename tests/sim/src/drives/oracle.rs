@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::ledger::{Ledger, Redundancy};
-use super::model::{Event, Object, SharedModel, name};
+use super::model::{Event, Loss, Object, SharedModel, name};
 use super::{PATIENCE, REPORT_DELAY, status};
 use crate::cluster::{Cluster, POOL};
 use crate::plan::{Drives, Plan};
@@ -64,7 +64,7 @@ impl Oracle {
             // With more parity, a stripe is encoded again while an OSD is away.
             uses_outdated_copies: plan.erasure.is_none_or(|coding| coding.m == 1),
         };
-        let model = Client::start(cluster, drives);
+        let model = Client::start(cluster, plan, drives);
         let ledger = Ledger::new(redundancy, model.borrow().objects.len());
         let mut oracle = Self {
             model,
@@ -136,6 +136,10 @@ impl Oracle {
         for event in model.events.drain(..) {
             let (request, object, bytes) = match event {
                 Event::Written(write) => {
+                    if cluster.world.log == LogLevel::Debug {
+                        let text = format!("{write:?} has its reply");
+                        cluster.world.note(cluster.clients[0], LogLevel::Debug, &text);
+                    }
                     self.ledger.on_write(&write);
                     continue;
                 }
@@ -226,6 +230,16 @@ impl Oracle {
             }
         }
         absent
+    }
+
+    /// The writes that only this OSD has had may be gone.
+    pub fn on_writes_given_up(&mut self, now: Instant, osd: u32) {
+        self.ledger.on_destroyed(now, osd);
+        for (index, object) in self.model.borrow_mut().objects.iter_mut().enumerate() {
+            if self.ledger.allows_silent_loss(index) {
+                object.give_up(Loss::Writes);
+            }
+        }
     }
 
     pub fn on_death(&mut self, osd: u32) {

@@ -1,7 +1,10 @@
 //! The faults of a small world: a short random walk, with batches of requests between its steps.
 
+use super::contents::{Address, SECTOR};
 use super::model::{Load, Task};
+use super::rescue::rescue;
 use super::{Checked, Trial, status};
+use crate::chance::Chance;
 use crate::disk::{Defect, Kind};
 use crate::plan::{Step, Walk};
 use crate::world::ProcessId;
@@ -13,7 +16,9 @@ use types::{Instant, PgId};
 /// How long a step waits for what usually follows it at once.
 const MOMENT: Duration = Duration::from_millis(1500);
 /// After this time without writes a store has confirmed its journal.
-const IDLE: Duration = Duration::from_millis(600);
+const IDLE: Duration = Duration::from_millis(2500);
+/// Only a later record tells damage to these first bytes of a record from a write that never began.
+const HEADER_BYTES: usize = 96;
 /// An OSD that is away until then is kept down by the walk, and is not dead.
 const END_OF_WALK: Instant = Instant(Instant::NEVER.0 - 1);
 
@@ -77,6 +82,16 @@ impl Trial<'_> {
             Step::HoldRecovery => self.set_flags(if is_drawn { "osd set" } else { "osd unset" })?,
             Step::TooFull => self.set_backfillfull_ratio(is_drawn.then_some(0.001))?,
             Step::LinksBreak => self.cluster.world.break_all_links(),
+            Step::Rescue => {
+                let osd = self.within(self.cluster.osds.len()) as u32;
+                let host = self.host_of(osd);
+                self.take_down(host);
+                self.cluster.crash(host);
+                if !self.dead_drives.contains(&osd) {
+                    rescue(self, osd)?;
+                }
+                self.bring_up(host);
+            }
         }
         Ok(())
     }
@@ -174,28 +189,37 @@ impl Trial<'_> {
             return;
         }
 
-        self.wait(IDLE, |_| false);
+        let has_rested = self.cluster.world.chance.once_in(2);
+        if has_rested {
+            self.wait(IDLE, |_| false);
+        }
         self.cut_power();
-        let host = self.some_failing_host();
-        let chance = &mut crate::chance::Chance::new(self.cluster.world.chance.word());
-        self.cluster.world.host(host).disk.rot_last_write(chance);
+        let osd = *self.cluster.world.chance.pick(&self.failing);
+        let host = self.host_of(osd);
+        let chance = &mut Chance::new(self.cluster.world.chance.word());
+        let bytes = if has_rested { 0..BLOCK_SIZE } else { HEADER_BYTES..BLOCK_SIZE };
+        self.cluster.world.host(host).disk.rot_last_write(bytes, chance);
         self.observe();
+        if !has_rested {
+            // It looks like a torn write, so the write is undone unless another replica has it.
+            self.oracle.on_writes_given_up(self.cluster.world.now(), osd);
+        }
         self.start_in_any_order();
     }
 
     /// A block goes bad, another OSD goes down, and a sector of that block is written.
     fn write_sector_of_bad_block(&mut self, absent: ProcessId) {
         let host = self.some_failing_host();
-        let chance = &mut crate::chance::Chance::new(self.cluster.world.chance.word());
+        let chance = &mut Chance::new(self.cluster.world.chance.word());
         let object = chance.within(0..2) as usize;
         let block = self.within(self.drives.object_blocks[object]);
         let defect = *chance.pick(&[Defect::FlippedBit, Defect::FlippedBit, Defect::Unreadable]);
 
         let now = self.cluster.world.now();
         let disk = &mut self.cluster.world.host(host).disk;
-        let address = Some(super::contents::Address { object, block });
+        let address = Some(Address { object, block });
         let blocks = disk.blocks_of(Kind::Data);
-        let hit = blocks.filter(|(_, data)| super::contents::Address::named_by(data) == address);
+        let hit = blocks.filter(|(_, data)| Address::named_by(data) == address);
         for offset in Vec::from_iter(hit.map(|(offset, _)| offset)) {
             disk.damage(now, offset, defect, chance);
         }
@@ -205,8 +229,8 @@ impl Trial<'_> {
             self.take_down(absent);
         }
         self.pause();
-        let start = block * BLOCK_SIZE + self.within(8) * super::contents::SECTOR;
-        let sector = start..start + super::contents::SECTOR;
+        let start = block * BLOCK_SIZE + self.within(8) * SECTOR;
+        let sector = start..start + SECTOR;
         self.give_task(object, Task::Write(Vec::from([sector])));
         self.wait_for_client();
     }

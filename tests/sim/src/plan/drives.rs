@@ -13,6 +13,8 @@ pub enum DriveFault {
     BlockUnreadableForAWhile,
     AllUnreadableForAWhile,
     BlockUnreadable,
+    /// It stays unreadable after a write.
+    BlockUnwritable,
     FlippedBit,
     LostWrite,
     MisdirectedWrite,
@@ -56,6 +58,8 @@ pub struct Drives {
     pub blocks_max: u64,
     /// The most blocks of each object.
     pub object_blocks: Vec<usize>,
+    /// So many further objects of the largest size fill the devices during the faults.
+    pub ballast: usize,
     /// The percentage of the client's requests that are writes.
     pub write_percent: u64,
     /// Blocks end in their own CRC32C.
@@ -72,7 +76,10 @@ pub struct Drives {
 }
 
 /// The other faults, all of which the checker can count as the absence of an OSD.
-const OTHER_FAULTS: [Fault; 7] = [
+const OTHER_FAULTS: [Fault; 10] = [
+    Fault::Cut,
+    Fault::Partition,
+    Fault::MonCrashes,
     Fault::OsdCrashes,
     Fault::PowerCut,
     Fault::Burst,
@@ -83,7 +90,7 @@ const OTHER_FAULTS: [Fault; 7] = [
 ];
 
 /// The data chunks, if the pool is erasure-coded, and the copies or log positions.
-const POOLS: [(Option<u32>, u32); 12] = [
+const POOLS: [(Option<u32>, u32); 13] = [
     (None, 1),
     (None, 2),
     (None, 2),
@@ -96,10 +103,11 @@ const POOLS: [(Option<u32>, u32); 12] = [
     (Some(3), 2),
     (Some(2), 3),
     (Some(3), 3),
+    (Some(4), 3),
 ];
 
 impl Plan {
-    /// Turns the basic plan of a seed into one whose drives fail.
+    /// Makes the drives of an ordinary plan fail. It keeps its cores, bounds, splits and clients.
     pub(super) fn with_failing_drives(mut self, chance: &mut Chance) -> Self {
         let (data_chunks, size) = *chance.pick(&POOLS);
         let tuning = Tuning {
@@ -112,9 +120,15 @@ impl Plan {
         // One more than a PG needs, so that an OSD can be drained.
         self.osds = data_chunks.unwrap_or(1) + size;
         self.pg_num = 4;
-        self.mons = 1;
-        self.splits = false;
+        self.mons = *chance.pick(&[1, 1, 3]);
+        let has_cores = self.cores_max > 1;
         self = self.with_smallest_stores(chance);
+        if has_cores {
+            // The smallest device for two shards.
+            (self.shards, self.cores_max) = (2, 2);
+            (self.disk_bytes, self.zoned_one_in) = (49 << 20, u64::MAX);
+        }
+        self.habits.full = chance.once_in(5);
         self.faults = OTHER_FAULTS.into_iter().filter(|_| chance.once_in(2)).collect();
         self.calm_ms_max = *chance.pick(&[600, 1_200, 2_400]);
 
@@ -154,7 +168,8 @@ impl Drives {
         // In the other worlds all faults pass, so nothing may be lost.
         let has_lasting_faults = !chance.once_in(3);
         if has_lasting_faults {
-            let lasting = [BlockUnreadable, FlippedBit, LostWrite, MisdirectedWrite];
+            let lasting =
+                [BlockUnreadable, BlockUnwritable, FlippedBit, LostWrite, MisdirectedWrite];
             faults.retain(|_| chance.once_in(3));
             faults.extend([*chance.pick(&lasting); 2]);
             faults.extend(lasting.into_iter().filter(|_| chance.once_in(2)));
@@ -170,6 +185,10 @@ impl Drives {
             object_blocks.push(*chance.pick(&[2, 3, 4, 16, 16, 32]));
         }
 
+        let data_share = plan.erasure.map_or(1, |coding| coding.k);
+        let capacity = plan.disk_bytes * u64::from(plan.osds * data_share / plan.width());
+        let ballast = if plan.habits.full { capacity as usize / (32 * BLOCK_SIZE) } else { 0 };
+
         let seals_blocks = chance.once_in(3);
         let few = if has_lasting_faults { 1 } else { plan.osds };
         Self {
@@ -178,14 +197,15 @@ impl Drives {
             aim: chance.pick::<&[Kind]>(&AIMS),
             blocks_max: *chance.pick(&[1, 2, 8]),
             object_blocks,
+            ballast,
             whiles_ms: &[50, 2_000, 8_000, 15_000],
             write_percent: *chance.pick(&[0, 5, 30, 60]),
             seals_blocks,
             moves_pgs: chance.once_in(3),
             slowness: *chance.pick(&[1, 10, 30]),
             copies: chance.pick::<&[Copies]>(&COPIES),
-            has_snapshots: false,
-            measures_costs: false,
+            has_snapshots: chance.once_in(2),
+            measures_costs: chance.once_in(2) && plan.size > 1,
             walk: None,
         }
     }

@@ -34,7 +34,7 @@ impl Plan {
             plan.add_cores(chance);
         }
         if chance.once_in(5) {
-            return plan_of(seed).with_failing_drives(chance);
+            return plan.with_failing_drives(chance);
         }
         if chance.once_in(4) {
             encode(&mut plan, seed);

@@ -21,7 +21,7 @@ pub enum Step {
     PowerCut,
     /// One of [`Drives::faults`].
     DriveFails,
-    /// The stores rest and lose power, and a bit flips in the last write of one.
+    /// The stores lose power, perhaps after a rest, and a bit flips in the last write of one.
     LastWriteRots,
     /// A sector of a bad block is written while another OSD is down.
     SectorWrite,
@@ -34,6 +34,8 @@ pub enum Step {
     /// All OSDs become too full for backfills, or cease to be.
     TooFull,
     LinksBreak,
+    /// An OSD is moved to a new drive by `kermes store`.
+    Rescue,
 }
 
 /// Each step that a world may have, and its relative frequency.
@@ -78,35 +80,33 @@ pub struct Walk {
     pub length: u64,
 }
 
-impl Plan {
-    pub fn small(seed: u64) -> Self {
-        let chance = &mut Chance::new(seed ^ 0x0073_6d61_6c6c);
-        let mut plan = plan_of(seed).with_smallest_stores(chance);
-        let (data_chunks, size) = *chance.pick(&POOLS);
-        let tuning = Tuning {
-            stripe_bytes: 16 << 10,
-            fold_delay: Duration::from_millis(*chance.pick(&[20, 200, 1000])),
-            burst_bytes: *chance.pick(&[0, 64 << 10]),
-        };
-        plan.size = size;
-        plan.erasure = data_chunks.map(|k| Coding { k, m: size - 1, tuning });
-        plan.osds = (plan.width() + *chance.pick(&[1, 1, 2])).min(5);
-        plan.pg_num = 1;
-        plan.splits = false;
-        plan.mons = 1;
-        plan.faults.clear();
-        plan.shrinks_bounds = !chance.once_in(8);
-        plan.has_cephs_clients = chance.once_in(2);
-        plan.miss_one_in = *chance.pick(&[0, 0, 4]);
-        plan.weather = Weather {
-            net_delay: Duration::from_micros(*chance.pick(&[200, 2_000, 10_000])),
-            disk_delay: Duration::from_micros(*chance.pick(&[100, 2_000, 10_000])),
-            ..Weather::calm()
-        };
+pub fn small_plan(seed: u64) -> Plan {
+    let chance = &mut Chance::new(seed ^ 0x0073_6d61_6c6c);
+    let mut plan = plan_of(seed).with_smallest_stores(chance);
+    let (data_chunks, size) = *chance.pick(&POOLS);
+    let tuning = Tuning {
+        stripe_bytes: 16 << 10,
+        fold_delay: Duration::from_millis(*chance.pick(&[20, 200, 1000])),
+        burst_bytes: *chance.pick(&[0, 64 << 10]),
+    };
+    plan.size = size;
+    plan.erasure = data_chunks.map(|k| Coding { k, m: size - 1, tuning });
+    plan.osds = (plan.width() + *chance.pick(&[1, 1, 2])).min(5);
+    plan.pg_num = 1;
+    plan.splits = false;
+    plan.mons = 1;
+    plan.faults.clear();
+    plan.shrinks_bounds = !chance.once_in(8);
+    plan.has_cephs_clients = chance.once_in(2);
+    plan.miss_one_in = *chance.pick(&[0, 0, 4]);
+    plan.weather = Weather {
+        net_delay: Duration::from_micros(*chance.pick(&[200, 2_000, 10_000])),
+        disk_delay: Duration::from_micros(*chance.pick(&[100, 2_000, 10_000])),
+        ..Weather::calm()
+    };
 
-        let drives = Drives::draw_small(&plan, chance);
-        Self { drives: Some(drives), ..plan }
-    }
+    let drives = Drives::draw_small(&plan, chance);
+    Plan { drives: Some(drives), ..plan }
 }
 
 impl Drives {
@@ -118,8 +118,11 @@ impl Drives {
             }
         }
 
+        // It takes more CPU time than a whole world.
+        steps.extend(chance.once_in(16).then_some(Step::Rescue));
+
         let mut faults = vec![BlockUnreadableForAWhile, AllUnreadableForAWhile, WritesFail];
-        faults.extend([BlockUnreadable, FlippedBit, FlippedBit, LostWrite, Dies]);
+        faults.extend([BlockUnreadable, BlockUnwritable, FlippedBit, FlippedBit, LostWrite, Dies]);
         let certain = *chance.pick(&faults);
         faults.retain(|fault| chance.once_in(if *fault == Dies { 6 } else { 2 }));
         faults.push(certain);
@@ -135,6 +138,7 @@ impl Drives {
             copies: &[Copies::One, Copies::Both],
             blocks_max: *chance.pick(&[1, 2, 4]),
             object_blocks: vec![*chance.pick(&[2, 4, 5]), *chance.pick(&[1, 4, 9])],
+            ballast: 0,
             write_percent: *chance.pick(&[20, 50, 80]),
             seals_blocks: chance.once_in(3),
             has_snapshots: true,
