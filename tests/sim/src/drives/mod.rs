@@ -1,7 +1,7 @@
 //! The worlds whose drives fail freely, also beyond what their pool tolerates: some ordinary ones
 //! (`faults.rs`), and all small ones (`small.rs`). One oracle judges them:
 //!
-//! 1. A read returns the right bytes (`model.rs`), or an error that the count of `ledger.rs` allows.
+//! 1. A read returns the right bytes (`model.rs`), or an error that `ledger.rs` allows.
 //! 2. When the faults that pass have ended, all that the others have spared is back without an operator.
 //! 3. Every request and mount ends, or health or the log names what it waits for.
 //! 4. An operator who follows the manual (`manual.rs`) gets clean PGs, and loses only the objects that were named.
