@@ -145,8 +145,7 @@ pub struct ClientOp {
     pub layout: Option<Box<Layout>>,
     /// Its chunks could not be stored, so its data go to the overlay.
     pub staging_failed: bool,
-    /// How often it has waited for its edge blocks.
-    pub edge_waits: u8,
+    pub edges: EdgeCheck,
     pub track: Track,
     /// It is set when the request ends, or for a write when that gets its version.
     pub reply: Reply,
@@ -222,6 +221,15 @@ pub struct Trim {
     pub is_partial: bool,
 }
 
+/// How far the check of a write's edge blocks has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EdgeCheck {
+    /// The leading batches of its changes whose blocks were all read.
+    pub batches: u16,
+    /// How often it has waited for the next one.
+    pub waits: u8,
+}
+
 impl ClientOp {
     /// The request stays in this box until its reply is framed.
     #[inline]
@@ -275,7 +283,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
-            edge_waits: 0,
+            edges: EdgeCheck::default(),
             track,
             reply: Reply::default(),
         };
@@ -324,7 +332,7 @@ impl ClientOp {
             trims: None,
             layout: None,
             staging_failed: false,
-            edge_waits: 0,
+            edges: EdgeCheck::default(),
             track: Track::new(now, Kind::Read),
             reply: Reply::default(),
         }

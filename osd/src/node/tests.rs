@@ -453,7 +453,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
-            edge_waits: 0,
+            edges: Default::default(),
             reply: Default::default(),
             track: Track::new(self.now.mono, Kind::Write),
         };

@@ -5,7 +5,7 @@
 //! such a write: the primary has the block repaired first, and a replica [fetches
 //! it](crate::repair::edges).
 
-use crate::client_op::ClientOp;
+use crate::client_op::{ClientOp, EdgeCheck};
 use crate::context::PgContext;
 use crate::ops::Change;
 use messenger::messages::op::OpCode;
@@ -15,15 +15,27 @@ use types::node::BLOCK_SIZE;
 
 const BLOCK: u64 = BLOCK_SIZE as u64;
 
-/// The edges of further operations of one request are left to the store's queue.
+/// The edges of further operations of one request are not read before it is executed.
 const OPS_MAX: usize = 16;
 
-/// What a write has waited for may leave the cache before it runs. After this many waits it is left to the store's queue.
+/// The changes whose edges are read together. The store stages four times as many blocks, so none
+/// of them pushes out another.
+const BATCH: usize = 128;
+
+/// What a write has waited for may leave the cache before it runs. After this many waits for one
+/// batch, that is left to the store's queue.
 const WAITS_MAX: u8 = 8;
+
+/// Fails if a block of the current batch is `unread`, unless the write has waited too often.
+fn wait_for(unread: Option<Miss>, progress: &mut EdgeCheck) -> Result<(), EdgeMiss> {
+    let Some(miss) = unread.filter(|_| progress.waits < WAITS_MAX) else { return Ok(()) };
+    progress.waits += 1;
+    Err(EdgeMiss::Unread(miss))
+}
 
 /// Begins to read the edge blocks of `op`, and returns the miss of the last one.
 pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
-    if op.edge_waits > 0 {
+    if op.edges != EdgeCheck::default() {
         return None;
     }
     let mut miss = None;
@@ -37,21 +49,27 @@ pub fn prefetch(cx: &mut PgContext<'_>, op: &ClientOp) -> Option<Miss> {
     miss
 }
 
-/// Fails unless the old bytes that `changes` leave in their edge blocks are in memory, and then
-/// begins to read all of them. It ignores the blocks at the offsets `given_up`. `waits` counts how
-/// often the write has waited for that.
+/// Fails unless the old bytes that `changes` leave in their edge blocks have been read, and then
+/// begins to read the next batch of them. It ignores the blocks at the offsets `given_up`.
 pub fn check(
     store: &mut Store,
     object: &HObject,
     changes: &[Change],
     given_up: &[u64],
-    waits: &mut u8,
+    progress: &mut EdgeCheck,
 ) -> Result<(), EdgeMiss> {
     let mut unread = None;
     let is_aligned = |offset: u64| offset.is_multiple_of(BLOCK);
     // The stored bytes from here on have been cut off.
     let mut kept_end = u64::MAX;
     for (index, change) in changes.iter().enumerate() {
+        let batch = (index / BATCH) as u16;
+        if batch > progress.batches {
+            wait_for(unread.take(), progress)?;
+            *progress = EdgeCheck { batches: batch, waits: 0 };
+        }
+
+        let is_checked = batch < progress.batches;
         let range = match change {
             Change::Write { offset, data } => *offset..offset.saturating_add(data.len() as u64),
             Change::Zero { offset, len } => *offset..offset.saturating_add(*len),
@@ -80,7 +98,7 @@ pub fn check(
         let unless_given_up =
             |edge: u64| if given_up.contains(&(edge - edge % BLOCK)) { 0 } else { edge };
         let range = unless_given_up(start)..unless_given_up(end);
-        if !is_aligned(range.start | range.end) {
+        if !is_checked && !is_aligned(range.start | range.end) {
             match store.load_kept_edges(object, range) {
                 Ok(()) => {}
                 Err(EdgeMiss::Unread(miss)) => unread = Some(miss),
@@ -89,9 +107,7 @@ pub fn check(
         }
     }
 
-    let Some(miss) = unread.filter(|_| *waits < WAITS_MAX) else { return Ok(()) };
-    *waits += 1;
-    Err(EdgeMiss::Unread(miss))
+    wait_for(unread, progress)
 }
 
 /// Whether one of `changes` replaces all of the last block of an object of this size, as in a `write_full`.

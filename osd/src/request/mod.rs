@@ -132,7 +132,7 @@ impl Requests {
             op = self.pass_earlier_attempts(cx, op)?;
             op = self.pass(Detour::of_write, cx, backend, op)?;
             if let Some(miss) = edges::prefetch(cx, &op) {
-                op.edge_waits += 1;
+                op.edges.waits += 1;
                 self.await_metadata(cx, op, &miss);
                 return None;
             }
@@ -252,8 +252,8 @@ impl Requests {
                 Ok(Some(result)) => return cx.refuse_write(op, result),
                 Err(miss) => return self.await_metadata(cx, op, &miss),
             }
-            let (store, waits) = (cx.store.inner_mut(), &mut op.edge_waits);
-            match edges::check(store, &op.request.object, mutation.changes(), &[], waits) {
+            let (store, progress) = (cx.store.inner_mut(), &mut op.edges);
+            match edges::check(store, &op.request.object, mutation.changes(), &[], progress) {
                 Ok(()) => {}
                 Err(EdgeMiss::Unread(miss)) => return self.await_metadata(cx, op, &miss),
                 Err(EdgeMiss::Bad { offset, error }) => {

@@ -326,7 +326,7 @@ impl Reads {
             Repaired::Failed => return job.fail(cx),
             Repaired::Data(datas) => datas,
             Repaired::Edge => {
-                (job.op.repairs, job.op.edge_waits) = (0, 1);
+                (job.op.repairs, job.op.edges.waits) = (0, 1);
                 Vec::new()
             }
         };

@@ -5,6 +5,7 @@
 //! In the store's queue that write would delay those of all PGs ([`crate::ops::paging`]). A replica has to apply a PG's
 //! writes in order, so the later messages for that PG wait too. To the PG this is the same as a slow network.
 
+use crate::client_op::EdgeCheck;
 use crate::context::{Action, Context, Edge, PgContext, ReadTarget};
 use crate::ops::Change;
 use crate::ops::paging::{load_omaps, needs_many_pages};
@@ -27,8 +28,8 @@ pub struct HeldMessages {
 struct Held {
     /// In the order of their arrival, with their senders.
     messages: VecDeque<(OsdId, PeerMessage)>,
-    /// How often the first has waited for its edge blocks.
-    waits: u8,
+    /// That of the first.
+    check: EdgeCheck,
     /// Whether it waits for a task, which ends with the interval.
     awaits_task: bool,
     /// Its bad edge blocks.
@@ -81,7 +82,7 @@ impl HeldMessages {
 
         cx.with_pg(pg, |cx| held.edges.iter().for_each(|edge| edges::stage(cx, edge)));
         held.given_up.append(&mut held.edges);
-        held.waits = 0;
+        held.check = EdgeCheck::default();
         Some((from, message))
     }
 
@@ -95,7 +96,7 @@ impl HeldMessages {
     /// Takes the result of the task for which a PG's first message has waited.
     pub fn add_edge(&mut self, pg: PgId, edge: Option<Edge>) {
         if let Some(held) = self.by_pg.get_mut(&pg) {
-            (held.awaits_task, held.waits) = (false, 0);
+            (held.awaits_task, held.check.waits) = (false, 0);
             held.edges.extend(edge);
         }
     }
@@ -135,7 +136,7 @@ impl Held {
         let resolved = Vec::from_iter(self.edges.iter().map(|edge| edge.offset));
         self.edges.iter().for_each(|edge| edges::stage(cx, edge));
         let store = cx.store.inner_mut();
-        match request::edges::check(store, &object, changes, &resolved, &mut self.waits) {
+        match request::edges::check(store, &object, changes, &resolved, &mut self.check) {
             Ok(()) => None,
             Err(EdgeMiss::Unread(miss)) => Some(miss),
             Err(EdgeMiss::Bad { offset, .. }) => {

@@ -377,7 +377,7 @@ impl World {
             trims: None,
             layout: None,
             staging_failed: false,
-            edge_waits: 0,
+            edges: Default::default(),
             reply: Default::default(),
             track: Track::new(NOW.mono, Kind::Write),
         })

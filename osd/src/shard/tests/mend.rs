@@ -232,6 +232,24 @@ fn every_bad_edge_of_a_request_is_repaired() {
 }
 
 #[test]
+fn a_bad_edge_is_found_among_more_than_the_store_stages() {
+    const BLOCKS: usize = 2500;
+    for bad in [20, 1200] {
+        let mut data = vec![1; BLOCKS * BLOCK];
+        data[bad * BLOCK..][..BLOCK].fill(102);
+        let mut group = Group::new(2);
+        group.run(Op::write_full(data.clone().into())).unwrap();
+        group.osds[0].rot(102);
+
+        let writes = (0..BLOCKS).map(|block| Op::write((block * BLOCK) as u64, sector(9)));
+        group.osds[0].send_ops(8, 99, "x", writes.collect());
+        assert!(group.await_reply(99).is_ok());
+        data.chunks_mut(BLOCK).for_each(|block| block[..512].fill(9));
+        group.assert_copies(&x_at(HEAD), &data.into());
+    }
+}
+
+#[test]
 fn a_replica_with_bad_sectors_under_writes_waits_for_none_and_loses_none() {
     for is_dead in [true, false] {
         let mut group = Group::with_x(2);
