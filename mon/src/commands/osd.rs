@@ -279,13 +279,14 @@ fn affinity(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn lost(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let osd = existing(cx, args);
+    let at_stake = osd.as_ref().map(|osd| writes_at_stake(cx, *osd)).unwrap_or_default();
     if !args.flag("yes_i_really_mean_it") {
-        return Err(Failure::new(
-            errno::EPERM,
-            "are you SURE?  this might mean real, permanent data loss.  pass --yes-i-really-mean-it if you really do.",
-        ));
+        let question = "are you SURE?  this might mean real, permanent data loss.  pass --yes-i-really-mean-it if you really do.";
+        return Err(Failure::new(errno::EPERM, format!("{question}{at_stake}")));
     }
-    let osd = existing(cx, args)?;
+
+    let osd = osd?;
     if cx.services.osd.view().is_up(osd) {
         return Err(Failure::new(errno::EBUSY, format!("osd.{osd} is not down")));
     }
@@ -293,7 +294,19 @@ fn lost(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let info = &mut map.info[osd.0 as usize];
     info.lost_at = info.down_at;
     let at = info.lost_at;
-    Ok(Reply::status(format!("marked osd lost in epoch {at}")))
+    Ok(Reply::status(format!("marked osd lost in epoch {at}{at_stake}")))
+}
+
+/// A line that names the PGs that wait for `osd`, if there are any.
+fn writes_at_stake(cx: &Cx<'_>, osd: OsdId) -> String {
+    let stats = cx.services.stats.all(cx.services.osd.map());
+    let waiting =
+        stats.filter(|(_, stat)| stat.as_ref().is_some_and(|s| s.blocked_by.contains(&osd)));
+    let pgs = Vec::from_iter(waiting.map(|(pg, _)| pg.to_string()));
+    if pgs.is_empty() {
+        return String::new();
+    }
+    format!("\nThe newest writes of these PGs may be only on osd.{osd}: {}", pgs.join(" "))
 }
 
 fn setmaxosd(cx: &mut Cx<'_>, args: &Args) -> Outcome {

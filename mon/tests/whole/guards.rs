@@ -195,6 +195,24 @@ fn osd_rm_refuses_an_osd_that_a_pg_may_need_unless_it_is_lost() {
 }
 
 #[test]
+fn osd_lost_names_the_pgs_whose_writes_it_gives_up() {
+    let (mut w, admin, peers) = cluster(4, 2);
+    let spare = {
+        let acting = report_clean(&mut w, &peers);
+        (0..4).map(OsdId).find(|osd| !acting.contains(osd)).unwrap()
+    };
+    assert_eq!(ask(&mut w, admin, "down", spare), 0);
+    report(&mut w, &peers, |stat| (stat.state, stat.blocked_by) = (pg_state::DOWN, vec![spare]));
+
+    for (is_confirmed, expected) in [(false, types::errno::EPERM), (true, 0)] {
+        let words = format!(r#""id":{spare},"yes_i_really_mean_it":{is_confirmed}"#);
+        let (result, text) = w.command(admin, &format!(r#"{{"prefix":"osd lost",{words}}}"#));
+        assert_eq!(result, expected);
+        assert!(text.ends_with(&format!("only on osd.{spare}: 1.0")), "{text}");
+    }
+}
+
+#[test]
 fn the_map_says_that_a_pg_has_served_until_it_is_lost_and_given_up() {
     let (mut w, admin, peers) = cluster(3, 3);
     let has_served = |w: &mut World| {
