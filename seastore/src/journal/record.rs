@@ -1,5 +1,6 @@
 //! Record: the unit of atomic append. docs/formats.md#record
 
+use super::Head;
 use crate::format::BLOCK;
 use types::Fsid;
 use types::hash::crc32c;
@@ -110,6 +111,16 @@ impl RecordHeader {
         let crc = crc32c(!0, &h[8..]);
         h[4..8].copy_from_slice(&crc.to_le_bytes());
         crc
+    }
+
+    /// Whether `block` has remains of the header that the journal expects at `head`. Two separate
+    /// fields name the record and two its place, so damage to one of them hides neither.
+    pub fn has_remains(block: &[u8], location: &Location, head: &Head) -> bool {
+        let is_record = block[8..16] == head.sequence.to_le_bytes()
+            || block[44..48] == head.previous.to_le_bytes();
+        let is_place = block[16..32] == location.store.0
+            || block[32..40] == location.device_offset.to_le_bytes();
+        is_record && is_place
     }
 
     /// `None` if `bytes` does not begin with a whole header of that place.

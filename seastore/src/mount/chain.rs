@@ -600,7 +600,9 @@ impl Chain {
             };
             at += blocks;
             for (place, bytes) in (start..).zip(bytes.chunks_exact(BLOCK_SIZE)) {
-                let header = RecordHeader::decode(bytes, &core.journal.location(place));
+                let location = core.journal.location(place);
+                let header = RecordHeader::decode(bytes, &location);
+                saw_later |= header.is_none() && RecordHeader::has_remains(bytes, &location, &head);
                 let Some(h) = header.filter(|h| h.flags & COLD == 0) else { continue };
                 if h.sequence >= head.sequence {
                     saw_later = true;

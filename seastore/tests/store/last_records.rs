@@ -47,6 +47,22 @@ fn an_idle_store_confirms_its_last_write_once() {
 }
 
 #[test]
+fn a_flipped_bit_in_any_byte_of_the_last_header_is_a_cut() {
+    let mut world = World::new(64 << 20, 1 << 20);
+    write(&mut world, 1);
+    let headers = world.disk.blocks.iter().filter(|(_, bytes)| bytes.starts_with(b"KSr2"));
+    let (block, header) = headers.max_by_key(|(_, bytes)| bytes[8]).unwrap();
+
+    for byte in 0..96 {
+        let (mut disk, mut rotten) = (world.disk.clone(), header.to_vec());
+        rotten[byte] ^= 1 << (byte % 8);
+        disk.write(block * DATA.len() as u64, &rotten);
+        let store = World::formatted(disk, world.config).store;
+        assert!(store.is_cut(), "byte {byte}");
+    }
+}
+
+#[test]
 fn a_store_that_takes_one_write_at_a_time_writes_no_confirmation() {
     let mut world = World::new(64 << 20, 1 << 20);
     for token in 1..50 {

@@ -17,7 +17,7 @@ use types::{Instant, PgId};
 const MOMENT: Duration = Duration::from_millis(1500);
 /// After this time without writes a store has confirmed its journal.
 const IDLE: Duration = Duration::from_millis(2500);
-/// Only a later record tells damage to these first bytes of a record from a write that never began.
+/// The header is these first bytes of a record. Uniform draws would hardly ever hit it.
 const HEADER_BYTES: usize = 96;
 /// An OSD that is away until then is kept down by the walk, and is not dead.
 const END_OF_WALK: Instant = Instant(Instant::NEVER.0 - 1);
@@ -197,7 +197,7 @@ impl Trial<'_> {
         let osd = *self.cluster.world.chance.pick(&self.failing);
         let host = self.host_of(osd);
         let chance = &mut Chance::new(self.cluster.world.chance.word());
-        let bytes = if has_rested { 0..BLOCK_SIZE } else { HEADER_BYTES..BLOCK_SIZE };
+        let bytes = 0..*chance.pick(&[HEADER_BYTES, BLOCK_SIZE]);
         self.cluster.world.host(host).disk.rot_last_write(bytes, chance);
         self.observe();
         if !has_rested {
