@@ -253,8 +253,11 @@ impl Survey<'_> {
         let (Knowledge { started, past }, copies) = (self.knowledge(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
-        // Recovery targets have writes of intervals in which they were not activated.
-        let with_targets = self.unconfirmed().into_iter().filter(|i| self.counted_targets(i));
+        // A copy that misses some objects may still have the write that the only witness has lost.
+        // An erasure-coded PG cannot serve from such a copy, so there it must have counted.
+        let may_fork = !self.local.info.mapping.is_erasure_coded();
+        let with_targets =
+            self.unconfirmed().into_iter().filter(|i| may_fork || self.counted_targets(i));
         let first_in_doubt = self.in_doubt().into_iter().chain(with_targets).map(|i| i.first).min();
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),

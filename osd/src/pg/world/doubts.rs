@@ -83,6 +83,34 @@ fn a_target_that_counts_has_the_write_that_the_only_replica_has_lost() {
 }
 
 #[test]
+fn a_copy_that_misses_objects_has_the_write_that_the_only_witness_has_lost() {
+    let mut cases = 0;
+    for seed in 0..SEEDS {
+        let mut w = World::new(seed, 2);
+        w.crash(2);
+        settle(&mut w, 2);
+        (1..=OBJECTS).for_each(|write_id| w.write(write_id));
+        settle(&mut w, 2);
+        w.restart(2);
+        let written = (1..=OBJECTS).min_by_key(|write_id| object_of(*write_id)).unwrap();
+        while !w.disks[2].objects.contains_key(&object_of(written)) {
+            w.step();
+        }
+
+        w.lose_last_write(written + OBJECTS);
+        let has_write = w.disks[2].objects[&object_of(written)].len() == 2;
+        let state = w.pgs[2].as_ref().unwrap().local.info.state;
+        if has_write && state == CopyState::Recovering {
+            cases += 1;
+            w.replace(1);
+            w.restart(0);
+            w.assert_heals();
+        }
+    }
+    assert!(cases > 0);
+}
+
+#[test]
 fn a_power_cut_that_tears_every_journal_needs_only_two_of_three_back() {
     for seed in 0..SEEDS {
         let mut w = World::new(seed, 2);
