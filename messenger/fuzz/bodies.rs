@@ -4,8 +4,9 @@ use bytes::Bytes;
 use messenger::messages::internal::pg_state::{ACTIVE, CLEAN};
 use messenger::messages::peer::chunks::{ChunkId, ChunkMessage, Reply, RequestId};
 use messenger::messages::peer::{
-    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Digest, Excerpt, Look, OsdCores, Part,
-    PastInterval, PeerMessage, Place, Redundant, Remedy, RepAck, RepOp, Seen, SeenObject, Wanted,
+    Beginning, Body, Change, Chunk, CopyInfo, CopyState, Digest, Doubt, Excerpt, Look, OsdCores,
+    Part, PastInterval, PeerMessage, Place, Redundant, Remedy, RepAck, RepOp, Seen, SeenObject,
+    Wanted,
 };
 use types::{EVersion, EntityAddr, EntityAddrVec, Epoch, HObject, OsdId, PgId, PoolId, SnapId};
 
@@ -80,6 +81,24 @@ fn chunk() -> Chunk {
         as_of: 0,
         ..Chunk::default()
     }
+}
+
+fn look(object: &HObject) -> Look {
+    let from = Place { key: bytes("k"), no_omap: true, offset: 9 };
+    Look { after: object.clone(), upto: HObject::max(), deep: true, from, agreed: vec![] }
+}
+
+fn seen(object: &HObject, hash: Option<u64>) -> Seen {
+    let seen_object = SeenObject {
+        object: object.clone(),
+        info: bytes("info"),
+        size: 1,
+        xattrs: Digest { crc: 2, hash },
+        omap: Digest { crc: 3, hash: hash.map(|hash| hash + 1) },
+        data: Digest { crc: 4, hash: hash.map(|hash| hash + 2) },
+        unreadable: true,
+    };
+    Seen { as_of: 7, failed: true, objects: vec![seen_object; 2], has_old_blocks: false }
 }
 
 /// Recorded inputs go by number: what is new comes last.
@@ -174,19 +193,10 @@ fn later_bodies() -> Vec<Body> {
             Some(Box::new(Beginning { clone, holes: vec![(0, 4096), (8192, u64::MAX)] }));
         Chunk { first: true, size: 7, beginning, ..Chunk::default() }
     };
-    let from = Place { key: b("k"), no_omap: true, offset: 9 };
-    let look =
-        Look { after: object.clone(), upto: HObject::max(), deep: true, from, agreed: vec![6] };
-    let seen_object = SeenObject {
-        object: object.clone(),
-        info: b("info"),
-        size: 1,
-        xattrs: Digest { crc: 2, hash: Some(5) },
-        omap: Digest { crc: 3, hash: Some(6) },
-        data: Digest { crc: 4, hash: Some(7) },
-        unreadable: true,
-    };
-    let seen = Seen { as_of: 7, failed: true, objects: vec![seen_object; 2], has_old_blocks: true };
+    let (look, seen) = (look(&object), seen(&object, None));
+    let with_agreed = Look { agreed: vec![6], ..look.clone() };
+    let with_hashes = Seen { has_old_blocks: true, ..self::seen(&object, Some(5)) };
+    let in_doubt = CopyInfo { doubt: Doubt::from_numbers(1, 8), ..info() };
     let (block, value) = (Part::Block(4096), Part::Value { kind: 1, name: b("name") });
     let wanted = Wanted { number: 9, parts: vec![block.clone(), value.clone()] };
     let found = vec![(block, Some(b("data"))), (value, None)];
@@ -230,6 +240,9 @@ fn later_bodies() -> Vec<Body> {
         Body::Fetch { object: object.clone(), wanted: Box::new(wanted) },
         Body::Excerpt { object: object.clone(), excerpt: Box::new(excerpt) },
         Body::Repair { object, number: 2, remedy: Remedy::Mend },
+        Body::Look { number: 6, look: Box::new(with_agreed) },
+        Body::Seen { number: 6, seen: with_hashes },
+        Body::Info { info: Some(in_doubt) },
     ]
 }
 
