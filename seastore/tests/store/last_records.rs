@@ -19,7 +19,7 @@ fn confirm_after(world: &mut World, time: Duration) -> u64 {
     world.pass(time);
     world.store.confirm_if_idle(world.now);
     world.run();
-    (world.io_count - before) as u64
+    world.io_count - before
 }
 
 fn after_power_cut(world: &World) -> World {

@@ -222,7 +222,7 @@ fn a_verdict_spares_an_object_whose_chunks_a_stray_has_not_reported_yet() {
     [1, 2].into_iter().for_each(|position| stripe.lose_osd(position));
     stripe.wait_until_unfound();
     stripe.pool.cluster.away.clear();
-    stripe.pool.cluster.restart_some(2);
+    stripe.pool.cluster.restart_some(1);
     stripe.pool.cluster.world.run_for(Duration::from_secs(10));
     assert_eq!(stripe.read(), 0);
 
