@@ -9,7 +9,7 @@ use super::unfound::History;
 use super::{LEASE, LocalCopy, MapView};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use types::{Epoch, Instant, OsdId};
+use types::{EVersion, Epoch, Instant, OsdId};
 
 /// A replica that is at most this many versions behind stays in the acting set, because it catches up quickly.
 const BEHIND_MAX: u64 = 8;
@@ -212,6 +212,37 @@ impl Survey<'_> {
         interval.acting.len() < self.local.info.mapping.min_size as usize
     }
 
+    /// Whether copies that miss some objects have acknowledged the writes of `interval` too: targets
+    /// that counted, or a member under repair. An erasure-coded PG cannot serve from the latter.
+    fn has_other_holders(self, interval: &PastInterval) -> bool {
+        let is_in_repair = |(osd, copy): &(OsdId, CopyInfo)| {
+            copy.state == CopyState::Recovering
+                && copy.last_started >= interval.first
+                && interval.acting.contains(osd)
+        };
+        self.counted_targets(interval)
+            || !self.local.info.mapping.is_erasure_coded() && self.copies().iter().any(is_in_repair)
+    }
+
+    /// The newest version that a copy which lacks unknown objects stands for. Its own log may be
+    /// lost, but it has the writes of the last interval that it has served.
+    fn reach_of_partial(self, osd: OsdId, copy: &CopyInfo) -> EVersion {
+        let started = self.knowledge().started;
+        // A copy that has lost its info too is known only by the maps.
+        let has_served = |interval: &PastInterval| match copy.last_started {
+            Epoch(0) => interval.acting.contains(&osd),
+            own => own == started && interval.first <= own,
+        };
+        let knows_its_gaps = |(_, other): &(OsdId, CopyInfo)| {
+            other.state != CopyState::Incomplete && other.last_started == copy.last_started
+        };
+        let last = self.in_doubt().into_iter().filter(has_served).map(|i| i.last).max();
+        let is_best = copy.last_started == Epoch(0) || !self.copies().iter().any(knows_its_gaps);
+        let reach =
+            last.filter(|_| is_best).map(|last| EVersion { epoch: last.0, version: u64::MAX });
+        copy.head.max(reach.unwrap_or_default())
+    }
+
     /// The recovery targets that alone may have acknowledged writes, because the acting set that they completed has lost
     /// its copies. Where an earlier release has not recorded them, any OSD that was up may have been one.
     fn sole_holders(self, view: &dyn MapView) -> BTreeSet<OsdId> {
@@ -253,12 +284,8 @@ impl Survey<'_> {
         let (Knowledge { started, past }, copies) = (self.knowledge(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
         let usual = whole.map(|(_, copy)| copy.head).max();
-        // A copy that misses some objects may still have the write that the only witness has lost.
-        // An erasure-coded PG cannot serve from such a copy, so there it must have counted.
-        let may_fork = !self.local.info.mapping.is_erasure_coded();
-        let with_targets =
-            self.unconfirmed().into_iter().filter(|i| may_fork || self.counted_targets(i));
-        let first_in_doubt = self.in_doubt().into_iter().chain(with_targets).map(|i| i.first).min();
+        let shared = self.unconfirmed().into_iter().filter(|i| self.has_other_holders(i));
+        let first_in_doubt = self.in_doubt().into_iter().chain(shared).map(|i| i.first).min();
         let lost_from = match started {
             Epoch(0) => Some(Epoch(1)),
             // An interval that began in a trimmed epoch is recorded with a later one.
@@ -284,6 +311,7 @@ impl Survey<'_> {
             (
                 !is_avoided,
                 has_all || is_partial,
+                if is_partial { self.reach_of_partial(*osd, copy) } else { copy.head },
                 copy.head,
                 !is_partial,
                 is_whole,

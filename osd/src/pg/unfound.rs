@@ -8,9 +8,11 @@
 //! dropped. An OSD that has such an object does not stay the primary, which would begin by overwriting its own copy.
 //!
 //! A copy may be too old to deliver an object, and still have a newer version than the PG. The search then takes that
-//! version and keeps the mark, so that [`Verdict::Revert`] gives up as little as possible.
+//! version and keeps the mark, so that [`Verdict::Revert`] gives up as little as possible. So it
+//! does with a partial import, any of whose objects may lack something.
 
 use super::changed::Pulled;
+use super::doubt::Lack;
 use super::info::{CopyInfo, CopyState};
 use super::log::{Entry, EntryFields, EntryKind, KEPT, PgLog};
 use super::marks::{Mark, Need};
@@ -83,9 +85,14 @@ pub(super) fn fork(local: &mut LocalCopy, history: History, fx: &mut Vec<Effect>
     fx.push(Effect::meta(meta, Token::Nothing));
 }
 
+/// Whether a copy may lack parts of any object.
+fn is_partial(copy: &CopyInfo) -> bool {
+    copy.doubt.is_some_and(|doubt| doubt.lack == Lack::Objects)
+}
+
 /// Whether a copy has every acknowledged write to an unfound object, as far as its info tells.
 fn meets(copy: &CopyInfo, need: &Need) -> bool {
-    copy.head >= need.version || copy.last_started >= need.served
+    !is_partial(copy) && (copy.head >= need.version || copy.last_started >= need.served)
 }
 
 /// The unfound objects of `log` that a copy has, or of which it has a better old version, as far as its info tells.
@@ -95,6 +102,7 @@ fn covered<'a>(log: &'a PgLog, copy: &'a CopyInfo) -> impl Iterator<Item = (&'a 
     needs.filter(move |(_, need)| {
         let is_better = need.fallback.is_some_and(|epoch| copy.last_started >= epoch);
         has_objects && (meets(copy, need) || is_better)
+            || is_partial(copy) && copy.last_started >= need.served
     })
 }
 
@@ -125,7 +133,8 @@ impl Source<'_> {
     pub fn deliver(&self, log: &PgLog, epoch: Epoch) -> Option<PgLog> {
         let (found, older): (BTreeMap<&HObject, Need>, BTreeMap<_, _>) =
             self.found(log).partition(|(_, need)| meets(&self.info, need));
-        let forks: BTreeMap<u32, EVersion> = found.iter().map(|(o, n)| (o.hash, n.fork)).collect();
+        let current = found.iter().chain(older.iter().filter(|_| is_partial(&self.info)));
+        let forks: BTreeMap<u32, EVersion> = current.map(|(o, n)| (o.hash, n.fork)).collect();
         let mut new = self.has_any(log).then(|| log.clone())?;
         let next = |log: &PgLog| EVersion { epoch: epoch.0, version: log.head().version + 1 };
 
@@ -150,7 +159,10 @@ impl Source<'_> {
             new.append(Entry::new(&Mark::Settled.fields(EntryKind::Modify, next(&new), object)));
         }
         for (object, need) in older {
-            new.append(Need { fallback: None, ..need }.mark(EntryKind::Modify, next(&new), object));
+            let fork =
+                if is_partial(&self.info) { need.fork.max(self.log.head()) } else { need.fork };
+            let need = Need { fallback: None, fork, ..need };
+            new.append(need.mark(EntryKind::Modify, next(&new), object));
         }
         new.raise_user_version(self.log.last_user_version());
         Some(new)

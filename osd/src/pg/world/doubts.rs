@@ -83,31 +83,14 @@ fn a_target_that_counts_has_the_write_that_the_only_replica_has_lost() {
 }
 
 #[test]
-fn a_copy_that_misses_objects_has_the_write_that_the_only_witness_has_lost() {
-    let mut cases = 0;
-    for seed in 0..SEEDS {
-        let mut w = World::new(seed, 2);
-        w.crash(2);
-        settle(&mut w, 2);
-        (1..=OBJECTS).for_each(|write_id| w.write(write_id));
-        settle(&mut w, 2);
-        w.restart(2);
-        let written = (1..=OBJECTS).min_by_key(|write_id| object_of(*write_id)).unwrap();
-        while !w.disks[2].objects.contains_key(&object_of(written)) {
-            w.step();
-        }
-
-        w.lose_last_write(written + OBJECTS);
-        let has_write = w.disks[2].objects[&object_of(written)].len() == 2;
-        let state = w.pgs[2].as_ref().unwrap().local.info.state;
-        if has_write && state == CopyState::Recovering {
-            cases += 1;
-            w.replace(1);
-            w.restart(0);
-            w.assert_heals();
-        }
-    }
-    assert!(cases > 0);
+fn a_member_under_repair_has_the_write_that_the_only_witness_has_lost() {
+    let mut w = degraded();
+    let mut fx = Vec::new();
+    w.pgs[1].as_mut().unwrap().local.begin_repair(&object_of(1), &mut fx);
+    w.perform(1, fx);
+    w.lose_last_write(2);
+    (0..3).for_each(|osd| w.restart(osd));
+    w.assert_heals();
 }
 
 #[test]
@@ -177,5 +160,59 @@ fn an_outdated_copy_does_not_replace_one_that_lacks_objects() {
     w.input(1, Input::Verdict { removed: BTreeSet::new(), changed: BTreeMap::new() });
     settle(&mut w, 20);
     assert!(w.is_clean(), "{}", w.shown());
+    assert!(w.disks.iter().all(|disk| disk.objects.contains_key(&object_of(2))));
+}
+
+/// osd.1 was imported in part. osd.2 has its log, and misses the objects of the writes 2 to 12.
+fn partial_beside_target() -> World {
+    let mut w = degraded();
+    (2..=12).for_each(|write_id| w.write(write_id));
+    settle(&mut w, 1);
+    w.restart(2);
+    while w.disks[2].meta.keys().filter(|key| key[0] == b'l').count() < 12 {
+        let is_push = |body: &Body| matches!(body, Body::Push { .. });
+        w.wire.values_mut().for_each(|wire| wire.retain(|(_, body)| !is_push(body)));
+        assert!(w.step(), "{}", w.shown());
+    }
+
+    (0..3).for_each(|osd| w.crash(osd));
+    assert!(!w.disks[2].objects.contains_key(&object_of(2)));
+    w.doubt(1, Lack::Objects);
+    w
+}
+
+#[test]
+fn a_copy_that_lacks_objects_outranks_a_target_and_an_outdated_copy_without_its_log_too() {
+    for has_log in [true, false] {
+        let mut w = partial_beside_target();
+        if !has_log {
+            w.disks[1].meta.retain(|key, _| key == doubt::DOUBT_KEY);
+            let (me, mut fx) = (OsdId(1), Vec::new());
+            Pg::create(ID, me, Instant(1), &w.map, Creation::OverRemains, &mut fx);
+            w.perform(1, fx);
+            w.disks[1] = w.visible(1);
+            w.pending[1].clear();
+        }
+        w.replace(0);
+        (1..3).for_each(|osd| w.restart(osd));
+        settle(&mut w, 3);
+        assert!(w.pgs[1].as_ref().unwrap().awaits_verdict(), "{has_log}: {}", w.shown());
+    }
+}
+
+#[test]
+fn a_copy_that_lacks_objects_gives_its_versions_of_unfound_ones_before_it_is_backfilled() {
+    let mut w = partial_beside_target();
+    let rescued = w.disks[1].clone();
+    (0..2).for_each(|osd| w.replace(osd));
+    w.restart(2);
+    settle(&mut w, 20);
+    assert_eq!(w.primary().unfound().map(|all| all.len()), Some(11), "{}", w.shown());
+
+    w.crash(1);
+    w.disks[1] = rescued;
+    w.restart(1);
+    settle(&mut w, 20);
+    assert_eq!(w.primary().unfound().map(|all| all.len()), Some(11), "{}", w.shown());
     assert!(w.disks.iter().all(|disk| disk.objects.contains_key(&object_of(2))));
 }
