@@ -214,6 +214,9 @@ impl Reads {
             Err(io_error) => {
                 let (object, device_offset) = (request.object.clone(), core.device_offset(place));
                 let checksum = plan.only_checksum();
+                if checksum.is_some() {
+                    core.segments.note_unreadable(place);
+                }
                 error.get_or_insert(ReadError::Io {
                     object,
                     device_offset,

@@ -3,12 +3,14 @@
 //! Places are block numbers from the start of the first segment of the shard's own region. The table
 //! has an entry for every segment of the shard's group; `layout` says where each lies.
 
+mod dead_sectors;
 mod setbacks;
 
 pub(crate) use setbacks::{Candidate, Obstacle};
 
 use crate::holes::Holes;
 use crate::tree::table::Place;
+use dead_sectors::DeadSectors;
 use setbacks::{Setbacks, Standing};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -155,6 +157,7 @@ pub(crate) struct Segments {
     /// segments, so nothing that happens in every turn may look at them all.
     empty: BTreeSet<u32>,
     meta: BTreeSet<u32>,
+    dead_sectors: DeadSectors,
     /// The index in `usable` at which the next choice of victim begins, and the best of the earlier ones.
     window: usize,
     shortlist: Vec<u32>,
@@ -210,6 +213,7 @@ impl Segments {
             blocks: (bytes / crate::format::BLOCK) as u32,
             empty: BTreeSet::new(),
             meta: BTreeSet::new(),
+            dead_sectors: DeadSectors::default(),
             window: 0,
             shortlist: Vec::new(),
             free: VecDeque::new(),
@@ -443,13 +447,18 @@ impl Segments {
     /// segment is about to be freed. One that could not be emptied has damage that new data should not depend on.
     pub fn may_revive(&self, place: u32) -> bool {
         let s = &self.all[self.of(place) as usize];
-        !s.cleaning && s.live > 0 && s.standing == Standing::Sound
+        let is_sound = s.standing == Standing::Sound && !self.dead_sectors.contains(place);
+        !s.cleaning && s.live > 0 && is_sound
+    }
+    pub fn note_unreadable(&mut self, place: u32) {
+        self.dead_sectors.on_failure(place);
     }
     /// Records that `blocks` blocks are about to return to their homes at `place`, in the record `sequence`.
     ///
     /// The segment loses as much of its age as of its dead blocks. So the cleaner leaves it alone while the sweep
     /// keeps it full, but a few returns do not hide what discards and trims have freed.
     pub fn note_return(&mut self, place: u32, blocks: u32, sequence: u64) {
+        self.dead_sectors.on_return(place..place + blocks);
         let (segment, size) = (self.of(place), self.blocks);
         let s = self.get_mut(segment);
         let dead = size.saturating_sub(s.live).max(blocks);

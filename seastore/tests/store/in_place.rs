@@ -247,6 +247,25 @@ fn is_write_in_place(effect: &StoreEffect) -> bool {
 }
 
 #[test]
+fn a_block_returns_only_once_to_a_sector_that_stays_unreadable() {
+    let mut rig = Rig::with_object(1);
+    rig.world.fault = Some(Box::new(|_, effect| is_read(effect)));
+    let read = |rig: &mut Rig| rig.world.read(&name(1), 7 * BLOCK as u64, BLOCK as u64);
+    let Err(ReadError::Io { device_offset: bad, .. }) = read(&mut rig) else { panic!() };
+    rig.world.fault = Some(Box::new(
+        move |_, effect| matches!(effect, StoreEffect::Read { offset, len, .. } if (*offset..offset + *len as u64).contains(&bad)),
+    ));
+
+    let are_readable = [0; 3].map(|_| {
+        rig.overwrite(7);
+        rig.rest();
+        read(&mut rig).is_ok()
+    });
+    assert_eq!((are_readable, rig.rewritten_blocks()), ([false, true, true], 1));
+    rig.verify();
+}
+
+#[test]
 fn an_idle_store_makes_an_object_contiguous_again() {
     let mut rig = Rig::with_object(1);
     let contiguous = rig.requests_of_read();
