@@ -5,7 +5,7 @@ use super::doubt::Lack;
 use super::info::{CopyInfo, CopyState};
 use super::interval::{PastInterval, PastIntervals};
 use super::peering::Peering;
-use super::unfound::History;
+use super::unfound::{History, gives_versions};
 use super::{LEASE, LocalCopy, MapView};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -224,23 +224,21 @@ impl Survey<'_> {
             || !self.local.info.mapping.is_erasure_coded() && self.copies().iter().any(is_in_repair)
     }
 
-    /// The newest version that a copy which lacks unknown objects stands for. Its own log may be
-    /// lost, but it has the writes of the last interval that it has served.
-    fn reach_of_partial(self, osd: OsdId, copy: &CopyInfo) -> EVersion {
-        let started = self.knowledge().started;
-        // A copy that has lost its info too is known only by the maps.
-        let has_served = |interval: &PastInterval| match copy.last_started {
-            Epoch(0) => interval.acting.contains(&osd),
-            own => own == started && interval.first <= own,
+    /// The newest version that a copy which lacks unknown objects stands for. If its log is lost,
+    /// that is the end of the last interval that it has served, unless another copy has that log.
+    fn reach_of_partial(self, copy: &CopyInfo) -> EVersion {
+        let started = copy.last_started;
+        let has_log = |(_, other): &(OsdId, CopyInfo)| {
+            other.state != CopyState::Incomplete
+                && (other.last_started >= started || other.head.epoch >= started.0)
         };
-        let knows_its_gaps = |(_, other): &(OsdId, CopyInfo)| {
-            other.state != CopyState::Incomplete && other.last_started == copy.last_started
-        };
-        let last = self.in_doubt().into_iter().filter(has_served).map(|i| i.last).max();
-        let is_best = copy.last_started == Epoch(0) || !self.copies().iter().any(knows_its_gaps);
-        let reach =
-            last.filter(|_| is_best).map(|last| EVersion { epoch: last.0, version: u64::MAX });
-        copy.head.max(reach.unwrap_or_default())
+        if copy.tail != copy.head || self.copies().iter().any(has_log) {
+            return copy.head;
+        }
+
+        let served = self.in_doubt().into_iter().filter(|interval| interval.first <= started);
+        let ends = served.map(|interval| EVersion { epoch: interval.last.0, version: u64::MAX });
+        ends.fold(copy.head, Ord::max)
     }
 
     /// The recovery targets that alone may have acknowledged writes, because the acting set that they completed has lost
@@ -311,7 +309,7 @@ impl Survey<'_> {
             (
                 !is_avoided,
                 has_all || is_partial,
-                if is_partial { self.reach_of_partial(*osd, copy) } else { copy.head },
+                if is_partial { self.reach_of_partial(copy) } else { copy.head },
                 copy.head,
                 !is_partial,
                 is_whole,
@@ -353,11 +351,14 @@ impl Survey<'_> {
     /// Whether a member of an interval in doubt has lost its log. Its objects may be intact, and a backfill would
     /// overwrite them.
     pub(super) fn has_damaged_witness(self) -> bool {
-        let in_doubt = self.in_doubt();
-        let has_lost_log = |(osd, copy): &(OsdId, CopyInfo)| {
-            copy.state == CopyState::Incomplete && in_doubt.iter().any(|i| i.acting.contains(osd))
+        let (in_doubt, irreplaceable) = (self.in_doubt(), self.irreplaceable());
+        let is_damaged = |(osd, copy): &(OsdId, CopyInfo)| {
+            let has_lost_log = copy.state == CopyState::Incomplete
+                && in_doubt.iter().any(|i| i.acting.contains(osd));
+            (has_lost_log || irreplaceable.contains(osd))
+                && !gives_versions(copy, self.last_followed())
         };
-        self.copies().iter().any(has_lost_log) || !self.irreplaceable().is_empty()
+        self.copies().iter().any(is_damaged)
     }
 
     /// The time at which the read leases have expired of those members of earlier intervals that have not replied.

@@ -90,6 +90,12 @@ fn is_partial(copy: &CopyInfo) -> bool {
     copy.doubt.is_some_and(|doubt| doubt.lack == Lack::Objects)
 }
 
+/// Whether the search takes the objects of a partial copy, if they were last written in the
+/// interval that began with `served`.
+pub(super) fn gives_versions(copy: &CopyInfo, served: Epoch) -> bool {
+    is_partial(copy) && copy.last_started >= served
+}
+
 /// Whether a copy has every acknowledged write to an unfound object, as far as its info tells.
 fn meets(copy: &CopyInfo, need: &Need) -> bool {
     !is_partial(copy) && (copy.head >= need.version || copy.last_started >= need.served)
@@ -101,8 +107,7 @@ fn covered<'a>(log: &'a PgLog, copy: &'a CopyInfo) -> impl Iterator<Item = (&'a 
     let needs = log.marks().iter().filter_map(|(object, _)| Some((object, log.need_of(object)?)));
     needs.filter(move |(_, need)| {
         let is_better = need.fallback.is_some_and(|epoch| copy.last_started >= epoch);
-        has_objects && (meets(copy, need) || is_better)
-            || is_partial(copy) && copy.last_started >= need.served
+        has_objects && (meets(copy, need) || is_better) || gives_versions(copy, need.served)
     })
 }
 

@@ -182,37 +182,38 @@ fn partial_beside_target() -> World {
 }
 
 #[test]
-fn a_copy_that_lacks_objects_outranks_a_target_and_an_outdated_copy_without_its_log_too() {
-    for has_log in [true, false] {
-        let mut w = partial_beside_target();
-        if !has_log {
-            w.disks[1].meta.retain(|key, _| key == doubt::DOUBT_KEY);
-            let (me, mut fx) = (OsdId(1), Vec::new());
-            Pg::create(ID, me, Instant(1), &w.map, Creation::OverRemains, &mut fx);
-            w.perform(1, fx);
-            w.disks[1] = w.visible(1);
-            w.pending[1].clear();
-        }
-        w.replace(0);
-        (1..3).for_each(|osd| w.restart(osd));
-        settle(&mut w, 3);
-        assert!(w.pgs[1].as_ref().unwrap().awaits_verdict(), "{has_log}: {}", w.shown());
-    }
+fn a_copy_without_its_log_outranks_an_outdated_one() {
+    let mut w = degraded();
+    w.write(2);
+    settle(&mut w, 1);
+    (0..2).for_each(|osd| w.crash(osd));
+    w.doubt(1, Lack::Objects);
+    w.replace(0);
+    (1..3).for_each(|osd| w.restart(osd));
+    let local = &mut w.pgs[1].as_mut().unwrap().local;
+    local.log = PgLog::new(local.log.get(1).unwrap().version);
+
+    settle(&mut w, 3);
+    assert!(w.pgs[1].as_ref().unwrap().awaits_verdict(), "{}", w.shown());
 }
 
 #[test]
 fn a_copy_that_lacks_objects_gives_its_versions_of_unfound_ones_before_it_is_backfilled() {
-    let mut w = partial_beside_target();
-    let rescued = w.disks[1].clone();
-    (0..2).for_each(|osd| w.replace(osd));
-    w.restart(2);
-    settle(&mut w, 20);
-    assert_eq!(w.primary().unfound().map(|all| all.len()), Some(11), "{}", w.shown());
+    for is_late in [true, false] {
+        let mut w = partial_beside_target();
+        let rescued = w.disks[1].clone();
+        w.replace(0);
+        w.restart(2);
+        if is_late {
+            w.replace(1);
+            settle(&mut w, 20);
+            w.crash(1);
+            w.disks[1] = rescued;
+        }
 
-    w.crash(1);
-    w.disks[1] = rescued;
-    w.restart(1);
-    settle(&mut w, 20);
-    assert_eq!(w.primary().unfound().map(|all| all.len()), Some(11), "{}", w.shown());
-    assert!(w.disks.iter().all(|disk| disk.objects.contains_key(&object_of(2))));
+        w.restart(1);
+        settle(&mut w, 20);
+        assert_eq!(w.primary().unfound().map(|all| all.len()), Some(11), "{}", w.shown());
+        assert!(w.disks.iter().all(|disk| disk.objects.contains_key(&object_of(2))));
+    }
 }
