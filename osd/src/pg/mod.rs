@@ -788,8 +788,19 @@ impl Pg {
         } else {
             Role::Primary(Primary::Peering(Box::default()))
         };
+        if view.booted() {
+            self.report_if_stray(fx);
+        }
         self.ask_monitor(fx);
         self.poll(now, view, fx);
+    }
+
+    /// A stray may have a block that no replica can read, so each primary learns of it at once.
+    fn report_if_stray(&self, fx: &mut Vec<Effect>) {
+        if self.is_stray() {
+            let info = Some(self.local.copy_info().into());
+            self.local.send_primary(Body::Info { info }, fx);
+        }
     }
 
     fn note_alive(&mut self, view: &dyn MapView) {

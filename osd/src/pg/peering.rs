@@ -886,10 +886,7 @@ impl Pg {
     /// Repeats the requests that have had no reply, and does the PG's other periodic work.
     pub(super) fn on_tick(&mut self, now: Instant, view: &dyn MapView, fx: &mut Vec<Effect>) {
         let me = self.local.me;
-        if self.is_stray() {
-            let info = Some(self.local.copy_info().into());
-            self.local.send_primary(Body::Info { info }, fx);
-        }
+        self.report_if_stray(fx);
         self.ask_monitor(fx);
         self.publish_complete(fx);
         if self.is_active() {

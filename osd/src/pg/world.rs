@@ -747,6 +747,18 @@ fn an_empty_disk_does_not_answer_for_its_predecessor() {
 }
 
 #[test]
+fn a_stray_reports_to_each_new_primary_at_once() {
+    let mut w = World::new(1, 2);
+    let (mut stray, mut fx) = (w.pgs[2].take().unwrap(), Vec::new());
+    w.remap();
+    stray.handle(Instant(1), &w.map, Input::Map { gap: false }, &mut fx);
+    let is_report = |effect: &Effect| {
+        matches!(effect, Effect::Send { to: OsdId(0), body: Body::Info { info: Some(_) } })
+    };
+    assert!(fx.iter().any(is_report));
+}
+
+#[test]
 fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
     let mut w = World::new(1, 2);
     let (mut stray, mut fx) = (w.pgs[2].take().unwrap(), Vec::new());

@@ -45,12 +45,14 @@ pub struct Repair {
     pub rewritten: usize,
     /// The parts that no copy has delivered, in order.
     pub lost: Vec<Lost>,
+    /// Those that have not been waited for. It is `None` if all are.
+    left: Option<Vec<Bad>>,
 }
 
 impl Repair {
     pub fn new(task: &PgTask, object: &HObject) -> Self {
         let (task, object) = (task.clone(), object.clone());
-        Self { task, object, rewritten: 0, lost: Vec::new() }
+        Self { task, object, rewritten: 0, lost: Vec::new(), left: None }
     }
 
     /// Returns the data of `range`, with zeros for [lost](Self::lost) blocks.
@@ -108,8 +110,10 @@ impl Repair {
         self.salvage(vec![part_of(key)]).await.map(drop)
     }
 
-    /// Checks all values and stored blocks of the object.
-    pub async fn check_all(&mut self) -> Result<(), ReadError> {
+    /// Checks all values and stored blocks of the object, and fails if one stays bad. That gives
+    /// nothing up, so it waits for no error to pass.
+    pub async fn check_all(mut self) -> Result<(), ReadError> {
+        self.left = Some(Vec::new());
         self.check_values().await?;
 
         let object = self.object.clone();
@@ -124,7 +128,7 @@ impl Repair {
                 self.read_piece(start..range.end.min(start + PIECE_BYTES)).await?;
             }
         }
-        Ok(())
+        self.left.into_iter().flatten().next().map_or(Ok(()), |bad| Err(bad.error))
     }
 
     /// Gets each part from the local device or another copy, or else the proof that it is lost.
@@ -137,13 +141,20 @@ impl Repair {
                 return Ok(contents);
             }
 
-            let fetched = fetch.run(&info, &mut bad).await;
+            let mut fetched = fetch.run(&info, &mut bad).await;
+            // Readers leave a block alone that has just been rewritten, but a check must mend it.
+            for part in fetched.contents.keys().filter(|_| self.left.is_some()) {
+                fetched.sources.entry(part.clone()).or_default();
+            }
             self.rewritten += rewrite::store(&self.task, &self.object, &info, &fetched).await;
             contents.extend(fetched.contents);
 
             // A write during the fetch has made the others' versions look wrong.
             let is_overtaken = info_of(&self.task, &self.object).await? != info;
             let outlook = if is_overtaken { Outlook::Unanswered } else { fetched.outlook };
+            if let Some(left) = self.left.as_mut().filter(|_| outlook != Outlook::Unanswered) {
+                left.append(&mut bad);
+            }
             parts = self.await_next_try(bad, outlook).await;
         }
     }

@@ -9,7 +9,7 @@ use crate::context::{PgContext, PgTask};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Excerpt, Part, Wanted};
 use seastore::{Miss, ReadError};
-use types::{DecodeError, HObject, OsdId};
+use types::{DecodeError, HObject, OsdId, SnapId};
 
 pub fn on_fetch(cx: &mut PgContext<'_>, from: OsdId, object: HObject, wanted: Wanted) {
     let is_block = |part: &Part| matches!(part, Part::Block(offset) if offset % BLOCK == 0);
@@ -44,24 +44,27 @@ async fn read(
     excerpt: &mut Excerpt,
 ) -> Result<(), ReadError> {
     let own = object.clone();
-    let (info, parts) = task
+    let (info, source, parts) = task
         .look_up(move |cx| {
+            // A copy from before a clone was made has its blocks in the head. Their hashes prove them.
+            let snap = if cx.store.exists(&own)? { own.snap } else { SnapId::HEAD };
+            let source = HObject { snap, ..own.clone() };
             let mut stored = Vec::new();
             for part in &parts {
                 // In an erasure-coded pool a hole may stand for data that have been encoded.
                 let is_unknown = match part {
                     Part::Block(offset) if cx.pg.mapping().is_erasure_coded() => {
-                        cx.store.allocated_bytes(&own, *offset, BLOCK)? == 0
+                        cx.store.allocated_bytes(&source, *offset, BLOCK)? == 0
                     }
                     _ => false,
                 };
                 stored.extend((!is_unknown).then(|| part.clone()));
             }
-            Ok((vouched_info(cx, &own)?, stored))
+            Ok((vouched_info(cx, &own)?, source, stored))
         })
         .await?;
 
-    let results = join(parts.iter().map(|part| read_part(task, object, part)), READS_MAX).await;
+    let results = join(parts.iter().map(|part| read_part(task, &source, part)), READS_MAX).await;
     let mut is_damaged = false;
     for (part, result) in parts.into_iter().zip(results) {
         match result {
@@ -77,7 +80,7 @@ async fn read(
     let object = object.clone();
     let later = task.look_up(move |cx| {
         if is_damaged && cx.pg.mapping().contains(cx.me) {
-            cx.hints.add_suspect(cx.store, &object);
+            cx.hints.add_suspect(cx.store, &source);
         }
         vouched_info(cx, &object)
     });

@@ -80,11 +80,7 @@ async fn apply(
         return pull::replace(task, object, sources, trust).await;
     }
 
-    let mut repair = Repair::new(task, object);
-    let error = repair.check_all().await.err();
-    let Some(error) = error.as_ref().or(repair.lost.first().map(|lost| &lost.error)) else {
-        return true;
-    };
+    let Err(error) = Repair::new(task, object).check_all().await else { return true };
     task.alarm(format!("no other replica has sent what {object} lacks: {error}")).await;
     false
 }

@@ -35,6 +35,12 @@ impl World {
         self.shard.submit_raw(ops.into());
         self.settle();
     }
+
+    fn clone_x_to(&mut self, snap: SnapId) {
+        let clone = TxnOp::Clone { o: Rc::new(x_at(HEAD)), to: Rc::new(x_at(snap)) };
+        self.shard.submit_raw(vec![clone].into());
+        self.settle();
+    }
 }
 
 impl Group {
@@ -361,6 +367,26 @@ fn a_scrub_has_only_the_bad_blocks_of_each_copy_fetched() {
         assert_eq!((group.moved, group.stored_bytes()), (bad.len() * BLOCK, before));
         group.assert_copies(&x_at(HEAD), &expected);
     }
+}
+
+#[test]
+fn a_scrub_keeps_no_write_waiting_for_a_block_that_no_copy_can_read() {
+    let mut group = Group::with_x(3);
+    group.osds.iter_mut().for_each(|w| w.kill_sector(103));
+    group.repair(x_at(HEAD), &[shard_error::READ; 3]);
+    assert!(group.run(Op::write(0, blocks(1, 1))).is_ok());
+    assert_eq!((group.is_repairing(), group.ticks), (false, 0));
+}
+
+#[test]
+fn a_copy_without_a_clone_supplies_its_block_from_the_head() {
+    let mut group = Group::with_x(2);
+    group.osds[0].clone_x_to(SnapId(4));
+    group.osds[0].rot(103);
+
+    group.repair(x_at(SnapId(4)), &[shard_error::READ]);
+    group.exchange();
+    assert_eq!(group.osds[0].stored_data(&x_at(SnapId(4))), Some(blocks(100, 8)));
 }
 
 #[test]
