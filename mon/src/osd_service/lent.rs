@@ -142,9 +142,11 @@ impl OsdService {
             .iter()
             .filter(|(_, entry)| PgTemp::decode(entry).held.is_empty())
             .filter(|(pg, osds)| {
-                !map.pools.contains_key(&pg.pool)
-                    || !osds.iter().any(alive)
-                    || placer.mapping(**pg).up == **osds
+                let Some(pool) = map.pools.get(&pg.pool) else { return true };
+                let up = placer.mapping(**pg).up;
+                // The primary of an erasure-coded PG takes this for no entry, and never gives it back.
+                let is_log_of_up = pool.log_osds(&up).eq(osds.iter().copied());
+                !osds.iter().any(alive) || up == **osds || is_log_of_up
             })
             .map(|(pg, _)| *pg)
             .collect();

@@ -197,6 +197,21 @@ fn a_former_holder_of_chunks_is_needed_until_the_pg_is_clean_again() {
 }
 
 #[test]
+fn a_pg_temp_that_only_repeats_the_log_positions_is_forgotten() {
+    let mut c = Cluster::with_pool(7, 1);
+    let pg = PgId { pool: POOL, seed: 0 };
+    let up = c.map().pg_to_up_acting(pg).up;
+    let log = Vec::from_iter(c.map().pools[&POOL].log_osds(&up).map(|osd| OsdId(osd as u32)));
+    let request = PgTemp { osd: log[0], epoch: c.map().epoch, pgs: vec![(pg, log.clone())] };
+    c.world.send(c.osds[log[0].0 as usize], request.into_message(0));
+    c.world.run();
+    assert!(!c.map().pg_temp.is_empty());
+
+    c.world.after(std::time::Duration::from_secs(2));
+    assert!(c.map().pg_temp.is_empty());
+}
+
+#[test]
 fn df_counts_one_and_a_half_bytes_for_each_byte() {
     let mut c = Cluster::with_pool(6, 1);
     report(&mut c.world, &c.osds, |stat| (stat.sum.num_bytes, stat.stored_bytes) = (4000, 4000));
