@@ -60,6 +60,8 @@ pub struct Client {
     /// The number of the newest write.
     stamp: u64,
     next_step: Instant,
+    /// When the next batch will have waited for [`SLOW`], so that a task can begin in its place.
+    next_slow: Instant,
 }
 
 impl Client {
@@ -78,6 +80,7 @@ impl Client {
             closed: 0,
             stamp: 0,
             next_step: Instant::ZERO,
+            next_slow: Instant::NEVER,
         };
         cluster.add_client_node("client", client);
         model
@@ -259,6 +262,12 @@ impl Client {
         for (index, object) in with_tasks.take(free) {
             self.begin_task(now, pool, index, object, fx);
         }
+
+        let has_tasks = model.objects.iter().any(|object| object.task.is_some());
+        let slow =
+            model.objects.iter().filter_map(|object| Some(object.batch.first()?.began + SLOW));
+        self.next_slow =
+            slow.filter(|at| has_tasks && *at > now.mono).fold(Instant::NEVER, Ord::min);
     }
 
     fn send(&mut self, now: Now, pool: PoolId, place: Place, object: &mut Object, fx: &mut Fx) {
@@ -341,9 +350,7 @@ impl Node for Client {
     }
 
     fn next_deadline(&self) -> Instant {
-        self.delayed
-            .values()
-            .copied()
-            .fold(self.client.next_deadline().min(self.next_step), Ord::min)
+        let own = self.delayed.values().copied().chain([self.next_step, self.next_slow]);
+        own.fold(self.client.next_deadline(), Ord::min)
     }
 }

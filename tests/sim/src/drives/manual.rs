@@ -211,6 +211,13 @@ impl Trial<'_> {
                 self.cluster.world.coverage.note(Rare::UnfoundGivenUp);
             }
 
+            // The best copy of a PG that is down may not know which objects it lacks.
+            if pg.is(pg_state::DOWN) {
+                let mut objects = self.objects_of(pg.id);
+                objects.retain(|object| self.oracle.ledger.allows_loss(*object));
+                objects.into_iter().for_each(|object| self.give_up(object, "may be missing"));
+            }
+
             let verdict = *self.cluster.world.chance.pick(&["delete", "revert"]);
             // A stripe that is unfound has no older version.
             let is_of_stripes = self.plan.erasure.is_some() && !pg.is(pg_state::DOWN);
@@ -218,12 +225,6 @@ impl Trial<'_> {
             let mark = json!({ "prefix": "mark_unfound_lost", "pgid": pgid, "mulcmd": verdict });
             let status = tell(&mut self.cluster, primary, mark).map(|reply| reply.status);
             self.note(&format!("pg {pgid} mark_unfound_lost {verdict}: {status:?}"));
-            // The best copy of a PG that is down may not know which objects it lacks.
-            if pg.is(pg_state::DOWN) && self.plan.erasure.is_none() {
-                let mut objects = self.objects_of(pg.id);
-                objects.retain(|object| self.oracle.ledger.allows_loss(*object));
-                objects.into_iter().for_each(|object| self.give_up(object, "may be missing"));
-            }
             self.settle();
         }
         Ok(())

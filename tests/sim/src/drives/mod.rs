@@ -122,7 +122,17 @@ pub(crate) fn run(seed: u64, log: LogLevel, plan: &Plan, drives: &Drives) -> Out
         Ok(()) => {
             let disks = cluster.disks_after_crash(seed);
             let disks = Vec::from_iter(disks.iter().map(|(osd, disk)| (*osd, disk)));
-            failures.extend(stores::check(&disks, Some(&BTreeSet::new())));
+            // A zone cannot be overwritten, so a bad anchor stays until its zone is reset.
+            let is_excused = |finding: &String| {
+                let is_harmed_zoned = |(osd, disk): &(OsdId, &crate::disk::Disk)| {
+                    finding.starts_with(&format!("osd.{osd} "))
+                        && disk.traits().is_some()
+                        && oracle.ledger.has_lasting_harm(osd.0)
+                };
+                finding.contains("checkpoint anchor") && disks.iter().any(is_harmed_zoned)
+            };
+            let findings = stores::check(&disks, Some(&BTreeSet::new()));
+            failures.extend(findings.into_iter().filter(|finding| !is_excused(finding)));
         }
         Err(failure) => failures.extend([failure].into_iter().chain(cluster.unclean())),
     }
@@ -310,7 +320,10 @@ impl Trial<'_> {
 
     /// Checks the second and the third rule. The oracle judges the errors.
     fn read_without_operator(&mut self) -> Checked {
-        self.read_all();
+        // Requests for one object take turns, and each lost block gets its own time to come back.
+        if !self.read_all() && self.health()?.has("PG_DAMAGED") {
+            self.finish_tasks();
+        }
         if !self.is_no_sound_osd_named()? {
             return Err(format!(
                 "health names an OSD whose faults have passed: {}",
@@ -321,8 +334,9 @@ impl Trial<'_> {
             let is_back = self.settle() && self.oracle.model.borrow().waiting().is_empty();
             if !is_back {
                 let (health, pgs) = (self.health()?, status::summary(&self.cluster));
+                let waiting = self.oracle.model.borrow().waiting();
                 return Err(format!(
-                    "all faults have passed, and the cluster is not back: {health}{pgs}"
+                    "all faults have passed, and the cluster is not back: {health}{pgs}; objects {waiting:?} wait"
                 ));
             }
             self.cluster.world.coverage.note(Rare::DrivesRecovered);
@@ -339,6 +353,8 @@ impl Trial<'_> {
             let needs_absent_osd = self.oracle.ledger.allows_error(object, &(0..usize::MAX));
             let is_named = health.names(pg, mapping.named_osds())
                 || needs_absent_osd && health.has("OSD_DOWN")
+                // Requests for an inactive PG use up the client's shrunk limit.
+                || self.plan.shrinks_bounds && health.has("PG_AVAILABILITY")
                 || self.plan.habits.full
                     && (health.has("OSD_FULL") || health.has("OSD_BACKFILLFULL"))
                 || health.has("OBJECT_UNFOUND")

@@ -179,7 +179,8 @@ impl Object {
 
     /// All replicas have all its writes.
     pub fn on_clean(&mut self) {
-        self.was_absent = self.possible.contains(&None);
+        self.was_absent =
+            self.possible.contains(&None) || self.was_absent && self.loss != Loss::None;
     }
 
     pub fn give_up(&mut self, loss: Loss) {

@@ -129,6 +129,8 @@ impl Plan {
             (self.disk_bytes, self.zoned_one_in) = (49 << 20, u64::MAX);
         }
         self.habits.full = chance.once_in(5);
+        // The one client has to send removals while its writes wait for space.
+        self.shrinks_bounds &= !self.habits.full;
         self.faults = OTHER_FAULTS.into_iter().filter(|_| chance.once_in(2)).collect();
         self.calm_ms_max = *chance.pick(&[600, 1_200, 2_400]);
 
