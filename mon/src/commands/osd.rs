@@ -290,6 +290,7 @@ fn lost(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     if cx.services.osd.view().is_up(osd) {
         return Err(Failure::new(errno::EBUSY, format!("osd.{osd} is not down")));
     }
+    crate::served::on_osd_given_up(&mut cx.services.osd, &cx.services.stats, osd);
     let map = cx.services.osd.edit();
     let info = &mut map.info[osd.0 as usize];
     info.lost_at = info.down_at;

@@ -246,6 +246,7 @@ fn create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 /// Takes an OSD out of the map. It is down.
 fn forget(cx: &mut Cx<'_>, osd: OsdId) {
+    served::on_osd_given_up(&mut cx.services.osd, &cx.services.stats, osd);
     let map = cx.services.osd.edit();
     let i = osd.0 as usize;
     map.state[i] = 0;
@@ -329,6 +330,7 @@ fn destroy(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     not_up(cx, osd)?;
     remove_secrets(cx, osd);
+    served::on_osd_given_up(&mut cx.services.osd, &cx.services.stats, osd);
     let map = cx.services.osd.edit();
     map.state[osd.0 as usize] |= osd_state::DESTROYED;
     map.uuid[osd.0 as usize] = Fsid::default();

@@ -242,6 +242,21 @@ fn the_map_says_that_a_pg_has_served_until_it_is_lost_and_given_up() {
 }
 
 #[test]
+fn a_pg_without_a_report_counts_as_served_when_its_last_osd_is_given_up() {
+    for verb in ["lost", "destroy", "purge"] {
+        for (down, is_served) in [(1, false), (3, true)] {
+            let (mut w, admin, _) = cluster(3, 3);
+            (0..down).for_each(|osd| assert_eq!(ask(&mut w, admin, "down", OsdId(osd)), 0));
+            let order = format!(r#"{{"prefix":"osd {verb}","id":0,"yes_i_really_mean_it":true}}"#);
+            assert_eq!(w.command(admin, &order).0, 0);
+
+            let pool = &w.monitor().services().osd.map().pools[&PG.pool];
+            assert_eq!(maps::served::Served::of(pool).is_some(), is_served, "{verb}");
+        }
+    }
+}
+
+#[test]
 fn osd_rm_removes_all_or_none_and_purge_new_spares_osds_that_have_booted() {
     let (mut w, admin, _) = cluster(4, 3);
     assert_eq!(ask(&mut w, admin, "down", OsdId(0)), 0);
