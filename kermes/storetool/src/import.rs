@@ -15,6 +15,7 @@ use osd::backend::erasure::chunk_of;
 use osd::misplaced::StoredPg;
 use osd::ops::layout::STRIPE_BYTES_MAX;
 use osd::pg::doubt::{self, Doubt, Lack};
+use osd::pg::log_key;
 use osd::pg::meta_object;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
@@ -181,6 +182,8 @@ struct Import<'a> {
     previous: Option<ObjectName>,
     /// The export has left out objects, xattrs or omap keys.
     is_partial: bool,
+    /// Those keys may be the end of the PG's log.
+    has_lost_log: bool,
     ops: Vec<TxnOp>,
     ops_bytes: usize,
     objects: u64,
@@ -202,6 +205,7 @@ impl<'a> Import<'a> {
             object: None,
             previous: None,
             is_partial: false,
+            has_lost_log: false,
             ops: Vec::new(),
             ops_bytes: 0,
             objects: 0,
@@ -404,7 +408,13 @@ impl<'a> Import<'a> {
             Frame::Lost(Lost::Data { offset, len }) => {
                 self.push(TxnOp::Lose { o: to()?, offset, len, known: None }, len as usize)?;
             }
-            Frame::Lost(Lost::Objects | Lost::Xattrs | Lost::Omap) => self.is_partial = true,
+            Frame::Lost(Lost::Objects | Lost::Xattrs) => self.is_partial = true,
+            Frame::Lost(Lost::Omap) => {
+                self.is_partial = true;
+                self.has_lost_log |= self.pg.is_some_and(|(pg, _)| {
+                    self.object.as_ref().is_some_and(|(_, name)| **name == meta_object(pg))
+                });
+            }
             Frame::Lost(Lost::Chunks) => {}
             Frame::Begin(_) | Frame::End { .. } => bail!("a part is at a wrong place"),
         }
@@ -422,6 +432,11 @@ impl<'a> Import<'a> {
             if self.is_partial {
                 let pairs = vec![doubt::stored(Doubt::undated(Lack::Objects))];
                 self.push(TxnOp::OmapSet { o: meta_object(pg).into(), pairs }, 64)?;
+            }
+            // With the start of its log, the copy would pass for as old as an outdated one.
+            if self.has_lost_log {
+                let (o, first, last) = (meta_object(pg).into(), log_key(0), log_key(u64::MAX));
+                self.push(TxnOp::OmapRemoveRange { o, first, last }, 64)?;
             }
             self.push(TxnOp::CreateCollection { pg, bits }, 64)?;
         }

@@ -146,6 +146,38 @@ fn lack_of(store: &DeviceArgs) -> Option<Lack> {
     with_writer(store, |writer| writer.shard(0).look(read)).unwrap()
 }
 
+/// Copies an export of one object, and says that `lost` was left out of that.
+fn with_loss(whole: &Path, partial: &Path, lost: Lost) {
+    let mut frames = Frames::new(File::open(whole).unwrap()).unwrap();
+    let mut out = crate::file::Writer::new(File::create(partial).unwrap()).unwrap();
+    out.put(&Frame::Begin(frames.begin().unwrap())).unwrap();
+    let mut frame = frames.next().unwrap();
+    while frame != Frame::ObjectEnd {
+        out.put(&std::mem::replace(&mut frame, frames.next().unwrap())).unwrap();
+    }
+    let rest = [Frame::Lost(lost), frame, Frame::End { objects: 1 }];
+    rest.iter().for_each(|frame| out.put(frame).unwrap());
+    out.finish().unwrap();
+}
+
+#[test]
+fn a_log_that_may_lack_its_end_is_not_imported() {
+    let scratch = Scratch::new("import-log");
+    let (meta, key) = (meta_object(PG), log_key(7));
+    let entry =
+        TxnOp::OmapSet { o: meta.clone().into(), pairs: vec![(key.clone(), "entry".into())] };
+    let whole = file_of(&scratch, vec![entry]);
+    let (target, partial) =
+        (empty_store(&scratch, "target", 32 * MIB), whole.with_extension("part"));
+
+    for (lost, has_log) in [(Lost::Xattrs, true), (Lost::Omap, false)] {
+        with_loss(&whole, &partial, lost);
+        import(&target, &partial, true).unwrap();
+        let read = |store: &seastore::Store| Ok(store.omap_get(&meta, &key)?.is_some());
+        assert_eq!(with_writer(&target, |writer| writer.shard(0).look(read)).unwrap(), has_log);
+    }
+}
+
 #[test]
 fn a_copy_that_is_imported_without_some_objects_or_keys_says_so() {
     let scratch = Scratch::new("import-partial");
@@ -160,17 +192,7 @@ fn a_copy_that_is_imported_without_some_objects_or_keys_says_so() {
         (Lost::Chunks, None),
     ];
     for (lost, lack) in cases {
-        let mut frames = Frames::new(File::open(&whole).unwrap()).unwrap();
-        let mut out = crate::file::Writer::new(File::create(&partial).unwrap()).unwrap();
-        out.put(&Frame::Begin(frames.begin().unwrap())).unwrap();
-        let mut frame = frames.next().unwrap();
-        while frame != Frame::ObjectEnd {
-            out.put(&std::mem::replace(&mut frame, frames.next().unwrap())).unwrap();
-        }
-        let rest = [Frame::Lost(lost.clone()), frame, Frame::End { objects: 1 }];
-        rest.iter().for_each(|frame| out.put(frame).unwrap());
-        out.finish().unwrap();
-
+        with_loss(&whole, &partial, lost.clone());
         import(&target, &partial, true).unwrap();
         assert_eq!(lack_of(&target), lack, "{lost:?}");
     }
