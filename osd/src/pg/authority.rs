@@ -293,6 +293,14 @@ impl Survey<'_> {
             }
             _ => first_in_doubt,
         };
+        // If no interval is lost, the other witnesses have every acknowledged write, so a damaged
+        // one can be avoided. A single one that is in doubt may not.
+        let others = copies
+            .iter()
+            .filter(|(osd, copy)| damaged != Some(*osd) && is_whole_since(copy, started));
+        let doubts = Vec::from_iter(others.map(|(_, copy)| copy.doubt));
+        let is_enough = lost_from.is_none() && usual.is_some() && !matches!(doubts[..], [Some(_)]);
+
         let irreplaceable = self.irreplaceable();
         let counts = |copy: &CopyInfo| {
             let is_newer = lost_from.is_some_and(|first| copy.head.epoch >= first.0);
@@ -303,8 +311,6 @@ impl Survey<'_> {
             let has_all = copy.state != CopyState::Incomplete && copy.head.version > 0;
             let is_partial = irreplaceable.contains(osd);
             let is_whole = copy.state == CopyState::Complete;
-            // If no interval is lost, each candidate has every acknowledged write, so a damaged one can be avoided.
-            let is_enough = lost_from.is_none() && usual.is_some();
             let is_avoided = is_enough && damaged == Some(*osd);
             (
                 !is_avoided,

@@ -94,6 +94,22 @@ fn a_member_under_repair_has_the_write_that_the_only_witness_has_lost() {
 }
 
 #[test]
+fn a_copy_with_a_bad_block_does_not_give_way_to_one_that_may_have_lost_its_last_write() {
+    let mut w = degraded();
+    w.lose_last_write(2);
+    w.damaged = Some(1);
+    (0..2).for_each(|osd| w.restart(osd));
+    while w.pgs.iter().flatten().all(|pg| pg.damaged.is_none()) {
+        assert!(w.step(), "{}", w.shown());
+    }
+
+    w.damaged = None;
+    settle(&mut w, 12);
+    assert!(w.primary().is_active(), "{}", w.shown());
+    assert!((0..2).all(|osd| w.visible(osd).objects.contains_key(&object_of(2))));
+}
+
+#[test]
 fn a_power_cut_that_tears_every_journal_needs_only_two_of_three_back() {
     for seed in 0..SEEDS {
         let mut w = World::new(seed, 2);
