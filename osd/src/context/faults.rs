@@ -21,6 +21,9 @@ const LOST_MAX: Bound = Bound { name: "osd.remembered_faults", value: 16_384, le
 /// The most rewritten blocks whose contents are kept.
 const REWRITTEN_MAX: Bound = Bound { name: "osd.rewritten_blocks", value: 1024, least: 1 };
 
+/// Wrong contents last once they have been read this often, which takes 3 s.
+const MISREADS_MAX: u8 = 3;
+
 /// The shortest pause between two tries.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
@@ -29,6 +32,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 pub enum Outlook {
     /// Every copy has wrong contents, or none.
     Final,
+    /// The same, but the loss would be stored, and a device may misread for a moment.
+    MayBeMisread,
     /// A device has refused a read, or a copy is away.
     MayPass,
     /// A copy has not said yet what it has.
@@ -109,7 +114,11 @@ impl Faults {
             backoff.fail(Some(now));
         }
 
-        let is_lost = backoff.is_lasting() && outlook == Outlook::MayPass;
+        let is_lost = match outlook {
+            Outlook::Final | Outlook::MayBeMisread => backoff.failures() >= MISREADS_MAX,
+            Outlook::MayPass => backoff.is_lasting(),
+            Outlook::Unanswered => false,
+        };
         if !is_lost || !LOST_MAX.is_reached_by(self.faults.len()) {
             self.faults.insert(key, Fault { backoff, checksum, tried_at: now });
         }
@@ -186,6 +195,13 @@ mod tests {
         assert!(is_lost(faults, 75, bad(0, 7), Outlook::MayPass));
         assert!(!is_lost(faults, 135, bad(0, 7), Outlook::MayPass), "it is forgotten");
         assert!(is_lost(faults, 135, bad(4096, 7), Outlook::Final));
+    }
+
+    #[test]
+    fn wrong_contents_are_stored_as_lost_only_after_3_seconds() {
+        let faults = &mut Faults::default();
+        let lost_at = (0..9).find(|at| is_lost(faults, *at, bad(0, 7), Outlook::MayBeMisread));
+        assert_eq!(lost_at, Some(3));
     }
 
     #[test]

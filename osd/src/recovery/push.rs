@@ -338,7 +338,7 @@ impl Sender {
     }
 
     fn repair(&self) -> Repair {
-        Repair::new(&self.task, &self.push.object)
+        Repair::for_copy(&self.task, &self.push.object)
     }
 
     /// Reads what would be sent, and offers no clone if that fails. A receiver that makes an object

@@ -47,12 +47,19 @@ pub struct Repair {
     pub lost: Vec<Lost>,
     /// Those that have not been waited for. It is `None` if all are.
     left: Option<Vec<Bad>>,
+    /// No part has a worse outlook than this.
+    floor: Outlook,
 }
 
 impl Repair {
     pub fn new(task: &PgTask, object: &HObject) -> Self {
         let (task, object) = (task.clone(), object.clone());
-        Self { task, object, rewritten: 0, lost: Vec::new(), left: None }
+        Self { task, object, rewritten: 0, lost: Vec::new(), left: None, floor: Outlook::Final }
+    }
+
+    /// A repair whose losses are stored.
+    pub fn for_copy(task: &PgTask, object: &HObject) -> Self {
+        Self { floor: Outlook::MayBeMisread, ..Self::new(task, object) }
     }
 
     /// Returns the data of `range`, with zeros for [lost](Self::lost) blocks.
@@ -190,7 +197,7 @@ impl Repair {
     /// Has the parts judged that no copy has delivered. Returns those to try again, when they are
     /// due.
     async fn await_next_try(&mut self, bad: Vec<Bad>, others: Outlook) -> Vec<Part> {
-        let object = self.object.clone();
+        let (object, others) = (self.object.clone(), others.max(self.floor));
         let verdicts = self.task.with(move |cx| {
             let judge = |bad: Bad| {
                 let outlook = others.max(Outlook::of(&bad.error).expect("it concerns a part"));

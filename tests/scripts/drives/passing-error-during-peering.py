@@ -30,7 +30,7 @@ with Cluster("own", "--port", os.environ["PORT"], "--osds", 2, "--osd-size", "25
 
     flip_block()
     c.start("osd.1", outdated)
-    until("a read fails", lambda: "cannot be copied" in (c.directory / "log/osd.0.log").read_text(), pause=0.02)
+    until("osd.1 is up", lambda: c.command("osd stat")["num_up_osds"] == 2, pause=0.02)
     time.sleep(2)
     flip_block()
 

@@ -78,6 +78,18 @@ impl World {
         found.take()
     }
 
+    /// Returns `said`, or else the chunk that a push sends once wrong contents have lasted.
+    pub(super) fn or_later_chunk(&mut self, mut said: Vec<(OsdId, Body)>) -> Vec<(OsdId, Body)> {
+        for _ in 0..13 {
+            if said.is_empty() && self.shard.shared.pgs[&PG].transfers().has_pushes() {
+                self.pass_tick();
+                said = std::mem::take(&mut self.sent);
+                said.retain(|(_, body)| matches!(body, Body::Push { .. }));
+            }
+        }
+        said
+    }
+
     /// Lets a quarter of a second pass.
     pub(super) fn pass_tick(&mut self) {
         self.now.mono = self.now.mono + Duration::from_millis(250);

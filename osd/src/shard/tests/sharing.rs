@@ -88,7 +88,7 @@ fn send_edited(
 ) -> u64 {
     let mut sent = 0;
     let mut said = source.start_push(PRIMARY, object.clone());
-    while let Some((_, Body::Push { object, seq, mut chunk })) = said.pop() {
+    while let Some((_, Body::Push { object, seq, mut chunk })) = source.or_later_chunk(said).pop() {
         sent += chunk.data.len() as u64;
         edit(&mut chunk);
         let [(PRIMARY, ack)] = &member.told(Body::Push { object, seq, chunk })[..] else {

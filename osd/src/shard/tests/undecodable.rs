@@ -213,8 +213,18 @@ fn a_push_waits_for_the_repair_and_then_copies_what_there_is() {
         let best = pair.osds[1].stored(&x(HEAD), CLONES_XATTR).unwrap();
         pair.exchange();
         let fetch = pair.osds[0].start_push(OsdId(2), x(HEAD)).remove(0).1;
-        let excerpt = pair.osds[1].told(fetch).remove(0).1;
-        let pushed = pair.osds[0].told(excerpt).pop();
+        let mut pushed = Some((OsdId(1), fetch));
+        while let Some((_, fetch @ Body::Fetch { .. })) = pushed {
+            let excerpt = pair.osds[1].told(fetch).remove(0).1;
+            pushed = pair.osds[0].told(excerpt).pop();
+            while pushed.is_none() {
+                pair.osds[0].pass_tick();
+                let is_of_push = |(_, body): &(OsdId, Body)| {
+                    matches!(body, Body::Fetch { .. } | Body::Push { .. })
+                };
+                pushed = pair.osds[0].sent.drain(..).find(is_of_push);
+            }
+        }
         let Some((_, Body::Push { chunk, .. })) = pushed else { panic!("nothing is pushed") };
         assert!(chunk.xattrs.contains(&(CLONES_XATTR.into(), best)));
     }

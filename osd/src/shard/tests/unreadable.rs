@@ -39,11 +39,16 @@ impl World {
         self
     }
 
+    fn next_chunk(&mut self, request: Body) -> Option<(OsdId, Body)> {
+        let said = self.told(request);
+        self.or_later_chunk(said).pop()
+    }
+
     /// What comes for one request; every part is acknowledged.
     fn pull(&mut self) -> Vec<Body> {
         let mut all = Vec::new();
         let mut sent = self.told(Body::Pull { object: object(), base: None });
-        while let Some((_, body)) = sent.pop() {
+        while let Some((_, body)) = self.or_later_chunk(std::mem::take(&mut sent)).pop() {
             if let Body::Push { seq, chunk, .. } = &body
                 && !chunk.last
             {
@@ -100,7 +105,7 @@ fn a_lost_block_is_unreadable_in_the_new_copy_and_nothing_else() {
 
 /// A replica sends what it can read for a primary that cannot read some of the same object.
 #[test]
-fn a_damaged_replica_sends_the_rest_at_once() {
+fn a_damaged_replica_sends_the_rest() {
     let mut w = World::with_acting(&[1, 0]);
     w.told(activate(&[]));
     let sent = w.with_rot().pull();
@@ -143,7 +148,7 @@ fn a_whole_push_leaves_an_old_block_that_the_sender_has_lost_if_it_is_the_same()
     receiver.shard.submit_raw(older.to_vec().into());
     receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
     let mut next = Some(Body::Pull { object: object(), base: None });
-    while let Some((_, push)) = next.and_then(|body| sender.told(body).pop()) {
+    while let Some((_, push)) = next.and_then(|body| sender.next_chunk(body)) {
         next = receiver.told(push).pop().map(|(_, ack)| ack);
     }
     receiver.told(activate(&[]));
@@ -175,7 +180,7 @@ fn a_repair_keeps_a_block_that_its_source_has_lost() {
 
     let mut next =
         receiver.told(Body::Repair { object: object(), number: 1, remedy: Remedy::Replace }).pop();
-    while let Some((_, push)) = next.and_then(|(_, body)| sender.told(body).pop()) {
+    while let Some((_, push)) = next.and_then(|(_, body)| sender.next_chunk(body)) {
         next = receiver.told(push).into_iter().find(|(_, b)| matches!(b, Body::PushAck { .. }));
     }
 
@@ -214,7 +219,7 @@ fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chu
     receiver.shard.parts.receiver.end_interval(PG);
     receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
     let mut next = Some(Body::Pull { object: object(), base: None });
-    while let Some((_, mut push)) = next.and_then(|body| sender.told(body).pop()) {
+    while let Some((_, mut push)) = next.and_then(|body| sender.next_chunk(body)) {
         if let Body::Push { chunk, .. } = &mut push
             && let Some(checksum) = &mut chunk.lost_checksum
             && names_crc

@@ -135,7 +135,7 @@ fn large_values_of(w: &mut World) -> (Vec<u8>, Vec<u8>) {
     let (mut read, mut lost) = (Vec::new(), Vec::new());
     w.told(super::activate(&[]));
     let mut sent = w.start_push(PRIMARY, head("o"));
-    while let Some((_, Body::Push { object, seq, chunk })) = sent.pop() {
+    while let Some((_, Body::Push { object, seq, chunk })) = w.or_later_chunk(sent).pop() {
         let pairs = chunk.xattrs.iter().chain(&chunk.omap).map(|(_, value)| value);
         let large = pairs.chain([&chunk.omap_header]).filter(|value| value.len() >= LARGE);
         read.extend(large.map(|value| value[0]));
