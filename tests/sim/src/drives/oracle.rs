@@ -5,7 +5,7 @@ use super::ledger::{Ledger, Redundancy};
 use super::model::{Event, Loss, Object, SharedModel, name};
 use super::{PATIENCE, REPORT_DELAY, status};
 use crate::cluster::{Cluster, POOL};
-use crate::plan::{Drives, Plan};
+use crate::plan::{Drives, Plan, Step};
 use crate::rare::Rare;
 use maps::OsdMap;
 use mon::pg_stats::pg_state;
@@ -58,11 +58,13 @@ pub struct Oracle {
 impl Oracle {
     /// Starts the client too.
     pub fn start(cluster: &mut Cluster, plan: &Plan, drives: &Drives) -> Self {
+        let mut steps = drives.walk.iter().flat_map(|walk| &walk.steps);
+        let may_fill = plan.habits.full || steps.any(|step| matches!(step, Step::TooFull));
         let redundancy = Redundancy {
             tolerance: plan.size - 1,
             is_coded: plan.erasure.is_some(),
-            // With more parity, a stripe is encoded again while an OSD is away.
-            uses_outdated_copies: plan.erasure.is_none_or(|coding| coding.m == 1),
+            // With more parity or little space, a stripe is encoded again while an OSD is away.
+            uses_outdated_copies: plan.erasure.is_none_or(|coding| coding.m == 1 && !may_fill),
         };
         let model = Client::start(cluster, plan, drives);
         let ledger = Ledger::new(redundancy, model.borrow().objects.len());
