@@ -144,7 +144,7 @@ impl OsdService {
             .filter(|(pg, osds)| {
                 let Some(pool) = map.pools.get(&pg.pool) else { return true };
                 let up = placer.mapping(**pg).up;
-                // The primary of an erasure-coded PG takes this for no entry, and never gives it back.
+                // An erasure-coded PG's primary takes this for no entry, and never gives it back.
                 let is_log_of_up = pool.log_osds(&up).eq(osds.iter().copied());
                 !osds.iter().any(alive) || up == **osds || is_log_of_up
             })

@@ -212,7 +212,7 @@ impl Survey<'_> {
         interval.acting.len() < self.local.info.mapping.min_size as usize
     }
 
-    /// Whether copies that miss some objects have acknowledged the writes of `interval` too: targets
+    /// Whether copies that miss some objects have acknowledged the writes of `interval`: targets
     /// that counted, or a member under repair. An erasure-coded PG cannot serve from the latter.
     fn has_other_holders(self, interval: &PastInterval) -> bool {
         let is_in_repair = |(osd, copy): &(OsdId, CopyInfo)| {

@@ -46,7 +46,7 @@ async fn read(
     let own = object.clone();
     let (info, source, parts) = task
         .look_up(move |cx| {
-            // A copy from before a clone was made has its blocks in the head. Their hashes prove them.
+            // A copy from before a clone has its blocks in the head. Their hashes prove them.
             let snap = if cx.store.exists(&own)? { own.snap } else { SnapId::HEAD };
             let source = HObject { snap, ..own.clone() };
             let mut stored = Vec::new();
