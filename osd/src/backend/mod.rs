@@ -14,12 +14,13 @@ use crate::ops::usage::Usage;
 use crate::ops::{DataRange, Execution, OpOutcome};
 use crate::pg::replicate::NewWrite;
 use crate::pg::{Pg, Verdict};
+use bytes::Bytes;
 use erasure::Erasure;
 pub use erasure::Tuning;
 use messenger::messages::internal::PgStat;
 use messenger::messages::peer::chunks::ChunkMessage;
 use replicated::Replicated;
-use seastore::Miss;
+use seastore::{Miss, Piece, ReadData};
 use types::{OsdId, PgId};
 
 /// The methods that take a request return it if it can continue now. Otherwise the back end has kept it or replied to it.
@@ -47,6 +48,18 @@ pub(crate) trait Backend {
         id: ReadId,
         range: DataRange,
     ) -> Option<ReadResult>;
+
+    /// The same for a range that has failed. A repair has delivered `stored`, which is what the store should have there.
+    fn read_repaired(
+        &mut self,
+        _: &mut PgContext<'_>,
+        _: &ClientOp,
+        _: ReadId,
+        _: DataRange,
+        stored: Bytes,
+    ) -> Option<ReadResult> {
+        Some(Ok(ReadData { pieces: vec![Piece::Data(stored)], crc: None }))
+    }
 
     /// Adapts an executed write before it gets its version. A back end that has to store data first keeps the write,
     /// locks its object, and passes it on to `Next::Commit` later.

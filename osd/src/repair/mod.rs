@@ -76,6 +76,21 @@ impl Repair {
         Ok(data.split_off(data.len().min((range.start - first) as usize)).freeze())
     }
 
+    /// Returns the data of `range`, or fails at the first piece that has a lost block. Each further
+    /// one would wait for its own verdict.
+    pub async fn read_intact(&mut self, range: Range<u64>) -> Result<Bytes, ReadError> {
+        let (mut data, mut start) = (BytesMut::new(), range.start);
+        while start < range.end {
+            let end = range.end.min(start - start % BLOCK + PIECE_BYTES);
+            data.extend_from_slice(&self.read(start..end).await?);
+            if let Some(lost) = self.lost.first() {
+                return Err(lost.error.clone());
+            }
+            start = end;
+        }
+        Ok(data.freeze())
+    }
+
     async fn read_piece(&mut self, piece: Range<u64>) -> Result<Bytes, ReadError> {
         match self.task.read(&self.object, piece.clone()).await {
             Err(error) if Outlook::of(&error).is_some() => {}

@@ -200,8 +200,13 @@ impl Reads {
             self.followers.entry((op.pg, op.hash)).or_default().push(Follower { job: id, earlier });
             pending += 1;
         }
-        let job = Job { op, lock, pending, parts, goal };
-        match pending {
+        self.await_parts(cx, id, Job { op, lock, pending, parts, goal });
+    }
+
+    /// Continues a job at once, or keeps it under `id`, by which its reads were started.
+    #[inline]
+    fn await_parts(&mut self, cx: &mut PgContext<'_>, id: u64, job: Job) {
+        match job.pending {
             0 => self.on_complete(cx, job),
             _ => assert_eq!(self.wait(cx, job), id, "another job has begun meanwhile"),
         }
@@ -278,6 +283,7 @@ impl Reads {
             error => Outlook::of(error).is_some(),
         };
         let is_refused_page = repair::is_refused_page(error);
+        let is_listing = matches!(job.goal, Goal::List);
 
         if !cx.pg.is_primary() {
             if is_repairable {
@@ -285,10 +291,10 @@ impl Reads {
                 cx.hints.add_suspect(cx.store, &op.request.object);
             }
             cx.redirect(job.op);
-        } else if !(is_repairable || is_refused_page) || matches!(job.goal, Goal::List) {
-            job.fail(cx);
-        } else if is_refused_page && job.lock.is_some() {
+        } else if is_refused_page && (job.lock.is_some() || is_listing) {
             self.repair(cx, job, Need::Page);
+        } else if !(is_repairable || is_refused_page) || is_listing {
+            job.fail(cx);
         } else if job.lock.is_some() {
             let ranges = Vec::from_iter(job.failed_ranges());
             self.repair(
@@ -320,7 +326,13 @@ impl Reads {
         repair::start(cx, id, object, need, repairs);
     }
 
-    pub fn on_repaired(&mut self, cx: &mut PgContext<'_>, id: u64, repaired: Repaired) {
+    pub fn on_repaired(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        backend: &mut dyn Backend,
+        id: u64,
+        repaired: Repaired,
+    ) {
         let Some(mut job) = self.jobs.remove(id) else { return };
         let datas = match repaired {
             Repaired::Failed => return job.fail(cx),
@@ -331,17 +343,17 @@ impl Reads {
             }
         };
 
-        // Where stripes are encoded, the object's own blocks are only a part of its data.
-        let layout = job.op.layout.as_deref();
-        let is_encoded = |range| layout.is_some_and(|layout| layout.is_any_live(&range));
-        if datas.is_empty() || job.failed_ranges().any(is_encoded) {
+        if datas.is_empty() {
             (job.parts, job.goal) = (Vec::new(), Goal::AGAIN);
         }
-        let failed = job.parts.iter_mut().flatten().filter(|part| part.is_err());
-        for (part, data) in failed.zip(datas) {
-            *part = Ok(ReadData { pieces: vec![seastore::Piece::Data(data)], crc: None });
+        let id = self.jobs.next();
+        let parts = job.parts.iter_mut().zip(job.goal.ranges()).enumerate();
+        let failed = parts.filter(|(_, (result, _))| matches!(result, Some(Err(_))));
+        for ((part, (result, range)), data) in failed.zip(datas) {
+            *result = backend.read_repaired(cx, &job.op, ReadId { job: id, part }, range, data);
+            job.pending += usize::from(result.is_none());
         }
-        job.finish(cx);
+        self.await_parts(cx, id, job);
     }
 
     /// Ends the jobs that wait for another replica in vain: their page could be read after all, or no replica is left.

@@ -51,7 +51,7 @@ async fn run(task: &PgTask, object: &HObject, need: Need) -> Repaired {
         Need::Ranges(ranges) => {
             let read_all = async {
                 for range in ranges {
-                    datas.push(repair.read(range.clone()).await?);
+                    datas.push(repair.read_intact(range.clone()).await?);
                 }
                 Ok(())
             };

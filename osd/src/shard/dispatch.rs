@@ -169,7 +169,9 @@ impl Parts {
             Progress::ObjectFree(hash) => requests.run_next(cx, backend, hash),
             Progress::Read(id, result) => requests.reads.on_read(cx, id, *result),
             Progress::Replicated(id) => requests.on_replicated(cx, backend, id),
-            Progress::Repaired(job, repaired) => requests.reads.on_repaired(cx, job, *repaired),
+            Progress::Repaired(job, repaired) => {
+                requests.reads.on_repaired(cx, backend, job, *repaired)
+            }
         }
     }
 

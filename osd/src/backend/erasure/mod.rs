@@ -61,6 +61,7 @@ use crate::pg::log::EntryKind;
 use crate::pg::replicate::NewWrite;
 use crate::pg::{Pg, Verdict};
 use askers::Askers;
+use bytes::Bytes;
 use census::Census;
 use health::Health;
 use hedge::Hedges;
@@ -197,6 +198,24 @@ impl Backend for Erasure {
         // Without it the interval has ended, and the client sends its request again.
         let primary = self.primary(cx)?;
         let read = Read::start(cx, &primary, (&op.request.object, layout), bytes);
+        let data = self.shortcuts.start(cx, ClientRead { primary, read, id });
+        run_if_ready(cx);
+        data.map(Ok)
+    }
+
+    fn read_repaired(
+        &mut self,
+        cx: &mut PgContext<'_>,
+        op: &ClientOp,
+        id: ReadId,
+        range: DataRange,
+        stored: Bytes,
+    ) -> Option<ReadResult> {
+        let Some(layout) = op.layout.as_deref() else {
+            return Replicated.read_repaired(cx, op, id, range, stored);
+        };
+        let (primary, bytes) = (self.primary(cx)?, range.offset..range.offset + range.len);
+        let read = Read::over(stored, &primary, (&op.request.object, layout), bytes);
         let data = self.shortcuts.start(cx, ClientRead { primary, read, id });
         run_if_ready(cx);
         data.map(Ok)

@@ -299,12 +299,20 @@ async fn is_worth_waiting(primary: &Rc<Primary>, object: &HObject, stripe: Encod
     look.await.unwrap_or(false)
 }
 
+/// The overlay's part of a read.
+enum Overlay {
+    /// The chunks have the whole range.
+    Hidden,
+    Reading(Pending),
+    Repaired(Bytes),
+}
+
 /// A read of one range of an object. It returns the data as they were when it started: the store
 /// guarantees that for the overlay, and the pins keep the chunks.
 pub struct Read {
     object: HObject,
     range: Range<u64>,
-    overlay: Option<Pending>,
+    overlay: Overlay,
     parts: Vec<Part>,
     /// The request for [`Read::only_chunk`], if a shortcut has made it.
     pub sent: Option<Sent>,
@@ -317,7 +325,30 @@ impl Read {
         (object, layout): (&HObject, &Layout),
         range: Range<u64>,
     ) -> Self {
-        let (mut parts, mut live_bytes) = (Vec::new(), 0);
+        let mut read = Self::of_chunks(primary, (object, layout), range.clone());
+        let live_bytes: u64 = read.parts.iter().map(|part| u64::from(part.live.bytes())).sum();
+        if live_bytes < range.end - range.start {
+            read.overlay = Overlay::Reading(primary.io.read(cx, object, range));
+        }
+        read
+    }
+
+    /// The same for a range whose overlay a repair has delivered.
+    pub fn over(
+        overlay: Bytes,
+        primary: &Primary,
+        object: (&HObject, &Layout),
+        range: Range<u64>,
+    ) -> Self {
+        Self { overlay: Overlay::Repaired(overlay), ..Self::of_chunks(primary, object, range) }
+    }
+
+    fn of_chunks(
+        primary: &Primary,
+        (object, layout): (&HObject, &Layout),
+        range: Range<u64>,
+    ) -> Self {
+        let mut parts = Vec::new();
         for stripe in layout.stripes_in(&range) {
             let (span, chunks) = (layout.span(stripe.index), encoded(object, stripe));
             let (wanted, step) = (relative(&range, &span), chunks.chunk_span(primary.code));
@@ -332,20 +363,17 @@ impl Read {
                 if live.is_empty() {
                     continue;
                 }
-                live_bytes += u64::from(live.bytes());
                 let position = primary.code.position_of(index) as u8;
                 let base = span.start + u64::from(start);
                 parts.push(Part { pin: primary.pins.pin(chunks), position, base, live });
             }
         }
-        let needs_overlay = live_bytes < range.end - range.start;
-        let overlay = needs_overlay.then(|| primary.io.read(cx, object, range.clone()));
-        Self { object: object.clone(), range, overlay, parts, sent: None }
+        Self { object: object.clone(), range, overlay: Overlay::Hidden, parts, sent: None }
     }
 
     /// The chunk and its range, if they are all that the read needs.
     pub fn only_chunk(&self) -> Option<(ChunkId, Range<u32>)> {
-        let ([part], None) = (&self.parts[..], &self.overlay) else { return None };
+        let ([part], Overlay::Hidden) = (&self.parts[..], &self.overlay) else { return None };
         Some((part.pin.stripe.chunk(part.position), part.extent()))
     }
 
@@ -368,8 +396,9 @@ impl Read {
             self.parts.iter().map(|part| part.read(primary, &self.object, waits, sent.take()));
         let chunks = join(reads, IN_FLIGHT_MAX).await;
         let overlay = match self.overlay {
-            Some(pending) => pending.data().await.map_err(Failure::Overlay)?,
-            None => ReadData::default(),
+            Overlay::Hidden => ReadData::default(),
+            Overlay::Reading(pending) => pending.data().await.map_err(Failure::Overlay)?,
+            Overlay::Repaired(data) => ReadData { pieces: vec![Piece::Data(data)], crc: None },
         };
         let mut merge = Merge::new(overlay, self.range.start);
         for (part, data) in self.parts.iter().zip(chunks) {

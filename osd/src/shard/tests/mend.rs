@@ -456,3 +456,18 @@ fn a_push_takes_what_its_device_cannot_read_from_a_replica() {
     assert!(target.stored_data(&x_at(HEAD)) == Some(blocks(100, 8)));
     assert!(!group.osds[0].shard.shared.pgs[&PG].may_have_lost_blocks());
 }
+
+#[test]
+fn a_read_waits_for_the_verdict_on_one_lost_block_and_not_on_each() {
+    let mut group = Group::new(1);
+    for (byte, offset) in [(100, 0), (101, MIB), (102, 2 * MIB)] {
+        assert!(group.run(Op::write(offset, blocks(byte, 1))).is_ok());
+        group.osds[0].kill_sector(byte);
+    }
+
+    let read = group.send(Op::read(0, 0));
+    group.wait(14);
+    assert_eq!(group.reply(read), None);
+    group.wait(3);
+    assert_eq!(group.reply(read), Some(Err(errno::EIO)));
+}

@@ -81,8 +81,8 @@ fn a_client_s_operation_stays_behind_its_copy() {
     }
 }
 
-#[test]
-fn metadata_that_cannot_be_read_are_the_operation_s_error() {
+/// The metadata of object `a` are out of memory, and the device refuses all reads.
+fn with_refused_metadata() -> World {
     let mut w = World::missing(&[0], 1);
     w.send(1, "a", Op::write_full(Bytes::from_static(b"aaa")));
     w.settle();
@@ -92,6 +92,25 @@ fn metadata_that_cannot_be_read_are_the_operation_s_error() {
     }
     w.replies.clear();
     w.reads_fail = true;
+    w
+}
+
+#[test]
+fn a_listing_waits_for_a_read_error_to_pass() {
+    let mut w = with_refused_metadata();
+    w.send(2, "", Op::pgnls(10, 3, &HObject::min()));
+    w.settle();
+    (0..4).for_each(|_| w.pass_tick());
+    assert_eq!(w.results(), []);
+
+    w.reads_fail = false;
+    (0..4 * 4).for_each(|_| w.pass_tick());
+    assert_eq!(w.results(), [(2, 1)]);
+}
+
+#[test]
+fn metadata_that_cannot_be_read_are_the_operation_s_error() {
+    let mut w = with_refused_metadata();
     w.send(2, "a", Op::stat());
     w.send(3, "a", Op::append(Bytes::from_static(b"b")));
     w.send(4, "", Op::pgnls(10, 3, &HObject::min()));

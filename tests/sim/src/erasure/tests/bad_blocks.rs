@@ -380,3 +380,16 @@ fn an_osd_with_an_unreadable_page_of_chunks_delays_neither_clients_nor_its_drain
     pool.cluster.crash(pool.cluster.osds[0].host);
     assert!(read_all(&mut pool) == objects);
 }
+
+#[test]
+fn a_read_of_chunks_and_overlay_is_answered_from_the_fetched_blocks() {
+    let mut stripe = Stripe::new(3, &[]);
+    stripe.overwrite(3);
+    stripe.pool.cluster.world.run_for(Duration::from_secs(5));
+
+    let cluster = &mut stripe.pool.cluster;
+    let (primary, now) = (cluster.osds[stripe.osds[0] as usize].host, cluster.world.now());
+    cluster.world.host(primary).disk.fail_all_reads(now, Duration::from_secs(600));
+    assert_eq!(stripe.read(), 0);
+    assert!(stripe.has_logged("is replaced by the copy of"));
+}
