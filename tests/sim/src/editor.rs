@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
-use types::errno::{EIO, ENOENT, ENOSPC};
+use types::errno::{ENOENT, ENOSPC};
 use types::node::{Effect, Input, Node};
 use types::time::{Instant, Now};
 use types::{PoolId, SnapContext, SnapId};
@@ -75,7 +75,6 @@ enum Purpose {
     Read {
         object: usize,
         expected: Contents,
-        is_review: bool,
     },
     Snapshot(usize),
     Connect,
@@ -214,7 +213,7 @@ impl Editor {
         let spec =
             OpSpec { snap: snap.map_or(SnapId::HEAD, SnapId), ..self.spec(pool, object, ops) };
         let expected = contents.as_ref().map(part);
-        (Request::Op(spec), Purpose::Read { object, expected, is_review: self.is_reviewing })
+        (Request::Op(spec), Purpose::Read { object, expected })
     }
 
     fn step(&mut self, now: Now, pool: PoolId, fx: &mut Fx) {
@@ -289,9 +288,10 @@ impl Editor {
 
     /// Returns what is wrong with the answer.
     fn take(&mut self, purpose: Purpose, completion: &Completion) -> Option<String> {
-        let (index, is_review) = match purpose {
-            Purpose::Read { object, is_review, .. } => (object, is_review),
-            Purpose::Edit(index, _) | Purpose::Snapshot(index) => (index, false),
+        let index = match purpose {
+            Purpose::Read { object, .. } | Purpose::Edit(object, _) | Purpose::Snapshot(object) => {
+                object
+            }
             Purpose::Connect | Purpose::RemoveSnapshot => {
                 if let Completion::SnapId(snap) = completion {
                     self.edits.borrow_mut().removed_snapshots.push(snap.0);
@@ -325,8 +325,6 @@ impl Editor {
                 return (found != expected)
                     .then(|| format!("edited{index}: read {lengths}, wrong from {first:?}"));
             }
-            (_, Completion::Op(reply))
-                if reply.result == EIO && self.habits.read_errors && !is_review => {}
             (_, Completion::Op(reply)) => {
                 return Some(format!("edited{index}: result {}", reply.result));
             }

@@ -173,7 +173,7 @@ impl Plan {
         let mut faults = Vec::new();
         for (fault, times) in FAULTS {
             // Each write has two copies at least, and at most one of them is harmed.
-            let is_redundant = size == 3 && !refuses_reads && !faults.contains(&Fault::DiskDies);
+            let is_redundant = size == 3 && !faults.contains(&Fault::DiskDies);
             let is_survived = match fault {
                 Fault::DiskDies | Fault::Rot => is_redundant,
                 Fault::MonStoreDies => mons > 1,

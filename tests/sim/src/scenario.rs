@@ -19,6 +19,7 @@ use crate::workload::{History, LastLook, SharedHistory};
 use crate::world::Weather;
 use episodes::Episodes;
 use maps::replication::Scheme;
+use permanent::{Victims, demand_progress};
 use std::time::Duration;
 use types::OsdId;
 use types::bound::Shrunk;
@@ -81,9 +82,16 @@ pub fn run_plan(
     }
     cluster.refusals = None;
     if plan.keeps_faults && failures.is_empty() {
-        failures.extend(permanent::demand_progress(&mut cluster, &plan, &history, &report).err());
+        let victims = Victims::beside_losses(&plan);
+        failures.extend(demand_progress(&mut cluster, &plan, victims, &history, &report).err());
     }
     let mut clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    if plan.keeps_faults && Victims::beside_losses(&plan) != Victims::ALL && failures.is_empty() {
+        // The daemons that have replaced the lost ones have to be full members now.
+        let served = demand_progress(&mut cluster, &plan, Victims::ALL, &history, &report);
+        failures.extend(served.err());
+        clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
+    }
     if let Some(tally) = tallies.first().filter(|_| plan.merges_quiet_pool() && failures.is_empty())
     {
         tally.resend_across_merge(&mut cluster, &plan, &report);
@@ -114,8 +122,8 @@ pub fn run_plan(
     }
     note_coverage(&mut cluster, &report);
     let history = history.borrow();
-    let (refused, lost, snapshots) = (history.refused, history.lost, history.snapshots);
-    Outcome { refused, lost, snapshots, ..cluster.outcome(seed, history.answered, failures) }
+    let (refused, snapshots) = (history.refused, history.snapshots);
+    Outcome { refused, snapshots, ..cluster.outcome(seed, history.answered, failures) }
 }
 
 /// Waits until the new pool is clean, and gives the orders that precede the chaos.
@@ -205,7 +213,7 @@ pub(crate) fn heal(
             cluster.end_core_lag();
         }
         // A full OSD gets space for its replicas when clients remove objects.
-        // An object that no replica can read stops counting as damage when clients remove it.
+        // A PG stays inconsistent after read errors, until the repair that follows the last look.
         let is_damaged = plan.habits.read_errors && report.borrow().whole;
         let waits =
             (plan.habits.full || is_damaged) && cluster.world.now() > healed + HEAL_PATIENCE / 3;

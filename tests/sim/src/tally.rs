@@ -2,8 +2,7 @@
 //! appends its number to an object, or has an object class increment a counter. Nothing is overwritten, so one read
 //! at the end shows every write that was lost, repeated or reordered.
 //!
-//! A write may fail with EIO only if a disk has failed a read while it was in flight, or if the pool has meanwhile had as
-//! many other writes as a PG remembers.
+//! A write may fail with EIO only if the pool has meanwhile had as many other writes as a PG remembers.
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, HEAL_PATIENCE, POOL};
@@ -169,8 +168,7 @@ pub(crate) fn review(
         let overlaps =
             |other: &&Lifetime| other.start() <= failed.end() && failed.start() <= other.end();
         let others = writes.iter().filter(overlaps).count() - 1;
-        let has_read_failed = cluster.world.failed_reads.iter().any(|at| failed.contains(at));
-        if others < WINDOW.get() && !has_read_failed {
+        if others < WINDOW.get() {
             let seconds = failed.end().0 as f64 / 1e9;
             let remembered = WINDOW.get();
             failures.push(format!(

@@ -40,7 +40,7 @@ pub struct Habits {
     pub bytes_max: u64,
     /// Longest rest between operations.
     pub rest_max: Duration,
-    /// Reads may fail with EIO.
+    /// Drives fail some reads or have rotten blocks. No client may notice that.
     pub read_errors: bool,
     /// The devices may be full: writes may wait, or fail with ENOSPC if they have the flag FULL_TRY.
     pub full: bool,
@@ -57,7 +57,7 @@ pub enum LastLook {
     #[default]
     NotYet,
     Wanted,
-    /// Some objects are removed, the others read, and removed where that fails.
+    /// Some objects are removed, and the others read.
     Reading,
     /// A write is tried until there is room for it.
     Writing,
@@ -73,14 +73,12 @@ pub struct History {
     /// The hosts of [`crate::programs`] that still run, and what each waits for.
     pub programs: BTreeMap<String, &'static str>,
     pub answered: u64,
-    /// Answers of ENOSPC, and of EIO to reads.
+    /// Answers of ENOSPC, and of EIO to resent writes.
     pub refused: u64,
     /// Snapshots that the last look found whole.
     pub snapshots: u64,
     /// Those that the monitor knows to be removed.
     pub removed_snapshots: BTreeSet<u64>,
-    /// Objects that no member could read in the end.
-    pub lost: u64,
     pub last_look: LastLook,
     /// Clients begin no more operations, even if their time has not run out.
     pub is_over: bool,
@@ -310,7 +308,6 @@ impl Workload {
             // Their writes may have waited for what was removed just now.
             LastLook::Reading if !self.snapshots.is_idle() => stage,
             LastLook::Reading if self.snapshots.look(now, &mut self.client, pool, fx) => stage,
-            LastLook::Reading if self.under_way.is_empty() && self.remove_lost(now, fx) => stage,
             LastLook::Reading if self.under_way.is_empty() => {
                 // A few more tries than a history has places would not tell more.
                 let tries = self.history.borrow().objects.get(&u32::MAX).map_or(0, Vec::len);
@@ -336,22 +333,6 @@ impl Workload {
             other => other,
         };
         self.history.borrow_mut().last_look = next;
-    }
-
-    /// Removes objects that could not be read. False if there are none.
-    fn remove_lost(&mut self, now: Now, fx: &mut Fx) -> bool {
-        let is_lost = |list: &Vec<Operation>| {
-            list.last().is_some_and(|last| last.refused && matches!(last.action, Action::Read(_)))
-        };
-        let mut history = self.history.borrow_mut();
-        let lost = history.objects.iter().filter(|(_, list)| is_lost(list)).map(|(o, _)| *o);
-        let lost: Vec<u32> = lost.collect();
-        history.lost += lost.len() as u64;
-        drop(history);
-        for object in &lost {
-            self.send(now, *object, Action::Remove, vec![Op::delete()], fx);
-        }
-        !lost.is_empty()
     }
 
     fn collect(&mut self, now: Now, fx: &mut Fx) {

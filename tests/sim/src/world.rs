@@ -232,8 +232,6 @@ pub struct World {
     pub different: Vec<String>,
     /// A block could not be read, and only a deep scrub clears the error.
     pub has_spoiled_block: bool,
-    /// When disks have failed reads.
-    pub failed_reads: Vec<Instant>,
     /// The bytes that OSDs have sent to each other, in sends that are large enough for a block.
     pub bulk_bytes_between_osds: u64,
     pub coverage: crate::rare::Coverage,
@@ -269,7 +267,6 @@ impl World {
             alarms: Vec::new(),
             different: Vec::new(),
             has_spoiled_block: false,
-            failed_reads: Vec::new(),
             bulk_bytes_between_osds: 0,
             coverage: Default::default(),
             tail: VecDeque::new(),
@@ -675,7 +672,6 @@ impl World {
         let disk = &mut self.hosts[id.0 as usize].disk;
         let range = offset..offset + len as u64;
         if refused > 0 || disk.fails_read(self.now, range, &mut self.chance) {
-            self.failed_reads.push(self.now);
             Err(IoError::Os(-EIO))
         } else {
             Ok(self.host(id).disk.read(offset, len))

@@ -342,6 +342,13 @@ impl Disk {
         self.defects.unreadable.get(&offset) == Some(&Instant::NEVER)
     }
 
+    /// Whether a record that no later one confirms has a block that stays unreadable.
+    pub fn has_unreadable_journal_end(&self) -> bool {
+        let records = self.journal_end().into_iter();
+        let mut bad = records.flat_map(|record| self.defects.unreadable.range(record));
+        bad.any(|(_, until)| *until == Instant::NEVER)
+    }
+
     fn note_harm(&mut self, offset: u64, until: Instant, defect: Defect) {
         let block = self.stable_block(offset);
         let description =

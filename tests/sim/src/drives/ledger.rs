@@ -35,7 +35,7 @@ pub struct Redundancy {
     pub uses_outdated_copies: bool,
 }
 
-/// A write that has got its reply.
+/// A write that has run, or may have.
 #[derive(Debug, Clone)]
 pub struct Write {
     pub object: usize,

@@ -21,8 +21,9 @@ use types::{OsdId, PgId};
 /// An erasure-coded PG that is down takes two verdicts: one for its log, and one for its stripes.
 /// The third round repeats a restore that has met errors, and the last finds nothing to do.
 const ROUNDS_MAX: u32 = 4;
-/// One repair may complete only the primary's copy.
-const REPAIRS: u32 = 2;
+/// One repair may complete only the primary's copy. A sector that no write cures may undo two:
+/// one before the store has seen it fail, and one that tries the cure.
+const REPAIRS: u32 = 3;
 
 /// The output of `ceph health detail`.
 pub struct Health(Value);

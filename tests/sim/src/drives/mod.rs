@@ -197,7 +197,7 @@ impl Trial<'_> {
         let rest = match self.plan.erasure {
             _ if self.drives.walk.is_none() => PATIENCE / 3,
             Some(_) if !is_trimmed(self) || self.has_upmap => PATIENCE / 4,
-            Some(_) => REPORT_DELAY / 2,
+            Some(coding) => coding.tuning.fold_delay + REPORT_DELAY / 2,
             None => 4 * STEP,
         };
         self.wait(rest, |_| false);
@@ -315,6 +315,10 @@ impl Trial<'_> {
         self.settle();
         // Their errors are judged by the faults that they have met.
         self.wait(PATIENCE / 5, |trial| trial.oracle.model.borrow().waiting().is_empty());
+        // A write that still waits may be in the logs of the OSDs that were not absent.
+        for write in self.oracle.model.borrow().waiting_writes() {
+            self.oracle.ledger.on_write(&write);
+        }
         self.oracle.ledger.forget_passing_faults();
     }
 
@@ -322,7 +326,7 @@ impl Trial<'_> {
     fn read_without_operator(&mut self) -> Checked {
         // Requests for one object take turns, and each lost block gets its own time to come back.
         if !self.read_all() && self.health()?.has("PG_DAMAGED") {
-            self.finish_tasks();
+            self.wait(HEAL_PATIENCE, |trial| trial.oracle.model.borrow().waiting().is_empty());
         }
         if !self.is_no_sound_osd_named()? {
             return Err(format!(

@@ -349,6 +349,19 @@ impl Model {
         (0..self.objects.len()).filter(|index| waits(&self.objects[*index])).collect()
     }
 
+    /// The writes that have no reply yet.
+    pub fn waiting_writes(&self) -> Vec<Write> {
+        let mut writes = Vec::new();
+        for (object, state) in self.objects.iter().enumerate() {
+            for request in state.batch.iter().filter(|request| request.reply.is_none()) {
+                if let Action::Write(change) = &request.action {
+                    writes.push(Write { object, bytes: change.range(), began: request.began });
+                }
+            }
+        }
+        writes
+    }
+
     /// Takes the reply to the request at `position` of an object's batch.
     pub fn on_reply(&mut self, now: Instant, object: usize, position: usize, reply: Reply) {
         self.answered += 1;

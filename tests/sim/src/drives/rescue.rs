@@ -87,6 +87,10 @@ pub(super) fn rescue(trial: &mut Trial<'_>, osd: u32) -> Checked<bool> {
         return Ok(false);
     };
 
+    if old.has_unreadable_journal_end() {
+        // Zeros in a record that none confirms look like a torn write.
+        trial.oracle.on_writes_given_up(trial.cluster.world.now(), osd);
+    }
     trial.note(&format!("osd.{osd} is moved to a new drive"));
     trial.cluster.world.coverage.note(Rare::Rescued);
     trial.cluster.world.host(host).disk = new;

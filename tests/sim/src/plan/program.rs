@@ -72,5 +72,5 @@ impl Program {
 /// Programs that interrupt images make hundreds of requests one after the other, and have to know the cause of each error.
 fn suits_images(plan: &Plan) -> bool {
     let habits = plan.habits;
-    plan.iops_limit.is_none() && !(habits.read_errors || habits.refusals || habits.forgets)
+    plan.iops_limit.is_none() && !(habits.refusals || habits.forgets)
 }

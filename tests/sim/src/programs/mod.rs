@@ -113,7 +113,7 @@ impl Stop {
     /// Whether the world's faults explain the error. The program cannot go on, because the request may still have run.
     fn is_excused(&self, habits: &Habits) -> bool {
         match self.errno {
-            Some(EIO) => habits.read_errors || habits.forgets,
+            Some(EIO) => habits.forgets,
             Some(ENOSPC) => habits.refusals,
             _ => false,
         }

@@ -30,21 +30,38 @@ enum Condition {
     HungDisk,
 }
 
-/// Heals all but a minority of the monitors and one OSD, and demands that the rest serves every object.
+/// The daemons that are not healed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Victims {
+    minority_of_monitors: bool,
+    one_osd: bool,
+}
+
+impl Victims {
+    pub const ALL: Self = Self { minority_of_monitors: true, one_osd: true };
+
+    /// A daemon that has lost its data uses up the redundancy until it has recovered.
+    pub fn beside_losses(plan: &Plan) -> Self {
+        let minority_of_monitors = !plan.faults.contains(&Fault::MonStoreDies);
+        Self { minority_of_monitors, one_osd: !plan.loses_disk() }
+    }
+}
+
+/// Heals all but the victims, and demands that the rest serves every object.
 pub(super) fn demand_progress(
     c: &mut Cluster,
     plan: &Plan,
+    victims: Victims,
     history: &SharedHistory,
     report: &SharedReport,
 ) -> Result<(), String> {
     let mut chance = Chance::new(c.world.chance.word());
-    // A daemon that has lost its data has used up the redundancy.
-    let has = |fault| plan.faults.contains(&fault);
-    let minority = if has(Fault::MonStoreDies) { 0 } else { (c.mons.len() - 1) / 2 };
+    let Victims { minority_of_monitors, one_osd } = victims;
+    let minority = if minority_of_monitors { (c.mons.len() - 1) / 2 } else { 0 };
     let first = chance.within(0..c.mons.len() as u64) as usize;
     let mons = c.mons.iter().cycle().skip(first).take(minority);
     let mut victims: Vec<ProcessId> = mons.map(|mon| mon.host).collect();
-    let osd = Some(chance.pick(&c.osds)).filter(|_| !plan.loses_disk());
+    let osd = Some(chance.pick(&c.osds)).filter(|_| one_osd);
     let osd = osd.map(|osd| (osd.id, osd.host));
     victims.extend(osd.map(|(_, host)| host));
     let exceeds_tolerance = osd.is_some_and(|(id, _)| has_needed_chunk(c, plan, OsdId(id)));

@@ -102,7 +102,6 @@ pub(super) fn understand(
         (Action::Swap { expected, .. }, ECANCELED | ENOENT | ENODATA) => {
             Ok(Some(Action::Differs(expected)))
         }
-        (_, EIO) if habits.read_errors => Ok(None),
         (_, EIO) if habits.forgets && !matches!(action, Action::Read(_)) => Ok(None),
         (Action::Write(_) | Action::Append(_) | Action::Swap { .. }, ENOSPC) if habits.full => {
             Ok(None)
