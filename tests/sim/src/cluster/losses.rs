@@ -136,10 +136,10 @@ impl Cluster {
     }
 
     /// An empty store with the IDs of an OSD's current one, on a disk without zones.
-    pub(crate) fn empty_disk_for(&mut self, osd: OsdId) -> Disk {
+    pub(crate) fn empty_disk_for(&mut self, osd: OsdId, bytes: u64) -> Disk {
         let old = &self.world.host(self.osds[osd.0 as usize].host).disk;
         let superblock = old.superblock().expect("mkfs wrote it");
-        let mut disk = Disk::new(old.size());
+        let mut disk = Disk::new(bytes);
         let ids = (osd, superblock.osd_uuid);
         format(&mut disk, self.fsid, ids, superblock.shards, &mut self.world.chance);
         disk

@@ -81,7 +81,9 @@ pub(super) fn rescue(trial: &mut Trial<'_>, osd: u32) -> Checked<bool> {
         pgs.extend(map.pgs_of_pool(trial.probe.pool));
     }
 
-    let new = trial.cluster.empty_disk_for(OsdId(osd));
+    // An import needs some free space, which only the stores of small worlds are sure to have.
+    let bytes = if trial.drives.walk.is_some() { old.size() } else { 2 * trial.plan.disk_bytes };
+    let new = trial.cluster.empty_disk_for(OsdId(osd), bytes);
     let copied = copy_pgs(&old, &new, &pgs);
     let Some(new) = copied.map_err(|error| format!("osd.{osd} is not rescued: {error}"))? else {
         return Ok(false);
