@@ -258,7 +258,7 @@ impl Survey<'_> {
         self.unproven().filter(left).flat_map(targets).collect()
     }
 
-    /// The OSDs that are down or cannot load their copy, are not marked lost, and may have the only copy of an acknowledged write.
+    /// The OSDs that are down or cannot supply their copy, are not marked lost, and may have the only copy of an acknowledged write.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
         let mut down: BTreeSet<OsdId> = self.unproven().flat_map(|i| i.acting).collect();
@@ -274,7 +274,26 @@ impl Survey<'_> {
         down.retain(|osd| {
             self.peering.unreadable.contains(osd) || (!view.is_up(*osd) && !view.is_lost(*osd))
         });
+        down.extend(self.partial_beyond_cut().into_iter().filter(|osd| !view.is_lost(*osd)));
         down
+    }
+
+    /// The copies that lack unknown objects, and may have writes which the only witness has lost.
+    /// Neither can replace the other, so the PG waits until the operator gives one up.
+    fn partial_beyond_cut(self) -> Vec<OsdId> {
+        let (started, unconfirmed, copies) =
+            (self.knowledge().started, self.unconfirmed(), self.copies());
+        let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
+        let Some(newest) = whole.map(|(_, copy)| copy.head).max() else { return Vec::new() };
+
+        let is_beyond = |(osd, copy): &&(OsdId, CopyInfo)| {
+            let has_lacked = |interval: &PastInterval| {
+                interval.acting.contains(osd) && lack_in(copy, interval) == Some(Lack::Objects)
+            };
+            let has_log = copy.tail != copy.head;
+            unconfirmed.iter().any(has_lacked) && (copy.head > newest || !has_log)
+        };
+        copies.iter().filter(is_beyond).map(|(osd, _)| *osd).collect()
     }
 
     /// The copy with the authoritative log. It is complete, unless all complete copies of the last interval are lost.

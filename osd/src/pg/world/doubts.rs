@@ -162,6 +162,33 @@ fn a_copy_that_lacks_objects_gets_them_from_a_whole_one() {
 }
 
 #[test]
+fn a_cut_copy_does_not_undo_a_write_that_a_partial_one_has() {
+    let mut w = degraded();
+    w.lose_last_write(2);
+    w.doubt(1, Lack::Objects);
+    (0..3).for_each(|osd| w.restart(osd));
+    w.assert_waits_for(1);
+
+    w.crash(1);
+    w.replace(1);
+    w.restart(1);
+    settle(&mut w, 20);
+    assert!(w.is_clean(), "{}", w.shown());
+}
+
+#[test]
+fn a_cut_copy_serves_if_a_partial_one_has_no_later_write() {
+    let mut w = degraded();
+    w.write(2);
+    settle(&mut w, 1);
+    (0..2).for_each(|osd| w.crash(osd));
+    w.doubt(0, Lack::LastWrites);
+    w.doubt(1, Lack::Objects);
+    (0..3).for_each(|osd| w.restart(osd));
+    w.assert_heals();
+}
+
+#[test]
 fn an_outdated_copy_does_not_replace_one_that_lacks_objects() {
     let mut w = degraded();
     w.write(2);

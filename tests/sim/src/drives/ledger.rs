@@ -120,14 +120,16 @@ impl Ledger {
     }
 
     /// A write to a block that was bad before allows no loss: it either replaces the whole block,
-    /// or needs the rest of it.
+    /// or needs the rest of it. But where too many drives are harmed, the copy with the write may give way
+    /// to one without it, and then has neither the new block nor the old one.
     pub fn on_write(&mut self, write: &Write) {
         let blocks = match self.redundancy.uses_outdated_copies {
             true => blocks_of(&write.bytes),
             false => 0..BLOCKS_MAX,
         };
         self.missed[write.object][blocks].iter_mut().for_each(|missed| *missed |= self.absent);
-        if self.lasting.anywhere != 0 || self.harmed_at > write.began {
+        let may_give_way = self.lasting.osds().count_ones() > self.redundancy.tolerance;
+        if self.lasting.anywhere != 0 || self.harmed_at > write.began || may_give_way {
             self.count(write.object);
         }
     }
