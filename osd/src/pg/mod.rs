@@ -681,7 +681,13 @@ impl Pg {
         let differs = view
             .mapping(self.local.id)
             .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
-        if differs && self.local.info.since < view.epoch() {
+        // OSDs that have come, served and gone again leave the same mapping, which has no witness of that.
+        let since = self.local.info.since;
+        let has_come_and_gone = |osd| !view.is_up(osd) && view.up_thru(osd) > since;
+        let may_have_recurred =
+            !self.local.info.mapping.may_serve() && view.osds().into_iter().any(has_come_and_gone);
+
+        if (differs || may_have_recurred) && since < view.epoch() {
             self.local.info.past.note_unknown_from(Epoch(0));
         }
         self.stored_epoch = view.epoch();
