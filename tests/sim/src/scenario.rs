@@ -246,6 +246,8 @@ pub(crate) fn heal(
         cluster.end_core_lag();
         cluster.world.run_for(QUIET);
     }
+    // A monitor may have stood still until now.
+    cluster.run_until(QUIET, |cluster| monitors::newest(cluster).all(|(_, has)| has >= epoch));
     let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
     failures.extend(behind.map(|(name, has)| format!("{name} stays at epoch {has} of {epoch}")));
     let clean = clean(report);

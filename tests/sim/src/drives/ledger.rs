@@ -4,11 +4,15 @@
 use super::contents::Address;
 use crate::disk::Harm;
 use std::ops::Range;
+use std::time::Duration;
 use types::Instant;
 use types::node::BLOCK_SIZE;
 
 /// The most blocks of an object.
 pub const BLOCKS_MAX: usize = 32;
+
+/// A copy gives way only after a verdict on a bad block, for which writes wait at least this long.
+const GIVES_WAY_AFTER: Duration = Duration::from_secs(3);
 
 /// A set of OSDs, with one bit for each.
 type Osds = u32;
@@ -122,13 +126,16 @@ impl Ledger {
     /// A write to a block that was bad before allows no loss: it either replaces the whole block,
     /// or needs the rest of it. But where too many drives are harmed, the copy with the write may give way
     /// to one without it, and then has neither the new block nor the old one.
-    pub fn on_write(&mut self, write: &Write) {
+    pub fn on_write(&mut self, now: Instant, write: &Write) {
         let blocks = match self.redundancy.uses_outdated_copies {
             true => blocks_of(&write.bytes),
             false => 0..BLOCKS_MAX,
         };
-        self.missed[write.object][blocks].iter_mut().for_each(|missed| *missed |= self.absent);
-        let may_give_way = self.lasting.osds().count_ones() > self.redundancy.tolerance;
+        let harmed = self.lasting.osds();
+        let may_give_way =
+            harmed.count_ones() > self.redundancy.tolerance && now >= write.began + GIVES_WAY_AFTER;
+        let lacking = self.absent | if may_give_way { harmed } else { 0 };
+        self.missed[write.object][blocks].iter_mut().for_each(|missed| *missed |= lacking);
         if self.lasting.anywhere != 0 || self.harmed_at > write.began || may_give_way {
             self.count(write.object);
         }
@@ -282,7 +289,7 @@ mod tests {
             let mut ledger = two_replicas();
             ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
             ledger.on_absence(1);
-            ledger.on_write(&Write { object: 0, bytes: 0..512, began });
+            ledger.on_write(NOW, &Write { object: 0, bytes: 0..512, began });
             assert_eq!(ledger.allows_loss(0), allows_loss);
         }
     }
@@ -301,7 +308,7 @@ mod tests {
     fn an_absent_osd_counts_for_the_blocks_that_were_not_written_meanwhile() {
         let mut ledger = two_replicas();
         ledger.on_absence(1);
-        ledger.on_write(&Write { object: 0, bytes: bytes_of(1), began: NOW });
+        ledger.on_write(NOW, &Write { object: 0, bytes: bytes_of(1), began: NOW });
         ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
         assert!(ledger.allows_error(0, &ALL) && !ledger.allows_loss(0));
 

@@ -87,6 +87,10 @@ impl Trial<'_> {
             } else if self.remedy_objects()? && self.is_all_well()? {
                 replaced.into_iter().for_each(|osd| self.oracle.ledger.forget_replaced(osd));
                 return Ok(());
+            } else if let Some(osd) = self.shrunken_osd()?.filter(|_| rounds > 0) {
+                self.drain_and_replace(osd)?;
+                replaced.push(osd);
+                rounds = 0;
             } else {
                 rounds += 1;
             }
@@ -113,6 +117,17 @@ impl Trial<'_> {
     /// The OSDs that health names as damaged.
     pub(super) fn damaged_osds(&mut self) -> Checked<Vec<u32>> {
         Ok(self.health()?.damaged_osds())
+    }
+
+    /// An OSD that takes no backfill, because segments that it cannot clean have used up its space.
+    fn shrunken_osd(&mut self) -> Checked<Option<u32>> {
+        let health = self.health()?;
+        let is_shrunken = |osd: &u32| {
+            let name = format!("osd.{osd}");
+            ["OSD_NEARFULL", "OSD_BACKFILLFULL"].iter().any(|check| health.mentions(check, &name))
+                && self.oracle.ledger.has_lasting_harm(*osd)
+        };
+        Ok((0..self.plan.osds).filter(|_| health.has("PG_BACKFILL_FULL")).find(is_shrunken))
     }
 
     /// Lets CRUSH place the PG again, so that OSDs can be drained.

@@ -317,7 +317,7 @@ impl Trial<'_> {
         self.wait(PATIENCE / 5, |trial| trial.oracle.model.borrow().waiting().is_empty());
         // A write that still waits may be in the logs of the OSDs that were not absent.
         for write in self.oracle.model.borrow().waiting_writes() {
-            self.oracle.ledger.on_write(&write);
+            self.oracle.ledger.on_write(self.cluster.world.now(), &write);
         }
         self.oracle.ledger.forget_passing_faults();
     }

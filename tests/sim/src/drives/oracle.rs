@@ -142,7 +142,7 @@ impl Oracle {
                         let text = format!("{write:?} has its reply");
                         cluster.world.note(cluster.clients[0], LogLevel::Debug, &text);
                     }
-                    self.ledger.on_write(&write);
+                    self.ledger.on_write(cluster.world.now(), &write);
                     continue;
                 }
                 Event::ReadFailed { object, bytes } => ("read", object, bytes),
