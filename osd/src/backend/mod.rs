@@ -49,7 +49,8 @@ pub(crate) trait Backend {
         range: DataRange,
     ) -> Option<ReadResult>;
 
-    /// The same for a range that has failed. A repair has delivered `stored`, which is what the store should have there.
+    /// The same for a range that has failed. A repair has delivered `stored`, which is what the
+    /// store should have there.
     fn read_repaired(
         &mut self,
         _: &mut PgContext<'_>,

@@ -258,7 +258,8 @@ impl Survey<'_> {
         self.unproven().filter(left).flat_map(targets).collect()
     }
 
-    /// The OSDs that are down or cannot supply their copy, are not marked lost, and may have the only copy of an acknowledged write.
+    /// The OSDs that are down or cannot supply their copy, are not marked lost, and may have the
+    /// only copy of an acknowledged write.
     pub(super) fn blocked_by(self, view: &dyn MapView) -> BTreeSet<OsdId> {
         let known = self.knowledge();
         let mut down: BTreeSet<OsdId> = self.unproven().flat_map(|i| i.acting).collect();

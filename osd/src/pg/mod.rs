@@ -681,7 +681,8 @@ impl Pg {
         let differs = view
             .mapping(self.local.id)
             .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
-        // OSDs that have come, served and gone again leave the same mapping, which has no witness of that.
+        // OSDs that have come, served and gone again leave the same mapping, which has no witness
+        // of that.
         let since = self.local.info.since;
         let has_come_and_gone = |osd| !view.is_up(osd) && view.up_thru(osd) > since;
         let may_have_recurred =

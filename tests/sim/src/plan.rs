@@ -170,54 +170,12 @@ impl Plan {
         let refuses_reads = chance.once_in(5);
         let size = *chance.pick(&[3, 3, 3, 2]);
         let mons = *chance.pick(&[1, 3, 3, 5]);
-        let mut faults = Vec::new();
-        for (fault, times) in FAULTS {
-            // Each write has two copies at least, and at most one of them is harmed.
-            let is_redundant = size == 3 && !faults.contains(&Fault::DiskDies);
-            let is_survived = match fault {
-                Fault::DiskDies | Fault::Rot => is_redundant,
-                Fault::MonStoreDies => mons > 1,
-                _ => true,
-            };
-            if chance.once_in(2) && is_survived {
-                faults.extend(std::iter::repeat_n(fault, times));
-            }
-        }
-        if faults.contains(&Fault::Island) {
-            faults.extend([Fault::Firewall; 2]);
-        }
-        if faults.contains(&Fault::SlowDisk) {
-            faults.extend([Fault::HungDisk, Fault::SlowLink]);
-        }
-        if full {
-            // Restarts, and recovery and backfill into devices that are nearly full.
-            faults.extend([Fault::OsdCrashes, Fault::Absence, Fault::Change, Fault::Change]);
-        }
+        let faults = draw_faults(chance, size, mons, full);
         let rots = faults.contains(&Fault::Rot);
         let read_errors = refuses_reads || rots;
         // A clock jump starts scrubs, and only another scrub clears the read errors that they have met.
         let needs_scrubs = rots || refuses_reads && faults.contains(&Fault::ClockJumps);
-        let habits = if full {
-            Habits {
-                objects: 200,
-                bytes_max: 400_000,
-                rest_max: Duration::from_millis(60),
-                read_errors,
-                full,
-                refusals: false,
-                forgets: false,
-            }
-        } else {
-            Habits {
-                objects: chance.within(3..12) as u32,
-                bytes_max: *chance.pick(&[2_000, 10_000, 10_000, 20_000, 20_000, 200_000]),
-                rest_max: Duration::from_millis(*chance.pick(&[60, 200, 400, 600])),
-                read_errors,
-                full,
-                refusals: false,
-                forgets: false,
-            }
-        };
+        let habits = draw_habits(chance, full, read_errors);
         // Zones hold less than their size, and no power of two of blocks.
         let zone_bytes = if full { 2 << 20 } else { 4 << 20 };
         let zones = ZoneTraits {
@@ -294,6 +252,58 @@ impl Plan {
     /// The lifetime of service tickets in seconds, if it is so short that secrets rotate several times in a world.
     pub(crate) fn short_ticket_ttl(&self) -> Option<u64> {
         self.faults.contains(&Fault::ClockJumps).then_some(30)
+    }
+}
+
+/// About half of the kinds of fault, as far as `size` replicas and `mons` monitors survive them.
+fn draw_faults(chance: &mut Chance, size: u32, mons: usize, full: bool) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for (fault, times) in FAULTS {
+        // Each write has two copies at least, and at most one of them is harmed.
+        let is_redundant = size == 3 && !faults.contains(&Fault::DiskDies);
+        let is_survived = match fault {
+            Fault::DiskDies | Fault::Rot => is_redundant,
+            Fault::MonStoreDies => mons > 1,
+            _ => true,
+        };
+        if chance.once_in(2) && is_survived {
+            faults.extend(std::iter::repeat_n(fault, times));
+        }
+    }
+    if faults.contains(&Fault::Island) {
+        faults.extend([Fault::Firewall; 2]);
+    }
+    if faults.contains(&Fault::SlowDisk) {
+        faults.extend([Fault::HungDisk, Fault::SlowLink]);
+    }
+    if full {
+        // Restarts, and recovery and backfill into devices that are nearly full.
+        faults.extend([Fault::OsdCrashes, Fault::Absence, Fault::Change, Fault::Change]);
+    }
+    faults
+}
+
+fn draw_habits(chance: &mut Chance, full: bool, read_errors: bool) -> Habits {
+    if full {
+        Habits {
+            objects: 200,
+            bytes_max: 400_000,
+            rest_max: Duration::from_millis(60),
+            read_errors,
+            full,
+            refusals: false,
+            forgets: false,
+        }
+    } else {
+        Habits {
+            objects: chance.within(3..12) as u32,
+            bytes_max: *chance.pick(&[2_000, 10_000, 10_000, 20_000, 20_000, 200_000]),
+            rest_max: Duration::from_millis(*chance.pick(&[60, 200, 400, 600])),
+            read_errors,
+            full,
+            refusals: false,
+            forgets: false,
+        }
     }
 }
 

@@ -21,9 +21,9 @@ use episodes::Episodes;
 use maps::replication::Scheme;
 use permanent::{Victims, demand_progress};
 use std::time::Duration;
-use types::OsdId;
 use types::bound::Shrunk;
 use types::node::LogLevel;
+use types::{Epoch, OsdId};
 
 /// After this long without faults, nothing is in flight.
 const QUIET: Duration = Duration::from_secs(10);
@@ -81,17 +81,7 @@ pub fn run_plan(
         epochs.compare(&cluster, &mut failures);
     }
     cluster.refusals = None;
-    if plan.keeps_faults && failures.is_empty() {
-        let victims = Victims::beside_losses(&plan);
-        failures.extend(demand_progress(&mut cluster, &plan, victims, &history, &report).err());
-    }
-    let mut clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
-    if plan.keeps_faults && Victims::beside_losses(&plan) != Victims::ALL && failures.is_empty() {
-        // The daemons that have replaced the lost ones have to be full members now.
-        let served = demand_progress(&mut cluster, &plan, Victims::ALL, &history, &report);
-        failures.extend(served.err());
-        clean = heal(&mut cluster, &plan, &history, &report, &mut failures);
-    }
+    let mut clean = end_chaos(&mut cluster, &plan, &history, &report, &mut failures);
     if let Some(tally) = tallies.first().filter(|_| plan.merges_quiet_pool() && failures.is_empty())
     {
         tally.resend_across_merge(&mut cluster, &plan, &report);
@@ -124,6 +114,29 @@ pub fn run_plan(
     let history = history.borrow();
     let (refused, snapshots) = (history.refused, history.snapshots);
     Outcome { refused, snapshots, ..cluster.outcome(seed, history.answered, failures) }
+}
+
+/// Demands progress under permanent faults if the plan has any, and heals the cluster. Returns
+/// whether it became clean.
+fn end_chaos(
+    cluster: &mut Cluster,
+    plan: &Plan,
+    history: &SharedHistory,
+    report: &SharedReport,
+    failures: &mut Vec<String>,
+) -> bool {
+    if plan.keeps_faults && failures.is_empty() {
+        let victims = Victims::beside_losses(plan);
+        failures.extend(demand_progress(cluster, plan, victims, history, report).err());
+    }
+    let mut clean = heal(cluster, plan, history, report, failures);
+    if plan.keeps_faults && Victims::beside_losses(plan) != Victims::ALL && failures.is_empty() {
+        // The daemons that have replaced the lost ones have to be full members now.
+        let served = demand_progress(cluster, plan, Victims::ALL, history, report);
+        failures.extend(served.err());
+        clean = heal(cluster, plan, history, report, failures);
+    }
+    clean
 }
 
 /// Waits until the new pool is clean, and gives the orders that precede the chaos.
@@ -222,13 +235,7 @@ pub(crate) fn heal(
         }
     }
     if !done(history) {
-        let (pending, look) = (history.borrow().pending(), history.borrow().last_look);
-        failures.push(format!("{pending} operations have no answer; last look: {look:?}"));
-        let history = history.borrow();
-        failures
-            .extend(history.programs.iter().map(|(name, step)| format!("{name} waits for {step}")));
-        let some = history.unanswered().take(3);
-        failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
+        describe_unanswered(&history.borrow(), failures);
     }
     let epoch = monitors::newest_epoch(cluster);
     if cluster.world.has_spoiled_block {
@@ -246,10 +253,7 @@ pub(crate) fn heal(
         cluster.end_core_lag();
         cluster.world.run_for(QUIET);
     }
-    // A monitor may have stood still until now.
-    cluster.run_until(QUIET, |cluster| monitors::newest(cluster).all(|(_, has)| has >= epoch));
-    let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
-    failures.extend(behind.map(|(name, has)| format!("{name} stays at epoch {has} of {epoch}")));
+    await_monitors(cluster, epoch, failures);
     let clean = clean(report);
     if !clean {
         let report = report.borrow();
@@ -259,13 +263,31 @@ pub(crate) fn heal(
     if !clean || !done(history) {
         failures.extend(cluster.unclean());
     }
+    describe_exits(cluster, failures);
+    clean
+}
+
+fn describe_unanswered(history: &History, failures: &mut Vec<String>) {
+    let (pending, look) = (history.pending(), history.last_look);
+    failures.push(format!("{pending} operations have no answer; last look: {look:?}"));
+    failures.extend(history.programs.iter().map(|(name, step)| format!("{name} waits for {step}")));
+    let some = history.unanswered().take(3);
+    failures.extend(some.map(|(object, o)| format!("object{object}: no answer to {o:?}")));
+}
+
+/// Demands that all monitors reach `epoch`. One may have stood still until now.
+fn await_monitors(cluster: &mut Cluster, epoch: Epoch, failures: &mut Vec<String>) {
+    cluster.run_until(QUIET, |cluster| monitors::newest(cluster).all(|(_, has)| has >= epoch));
+    let behind = monitors::newest(cluster).filter(|(_, has)| *has < epoch);
+    failures.extend(behind.map(|(name, has)| format!("{name} stays at epoch {has} of {epoch}")));
+}
+
+fn describe_exits(cluster: &mut Cluster, failures: &mut Vec<String>) {
     for osd in &cluster.osds {
-        let host = osd.host;
-        if let Some(code) = cluster.world.host(host).exit {
+        if let Some(code) = cluster.world.host(osd.host).exit {
             failures.push(format!("osd.{} has exited with {code}", osd.id));
         }
     }
-    clean
 }
 
 fn repair_all(cluster: &mut Cluster, report: &SharedReport) {

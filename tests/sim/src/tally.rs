@@ -2,7 +2,8 @@
 //! appends its number to an object, or has an object class increment a counter. Nothing is overwritten, so one read
 //! at the end shows every write that was lost, repeated or reordered.
 //!
-//! A write may fail with EIO only if the pool has meanwhile had as many other writes as a PG remembers.
+//! A write may fail with EIO only if the pool has meanwhile had as many other writes as a PG
+//! remembers.
 
 use crate::chance::Chance;
 use crate::cluster::{Cluster, HEAL_PATIENCE, POOL};

@@ -124,8 +124,8 @@ impl Ledger {
     }
 
     /// A write to a block that was bad before allows no loss: it either replaces the whole block,
-    /// or needs the rest of it. But where too many drives are harmed, the copy with the write may give way
-    /// to one without it, and then has neither the new block nor the old one.
+    /// or needs the rest of it. But where too many drives are harmed, the copy with the write may
+    /// give way to one without it, and then has neither the new block nor the old one.
     pub fn on_write(&mut self, now: Instant, write: &Write) {
         let blocks = match self.redundancy.uses_outdated_copies {
             true => blocks_of(&write.bytes),
