@@ -452,8 +452,8 @@ fn crc_frame(mut frame: BytesMut, head: &Head) -> Result<Step, FrameError> {
             return Ok(Step::Aborted);
         }
         let mut at = rest;
-        for segment in 1..head.count {
-            let end = at + head.lens[segment];
+        for (segment, len) in (1..head.count).zip(&head.lens[1..]) {
+            let end = at + len;
             let crc = word(epilogue + 1 + 4 * (segment - 1));
             if crc32c(!0, &frame[at..end]) != crc {
                 return Err(FrameError::SegmentCrc { segment });
@@ -670,7 +670,7 @@ impl FrameWriter {
         out.extend((!copied).then(|| front.clone()));
         out.extend((!middle.is_empty()).then(|| middle.clone()));
         out.extend(data.parts().iter().cloned());
-        let words = epilogue[1..].chunks_exact_mut(4).zip(crcs);
+        let words = epilogue[1..].as_chunks_mut::<4>().0.iter_mut().zip(crcs);
         words.take(count - 1).for_each(|(word, crc)| word.copy_from_slice(&crc.to_le_bytes()));
         room.extend_from_slice(&epilogue);
         out.push(room.split().freeze());

@@ -18,7 +18,7 @@ use crate::messages::{
 use crate::table::{CloseCause, Event, Messenger, Policy};
 use maps::{MapStamp, MonMap};
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tickets::{RENEW_SOONEST, Renewal};

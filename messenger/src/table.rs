@@ -22,7 +22,7 @@ use bytes::{Bytes, BytesMut};
 pub use conn::LARGE_BYTES;
 use conn::{Session, Transport, message_bytes};
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -17,7 +17,7 @@ use messenger::auth::{
 use messenger::message::Data;
 use messenger::table::{Event, Messenger, MessengerConfig, Policy};
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;

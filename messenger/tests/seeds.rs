@@ -10,7 +10,7 @@ use messenger::messages::internal::OsdFailure;
 use messenger::messages::peer::{Heartbeat, OsdCores, PeerMessage};
 use messenger::messages::quorum::{Ballot, Caller, Entries, Forward, LogBody, LogMessage, Place};
 use messenger::messages::{MgrMapUpdate, MonCommand, Op, OsdOp, OsdOpHead, TypedMessage};
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use std::path::PathBuf;
 use types::node::{ConnId, Effect, Input, recv_room};
 use types::{

@@ -14,7 +14,7 @@ use messenger::auth::required::{Required, is_daemon};
 use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode, PeerCaps, Ticket};
 use pending_keys::PendingKeys;
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;

@@ -660,7 +660,7 @@ pub(crate) mod tests {
 
     #[test]
     fn the_index_and_the_sums_say_what_a_walk_over_all_pgs_finds() {
-        use rand_chacha::rand_core::{RngCore, SeedableRng};
+        use rand_chacha::rand_core::{Rng, SeedableRng};
         let mut rng = rand_chacha::ChaCha12Rng::seed_from_u64(1);
         let mut below = |end: u32| rng.next_u32() % end;
         let (mut map, mut stats) = (map(), PgStats::default());

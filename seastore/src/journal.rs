@@ -356,7 +356,9 @@ impl Journal {
         let open = self.open.as_mut().expect("a place was reserved");
         assert!(data.len().is_multiple_of(BLOCK_SIZE), "{} bytes are no whole blocks", data.len());
         let blocks = (data.len() / BLOCK_SIZE) as u32;
-        crcs.extend(data.chunks_exact(BLOCK_SIZE).map(|block| open.digest.add_block(block)));
+        crcs.extend(
+            data.as_chunks::<BLOCK_SIZE>().0.iter().map(|block| open.digest.add_block(block)),
+        );
         let place = match open.fills.last_mut().filter(|fill| !fill.left.is_empty()) {
             Some(fill) => {
                 assert!(blocks as usize <= fill.left.len(), "{blocks} blocks for {:?}", fill.left);

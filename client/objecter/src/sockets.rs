@@ -20,7 +20,7 @@ impl SocketBudget {
     }
 
     pub(crate) fn claim(&'static self) -> Option<SocketClaim> {
-        let taken = self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let taken = self.left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         taken.ok().map(|_| SocketClaim(self))
     }
 

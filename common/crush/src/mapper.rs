@@ -590,14 +590,13 @@ fn straw2_index(ids: &[i32], weights: &[u32], x: u32, r: u32) -> Option<usize> {
         return straw2_index_signed(ids, weights, |id| hash3(x, id as u32, r) as u16);
     }
     let mut best = Straw2Best { index: 0, quotient: u64::MAX, u_ordered: 0, weight: 0 };
-    let mut blocks = ids.chunks_exact(LANES);
+    let (blocks, rest) = ids.as_chunks::<LANES>();
     let mut first = 0;
-    for block in &mut blocks {
-        let hashes = hash3_lanes(x, block.try_into().expect("chunks have LANES items"), r);
+    for block in blocks {
+        let hashes = hash3_lanes(x, block, r);
         best.consider(first, &hashes, weights.get(first..)?);
         first += LANES;
     }
-    let rest = blocks.remainder();
     if !rest.is_empty() {
         let mut block = [0; LANES];
         block[..rest.len()].copy_from_slice(rest);

@@ -30,9 +30,6 @@ impl GiveBack {
             return;
         }
         self.next = now + PERIOD;
-        // SAFETY: it looks at the calling thread's free pages and at those that belong to no thread,
-        // under the allocator's own locks; no memory that is in use changes. Where another allocator is
-        // the program's, there are none.
-        unsafe { libmimalloc_sys::mi_collect(false) }
+        mimalloc::collect(false);
     }
 }

@@ -3,6 +3,7 @@
 //! redb keeps a checksum of every page but verifies them only on request. A monitor reads its store
 //! once, at the start, so that is when all of them are verified.
 
+use redb::backends::FileBackend;
 use redb::{
     Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction,
 };
@@ -116,7 +117,8 @@ pub struct Kv {
 impl Kv {
     /// Makes a store in an empty file.
     pub fn create(file: File, format: Format) -> Result<Self, KvError> {
-        let kv = Self { db: Database::builder().create_file(file).map_err(kv_error)? };
+        take_lock(&file)?;
+        let kv = Self { db: database_in(file)? };
         kv.stamp(format)?;
         Ok(kv)
     }
@@ -130,8 +132,7 @@ impl Kv {
         }
         take_lock(&file)?;
         prefer_newer_commit(&file)?;
-        file.unlock().map_err(KvError::Io)?;
-        let mut db = Database::builder().create_file(file).map_err(kv_error)?;
+        let mut db = database_in(file)?;
         // A repair can only be of the free-page accounting: redb never rolls back a two-phase commit.
         db.check_integrity().map_err(kv_error)?;
         let kv = Self { db };
@@ -223,6 +224,12 @@ impl Kv {
     }
 }
 
+fn database_in(file: File) -> Result<Database, KvError> {
+    Database::builder().create_with_backend(FileBackend::new(file)).map_err(kv_error)
+}
+
+/// Takes the lock by which all releases exclude each other, until the file is closed. redb locks
+/// only byte ranges, which this lock does not see.
 fn take_lock(file: &File) -> Result<(), KvError> {
     file.try_lock().map_err(|e| match e {
         std::fs::TryLockError::WouldBlock => KvError::InUse,
@@ -285,6 +292,19 @@ mod tests {
 
     fn put(key: &str, value: &str) -> KvChange {
         KvChange::Put { key: key.into(), value: value.into() }
+    }
+
+    #[test]
+    fn a_store_is_locked_as_long_as_it_is_open() {
+        let (file, mut kv) = scratch("locked");
+        for _ in ["created", "opened"] {
+            assert!(matches!(Kv::lock(&file), Err(KvError::InUse)));
+            assert!(matches!(Kv::open(&file, FIRST), Err(KvError::InUse)));
+
+            drop(kv);
+            drop(Kv::lock(&file).unwrap());
+            kv = Kv::open(&file, FIRST).unwrap();
+        }
     }
 
     #[test]

@@ -31,15 +31,15 @@ pub fn str_hash_rjenkins(bytes: &[u8]) -> u32 {
         *v = [a, b, c];
     }
     let mut v = [0x9e37_79b9u32, 0x9e37_79b9, 0];
-    let mut blocks = bytes.chunks_exact(12);
-    for block in &mut blocks {
-        for (i, word) in block.chunks_exact(4).enumerate() {
-            v[i] = v[i].wrapping_add(u32::from_le_bytes(word.try_into().expect("4 bytes")));
+    let (blocks, rest) = bytes.as_chunks::<12>();
+    for block in blocks {
+        for (i, word) in block.as_chunks().0.iter().enumerate() {
+            v[i] = v[i].wrapping_add(u32::from_le_bytes(*word));
         }
         mix(&mut v);
     }
     v[2] = v[2].wrapping_add(bytes.len() as u32);
-    for (i, byte) in blocks.remainder().iter().enumerate() {
+    for (i, byte) in rest.iter().enumerate() {
         // The low byte of the third word holds the length, so its bytes start one higher.
         let at = if i < 8 { i } else { i + 1 };
         v[at / 4] = v[at / 4].wrapping_add((*byte as u32) << (8 * (at % 4)));

@@ -49,7 +49,7 @@ impl Fsid {
             return None;
         }
         let mut bytes = [0; 16];
-        for (i, pair) in digits.chunks_exact(2).enumerate() {
+        for (i, pair) in digits.as_chunks::<2>().0.iter().enumerate() {
             let pair = std::str::from_utf8(pair).ok()?;
             bytes[i] = u8::from_str_radix(pair, 16).ok()?;
         }

@@ -10,7 +10,7 @@ use nvmeof_config::Transport;
 use objecter::ClientConfig;
 use objecter::embedded::EmbeddedClient;
 use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::rc::Rc;
 use std::time::Duration;
 use types::node::{ConnId, CoreId, Effect, Heap, Input, Node, ReceiveMemory};

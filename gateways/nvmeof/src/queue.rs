@@ -8,7 +8,7 @@ use crate::spec::{Command, Connect, Identity, Status, fabrics};
 use crate::volumes::{Namespaces, Origin};
 use bytes::Bytes;
 use nvmeof_config::{DISCOVERY_NQN, Host, Listener};
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use std::rc::Rc;
 use std::time::Duration;
 use types::Instant;
@@ -145,7 +145,7 @@ impl Queue {
         command: &Command,
         data: &[u8],
         served: &Served,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> (Reply, Option<Failure>) {
         let identity = self.association.as_ref().map(|association| &association.identity);
         let Some((identity, host)) =

@@ -10,7 +10,7 @@ use super::crypto::{Cipher, CryptoKey, Unsealable, Usage};
 use super::{AuthName, AuthServer, PeerCaps};
 use bytes::Bytes;
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;

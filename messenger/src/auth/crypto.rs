@@ -6,10 +6,10 @@
 mod aes128;
 mod aes256k;
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 pub use maps::ciphers::Cipher;
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use sha2::Sha256;
 use std::fmt;
 use types::UTime;
@@ -243,8 +243,7 @@ fn hmac_sha256(key: &[u8], bytes: &[u8]) -> Hmac<Sha256> {
 
 /// The XOR of all complete 64-bit words.
 fn fold(bytes: &[u8]) -> u64 {
-    let words = bytes.chunks_exact(8);
-    words.fold(0, |x, word| x ^ u64::from_le_bytes(word.try_into().expect("8 bytes")))
+    bytes.as_chunks().0.iter().fold(0, |x, word| x ^ u64::from_le_bytes(*word))
 }
 
 /// Signs messages of the legacy protocol. It holds the expanded session key, as it is used for every message.

@@ -5,7 +5,7 @@ use crate::auth::cephx::authorizer::{self, Checked};
 use crate::auth::cephx::{self, CephxError, EACCES, Request, mon};
 use crate::auth::none::NoneRequest;
 use crate::frame::SecureKeys;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use types::enc::put_blob;
 use types::errno::EOPNOTSUPP;
 

@@ -24,7 +24,7 @@ use crate::messages::{Auth, TypedMessage, kind};
 use bytes::{Buf, Bytes, BytesMut};
 use connect::{Connect, ConnectReply, ReplyTag};
 use mon_auth::MonAuth;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use std::net::SocketAddr;
 use stream::{Item, MessageStream};
 use types::addr::LEGACY_ADDR_BYTES;

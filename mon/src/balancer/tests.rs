@@ -9,7 +9,7 @@ use crate::pg_stats::{OsdStat, PgStat};
 use crate::placement::{create_or_move, of_machine};
 use maps::{AFFINITY_DEFAULT, OSD_NONE, WEIGHT_IN, osd_state};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::json;
 use types::OsdId;
 

@@ -66,7 +66,7 @@ impl Args {
         let counts = |name: &&String| *name != "prefix" && !name.starts_with("caps_");
         for name in self.values.keys().filter(counts) {
             if name == "caps" {
-                for pair in self.list(name).chunks_exact(2) {
+                for pair in self.list(name).as_chunks::<2>().0 {
                     out.insert(format!("caps_{}", pair[0]), pair[1].clone());
                 }
             } else if let Some(text) = self.text(name) {

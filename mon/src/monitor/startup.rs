@@ -19,7 +19,7 @@ use crate::quorum::catch_up::CatchUp;
 use crate::services::Services;
 use crate::snap_purge::SnapPurge;
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use std::collections::BTreeMap;
 use types::{DecodeError, EntityAddrVec};
 

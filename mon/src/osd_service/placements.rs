@@ -204,7 +204,7 @@ mod tests {
     use super::*;
     use crate::placement::{initial, of_machine};
     use maps::{WEIGHT_IN, osd_state};
-    use rand_chacha::rand_core::{RngCore, SeedableRng};
+    use rand_chacha::rand_core::{Rng, SeedableRng};
     use types::{Epoch, Fsid, UTime};
 
     const OSDS: u32 = 12;

@@ -8,7 +8,7 @@ use crate::log::{Log, Proposal};
 use crate::quorum::Members;
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use types::Instant;

@@ -8,7 +8,7 @@ use messenger::messages::mds::{Beacon, HealthItem, MdsMapUpdate, RemoveSnaps};
 use messenger::messages::{SubscribeItem, TypedMessage};
 use messenger::mon_client::MonEvent;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -375,7 +375,7 @@ impl Victim {
 /// the blocks of another one is the newer of the two.
 fn apply_labels(core: &Core, start: u32, data: &[u8], candidates: &mut Vec<Candidate>) {
     let end = start + (data.len() / BLOCK_SIZE) as u32;
-    for (at, block) in (start..).zip(data.chunks_exact(BLOCK_SIZE)) {
+    for (at, block) in (start..).zip(data.as_chunks::<BLOCK_SIZE>().0) {
         let Some(label) = Label::decode(block, || core.journal.location(at)) else { continue };
         let places = at + 1..(at + 1).saturating_add(label.blocks).min(end);
         candidates.retain(|candidate| !(at..places.end).contains(&candidate.place));

@@ -508,7 +508,7 @@ impl Chain {
                 // Nothing tells whether the record is torn or acknowledged.
                 Err(error) => return Err(error),
             };
-            for block in data.chunks_exact(BLOCK_SIZE) {
+            for block in data.as_chunks::<BLOCK_SIZE>().0 {
                 digest.add_block(&header, block);
             }
             return Ok(Next::Now(Step::Verify { why, done: done + blocks, digest }));
@@ -599,7 +599,7 @@ impl Chain {
                 Err(_) => Bytes::new(),
             };
             at += blocks;
-            for (place, bytes) in (start..).zip(bytes.chunks_exact(BLOCK_SIZE)) {
+            for (place, bytes) in (start..).zip(bytes.as_chunks::<BLOCK_SIZE>().0) {
                 let location = core.journal.location(place);
                 let header = RecordHeader::decode(bytes, &location);
                 saw_later |= header.is_none() && RecordHeader::has_remains(bytes, &location, &head);

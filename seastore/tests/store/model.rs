@@ -131,7 +131,7 @@ impl Run {
                 assert_eq!(found.as_ref(), object.and_then(|o| o.omap.get(&first)), "{what}: {a}");
             }
             _ => {
-                let (prefix, after) = (&first[..5], Some(&second[..]).filter(|_| count > 3));
+                let (prefix, after) = (&first[..5], (count > 3).then_some(&second[..]));
                 let scan = |s: &Store| {
                     let mut found = Vec::new();
                     s.omap_scan(&a, after, prefix, &mut |k, _| {

@@ -90,7 +90,7 @@ fn marker(token: u64) -> PgId {
 fn draw_blocks(rng: &mut Rng, blocks: u64) -> Bytes {
     let mut data = rng.bytes(blocks as usize * BLOCK).to_vec();
     if rng.chance(3) {
-        for sector in data.chunks_exact_mut(512) {
+        for sector in data.as_chunks_mut::<512>().0 {
             let (front, end) = sector.split_at_mut(508);
             end.copy_from_slice(&crc32c(!0, front).to_le_bytes());
         }

@@ -224,7 +224,7 @@ impl Run {
             sector[..8].copy_from_slice(&self.rng.next().to_le_bytes());
         }
         let edge = data.len().min((offset.next_multiple_of(BLOCK as u64) - offset) as usize);
-        for block in data[edge..].chunks_exact_mut(BLOCK) {
+        for block in data[edge..].as_chunks_mut::<BLOCK>().0 {
             block.copy_from_slice(&crate::common::colliding_block(self.rng.next() as u32));
         }
         let World { store, waiting, .. } = &mut self.world;

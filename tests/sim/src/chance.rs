@@ -54,7 +54,7 @@ impl Chance {
     /// A seed for a part of the world, so that its draws do not move those of others.
     pub fn seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];
-        for word in seed.chunks_exact_mut(8) {
+        for word in seed.as_chunks_mut::<8>().0 {
             word.copy_from_slice(&self.word().to_le_bytes());
         }
         seed

@@ -79,7 +79,7 @@ impl Inspector {
         // A PG that has moved is clean before its strays are empty.
         let (patience, mut epoch) = (cluster.world.now() + HEAL_PATIENCE, None);
         while cluster.world.now() < patience {
-            let now = Some(map_of(cluster).epoch).filter(|_| report.borrow().clean);
+            let now = report.borrow().clean.then_some(map_of(cluster).epoch);
             if std::mem::replace(&mut epoch, now) == now && now.is_some() {
                 break;
             }

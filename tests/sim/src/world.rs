@@ -436,8 +436,8 @@ impl World {
     /// Hangs the disk at most once for each of its [`Host::stalling_patterns`], mostly where that ends with its object.
     fn stall_write(&mut self, id: ProcessId, data: &[u8]) {
         let stalling = &mut self.hosts[id.0 as usize].stalling_patterns;
-        let has_pattern = |block: &&[u8]| stalling.contains(&block[..PATTERN_BYTES]);
-        let Some(block) = data.chunks_exact(BLOCK_SIZE).rfind(has_pattern) else { return };
+        let has_pattern = |block: &&[u8; BLOCK_SIZE]| stalling.contains(&block[..PATTERN_BYTES]);
+        let Some(block) = data.as_chunks().0.iter().rfind(has_pattern) else { return };
         let pattern = &block[..PATTERN_BYTES];
         if !block.ends_with(pattern) || self.chance.once_in(16) {
             stalling.remove(pattern);

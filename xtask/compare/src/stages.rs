@@ -91,7 +91,9 @@ fn measure(args: &StagesArgs, osd: &Osd) -> anyhow::Result<Vec<(bool, f64)>> {
 /// its standard error, and the number of such pairs.
 fn on_to_off(phases: &[(bool, f64)]) -> (f64, f64, usize) {
     let logs: Vec<f64> = phases
-        .chunks_exact(2)
+        .as_chunks::<2>()
+        .0
+        .iter()
         .map(|pair| {
             let ratio = (pair[0].1 / pair[1].1).ln();
             if pair[0].0 { ratio } else { -ratio }

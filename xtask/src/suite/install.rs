@@ -21,8 +21,8 @@ const LONG_PACKAGES: &str = "systemd-container dpkg-dev binutils rbd-mirror zfs-
     nvme-cli gawk busybox-static cpio curl kmod libfaketime libibverbs-dev \
     rpm ansible-core python3-apt strace udev gdisk tgt tgt-rbd valgrind";
 /// The versions are fixed, so that a new rule of a linter does not fail an old commit.
-const LINTERS: &[&str] = &["ruff==0.17.8", "mypy==2.5.0"];
-const DENY: &str = "cargo-deny@0.22.2";
+const LINTERS: &[&str] = &["ruff==0.17.9", "mypy==2.5.0"];
+const DENY: &str = "cargo-deny@0.22.3";
 
 pub fn install(job: &Job<'_>) -> anyhow::Result<Outcome> {
     let is_long = job.args.selection()?.iter().any(|step| step.suite == Suite::Long);

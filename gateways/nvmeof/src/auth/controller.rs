@@ -4,7 +4,7 @@ use super::crypto::{Challenge, Exchange, GROUPS, HASHES, Prover};
 use super::message::{self, *};
 use crate::spec::{Fields, Identity};
 use nvmeof_config::Host;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 
 /// What a step means for the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl Authenticator {
         bytes: &[u8],
         ends: &Identity,
         host: &Host,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Verdict {
         let answer = match std::mem::take(&mut self.expected) {
             _ if bytes.len() < COMMON_BYTES => Err(Failure::Payload),
@@ -63,7 +63,7 @@ impl Authenticator {
     fn on_negotiate(
         &mut self,
         bytes: &[u8],
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Result<(Vec<u8>, Verdict), Failure> {
         // A host must not start again to escape a failure, because a connection gets only one guess.
         if !bytes.starts_with(&NEGOTIATE) || self.answer.is_some() {
@@ -73,7 +73,7 @@ impl Authenticator {
             return Err(Failure::SecureChannel);
         }
         let mut descriptors =
-            bytes[COMMON_BYTES..].chunks_exact(DESCRIPTOR_BYTES).take(bytes[7].into());
+            bytes[COMMON_BYTES..].as_chunks::<DESCRIPTOR_BYTES>().0.iter().take(bytes[7].into());
         let offer =
             descriptors.find(|descriptor| descriptor[0] == DHCHAP).ok_or(Failure::Protocol)?;
         let choose = |ours: &[u8], list: usize, count: u8| {

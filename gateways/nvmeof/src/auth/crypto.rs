@@ -5,7 +5,7 @@ use crate::spec::Identity;
 use crypto_bigint::modular::{BoxedMontyForm, BoxedMontyParams};
 use crypto_bigint::{BoxedUint, Odd};
 use nvmeof_config::Secret;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use ring::{digest, hmac};
 
 /// The IDs of SHA-256, SHA-384 and SHA-512.
@@ -79,7 +79,7 @@ impl Exchange {
         transaction: u16,
         hash: u8,
         group: u8,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Result<Self, Failure> {
         let hash = algorithm(hash).ok_or(Failure::Hash)?;
         let mut private = None;
@@ -101,7 +101,7 @@ impl Exchange {
         self.hash.digest_algorithm().output_len()
     }
 
-    pub fn new_challenge(&self, random: &mut dyn RngCore) -> Challenge {
+    pub fn new_challenge(&self, random: &mut dyn Rng) -> Challenge {
         let mut value = vec![0; self.hash_len()];
         random.fill_bytes(&mut value);
         Challenge { value, sequence: random.next_u32().max(1) }

@@ -4,7 +4,7 @@ use super::crypto::{Challenge, Exchange, GROUPS, HASHES, Prover};
 use super::message::{self, *};
 use crate::spec::{Fields, Identity};
 use nvmeof_config::Host;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 
 pub struct Supplicant {
     transaction: u16,
@@ -35,7 +35,7 @@ impl Supplicant {
         bytes: &[u8],
         ends: &Identity,
         host: &Host,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Result<Option<Vec<u8>>, Failure> {
         if bytes.starts_with(&FAILURE_1) {
             return Err(Failure::of(bytes));
@@ -61,7 +61,7 @@ impl Supplicant {
         bytes: &[u8],
         ends: &Identity,
         host: &Host,
-        random: &mut dyn RngCore,
+        random: &mut dyn Rng,
     ) -> Result<Vec<u8>, Failure> {
         check(bytes, CHALLENGE, self.transaction)?;
         let mut exchange = Exchange::new(self.transaction, bytes[8], bytes[9], random)?;

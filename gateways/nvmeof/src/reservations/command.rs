@@ -69,7 +69,7 @@ impl Request {
                 Self::Report { bytes }
             }
             (nvm::RESERVATION_REGISTER, action @ 0..=2) if flags >> 30 != 1 => {
-                let (key, new) = (Some(key(0)?).filter(|_| !ignores_key), key(1)?);
+                let (key, new) = ((!ignores_key).then_some(key(0)?), key(1)?);
                 let action = match action {
                     0 => Registration::Add { new },
                     1 => Registration::Remove { key },

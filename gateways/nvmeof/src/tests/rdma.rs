@@ -5,7 +5,7 @@ use crate::flow::QUEUE_ENTRIES_MAX;
 use crate::rdma::{Arrival, WORK_REQUESTS_MAX, Work};
 use crate::spec::{Connect, Fields, Status, admin, fabrics, nvm, property};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 const ADMIN: u64 = 1;
 const IO: u64 = 2;

@@ -5,7 +5,7 @@ use crate::spec::{Connect, Fields, Status, admin, fabrics, nvm, property};
 use crate::tcp::pdu::{Data, Digests, Fault, Init, Pdu};
 use crate::tcp::{Reader, Writer};
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 
 const BOTH: Digests = Digests { header: true, data: true };
 

@@ -208,7 +208,8 @@ fn a_copy_that_is_exported_from_a_cut_journal_says_so() {
         writer.commit(0, vec![write("a", 0, 4096, 0x5a)]).unwrap();
     });
     let mut bytes = std::fs::read(&source.device).unwrap();
-    bytes.chunks_exact_mut(4096).find(|block| **block == [0x5a; 4096]).unwrap()[100] ^= 1;
+    bytes.as_chunks_mut::<4096>().0.iter_mut().find(|block| **block == [0x5a; 4096]).unwrap()
+        [100] ^= 1;
     std::fs::write(&source.device, bytes).unwrap();
 
     let target = empty_store(&scratch, "target", 32 * MIB);

@@ -3,7 +3,7 @@
 
 use super::{BLOCK, Unsealable, hmac_sha256};
 use aes::cipher::block_padding::{NoPadding, Pkcs7};
-use aes::cipher::{BlockDecryptMut, BlockEncrypt, BlockEncryptMut, KeyIvInit};
+use aes::cipher::{BlockCipherEncrypt, BlockModeDecrypt, BlockModeEncrypt, KeyIvInit};
 use hmac::Mac;
 
 const IV: &[u8; BLOCK] = b"cephsageyudagreg";
@@ -16,11 +16,11 @@ type Decryptor = cbc::Decryptor<aes::Aes128>;
 
 /// Pads as PKCS#7 does.
 pub fn encrypt(key: &[u8; 16], plain: &[u8]) -> Vec<u8> {
-    Encryptor::new(key.into(), IV.into()).encrypt_padded_vec_mut::<Pkcs7>(plain)
+    Encryptor::new(key.into(), IV.into()).encrypt_padded_vec::<Pkcs7>(plain)
 }
 
 pub fn decrypt(key: &[u8; 16], sealed: &[u8]) -> Result<Vec<u8>, Unsealable> {
-    let plain = Decryptor::new(key.into(), IV.into()).decrypt_padded_vec_mut::<Pkcs7>(sealed);
+    let plain = Decryptor::new(key.into(), IV.into()).decrypt_padded_vec::<Pkcs7>(sealed);
     plain.map_err(|_| Unsealable)
 }
 
@@ -28,11 +28,10 @@ pub fn decrypt(key: &[u8; 16], sealed: &[u8]) -> Result<Vec<u8>, Unsealable> {
 /// continues the chain of blocks, so a reader that uses [`decrypt`] finds it after the last field and ignores it.
 pub fn encrypt_tagged(key: &[u8; 16], context: &[u8], mut plain: Vec<u8>) -> Vec<u8> {
     plain.resize(plain.len().next_multiple_of(BLOCK), 0);
-    let mut sealed =
-        Encryptor::new(key.into(), IV.into()).encrypt_padded_vec_mut::<NoPadding>(&plain);
+    let mut sealed = Encryptor::new(key.into(), IV.into()).encrypt_padded_vec::<NoPadding>(&plain);
     let tag = hmac_sha256(key, context).chain_update(&sealed).finalize().into_bytes();
     let chain = Encryptor::new(key.into(), last_block(&sealed).into());
-    sealed.extend(chain.encrypt_padded_vec_mut::<Pkcs7>(&tag));
+    sealed.extend(chain.encrypt_padded_vec::<Pkcs7>(&tag));
     sealed
 }
 
@@ -49,7 +48,7 @@ pub fn decrypt_tagged(
     let (sealed, tail) = sealed.split_at(length);
     let decrypt = |chain: &[u8; BLOCK], bytes: &[u8]| {
         Decryptor::new(key.into(), chain.into())
-            .decrypt_padded_vec_mut::<NoPadding>(bytes)
+            .decrypt_padded_vec::<NoPadding>(bytes)
             .map_err(|_| Unsealable)
     };
     let tail = decrypt(last_block(sealed), tail)?;
@@ -70,10 +69,10 @@ fn last_block(sealed: &[u8]) -> &[u8; BLOCK] {
 /// Encrypts two blocks as [`encrypt`] does, without padding and with a key that is already expanded.
 pub fn encrypt_two_blocks(cipher: &aes::Aes128Enc, mut bytes: [u8; 32]) -> [u8; 32] {
     let mut chain = *IV;
-    for block in bytes.chunks_exact_mut(BLOCK) {
+    for block in bytes.as_chunks_mut::<BLOCK>().0 {
         block.iter_mut().zip(chain).for_each(|(byte, previous)| *byte ^= previous);
         cipher.encrypt_block(block.into());
-        chain.copy_from_slice(block);
+        chain = *block;
     }
     bytes
 }

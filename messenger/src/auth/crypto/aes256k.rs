@@ -6,8 +6,8 @@
 
 use super::{BLOCK, Unsealable};
 use aes::Aes256;
-use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit, KeyIvInit};
-use cts::{CbcCs3Dec, CbcCs3Enc, Decrypt, Encrypt};
+use aes::cipher::{KeyInit, KeyIvInit};
+use cts::{CbcCs3, Decrypt, Encrypt};
 use hmac::{Hmac, Mac};
 use sha2::Sha384;
 
@@ -18,7 +18,7 @@ const ENCRYPTION: u8 = 0xaa;
 const INTEGRITY: u8 = 0x55;
 
 fn hmac(key: &[u8]) -> Hmac<Sha384> {
-    Mac::new_from_slice(key).expect("HMAC takes keys of any length")
+    KeyInit::new_from_slice(key).expect("HMAC takes keys of any length")
 }
 
 /// KDF-HMAC-SHA2 (section 3), for a key of `N` bytes.
@@ -39,13 +39,9 @@ fn tag(key: &[u8; 32], usage: u32, ciphertext: &[u8]) -> Hmac<Sha384> {
 pub fn encrypt(key: &[u8; 32], usage: u32, confounder: [u8; BLOCK], plain: &[u8]) -> Vec<u8> {
     let cipher_key = derive::<32>(key, usage, ENCRYPTION).into();
     let mut out = [&confounder, plain].concat();
-    match out.len() {
-        // A single block has no neighbour to steal from, and `cts` 0.6 would encrypt it twice.
-        BLOCK => Aes256::new(&cipher_key).encrypt_block(out.as_mut_slice().into()),
-        _ => CbcCs3Enc::<Aes256>::new(&cipher_key, &IV.into())
-            .encrypt(&mut out)
-            .expect("the confounder is a full block"),
-    }
+    CbcCs3::<Aes256>::new(&cipher_key, &IV.into())
+        .encrypt(&mut out)
+        .expect("the confounder is a full block");
     let tag = tag(key, usage, &out).finalize().into_bytes();
     out.extend_from_slice(&tag[..TAG]);
     out
@@ -57,12 +53,7 @@ pub fn decrypt(key: &[u8; 32], usage: u32, sealed: &[u8]) -> Result<Vec<u8>, Uns
     tag(key, usage, ciphertext).verify_truncated_left(given).map_err(|_| Unsealable)?;
     let cipher_key = derive::<32>(key, usage, ENCRYPTION).into();
     let mut plain = ciphertext.to_vec();
-    match plain.len() {
-        BLOCK => Aes256::new(&cipher_key).decrypt_block(plain.as_mut_slice().into()),
-        _ => CbcCs3Dec::<Aes256>::new(&cipher_key, &IV.into())
-            .decrypt(&mut plain)
-            .map_err(|_| Unsealable)?,
-    }
+    CbcCs3::<Aes256>::new(&cipher_key, &IV.into()).decrypt(&mut plain).map_err(|_| Unsealable)?;
     Ok(plain.split_off(BLOCK))
 }
 

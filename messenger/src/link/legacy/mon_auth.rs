@@ -10,7 +10,7 @@ use crate::auth::cephx::{CephxError, EACCES, EAGAIN, EINVAL};
 use crate::auth::{AuthMethod, AuthName};
 use crate::link::{Identity, LinkContext};
 use crate::messages::{Auth, AuthReply};
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::Rng;
 use types::enc::{DecodeError, Reader};
 use types::errno::EOPNOTSUPP;
 

@@ -469,7 +469,7 @@ impl<'a> Front<'a> {
         let Some(parts) = self.value(parts)? else { return Ok(Vec::new()) };
         self.account(parts.len().saturating_mul(8))?;
         let numbers: Vec<u64> = parts.iter().collect();
-        Ok(numbers.chunks_exact(2).map(|part| (part[0], part[1])).collect())
+        Ok(numbers.as_chunks::<2>().0.iter().map(|part| (part[0], part[1])).collect())
     }
 
     fn copy(&mut self, t: schema::CopyInfoRef<'a>) -> Result<CopyInfo> {

@@ -240,7 +240,7 @@ fn a_light_host_that_has_every_pg_shares_them_by_weight() {
 
 #[test]
 fn no_step_makes_the_fullest_osd_of_a_pool_fuller() {
-    use rand_chacha::rand_core::{RngCore, SeedableRng};
+    use rand_chacha::rand_core::{Rng, SeedableRng};
     for seed in 0..12 {
         let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
         let disks = (0..4 * (3 + seed % 3)).map(|_| random.next_u32() as usize % 4);

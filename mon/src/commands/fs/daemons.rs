@@ -33,7 +33,7 @@ fn parse_role(map: &FsMap, text: &str) -> Option<(FsId, Rank)> {
         Some((fs, rank)) => (map.by_name(fs).map(|(id, _)| id)?, rank),
         None => (map.default_id?, text),
     };
-    Some((id, rank.parse().ok()?)).filter(|_| map.file_systems.contains_key(&id))
+    map.file_systems.contains_key(&id).then_some((id, rank.parse().ok()?))
 }
 
 /// A daemon by its role, its GID or its name.

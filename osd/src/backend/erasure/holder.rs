@@ -164,7 +164,7 @@ impl Holder {
                 }
                 (.., Request::Digest { chunk }) => digest(io, pg.pool, chunk).await,
                 (.., Request::List { from, last }) => {
-                    list_durable(io, pg.pool, from, [from.stripe.reversed_hash..=last]).await
+                    list_durable(io, pg.pool, from, Some(from.stripe.reversed_hash..=last)).await
                 }
                 (.., Request::ListOf { from, hashes }) => {
                     list_durable(io, pg.pool, from, hashes.into_iter().map(|hash| hash..=hash))

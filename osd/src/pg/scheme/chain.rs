@@ -20,7 +20,7 @@ impl Scheme for Chain {
         };
         let later = mapping.replicas() & !passed;
         // This keeps only the lowest bit.
-        later & later.wrapping_neg()
+        later.isolate_lowest_one()
     }
 
     fn tail(&self, mapping: &Mapping) -> Option<OsdId> {

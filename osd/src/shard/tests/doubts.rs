@@ -24,7 +24,13 @@ impl World {
     }
 
     fn flip_bit_of_x(&mut self) {
-        let block = self.disk.chunks_exact_mut(DATA.len()).find(|block| **block == DATA).unwrap();
+        let block = self
+            .disk
+            .as_chunks_mut::<{ DATA.len() }>()
+            .0
+            .iter_mut()
+            .find(|block| **block == DATA)
+            .unwrap();
         block[100] ^= 1;
     }
 

@@ -50,8 +50,8 @@ pub(super) fn blocks(first: u8, count: u8) -> Bytes {
 impl World {
     /// The offset on the device of the last block that consists of `byte`.
     pub(super) fn place_of(&self, byte: u8) -> usize {
-        let mut blocks = self.disk.chunks_exact(BLOCK);
-        blocks.rposition(|block| block == [byte; BLOCK]).expect("it was written") * BLOCK
+        let mut blocks = self.disk.as_chunks().0.iter();
+        blocks.rposition(|block| *block == [byte; BLOCK]).expect("it was written") * BLOCK
     }
 
     pub(super) fn rot(&mut self, byte: u8) {

@@ -78,7 +78,7 @@ fn a_copy_continues_after_the_empty_key() {
 #[test]
 fn a_deep_scrub_reads_the_key_after_the_empty_key() {
     let mut w = with_empty_key();
-    w.disk.chunks_exact_mut(4096).find(|block| **block == [2; 4096]).unwrap()[9] = 0;
+    w.disk.as_chunks_mut::<4096>().0.iter_mut().find(|block| **block == [2; 4096]).unwrap()[9] = 0;
     w.order(false);
     (1..10).for_each(|ms| w.go_on(ms));
     assert_eq!(w.shard.shared.pgs[&PG].record().errors(), 1);

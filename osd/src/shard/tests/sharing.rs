@@ -243,7 +243,7 @@ fn an_outdated_member_keeps_the_blocks_that_its_sender_has_lost() {
         }
         let objects = source.objects();
         let expected: Vec<_> = objects.iter().map(|object| source.content(object)).collect();
-        for block in source.disk.chunks_exact_mut(4096) {
+        for block in source.disk.as_chunks_mut::<4096>().0 {
             block[0] ^= u8::from(block[0] > 100 && block[..100] == [block[0]; 100]);
         }
         if is_second_hand {

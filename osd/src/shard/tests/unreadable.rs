@@ -30,7 +30,7 @@ impl World {
         self.settle();
         for at in places {
             let byte = (at / BLOCK) as u8 + 100;
-            let blocks = &mut self.disk.chunks_exact_mut(4096);
+            let blocks = &mut self.disk.as_chunks_mut::<4096>().0.iter_mut();
             blocks
                 .find(|block| block[..1000].iter().all(|b| *b == byte))
                 .expect("it was written")[9] = 8;
@@ -215,7 +215,8 @@ fn self_checksummed(byte: u8, seed: u32) -> Bytes {
 /// Returns the chunk that the receiver sends on.
 fn push_lost_block(receiver: &mut World, newest: &Bytes, names_crc: bool) -> Chunk {
     let mut sender = with_block(Some(newest.clone()));
-    sender.disk.chunks_exact_mut(4096).find(|block| **block == **newest).unwrap()[9] = 8;
+    sender.disk.as_chunks_mut::<4096>().0.iter_mut().find(|block| **block == **newest).unwrap()
+        [9] = 8;
     receiver.shard.parts.receiver.end_interval(PG);
     receiver.told(Body::Prepare { wipe: false, objects: vec![object()], keep: false });
     let mut next = Some(Body::Pull { object: object(), base: None });
@@ -256,7 +257,9 @@ fn an_equal_crc_does_not_make_a_lost_block_readable() {
         let checksum = chunk.lost_checksum.unwrap();
         let kept = receiver
             .disk
-            .chunks_exact(4096)
+            .as_chunks::<4096>()
+            .0
+            .iter()
             .filter_map(|block| seastore::quarantine::candidate(block, checksum));
         assert!(kept.eq(old));
     }

@@ -49,7 +49,7 @@ impl World {
 
     /// Damages a block that consists of `byte`.
     fn with_rotten(mut self, byte: u8) -> Self {
-        let mut blocks = self.disk.chunks_exact_mut(4096);
+        let mut blocks = self.disk.as_chunks_mut::<4096>().0.iter_mut();
         blocks.rfind(|block| block.iter().all(|b| *b == byte)).expect("it was written")[9] ^= 0x80;
         self
     }

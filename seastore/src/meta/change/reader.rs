@@ -163,8 +163,8 @@ impl Fields<'_> {
         }
         check(blocks <= self.r.remaining() as u64 / 4, "blocks of a write", blocks)?;
         let crcs = self.r.take("checksums", blocks as usize * 4)?;
-        let word = |c: &[u8]| u32::from_le_bytes(c.try_into().expect("4 bytes"));
-        Ok(Change::Write { o, end, runs, crcs: crcs.chunks_exact(4).map(word).collect() })
+        let crcs = crcs.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect();
+        Ok(Change::Write { o, end, runs, crcs })
     }
 
     fn segment_starts(&mut self) -> Result<Vec<u32>> {

@@ -12,7 +12,7 @@ pub fn request(port: u16, method: &str, path: &str, body: &str) -> anyhow::Resul
     );
     let request = request.with_header("Content-Type", "application/json").with_body(body);
     let response = request.with_timeout(PATIENCE.as_secs()).send()?;
-    Ok((response.status_code.try_into()?, response.as_str()?.to_owned()))
+    Ok((response.status_code, response.as_str()?.to_owned()))
 }
 
 pub fn get(port: u16, path: &str) -> anyhow::Result<String> {

@@ -43,8 +43,10 @@ impl Disk {
 
         let stable = self.stable.iter().map(|(offset, block)| (*offset, &block[..]));
         let completed = self.pending.iter().filter(|write| write.done);
-        let completed = completed
-            .flat_map(|w| (w.offset..).step_by(BLOCK_SIZE).zip(w.data.chunks_exact(BLOCK_SIZE)));
+        let completed = completed.flat_map(|write| {
+            let blocks = write.data.as_chunks::<BLOCK_SIZE>().0.iter().map(|block| &block[..]);
+            (write.offset..).step_by(BLOCK_SIZE).zip(blocks)
+        });
         let records = stable.chain(completed).filter_map(|(at, block)| Record::at(at, block));
         let records = Vec::from_iter(records);
 

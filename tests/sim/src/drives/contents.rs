@@ -59,7 +59,7 @@ pub fn stamp_of(block: &[u8]) -> u64 {
 /// Makes each whole block end in its own CRC32C, so that all have the same CRC32C.
 pub fn seal(data: &mut [u8], offset: usize) {
     let first = (offset.next_multiple_of(BLOCK_SIZE) - offset).min(data.len());
-    for block in data[first..].chunks_exact_mut(BLOCK_SIZE) {
+    for block in data[first..].as_chunks_mut::<BLOCK_SIZE>().0 {
         let (body, checksum) = block.split_at_mut(BLOCK_SIZE - 4);
         checksum.copy_from_slice(&crc32c(!0, body).to_le_bytes());
     }

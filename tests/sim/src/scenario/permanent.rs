@@ -61,7 +61,7 @@ pub(super) fn demand_progress(
     let first = chance.within(0..c.mons.len() as u64) as usize;
     let mons = c.mons.iter().cycle().skip(first).take(minority);
     let mut victims: Vec<ProcessId> = mons.map(|mon| mon.host).collect();
-    let osd = Some(chance.pick(&c.osds)).filter(|_| one_osd);
+    let osd = one_osd.then_some(chance.pick(&c.osds));
     let osd = osd.map(|osd| (osd.id, osd.host));
     victims.extend(osd.map(|(_, host)| host));
     let exceeds_tolerance = osd.is_some_and(|(id, _)| has_needed_chunk(c, plan, OsdId(id)));

@@ -4,7 +4,7 @@ use super::*;
 use crate::pg_stats::PgStat;
 use crate::pg_stats::tests::active;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use std::process::Command;
 
 const TIB: f64 = (1u64 << 40) as f64;

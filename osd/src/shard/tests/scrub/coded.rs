@@ -25,8 +25,9 @@ fn with_bad_blocks(flags: u32, indexes: &[usize]) -> Trio {
     trio.run(Op::write_full(stripe())).unwrap();
     trio.wait(5);
     for wanted in indexes.iter().copied().map(block) {
-        let mut blocks = trio.osds.iter_mut().flat_map(|w| w.disk.chunks_exact_mut(BLOCK));
-        blocks.find(|block| **block == wanted).unwrap()[9] ^= 1;
+        let mut blocks =
+            trio.osds.iter_mut().flat_map(|w| w.disk.as_chunks_mut::<BLOCK>().0.iter_mut());
+        blocks.find(|block| **block == *wanted).unwrap()[9] ^= 1;
     }
     trio
 }

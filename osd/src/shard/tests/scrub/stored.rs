@@ -30,7 +30,7 @@ impl World {
         self.shard.submit_raw(vec![lose].into());
         self.settle();
 
-        let mut blocks = self.disk.chunks_exact_mut(BLOCK);
+        let mut blocks = self.disk.as_chunks_mut::<BLOCK>().0.iter_mut();
         blocks.find(|stored| stored[0] == !block[0] && stored[1..] == block[1..]).unwrap()[0] ^= !0;
     }
 
@@ -123,7 +123,8 @@ fn every_replica_repairs_the_second_copies_of_its_metadata() {
         w.shard.store_mut().request_checkpoint();
         w.settle();
         let mut seen = std::collections::BTreeSet::new();
-        let pages = w.disk.chunks_exact_mut(BLOCK).filter(|block| block.starts_with(b"KSpg"));
+        let pages =
+            w.disk.as_chunks_mut::<BLOCK>().0.iter_mut().filter(|block| block.starts_with(b"KSpg"));
         pages.filter(|page| !seen.insert(page.to_vec())).for_each(|second| second[99] ^= 1);
     }
 
