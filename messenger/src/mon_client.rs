@@ -6,6 +6,7 @@
 //! Clients, OSDs and monitors' own tools use it alike. `tickets.rs` has how they authenticate.
 
 mod tickets;
+mod watchdog;
 
 use crate::auth::crypto::CryptoKey;
 use crate::auth::{AuthMethod, AuthName, ClientAuth, Ticket};
@@ -27,6 +28,7 @@ use types::errno::{EACCES, EAGAIN};
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
 use types::{EntityAddrVec, EntityKind, EntityName, Fsid, Instant, PoolId};
+use watchdog::{Step, Watchdog};
 
 /// Monitors dialled at the same time; the first that answers is taken.
 const HUNT_PARALLEL: usize = 3;
@@ -149,6 +151,8 @@ pub struct MonClient {
     /// Monitors not yet tried in this round.
     untried: VecDeque<EntityAddrVec>,
     backoff: Duration,
+    /// Without it, a silent monitor is left only when the messenger gives its session up.
+    watchdog: Option<Watchdog>,
     monmap: Option<MonMap>,
     /// The session is open and the MonMap has arrived on one: requests may go out.
     announced: bool,
@@ -183,6 +187,7 @@ impl MonClient {
             dialling: Vec::new(),
             untried: VecDeque::new(),
             backoff: HUNT_BACKOFF_MIN,
+            watchdog: Some(Watchdog::default()),
             monmap: None,
             announced: false,
             global_id: 0,
@@ -196,6 +201,11 @@ impl MonClient {
             next_id: 1,
             refused: Vec::new(),
         }
+    }
+
+    /// For the simulator: it stays with a silent monitor for long, as Ceph's clients do.
+    pub fn hunt_slowly(&mut self) {
+        self.watchdog = None;
     }
 
     /// 0 until the first session.
@@ -300,6 +310,7 @@ impl MonClient {
                 self.dialling.retain(|c| *c != conn);
                 self.close_dialling(m, fx);
                 self.state = State::Open { conn };
+                self.watchdog.iter_mut().for_each(|watchdog| watchdog.on_session(now.mono));
                 self.challenge = peer.challenge;
                 self.on_session(now, m, conn, auth_reply.map(|a| *a), out, fx);
             }
@@ -653,7 +664,7 @@ impl MonClient {
         let state = match self.state {
             State::Dialling { round_ends } => round_ends,
             State::Waiting { until } => until,
-            State::Open { .. } => self.renewal_check,
+            State::Open { .. } => self.renewal_check.min(self.watchdog_due()),
             State::Stopped => Instant::NEVER,
         };
         if self.refused.is_empty() { state } else { Instant::ZERO }
@@ -686,6 +697,42 @@ impl MonClient {
             State::Waiting { until } if now.mono >= until => self.start(now, m, fx),
             State::Open { .. } if now.mono >= self.renewal_check => self.renew(now, m, fx),
             _ => {}
+        }
+        if now.mono >= self.watchdog_due() {
+            self.watch_session(now, m, out, fx);
+        }
+    }
+
+    /// There is nothing to watch if the cluster has no other monitor.
+    fn watchdog_due(&self) -> Instant {
+        let monitors = self.monmap.as_ref().map_or(self.config.monitors.len(), |it| it.mons.len());
+        self.watchdog.as_ref().filter(|_| monitors > 1).map_or(Instant::NEVER, Watchdog::due)
+    }
+
+    fn watch_session<H>(
+        &mut self,
+        now: Now,
+        m: &mut Messenger,
+        out: &mut Vec<MonEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
+        let (State::Open { conn }, Some(watchdog)) = (self.state, &mut self.watchdog) else {
+            return;
+        };
+        // The event of a session that has just closed is yet to come.
+        let heard_at = m.heard_at(conn).unwrap_or(now.mono);
+        match watchdog.check(now.mono, heard_at) {
+            Step::Wait => {}
+            Step::SendKeepalive => m.send_keepalive(now, conn, fx),
+            Step::Leave => {
+                let socket = m.peer(conn).expect("the session is open").socket;
+                let seconds = now.mono.since(heard_at).as_secs();
+                let text = format!(
+                    "the monitor at {socket} has been silent for {seconds} s; looking for another"
+                );
+                fx.push(Effect::Log { level: LogLevel::Warn, text });
+                self.reconnect(now, m, out, fx);
+            }
         }
     }
 }

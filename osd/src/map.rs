@@ -152,6 +152,12 @@ impl MapHistory {
         }
         Some(update)
     }
+
+    /// The same, unless that takes a full map.
+    pub fn share_incrementals(&mut self, from: Epoch) -> Option<OsdMapUpdate> {
+        let is_kept = from != Epoch(0) && self.incrementals.contains_key(&from.next());
+        is_kept.then(|| self.share(from)).flatten()
+    }
 }
 
 /// What PGs ask about one epoch.

@@ -302,7 +302,9 @@ impl ClientNode {
     /// keeps however long replies take, and it uses none of our extensions.
     pub fn like_ceph(config: ClientConfig, seed: [u8; 32]) -> Self {
         let limits = Limits { dead_after: Limits::default().idle_timeout, ..Limits::default() };
-        Self { objecter: Objecter::without_extensions(), ..Self::with_limits(config, limits, seed) }
+        let mut client = Self::with_limits(config, limits, seed);
+        client.mon.hunt_slowly();
+        Self { objecter: Objecter::without_extensions(), ..client }
     }
 
     fn with_limits(config: ClientConfig, limits: Limits, seed: [u8; 32]) -> Self {

@@ -4,6 +4,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use types::time::{Instant, Now, UTime};
 
+/// Unlike `CLOCK_MONOTONIC`, it counts a suspend, during which leases end for everybody else.
+const MONOTONIC: libc::clockid_t = libc::CLOCK_BOOTTIME;
+
 /// When the first clock of this process was made, in nanoseconds.
 static START: OnceLock<u64> = OnceLock::new();
 
@@ -17,7 +20,7 @@ pub struct Clock {
 impl Clock {
     #[allow(clippy::new_without_default)]
     pub fn new() -> Self {
-        Self { start: *START.get_or_init(|| nanoseconds(libc::CLOCK_MONOTONIC)) }
+        Self { start: *START.get_or_init(|| nanoseconds(MONOTONIC)) }
     }
     #[inline]
     pub fn now(&self) -> Now {
@@ -30,7 +33,7 @@ impl Clock {
     /// The monotonic clock alone, for half the cost.
     #[inline]
     pub fn mono(&self) -> Instant {
-        Instant(nanoseconds(libc::CLOCK_MONOTONIC).saturating_sub(self.start))
+        Instant(nanoseconds(MONOTONIC).saturating_sub(self.start))
     }
     /// How long from now until `deadline`; `None` for never.
     pub fn until(&self, deadline: Instant) -> Option<Duration> {

@@ -24,6 +24,7 @@ pub mod shard;
 pub mod slots;
 pub mod text;
 pub mod time;
+pub mod timeouts;
 pub mod units;
 mod xorshift;
 mod zeros;

@@ -33,6 +33,23 @@ impl Messenger {
         self.timers.insert((at, Timer::Transport(conn)));
     }
 
+    /// When the last bytes of a session have arrived, if it has a connection.
+    pub fn heard_at(&self, conn: ConnId) -> Option<Instant> {
+        Some(self.transports.get(&self.sessions.get(&conn)?.transport?)?.heard_at)
+    }
+
+    /// Asks the peer of a ready session for a sign of life.
+    pub fn send_keepalive<H>(&mut self, now: Now, conn: ConnId, fx: &mut Vec<Effect<H>>) {
+        let Some(conn) = self.sessions.get(&conn).and_then(|s| s.transport) else { return };
+        let Some(t) = self.transports.get_mut(&conn) else { return };
+        t.keepalive_at = now.mono;
+
+        // A key that is used up shows at the next frame.
+        let mut out = Vec::new();
+        let _ = t.link.send_keepalive(now, &mut out);
+        self.transmit(conn, &mut out, fx);
+    }
+
     /// How long a ready connection may be silent.
     fn silence_max(&self, t: &Transport) -> Duration {
         let limits = &self.config.limits;

@@ -5,10 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::timeouts::REPORT_COUNTS;
 use types::{Instant, OsdId};
-
-/// OSDs repeat their reports every 5 s, and one repetition may be lost.
-const COUNTS_FOR: Duration = Duration::from_secs(12);
 
 #[derive(Debug, Clone, Copy)]
 struct Report {
@@ -19,7 +17,7 @@ struct Report {
 
 impl Report {
     fn counts(&self, now: Instant) -> bool {
-        now < self.repeated_at + COUNTS_FOR
+        now < self.repeated_at + REPORT_COUNTS
     }
 }
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::time::Now;
+use types::timeouts::{BEACON_PATIENCE, GRACE};
 use types::{EntityAddrVec, Epoch, Fsid, Instant, OsdId, UTime};
 
 /// How patient the monitor is. Ceph's option names are given in `config_service`.
@@ -36,7 +37,7 @@ pub struct LivenessConfig {
 impl Default for LivenessConfig {
     fn default() -> Self {
         Self {
-            grace: Duration::from_secs(6),
+            grace: GRACE,
             out_after: Duration::from_secs(600),
             reporters_min: 2,
             reporters_level: "host".into(),
@@ -127,8 +128,6 @@ impl Liveness {
     }
 }
 
-/// Silence towards the monitor alone, after which an OSD is down: other OSDs may hear it well.
-const BEACON_PATIENCE: Duration = Duration::from_secs(20);
 /// A refusal or an exit counts for so long. A refusal is reported again while it lasts.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 

@@ -61,8 +61,8 @@ pub(super) struct Session {
     ip: std::net::IpAddr,
     /// By which dumps name the client.
     addr: Option<EntityAddr>,
-    /// Newest map that was sent.
-    sent_epoch: Epoch,
+    /// The newest map that a request has named, or that was sent. It is 0 before the first request.
+    known_epoch: Epoch,
     /// What the replies to requests under way may come to, bytes.
     promised: usize,
     /// Requests whose replies would not fit in the connection's send queue, in order: a client that
@@ -186,6 +186,21 @@ impl Clients {
         None
     }
 
+    /// Sends all clients the epochs that they lack, because an OSD has gone down. Their monitor may
+    /// have gone with it, and a client whose requests all wait for that OSD sends nothing here.
+    ///
+    /// A session gets each epoch once. Those that would need a full map are left to the monitors.
+    pub fn share_maps(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
+        let send_queue_bytes = core.messenger.config().limits.send_queue_bytes;
+        for (conn, session) in self.sessions.iter_mut() {
+            let has_room = session.has_room(&core.messenger, *conn, send_queue_bytes / 2);
+            if has_room && let Some(update) = core.history.share_incrementals(session.known_epoch) {
+                session.known_epoch = *update.incrementals.keys().next_back().expect("it has one");
+                core.messenger.send(now, *conn, update.into_message(0), fx);
+            }
+        }
+    }
+
     /// Sends a reply on a connection of this core.
     #[inline]
     pub fn reply(
@@ -235,7 +250,7 @@ impl Clients {
             addr: peer.addrs.0.first().copied(),
             addrs: peer.addrs,
             ip: peer.socket.ip(),
-            sent_epoch: Epoch(0),
+            known_epoch: Epoch(0),
             promised: 0,
             stalled: VecDeque::new(),
             watches: false,
@@ -293,11 +308,11 @@ impl Clients {
         };
         let epoch = view.map.epoch;
         // By a newer map the client learns where to send what is dropped here.
-        let known = head.epoch.max(session.sent_epoch);
-        if known < epoch
-            && let Some(update) = core.history.share(known)
+        session.known_epoch = session.known_epoch.max(head.epoch);
+        if session.known_epoch < epoch
+            && let Some(update) = core.history.share(session.known_epoch)
         {
-            session.sent_epoch = core.history.epoch();
+            session.known_epoch = core.history.epoch();
             core.messenger.send(now, conn, update.into_message(0), fx);
         }
 

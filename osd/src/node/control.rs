@@ -67,6 +67,9 @@ impl OsdNode {
         }
         if self.core.history.epoch() != before {
             self.run_parked(now, fx);
+            if self.core.history.map().is_some_and(|map| has_lost_osd(map, before)) {
+                self.clients.share_maps(&mut self.core, now, fx);
+            }
         }
         self.apply_leases(now, fx);
         let has_new_pgs = pgs_of(self) != pgs_before;
@@ -444,6 +447,7 @@ impl OsdNode {
         leader.store_map(&mut self.core, now, store_now, &mut self.shards[0]);
         leader.stop_if_misplaced(&mut self.core, now, &mut self.shards, fx);
         let (heartbeats, mut links) = leader.watch(&mut self.peers);
+        heartbeats.note_boot(now.mono, self.core.up_from());
         heartbeats.on_tick(&mut self.core, &mut links, now, fx);
         leader.try_exit(&mut self.core, now, &self.shards, fx);
     }
@@ -589,4 +593,9 @@ impl OsdNode {
             None => fx.push(ToLeader::MapRequests(requests).hop()),
         }
     }
+}
+
+/// Whether an OSD has gone down after the epoch `since`.
+fn has_lost_osd(map: &OsdMap, since: Epoch) -> bool {
+    map.info.iter().any(|info| info.down_at > since)
 }

@@ -8,7 +8,7 @@ use messenger::messages::op_totals::OpsDone;
 use std::time::Duration;
 use types::Instant;
 
-const EVERY: Duration = Duration::from_secs(5);
+const EVERY: Duration = types::timeouts::BEACON;
 /// How often PGs are reported that have not changed.
 const ALL_EVERY: Duration = Duration::from_secs(60);
 /// The delay of a report after a change, so that it covers the changes that follow too.

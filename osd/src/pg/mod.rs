@@ -61,16 +61,12 @@ use seastore::{ObjectName, TxnOp};
 pub use split::Child;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
 pub use targets::Targets;
 use types::enc::Decode;
+pub use types::timeouts::READ_LEASE as LEASE;
 use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId, PoolId, ReqId, SnapId};
 use unfound::Search;
 pub use unfound::{Verdict, verdict_writes};
-
-/// How long a primary may serve reads after its replicas last confirmed it, and so how long a new
-/// primary waits for an old one that does not respond.
-pub const LEASE: Duration = Duration::from_secs(4);
 
 /// Key of the encoded [`PgInfo`] in the meta object's omap.
 pub const INFO_KEY: &[u8] = b"i";

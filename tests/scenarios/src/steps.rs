@@ -104,7 +104,10 @@ const SCENARIOS: &[(&str, Scenario)] = &[
 const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);
 
 pub fn run(args: &StepArgs) -> anyhow::Result<Outcome> {
-    // This step has a network of its own, so it takes no range of ports.
+    // These steps have a network of their own, so they take no range of ports.
+    if args.name == "silent-host" {
+        return scripts::run_alone("tests/scripts/soak/silent_host.py", &[]);
+    }
     if args.name == "soak" {
         program::choose(&program::target().join("release/kermes"))?;
         return scripts::run_alone("tests/scripts/soak/soak.py", &[]);

@@ -71,6 +71,9 @@ struct Args {
     /// Run worlds in which one disk, link or host turns slow or stuck; `--log short` prints what clients notice.
     #[arg(long, group = "story")]
     sick: bool,
+    /// Run worlds in which a whole host goes silent; `--log short` prints the pauses.
+    #[arg(long, group = "story")]
+    hosts: bool,
     /// Run worlds with uneven loads and no fault, in which no OSD may be set aside.
     #[arg(long, group = "story")]
     healthy: bool,
@@ -112,6 +115,7 @@ impl Args {
             Args { shares: true, .. } => sim::shares::run,
             Args { fleet: true, .. } => sim::shares::fleet::run,
             Args { sick: true, .. } => sim::sick::stories::run,
+            Args { hosts: true, .. } => sim::sick::hosts::run,
             Args { healthy: true, .. } => sim::sick::healthy::run,
             _ => run,
         }
@@ -120,6 +124,7 @@ impl Args {
     fn is_ordinary(&self) -> bool {
         let is_story = self.small
             || self.sick
+            || self.hosts
             || self.healthy
             || self.unfound
             || self.sole_replica

@@ -275,6 +275,9 @@ pub const STEPS: &[Step] = &[
         .long()
         .after(&["build", "build-release", "releases"])
         .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter")]),
+    Step::cluster("silent-host", "writes resume within seconds when a host loses its link")
+        .long()
+        .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter")]),
     Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),

@@ -18,16 +18,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::node::{ConnId, CoreId};
 use types::time::Now;
+use types::timeouts::{HEARTBEAT as INTERVAL, REPORT_AGAIN};
 use types::{Epoch, Instant, OsdId};
 
-const INTERVAL: Duration = Duration::from_secs(1);
 /// Between two looks at who is silent.
 const LOOK: Duration = Duration::from_millis(250);
 /// The longest recent answer time of an OSD is added to its grace this many times.
 const LATE_TIMES: u32 = 4;
 /// Upper bound of that sum, in graces.
 const PATIENCE_TIMES: u32 = 3;
-const REPORT_AGAIN: Duration = Duration::from_secs(5);
 /// The padding of heartbeats for an OSD that is set aside. Its link has no other load, and a narrow one would seem healthy.
 const ASIDE_PADDING: usize = 16 << 10;
 
@@ -80,8 +79,17 @@ enum Heard {
     Refusal,
 }
 
+/// This OSD's last boot. Earlier replies may have been late because it was cut off itself, so they
+/// earn their senders no patience.
+#[derive(Debug, Default)]
+struct Boot {
+    up_from: Epoch,
+    seen_at: Instant,
+}
+
 #[derive(Debug, Default)]
 pub struct Heartbeats {
+    boot: Boot,
     /// By core that shares PGs with them.
     neighbours: BTreeMap<CoreId, Vec<OsdId>>,
     peers: BTreeMap<OsdId, Peer>,
@@ -253,6 +261,13 @@ impl Heartbeats {
         }
     }
 
+    pub fn note_boot(&mut self, now: Instant, up_from: Epoch) {
+        if up_from != self.boot.up_from {
+            self.boot = Boot { up_from, seen_at: now };
+            self.peers.values_mut().for_each(|peer| peer.late = Duration::ZERO);
+        }
+    }
+
     fn ask(&mut self, core: &mut Core, links: &mut Links<'_>, now: Now, osd: OsdId, fx: &mut Fx) {
         let (epoch, wants_probe) = (core.history.epoch(), self.suspects.is_device_suspect(osd));
         let beat = Heartbeat { epoch, stamp: now.mono.0, wants_probe, ..Heartbeat::default() };
@@ -336,7 +351,9 @@ impl Heartbeats {
         self.compare(core, now, (osd, Network::Back), beat);
         let Some(peer) = self.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
-        peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
+        if Instant(beat.stamp) >= self.boot.seen_at {
+            peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
+        }
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
         let up_from = peer.up_from;
         let until = Instant(beat.stamp) + LEASE;

@@ -73,8 +73,7 @@ pub(crate) fn share_maps(core: &mut Core, now: Now, conn: ConnId, message: &Mess
     let Some(request) = core.decode::<Subscribe>(now, "an OSD", message, fx) else { return };
     let has =
         request.what.get("osdmap").and_then(|item| u32::try_from(item.start.checked_sub(1)?).ok());
-    let update = has.and_then(|has| core.history.share(Epoch(has)));
-    if let Some(update) = update.filter(|update| update.fulls.is_empty()) {
+    if let Some(update) = has.and_then(|has| core.history.share_incrementals(Epoch(has))) {
         core.messenger.send(now, conn, update.into_message(0), fx);
     }
 }

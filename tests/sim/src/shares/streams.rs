@@ -156,8 +156,9 @@ struct StreamsNode {
 }
 
 pub(crate) fn start(c: &mut Cluster, pool: PoolId, streams: &Streams, own: Range<usize>) {
+    let seed = c.world.chance.seed();
     let node = StreamsNode {
-        client: ClientNode::new(c.client_config("streams"), c.world.chance.seed()),
+        client: c.new_client("streams", seed),
         pool,
         is_connected: false,
         streams: streams.clone(),
