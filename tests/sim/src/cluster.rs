@@ -427,8 +427,10 @@ impl Cluster {
         }
     }
 
-    /// Ends the lag of cores in running OSDs. It can make an OSD so slow that it is set aside and stays so.
+    /// Ends the lag of cores, also for later starts. It can make an OSD so slow that it is set
+    /// aside and stays so.
     pub(crate) fn end_core_lag(&mut self) {
+        self.core_lag = Duration::ZERO;
         for osd in &self.osds {
             if let Some(cores) = self.world.node_mut::<Cores>(osd.host) {
                 cores.end_lag();
