@@ -5,8 +5,9 @@
 //! * `fetch.rs` asks the other copies, `serve.rs` answers, and `rewrite.rs` stores the parts.
 //! * [`edges`] fetches what a replica needs for a write.
 //!
-//! A repair takes no lock, because it accepts only a block that has the local one's hash, or a part
-//! of the same version of the object. docs/design/0009-scrub.md
+//! A repair is right without a lock, because it accepts only a block that has the local one's hash,
+//! or a part of the same version of the object. It locks the object only for a round after one that
+//! a write has overtaken. docs/design/0009-scrub.md
 
 pub mod edges;
 mod fetch;
@@ -14,16 +15,18 @@ mod rewrite;
 pub mod serve;
 
 use crate::context::faults::{Bad, Lost, Outlook, Verdict};
-use crate::context::task::join;
+use crate::context::task::{join, race};
 use crate::context::{PgContext, PgTask};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::own_xattrs;
+use crate::pg::queue::ObjectLock;
 use bytes::{Bytes, BytesMut};
 use fetch::Fetch;
 use messenger::messages::peer::Part;
 use seastore::{Miss, ReadError, ValueKey, ValueKind};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 use types::{HObject, Instant};
 
 pub const BLOCK: u64 = types::node::BLOCK_SIZE as u64;
@@ -33,6 +36,9 @@ const PIECE_BYTES: u64 = 1 << 20;
 
 /// The most blocks of a piece whose reads are in flight.
 const READS_MAX: usize = 32;
+
+/// How long a round waits for its object's lock.
+const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The contents of parts. `None` is a value that the object does not have.
 type Contents = BTreeMap<Part, Option<Bytes>>;
@@ -156,11 +162,13 @@ impl Repair {
     /// Gets each part from the local device or another copy, or else the proof that it is lost.
     async fn salvage(&mut self, mut parts: Vec<Part>) -> Result<Contents, ReadError> {
         let (mut contents, mut fetch) = (Contents::new(), Fetch::new(&self.task, &self.object));
-        loop {
+        let mut is_overtaken = false;
+        while !parts.is_empty() {
+            let lock = if is_overtaken { self.hold_writes_back().await } else { None };
             let info = info_of(&self.task, &self.object).await?;
             let mut bad = self.read_parts(parts, &mut contents).await?;
             if bad.is_empty() {
-                return Ok(contents);
+                break;
             }
 
             let mut fetched = fetch.run(&info, &mut bad).await;
@@ -172,13 +180,26 @@ impl Repair {
             contents.extend(fetched.contents);
 
             // A write during the fetch has made the others' versions look wrong.
-            let is_overtaken = info_of(&self.task, &self.object).await? != info;
+            is_overtaken = info_of(&self.task, &self.object).await? != info;
+            drop(lock);
             let outlook = if is_overtaken { Outlook::Unanswered } else { fetched.outlook };
             if let Some(left) = self.left.as_mut().filter(|_| outlook != Outlook::Unanswered) {
                 left.append(&mut bad);
             }
             parts = self.await_next_try(bad, outlook).await;
         }
+        Ok(contents)
+    }
+
+    /// Locks the object, so that steady writes cannot overtake every round. It gives up on a lock
+    /// that does not come, because its owner may wait for this repair, and then writes nothing.
+    async fn hold_writes_back(&self) -> Option<ObjectLock> {
+        let mut lock = None;
+        if self.task.with(|cx| cx.pg.is_primary()).await {
+            let granted = async { lock = Some(self.task.lock(self.object.hash).await) };
+            race(granted, self.task.io.sleep(LOCK_PATIENCE)).await;
+        }
+        lock
     }
 
     /// Adds the readable parts to `contents`, and returns the others.
