@@ -270,6 +270,12 @@ impl MapView for View {
     fn is_up(&self, osd: OsdId) -> bool {
         self.map.is_up(osd)
     }
+    fn up_from(&self, osd: OsdId) -> Epoch {
+        self.map.info_of(osd).map_or(Epoch(0), |i| i.up_from)
+    }
+    fn lost_at(&self, osd: OsdId) -> Epoch {
+        self.map.info_of(osd).map_or(Epoch(0), |i| i.lost_at)
+    }
     fn down_at(&self, osd: OsdId) -> Epoch {
         self.map.info_of(osd).map_or(Epoch(0), |i| i.down_at)
     }

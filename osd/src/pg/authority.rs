@@ -275,13 +275,14 @@ impl Survey<'_> {
         down.retain(|osd| {
             self.peering.unreadable.contains(osd) || (!view.is_up(*osd) && !view.is_lost(*osd))
         });
-        down.extend(self.partial_beyond_cut().into_iter().filter(|osd| !view.is_lost(*osd)));
+        down.extend(self.partial_beyond_cut(view));
         down
     }
 
     /// The copies that lack unknown objects, and may have writes which the only witness has lost.
-    /// Neither can replace the other, so the PG waits until the operator gives one up.
-    fn partial_beyond_cut(self) -> Vec<OsdId> {
+    /// Neither can replace the other, so the PG waits until the operator gives one up. That
+    /// order outlasts the OSD's next boot, because the PG may need it for its `min_size`.
+    fn partial_beyond_cut(self, view: &dyn MapView) -> Vec<OsdId> {
         let (started, unconfirmed, copies) =
             (self.knowledge().started, self.unconfirmed(), self.copies());
         let whole = copies.iter().filter(|(_, copy)| is_whole_since(copy, started));
@@ -289,7 +290,10 @@ impl Survey<'_> {
 
         let is_beyond = |(osd, copy): &&(OsdId, CopyInfo)| {
             let has_lacked = |interval: &PastInterval| {
-                interval.acting.contains(osd) && lack_in(copy, interval) == Some(Lack::Objects)
+                let is_given_up = view.is_lost(*osd) || view.lost_at(*osd) > interval.first;
+                interval.acting.contains(osd)
+                    && lack_in(copy, interval) == Some(Lack::Objects)
+                    && !is_given_up
             };
             let has_log = copy.tail != copy.head;
             unconfirmed.iter().any(has_lacked) && (copy.head > newest || !has_log)

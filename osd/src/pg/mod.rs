@@ -107,6 +107,10 @@ pub trait MapView {
     /// The OSDs that are likely to have had the PG, or its parent, before this epoch. It is only a hint.
     fn former_osds(&self, pg: PgId) -> Vec<OsdId>;
     fn is_up(&self, osd: OsdId) -> bool;
+    /// Epoch at which it was last marked up.
+    fn up_from(&self, _: OsdId) -> Epoch {
+        Epoch(0)
+    }
     /// Epoch at which it was last marked down.
     fn down_at(&self, osd: OsdId) -> Epoch;
     /// Up to which epoch the monitor has noted that it was alive.
@@ -116,6 +120,10 @@ pub trait MapView {
     /// The operator has declared its data lost: `ceph osd lost`, `destroy` or `purge`.
     fn is_lost(&self, _: OsdId) -> bool {
         false
+    }
+    /// The operator has given up what it had before this epoch. That stays when it boots again.
+    fn lost_at(&self, _: OsdId) -> Epoch {
+        Epoch(0)
     }
     /// When this OSD last replied to a heartbeat of `osd`.
     fn answered_at(&self, osd: OsdId) -> Instant;
@@ -677,12 +685,14 @@ impl Pg {
         let differs = view
             .mapping(self.local.id)
             .is_some_and(|now| !same_interval(&self.local.info.mapping, &now));
-        // OSDs that have come, served and gone again leave the same mapping, which has no witness
-        // of that.
-        let since = self.local.info.since;
-        let has_come_and_gone = |osd| !view.is_up(osd) && view.up_thru(osd) > since;
-        let may_have_recurred =
-            !self.local.info.mapping.may_serve() && view.osds().into_iter().any(has_come_and_gone);
+        // An OSD that has booted, served and gone again while this one was down leaves the same
+        // mapping, which has no witness of that.
+        let (since, mapping) = (self.local.info.since, &self.local.info.mapping);
+        let has_come_and_gone =
+            |osd| !view.is_up(osd) && view.up_from(osd).min(view.up_thru(osd)) > since;
+        let may_have_recurred = !mapping.may_serve()
+            && !mapping.contains(self.local.me)
+            && view.osds().into_iter().any(has_come_and_gone);
 
         if (differs || may_have_recurred) && since < view.epoch() {
             self.local.info.past.note_unknown_from(Epoch(0));

@@ -41,6 +41,12 @@ impl MapView for Past<'_> {
     fn is_up(&self, osd: OsdId) -> bool {
         self.0.is_up(osd)
     }
+    fn up_from(&self, osd: OsdId) -> Epoch {
+        self.0.up_from(osd)
+    }
+    fn lost_at(&self, osd: OsdId) -> Epoch {
+        self.0.lost_at(osd)
+    }
     fn down_at(&self, osd: OsdId) -> Epoch {
         self.0.down_at(osd)
     }

@@ -299,7 +299,7 @@ fn maps_that_arrive_during_a_reload_reach_the_pgs() {
 /// Both OSDs of a PG are down, in its stored info and again in the map from which it continues.
 #[test]
 fn a_pg_that_has_lost_its_last_intervals_knows_that_an_osd_may_have_served_in_them() {
-    for (up_thru, may_have_served) in [(3, false), (6, true)] {
+    for (up_from, up_thru, may_have_served) in [(5, 3, false), (1, 6, false), (5, 6, true)] {
         let mut w = World::with_acting(&[1, 0]);
         w.change_map(|map| {
             map.epoch = Epoch(4);
@@ -308,7 +308,8 @@ fn a_pg_that_has_lost_its_last_intervals_knows_that_an_osd_may_have_served_in_th
         });
 
         let map = Rc::make_mut(&mut w.view.map);
-        (map.epoch, map.info[1].up_thru) = (Epoch(9), Epoch(up_thru));
+        map.epoch = Epoch(9);
+        (map.info[1].up_from, map.info[1].up_thru) = (Epoch(up_from), Epoch(up_thru));
         w.shard.on_stored_map(&w.view);
         assert_eq!(w.shard.shared.pgs[&PG].local.copy_info().past.unknown, may_have_served);
     }
