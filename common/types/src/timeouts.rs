@@ -37,7 +37,7 @@ const fn is_shorter(parts: &[Duration], than: Duration) -> bool {
 const _: () = {
     // Peers report a lost host to a monitor that is alive, even if their last heartbeat was old.
     assert!(is_shorter(&[MONITOR_QUIET, MONITOR_REPLY, HEARTBEAT], GRACE));
-    // An OSD leaves two silent monitors before the leader gives it up. The second gets twice as long.
+    // An OSD leaves two silent monitors before the leader gives it up. The second wait is doubled.
     let two_monitors =
         MONITOR_QUIET.saturating_mul(2).saturating_add(MONITOR_REPLY.saturating_mul(3));
     assert!(is_shorter(&[BEACON, two_monitors], BEACON_PATIENCE));
