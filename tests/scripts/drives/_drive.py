@@ -4,6 +4,7 @@
 
   unreadable=[OFFSET]   these blocks give EIO until they are written
   reads_fail=True       every read gives EIO
+  read_takes=SECONDS    reads are answered that much later
   flush_takes=SECONDS   flushes are answered that much later
   forget=[OFFSET]       the next write to each of these blocks is acknowledged, and the block keeps its contents
   cut_after=[OFFSET]    the power fails just after a write to one of these blocks
@@ -78,6 +79,7 @@ class Server:
 
         self.unreadable = []
         self.reads_fail = False
+        self.read_takes = 0
         self.flush_takes = 0
         self.forget = []
         self.cut_after = []
@@ -91,6 +93,7 @@ class Server:
         draws = min(orders.pop("draws", 0), len(self.written))
         if self.power and orders.get("power") is False:
             self.cut()
+        assert orders.keys() <= vars(self).keys(), f"an unknown order is among {orders}"
         vars(self).update(orders)
         return self.counts | {"drawn": self.random.sample(sorted(self.written), draws) if draws else []}
 
@@ -167,8 +170,8 @@ class Server:
         error = errno.EIO if body is None else errno.ENOSYS if body is NotImplemented else 0
         body = b"" if error else body
         reply = kernel, [struct.pack("<IiQ", 16 + len(body), -error, number), body]
-        if code == FSYNC and self.flush_takes:
-            threading.Timer(self.flush_takes, os.writev, reply).start()
+        if delay := {READ: self.read_takes, FSYNC: self.flush_takes}.get(code):
+            threading.Timer(delay, os.writev, reply).start()
         else:
             os.writev(*reply)
 

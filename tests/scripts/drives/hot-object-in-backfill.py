@@ -2,8 +2,10 @@
 """A PG moves while a client keeps writing to an object with a bad part: first an xattr that the other replica has,
 then a block that none has. The writes overtake each round of the repair that does not hold them back."""
 
+import collections
 import os
 import threading
+import time
 
 from _rig import BLOCK, MIB, Rig, write_all
 from harness import until
@@ -20,20 +22,29 @@ def settled_pool(name):
     return pool
 
 
+def has_moved(pool):
+    [pg] = rig.pgs(pool.name)
+    return pg["acting"] == [0, 2] and pg["state"].startswith("active+clean")
+
+
 def move_under_writes(pool):
     done = threading.Event()
 
-    def writes():
+    def write_without_pause():
+        flying = collections.deque()
         while not done.is_set():
-            yield "hot", 0, bytes([1]) * BLOCK
+            flying.append(pool.aio_write("hot", bytes([1]) * BLOCK, 0))
+            if len(flying) == 4:
+                flying.popleft().wait_for_complete()
 
     for drive in rig.drives.values():
         drive.tell(read_takes=0.005)
-    writer = threading.Thread(target=write_all, args=(pool, writes(), 4), daemon=True)
+    writer = threading.Thread(target=write_without_pause, daemon=True)
     writer.start()
+    time.sleep(1)
 
     place_on(pool, [0, 2])
-    until(f"{pool.name} has moved", lambda: rig.pgs(pool.name)[0]["acting"] == [0, 2])
+    until(f"{pool.name} has moved", lambda: has_moved(pool))
     done.set()
     writer.join()
     for drive in rig.drives.values():
