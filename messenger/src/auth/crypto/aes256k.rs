@@ -6,7 +6,7 @@
 
 use super::{BLOCK, Unsealable};
 use aes::Aes256;
-use aes::cipher::{KeyInit, KeyIvInit};
+use aes::cipher::{BlockCipherDecrypt, BlockCipherEncrypt, KeyInit, KeyIvInit};
 use cts::{CbcCs3, Decrypt, Encrypt};
 use hmac::{Hmac, Mac};
 use sha2::Sha384;
@@ -39,9 +39,13 @@ fn tag(key: &[u8; 32], usage: u32, ciphertext: &[u8]) -> Hmac<Sha384> {
 pub fn encrypt(key: &[u8; 32], usage: u32, confounder: [u8; BLOCK], plain: &[u8]) -> Vec<u8> {
     let cipher_key = derive::<32>(key, usage, ENCRYPTION).into();
     let mut out = [&confounder, plain].concat();
-    CbcCs3::<Aes256>::new(&cipher_key, &IV.into())
-        .encrypt(&mut out)
-        .expect("the confounder is a full block");
+    match out.as_mut_slice().try_into() {
+        // A single block has no neighbour to steal from, and `cts` 0.7 gets it wrong.
+        Ok(block) => Aes256::new(&cipher_key).encrypt_block(block),
+        Err(_) => CbcCs3::<Aes256>::new(&cipher_key, &IV.into())
+            .encrypt(&mut out)
+            .expect("the confounder is a full block"),
+    }
     let tag = tag(key, usage, &out).finalize().into_bytes();
     out.extend_from_slice(&tag[..TAG]);
     out
@@ -53,7 +57,12 @@ pub fn decrypt(key: &[u8; 32], usage: u32, sealed: &[u8]) -> Result<Vec<u8>, Uns
     tag(key, usage, ciphertext).verify_truncated_left(given).map_err(|_| Unsealable)?;
     let cipher_key = derive::<32>(key, usage, ENCRYPTION).into();
     let mut plain = ciphertext.to_vec();
-    CbcCs3::<Aes256>::new(&cipher_key, &IV.into()).decrypt(&mut plain).map_err(|_| Unsealable)?;
+    match plain.as_mut_slice().try_into() {
+        Ok(block) => Aes256::new(&cipher_key).decrypt_block(block),
+        Err(_) => CbcCs3::<Aes256>::new(&cipher_key, &IV.into())
+            .decrypt(&mut plain)
+            .map_err(|_| Unsealable)?,
+    }
     Ok(plain.split_off(BLOCK))
 }
 
