@@ -3,9 +3,9 @@
 //! redb keeps a checksum of every page but verifies them only on request. A monitor reads its store
 //! once, at the start, so that is when all of them are verified.
 
-use redb::backends::FileBackend;
 use redb::{
-    Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction,
+    BackendError, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition,
+    TableHandle, WriteTransaction,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -225,11 +225,36 @@ impl Kv {
 }
 
 fn database_in(file: File) -> Result<Database, KvError> {
-    Database::builder().create_with_backend(FileBackend::new(file)).map_err(kv_error)
+    Database::builder().create_with_backend(LockedFile(file)).map_err(kv_error)
 }
 
-/// Takes the lock by which all releases exclude each other, until the file is closed. redb locks
-/// only byte ranges, which this lock does not see.
+/// A store's file whose lock has been taken. redb's own backend would release that lock, and take
+/// locks of byte ranges, which a restore and earlier releases do not see.
+#[derive(Debug)]
+struct LockedFile(File);
+
+impl StorageBackend for LockedFile {
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.0.metadata()?.len())
+    }
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.0.read_exact_at(out, offset)?)
+    }
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.0.set_len(len)?)
+    }
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.sync_data()?)
+    }
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.0.write_all_at(data, offset)?)
+    }
+    fn close(&self) -> Result<(), BackendError> {
+        Ok(self.0.unlock()?)
+    }
+}
+
+/// Takes the lock by which all releases exclude each other, until the file is closed.
 fn take_lock(file: &File) -> Result<(), KvError> {
     file.try_lock().map_err(|e| match e {
         std::fs::TryLockError::WouldBlock => KvError::InUse,
