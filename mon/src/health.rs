@@ -43,6 +43,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     pg_counts(s, map, &mut out);
     pools::checks(s, &mut out);
     hierarchy::checks(s, &mut out);
+    crate::stretch::health::checks(s, &mut out);
     crate::fs_service::health::checks(&s.fs, &mut out);
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());

@@ -59,6 +59,7 @@ pub mod sick;
 pub mod snap_purge;
 pub mod snapshot;
 mod state;
+mod stretch;
 pub mod text;
 pub mod viewer;
 

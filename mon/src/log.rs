@@ -15,7 +15,7 @@
 use crate::kv::KvMap;
 pub(crate) use crate::quorum::committed_in;
 use crate::quorum::disks::Disks;
-use crate::quorum::{Members, Quorum, committed_change};
+use crate::quorum::{Candidacy, Members, Quorum, committed_change};
 use crate::snapshot::{self, Outgoing};
 use crate::state::State;
 use bytes::Bytes;
@@ -345,6 +345,16 @@ impl Log {
             self.write(now, Write::Later, Vec::new(), fx);
         }
         Ok(())
+    }
+
+    /// Sets how soon this monitor stands for election, until its next configuration.
+    pub fn set_candidacy(&mut self, candidacy: Candidacy) {
+        self.quorum.iter_mut().for_each(|quorum| quorum.set_candidacy(candidacy));
+    }
+
+    /// Lets the other monitors elect a new leader.
+    pub fn step_down(&mut self, now: Instant) {
+        self.quorum.iter_mut().for_each(|quorum| quorum.step_down(now));
     }
 
     /// Whether this monitor has left the quorum because its disk is stuck.

@@ -232,6 +232,10 @@ impl MonService {
         let map = self.edit(now);
         map.mons.remove(name);
         map.ranks.retain(|n| n != name);
+        map.disallowed_leaders.remove(name);
+        if map.tiebreaker == name {
+            map.tiebreaker.clear();
+        }
         self.removed.insert(name.to_owned());
     }
 

@@ -49,7 +49,8 @@ use crate::mon_service::HostMetadata;
 use crate::osd_service::{OsdStoreError, pg_num};
 use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
-use crate::{autoscaler, commands, compat, disk_room, migrate};
+use crate::stretch::leaders::{self, Succession};
+use crate::{autoscaler, commands, compat, disk_room, migrate, stretch};
 use callers::Request;
 use context::{Context, Effects, Maps};
 use forwarder::{Forwarder, Role};
@@ -92,6 +93,7 @@ pub struct Monitor {
     nvmeof: nvmeof::Dispatcher,
     listings: listings::Listings,
     pool_ops: pool_ops::PoolOps,
+    succession: Succession,
     /// Connections that were accepted before the monitor could authenticate them.
     early: Vec<Input<()>>,
     /// The last turn has left work for the next one.
@@ -131,6 +133,7 @@ impl Monitor {
             nvmeof: Default::default(),
             listings: Default::default(),
             pool_ops: Default::default(),
+            succession: Default::default(),
             early: Vec::new(),
             has_deferred: false,
             postponed_tick: None,
@@ -395,6 +398,7 @@ impl Monitor {
         self.peers.send_wish(cx);
         peers::report_to_all(cx);
         peers::note_stuck_disks(cx);
+        self.review_candidacy();
         self.expire_reads();
         // This repeats a barrier that the leader has dropped, and measures how far this monitor lags.
         self.barriers.begin();
@@ -417,6 +421,19 @@ impl Monitor {
             self.on_idle_tick();
         } else if cx.leads() {
             self.postponed_tick.get_or_insert(now.mono);
+        }
+    }
+
+    /// Tells the log how soon this monitor stands for election, and makes way for a better leader.
+    fn review_candidacy(&mut self) {
+        let (now, cx) = (self.cx.now.mono, &mut self.cx);
+        cx.log.set_candidacy(leaders::candidacy(&cx.services, &cx.config.name));
+
+        let present = if cx.leads() { cx.log.present(now) } else { Vec::new() };
+        if self.succession.must_step_down(now, &cx.services, &present) {
+            let text = format!("mon.{} makes way for a preferred leader", cx.config.name);
+            cx.log_line(LogLevel::Info, text);
+            cx.log.step_down(now);
         }
     }
 
@@ -809,6 +826,7 @@ fn tick_services(cx: &mut Context) {
     compat::complete_upgrade(&mut s.osd, &s.mon);
     lines.extend(s.osd.on_tick(now));
     lines.extend(s.sick.on_tick(now, &mut s.osd, &s.stats, s.config.flag("kermes_set_aside")));
+    lines.extend(stretch::on_tick(&mut s.osd, &s.stats, &s.config));
     s.budget.renew();
     s.snap_purge.on_tick(now.mono, &s.osd, &s.stats);
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);

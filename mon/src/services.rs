@@ -25,6 +25,7 @@ use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
 use crate::sick::SickOsds;
 use crate::snap_purge::SnapPurge;
+use crate::stretch;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
 use std::cell::Cell;
@@ -104,6 +105,7 @@ impl Services {
         // The boot that completes an upgrade says so in the same epoch.
         if self.osd.has_edits() {
             compat::complete_upgrade(&mut self.osd, &self.mon);
+            stretch::follow_rooms(&mut self.osd, &self.config);
         }
         self.osd.order_stamps(now);
         if self.osd.has_edits() {
@@ -156,6 +158,7 @@ impl Services {
     pub fn obey_configuration(&mut self) {
         self.config.locate_self(self.osd.crush(), &self.mon.hostname);
         self.osd.liveness.config = self.config.liveness();
+        self.osd.link.favoured = stretch::leaders::favoured_room(self);
         self.osd.history.epochs_min = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
         self.osd.history.bytes_max = self.config.number("mon_max_osdmap_bytes");
         let seconds = |name, default| {

@@ -5,8 +5,10 @@ use crate::pg::interval::{Mapping, Member};
 use bytes::Bytes;
 use maps::replication::Scheme;
 use maps::served::Served;
+use maps::stretch::Rooms;
 use maps::{Incremental, OsdMap};
 use messenger::messages::OsdMapUpdate;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::bound::Bound;
@@ -169,10 +171,15 @@ pub struct View {
     pub booted: bool,
     /// As of the arrival of this map. Later answers name its epoch, and so confirm no lease of an earlier interval.
     answered: Rc<Answered>,
+    rooms: Rc<OnceCell<Rooms>>,
 }
 impl View {
     pub fn new(map: Rc<OsdMap>, booted: bool, answered: Answered) -> Self {
-        Self { map, previous: None, booted, answered: answered.into() }
+        Self { map, previous: None, booted, answered: answered.into(), rooms: Rc::default() }
+    }
+
+    pub fn rooms(&self) -> &Rooms {
+        self.rooms.get_or_init(|| Rooms::of(&self.map))
     }
 }
 
@@ -261,7 +268,14 @@ impl MapView for View {
             mapping.is_chain = Scheme::of(pool) == Scheme::Chain;
             mapping.count_targets();
         }
+        // Targets do not count here: a room has to be able to serve alone.
+        if !self.rooms().suffice(pool, found.acting_osds()) {
+            mapping.needed = mapping.size + 1;
+        }
         Some(mapping)
+    }
+    fn has_enough_rooms(&self, pool: PoolId, acting: &[OsdId]) -> bool {
+        self.map.pool(pool).is_none_or(|pool| self.rooms().suffice(pool, acting.iter().copied()))
     }
     fn former_osds(&self, pg: PgId) -> Vec<OsdId> {
         let map = self.previous.as_ref().unwrap_or(&self.map);

@@ -465,6 +465,9 @@ impl MonMap {
             self.min_mon_release.name(),
             self.election_strategy,
         );
+        if self.stretch_mode {
+            let _ = writeln!(out, "stretch_mode_enabled 1\ntiebreaker_mon {}", self.tiebreaker);
+        }
         if !self.disallowed_leaders.is_empty() {
             let _ = writeln!(out, "disallowed_leaders {}", text::joined(&self.disallowed_leaders));
         }

@@ -26,6 +26,7 @@ pub mod replication;
 pub mod served;
 pub mod snaps;
 mod stamp;
+pub mod stretch;
 pub mod text;
 pub mod upgrade;
 

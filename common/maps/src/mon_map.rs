@@ -9,6 +9,13 @@ use types::{EntityAddrVec, Epoch, Fsid, UTime};
 /// Monitor features of Pacific (`mon_feature_t`): kraken .. pacific, osdmap-prune and pinging.
 pub const MON_FEATURES_PACIFIC: u64 = 0xff;
 
+/// The values of [`MonMap::election_strategy`].
+pub mod strategy {
+    pub const CLASSIC: u8 = 1;
+    pub const DISALLOW: u8 = 2;
+    pub const CONNECTIVITY: u8 = 3;
+}
+
 /// One monitor.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MonInfo {
@@ -34,7 +41,7 @@ pub struct MonMap {
     pub ranks: Vec<String>,
     pub min_mon_release: Release,
     pub removed_ranks: BTreeSet<u32>,
-    /// 1 classic, 2 disallow, 3 connectivity.
+    /// See [`strategy`].
     pub election_strategy: u8,
     pub disallowed_leaders: BTreeSet<String>,
     pub stretch_mode: bool,
@@ -58,7 +65,7 @@ impl MonMap {
             ranks: Vec::new(),
             min_mon_release: Release::UNKNOWN,
             removed_ranks: BTreeSet::new(),
-            election_strategy: 1,
+            election_strategy: strategy::CLASSIC,
             disallowed_leaders: BTreeSet::new(),
             stretch_mode: false,
             tiebreaker: String::new(),

@@ -17,6 +17,8 @@ pub const HEARTBEAT: Duration = Duration::from_secs(1);
 pub const READ_LEASE: Duration = Duration::from_secs(4);
 /// The default of `osd_heartbeat_grace`: the silence after which an OSD's peers report it.
 pub const GRACE: Duration = Duration::from_secs(6);
+/// A peer whose replies were late gets up to this many graces.
+pub const GRACES_MAX: u32 = 3;
 
 /// An OSD repeats a failure report this often.
 pub const REPORT_AGAIN: Duration = Duration::from_secs(5);
@@ -26,6 +28,11 @@ pub const REPORT_COUNTS: Duration = Duration::from_secs(12);
 pub const BEACON: Duration = Duration::from_secs(5);
 /// The silence towards the monitors alone after which an OSD is down. Its peers may hear it well.
 pub const BEACON_PATIENCE: Duration = Duration::from_secs(20);
+
+/// The interval of beacons in stretch mode, where beacons tell a failed link from a lost room.
+pub const STRETCH_BEACON: Duration = Duration::from_secs(1);
+/// An OSD counts as running for this long after such a beacon.
+pub const HEARD_FOR: Duration = Duration::from_secs(3);
 
 const fn is_shorter(parts: &[Duration], than: Duration) -> bool {
     match parts {
@@ -43,6 +50,11 @@ const _: () = {
     assert!(is_shorter(&[BEACON, two_monitors], BEACON_PATIENCE));
     // A lease outlasts two lost heartbeats, and has ended when its OSD is marked down.
     assert!(is_shorter(&[HEARTBEAT; 3], READ_LEASE) && is_shorter(&[READ_LEASE], GRACE));
+    // A running OSD may lose a beacon, and one of a lost room is not heard when it is reported.
+    assert!(is_shorter(&[STRETCH_BEACON; 2], HEARD_FOR));
+    assert!(is_shorter(&[HEARD_FOR, HEARTBEAT], GRACE));
+    // An OSD whose monitor is beyond the failed link is heard again before it is reported.
+    assert!(is_shorter(&[MONITOR_QUIET, MONITOR_REPLY, STRETCH_BEACON, HEARTBEAT], GRACE));
     // One repetition of a report may be lost.
     assert!(is_shorter(&[REPORT_AGAIN; 2], REPORT_COUNTS));
 };

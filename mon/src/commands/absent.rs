@@ -69,12 +69,9 @@ pub const COMMANDS: &[Spec] = absent! {
         "osd destroy-actual", "osd purge-actual";
     "Kermes does not rewrite buckets in place: edit the map with crushtool and `ceph osd setcrushmap`":
         "osd crush set-all-straw-buckets-to-straw2", "osd crush swap-bucket";
-    "Kermes has no stretch mode":
-        "mon enable_stretch_mode", "mon set_location", "mon set_new_tiebreaker", "osd force_healthy_stretch_mode",
-        "osd force_recovery_stretch_mode", "mon disable_stretch_mode", "osd pool stretch";
-    "Kermes has one election strategy, in which ranks and weights cannot be set":
-        "mon add disallowed_leader", "mon rm disallowed_leader", "mon set election_strategy", "mon set-rank",
-        "mon set-weight";
+    "Kermes stretches all pools or none: see `ceph mon enable_stretch_mode`": "osd pool stretch";
+    "Kermes elects leaders without ranks and weights: see `ceph mon add disallowed_leader`":
+        "mon set-rank", "mon set-weight";
     "Kermes monitors always have every feature of Pacific": "mon feature set";
     "Kermes does not compare the stores of monitors": "mon scrub";
     "Kermes always tracks progress": "progress off", "progress on";

@@ -280,16 +280,13 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         };
     }
     check_unused(map, &name, &addrs)?;
-    let location = args.list("location");
-    if let Some(word) = location.iter().find(|word| !word.contains('=')) {
-        return Err(Failure::invalid(format!("location {word} is not of the form type=name")));
-    }
+    let location = super::elections::parse_location(&args.list("location"))?;
     let status = format!("adding mon.{name} at {}", maps::text::addrs(&addrs));
     let map = cx.services.mon.edit(cx.now.wall);
     if map.add(&name, addrs)
         && let Some(info) = map.mons.get_mut(&name)
     {
-        info.crush_location = crate::placement::from_text(&location.join(" "));
+        info.crush_location = location;
     }
     Ok(Reply::status(status))
 }
@@ -350,6 +347,10 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let left = map.mons.len() - 1;
     if left == 0 {
         return Err(Failure::invalid(format!("error: refusing removal of last monitor {name}")));
+    }
+    if map.tiebreaker == name {
+        let text = format!("mon.{name} is the tiebreaker: run `ceph mon set_new_tiebreaker` first");
+        return Err(Failure::invalid(text));
     }
 
     // Without a majority, no command could undo the removal. Removing an absent monitor costs none.

@@ -11,6 +11,7 @@ use crate::osd_service::OsdService;
 use crate::osd_service::placements::Placements;
 use crate::pg_stats::{PgStat, is_placed_as, pg_state, present};
 use crate::services::Services;
+use maps::stretch::Rooms;
 use maps::{Mapping, OsdMap};
 use messenger::messages::peer::{Needed, Redundant};
 use serde_json::{Value, json};
@@ -164,18 +165,20 @@ struct Without {
 impl Without {
     async fn new(mut reports: Reports, osds: &BTreeSet<OsdId>) -> Self {
         let (mut without, map) = (Self::default(), reports.map.clone());
+        let rooms = Rooms::of(&map);
         let stops_any = osds.iter().any(|osd| map.is_up(*osd));
         for (pg, stat) in std::mem::take(&mut reports.pgs) {
             let mapping = reports.mapping(pg).await;
             let acting = mapping.acting_osds().count();
-            let left = mapping.acting_osds().filter(|osd| !osds.contains(osd)).count();
+            let left = Vec::from_iter(mapping.acting_osds().filter(|osd| !osds.contains(osd)));
+            let has_rooms = rooms.suffice(&map.pools[&pg.pool], left.iter().copied());
             let needed = map.pools[&pg.pool].members_needed() as usize;
             // Until an erasure-coded PG is clean, a position may be missing chunks, and any OSD outside its acting
             // set may hold their only copy. Counting OSDs then says nothing of what can be read.
             let must_be_clean = stops_any && map.erasure_shape(pg.pool).is_some();
             let state = pg_state::ACTIVE | if must_be_clean { pg_state::CLEAN } else { 0 };
             let is_active = reports.show(stat.as_deref(), &mapping, state).await;
-            let group = match (left < acting, left < needed) {
+            let group = match (left.len() < acting, left.len() < needed || !has_rooms) {
                 _ if !is_active || acting < needed => &mut without.inactive_already,
                 (false, _) => continue,
                 (true, false) => &mut without.degraded,

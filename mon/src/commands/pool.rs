@@ -3,10 +3,13 @@
 use super::crush_edit::{check_rule, replace};
 use super::pool_erasure::Layout;
 use super::pool_options;
+use super::stretch::check_pool;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::config_service::ConfigService;
 use crate::pg_count::check_pg_count;
 use crate::services::Services;
+use crate::stretch;
 use maps::{PgPool, pool_flags};
 use messenger::messages::PoolOp;
 use messenger::messages::pool::pool_op as code;
@@ -84,6 +87,7 @@ fn create(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     }
     let layout = erasure.then(|| Layout::new(cx.services, &name, args)).transpose()?;
     let pool = new_pool(cx.services, cx.now, args, layout.as_ref())?;
+    check_pool(cx.services, &name, &pool)?;
     let mut status = format!("pool '{name}' created");
     if let Some(layout) = layout {
         status.extend(layout.warning().map(|warning| format!("\n{warning}")));
@@ -152,11 +156,9 @@ fn new_pool(
     pool.flags &= !pool_flags::CREATING;
     pool.pgp_num = pgp_num as u32;
     pool.pgp_num_target = pgp_num as u32;
-    let min_size = config.number("osd_pool_default_min_size");
-    if let Some(layout) = layout {
-        layout.apply_to(&mut pool);
-    } else if min_size > 0 {
-        pool.min_size = min_size.min(size) as u8;
+    match layout {
+        Some(layout) => layout.apply_to(&mut pool),
+        None => pool.min_size = default_min_size(config, pool.size),
     }
     if !config.flag("osd_pool_default_flag_hashpspool") {
         pool.flags &= !pool_flags::HASHPSPOOL;
@@ -183,6 +185,14 @@ fn new_pool(
     Ok(pool)
 }
 
+/// The `min_size` of a replicated pool whose size has been set.
+pub(super) fn default_min_size(config: &ConfigService, size: u8) -> u8 {
+    match config.number("osd_pool_default_min_size") {
+        0 => size - size / 2,
+        min_size => min_size.min(size.into()) as u8,
+    }
+}
+
 /// The rule, the size and the expected number of objects of a new replicated pool.
 fn replication(s: &Services, args: &Args) -> Result<(u8, u64, Option<i64>), Failure> {
     let config = &s.config;
@@ -192,9 +202,12 @@ fn replication(s: &Services, args: &Args) -> Result<(u8, u64, Option<i64>), Fail
         Some(rule) if !rule.is_empty() => (Some(rule), args.int("rule")?),
         _ => (args.text("rule"), None),
     };
-    let rule = rule_for(s, rule.as_deref())?;
+    let stretch_rule = stretch::stored_id(config, stretch::RULE_KEY);
+    let stretch_rule = stretch_rule.and_then(|id| s.osd.crush_view().rule_names.get(&id).cloned());
+    let rule = rule_for(s, rule.filter(|name| !name.is_empty()).or(stretch_rule).as_deref())?;
     let size = match args.int("size")? {
         Some(n) if n > 0 => n as u64,
+        _ if s.osd.view().stretch.is_some() => config.number("mon_stretch_pool_size"),
         _ => config.number("osd_pool_default_size").max(1),
     };
     if size > 10 {
@@ -214,7 +227,7 @@ pub fn autoscale(mode: &str) -> Option<u8> {
     ["off", "warn", "on"].iter().position(|m| *m == mode).map(|m| m as u8)
 }
 
-fn rule_for(s: &Services, name: Option<&str>) -> Result<u8, Failure> {
+pub(super) fn rule_for(s: &Services, name: Option<&str>) -> Result<u8, Failure> {
     let crush = s.osd.crush_view();
     let missing = |name: &str| Failure::not_found(format!("specified rule {name} doesn't exist"));
     match name.filter(|n| !n.is_empty()) {
@@ -464,6 +477,7 @@ pub fn pool_op(s: &mut Services, now: Now, op: &PoolOp) -> Result<(), Failure> {
     }
     let args = Args::parse(&[json!({"rule": rule}).to_string()]).expect("it is an object");
     let pool = new_pool(s, now, &args, None)?;
+    check_pool(s, &op.name, &pool)?;
     add(s, pool, &op.name);
     Ok(())
 }

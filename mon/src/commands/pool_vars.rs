@@ -1,7 +1,7 @@
 //! `osd pool get` and `osd pool set`.
 
 use super::crush_edit::check_rule;
-use super::pool::{autoscale, find};
+use super::pool::{autoscale, default_min_size, find};
 use super::pool_options::{self as options, parse_int};
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
@@ -207,6 +207,9 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     } else {
         change(cx, (id, &name), &mut pool, &var, &val, sure)?;
     }
+    if (pool.crush_rule, pool.size) != (before.crush_rule, before.size) {
+        super::stretch::check_pool(cx.services, &name, &pool)?;
+    }
     pool.last_change = cx.services.osd.next_epoch();
     cx.services.osd.edit().pools.insert(id, pool);
     Ok(Reply::status(match options::why_unused(&var) {
@@ -252,6 +255,9 @@ fn change(
         }
         "replication" => set_replication(pool, val),
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
+        "min_size" if pool.stretch.is_some() && parse_int(val)? != i64::from(pool.min_size) => {
+            Err(Failure::invalid("in stretch mode, mon_stretch_pool_min_size sets min_size"))
+        }
         "min_size" => set_min_size(pool, parse_int(val)?),
         "pgp_num" | "pgp_num_actual" => set_pgp_num(pool, var, val),
         "crush_rule" => {
@@ -383,10 +389,6 @@ fn set_size(cx: &Cx<'_>, id: PoolId, pool: &mut PgPool, n: i64, sure: bool) -> R
     }
     pool.size = n as u8;
     check_rule(cx.services.osd.crush_view(), pool)?;
-    let min_size = cx.services.config.number("osd_pool_default_min_size");
-    pool.min_size = match min_size {
-        0 => pool.size - pool.size / 2,
-        min => min.min(n as u64) as u8,
-    };
+    pool.min_size = default_min_size(&cx.services.config, pool.size);
     Ok(())
 }

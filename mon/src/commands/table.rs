@@ -96,6 +96,8 @@ const TABLES: &[&[Spec]] = &[
     mute::COMMANDS,
     report::COMMANDS,
     mon::COMMANDS,
+    super::elections::COMMANDS,
+    super::stretch::COMMANDS,
     mgr::COMMANDS,
     mgr::schedule::COMMANDS,
     mgr::task::COMMANDS,

@@ -54,6 +54,7 @@ fn cluster(old: &OsdMap, new: &OsdMap, inc: &mut Incremental) {
     inc.new_require_min_compat_client =
         differs(old.require_min_compat_client, new.require_min_compat_client);
     inc.new_require_osd_release = differs(old.require_osd_release, new.require_osd_release);
+    inc.new_stretch = differs(old.stretch, new.stretch);
     if old.crush_raw != new.crush_raw {
         inc.crush = new.crush_raw.clone();
     }

@@ -4,13 +4,14 @@
 
 use super::failure_reports::FailureReports;
 use super::group_flags::{Transition, is_forbidden};
+use super::placements::Placer;
 use super::{OsdService, subtree};
 use maps::{OsdAddrs, WEIGHT_IN, osd_state};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::time::Now;
-use types::timeouts::{BEACON_PATIENCE, GRACE};
+use types::timeouts::{BEACON_PATIENCE, GRACE, GRACES_MAX};
 use types::{EntityAddrVec, Epoch, Fsid, Instant, OsdId, UTime};
 
 /// How patient the monitor is. Ceph's option names are given in `config_service`.
@@ -352,6 +353,7 @@ impl OsdService {
 
     pub fn on_beacon(&mut self, now: Now, id: OsdId) {
         self.liveness.beacons.insert(id.0, now.mono);
+        self.link.on_beacon(now.mono, id);
     }
 
     /// `reporter` has not heard `failed` for `silent`. Returns true if `failed` is marked down for it.
@@ -415,16 +417,48 @@ impl OsdService {
         self.liveness.refused.remove(&osd.0);
     }
 
+    /// The OSDs whose reports about `failed` count.
+    fn reporters(&self, now: Now, failed: OsdId) -> Vec<OsdId> {
+        let silent_for = |time| {
+            let reporters = self.liveness.reports.reporters(now.mono, failed, time);
+            Vec::from_iter(reporters.filter(|osd| self.view().is_up(*osd)))
+        };
+        let (grace, rooms) = (self.liveness.config.grace, self.rooms());
+        let all = silent_for(grace);
+
+        // The link between the rooms may have failed. Then the winner's own reports come within
+        // the longest grace, and take these reporters down.
+        let are_beyond_link = !all.is_empty() && all.iter().all(|osd| rooms.divide(*osd, failed));
+        let placer = || Placer::new(&self.map, &self.placements);
+        match are_beyond_link && self.link.protects(now.mono, &placer(), rooms, failed) {
+            true => silent_for(grace * GRACES_MAX),
+            false => all,
+        }
+    }
+
     fn is_failed(&self, now: Now, failed: OsdId) -> bool {
+        let reporters = self.reporters(now, failed);
+        // If a room or the link is lost, only the other room can report.
+        let is_beyond_link = |osd| self.rooms().divide(osd, failed);
+        self.are_enough(failed, &reporters, |osd| osd != failed)
+            || self.map.stretch.is_some() && self.are_enough(failed, &reporters, is_beyond_link)
+    }
+
+    /// Whether enough of the running OSDs that `may_report` are among the `reporters`.
+    fn are_enough(
+        &self,
+        failed: OsdId,
+        reporters: &[OsdId],
+        may_report: impl Fn(OsdId) -> bool,
+    ) -> bool {
         let map = self.view();
-        let LivenessConfig { grace, reporters_min, reporters_level, .. } = &self.liveness.config;
-        let patient = self.liveness.reports.reporters(now.mono, failed, *grace);
-        let patient: Vec<u32> = patient.filter(|osd| map.is_up(*osd)).map(|osd| osd.0).collect();
+        let LivenessConfig { reporters_min, reporters_level, .. } = &self.liveness.config;
+        let patient = Vec::from_iter(reporters.iter().filter(|o| may_report(**o)).map(|o| o.0));
         if patient.is_empty() {
             return false;
         }
         // Thousands of OSDs may be reported at once, so that the others are looked at only as far as it matters.
-        let others = || map.osds().filter(|o| map.is_up(*o) && *o != failed).map(|osd| osd.0);
+        let others = || map.osds().filter(|o| map.is_up(*o) && may_report(*o)).map(|osd| osd.0);
         let needed = others().take(*reporters_min).count();
         if patient.len() < needed {
             return false;

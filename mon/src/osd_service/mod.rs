@@ -14,6 +14,7 @@ mod group_flags;
 mod history;
 mod holds;
 mod lent;
+mod link;
 pub mod liveness;
 pub mod merges;
 pub(crate) mod migrate;
@@ -29,6 +30,7 @@ use crate::kv::{self, KvMap};
 use bytes::Bytes;
 use crush::CrushMap;
 use history::{FULLS, History, INCREMENTALS, epoch_of};
+use maps::stretch::Rooms;
 use maps::{Incremental, MapStamp, OsdMap};
 use messenger::Message;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
@@ -42,7 +44,7 @@ use swap::Swaps;
 use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
-use types::{DecodeError, Epoch, OsdId, PgId, UTime};
+use types::{DecodeError, Epoch, OsdId, PgId, PoolId, UTime};
 
 pub use draft::Draft;
 pub(crate) use group_flags::{Transition, is_forbidden};
@@ -77,6 +79,10 @@ pub struct OsdService {
     swaps: Swaps,
     /// See [`OsdService::pgs_against_rule`].
     against_rule: OnceCell<Vec<(PgId, Vec<i32>)>>,
+    /// Those of the committed map, once they are asked for.
+    rooms: OnceCell<Rooms>,
+    unstretched_pools: OnceCell<BTreeMap<PoolId, String>>,
+    pub link: link::Link,
     purged: snaps::Purged,
 }
 
@@ -189,6 +195,9 @@ impl OsdService {
             upmaps: upmaps::Upmaps::default(),
             swaps,
             against_rule: OnceCell::new(),
+            rooms: OnceCell::new(),
+            unstretched_pools: OnceCell::new(),
+            link: link::Link::default(),
             purged,
         }
     }
@@ -218,6 +227,15 @@ impl OsdService {
     /// The PGs that the committed map keeps on OSDs which their rule does not allow, each with those OSDs.
     pub fn pgs_against_rule(&self) -> &[(PgId, Vec<i32>)] {
         self.against_rule.get_or_init(|| upmaps::Rules::of(&self.map).broken_by_temps())
+    }
+    /// The rooms of the committed map.
+    pub fn rooms(&self) -> &Rooms {
+        self.rooms.get_or_init(|| Rooms::of(&self.map))
+    }
+    /// The pools of a stretched cluster that would not survive a room, each with the reason.
+    pub fn unstretched_pools(&self) -> &BTreeMap<PoolId, String> {
+        let find = || crate::stretch::rules::faults(&self.map, self.rooms());
+        self.unstretched_pools.get_or_init(find)
     }
     /// The oldest epoch from which a client can follow with incrementals alone.
     pub fn oldest(&self) -> Epoch {
@@ -357,6 +375,8 @@ impl OsdService {
             };
             let crush_before = self.map.crush_raw.clone();
             (self.sent, self.against_rule) = (None, OnceCell::new());
+            (self.rooms, self.unstretched_pools) = Default::default();
+            self.link.on_epoch();
             // Another leader's entry may be there instead.
             match self.proposed.take().filter(|proposed| proposed.incremental == value) {
                 Some(Proposed { map, full, placements, .. }) => {

@@ -34,6 +34,7 @@ use lease::Leases;
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use omnipaxos::messages::Message;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
+pub use patience::Candidacy;
 use patience::Patience;
 use repeats::Repeats;
 use std::collections::{BTreeMap, VecDeque};
@@ -46,6 +47,8 @@ use types::{DecodeError, Instant, UTime};
 pub const ROUND: Duration = Duration::from_millis(200);
 /// A member counts as part of the quorum for so long after its last answer.
 const PRESENT: Duration = Duration::from_secs(2);
+/// A leader that has stepped down leads again if no other has been elected within this time.
+const STEP_DOWN_FOR: Duration = Duration::from_secs(5);
 /// Messages that wait for the disk. Members repeat what is dropped.
 const INBOX_MAX: usize = 4096;
 
@@ -142,6 +145,8 @@ pub struct Quorum {
     writing: bool,
     /// See [`Quorum::set_withdrawn`].
     is_withdrawn: bool,
+    /// The ballot that this member has given up, and until when.
+    stepped_down: (Ballot, Instant),
     next_round: Instant,
 }
 
@@ -196,6 +201,7 @@ impl Quorum {
             out: Vec::new(),
             writing: false,
             is_withdrawn: false,
+            stepped_down: Default::default(),
             // The first heartbeats have to be answered by then: a leader that hears nothing steps back.
             next_round: now + ROUND,
         };
@@ -247,6 +253,21 @@ impl Quorum {
     /// for election. It still stores the entries that it gets, and keeps all its promises.
     pub fn set_withdrawn(&mut self, is_withdrawn: bool) {
         self.is_withdrawn = is_withdrawn;
+    }
+
+    pub fn set_candidacy(&mut self, candidacy: Candidacy) {
+        self.patience.candidacy = candidacy;
+    }
+
+    /// This leader lets its leases end, and tells the others that it has no majority, so they elect
+    /// another. Unlike a member that has withdrawn, it still votes.
+    pub fn step_down(&mut self, now: Instant) {
+        self.stepped_down = (self.promise(), now + STEP_DOWN_FOR);
+    }
+
+    fn has_stepped_down(&self, now: Instant) -> bool {
+        let (ballot, until) = self.stepped_down;
+        now < until && ballot == self.promise()
     }
 
     pub fn is_withdrawn(&self) -> bool {
@@ -408,6 +429,7 @@ impl Quorum {
     fn ask_for_leases(&mut self, now: Instant) {
         let ballot = self.promise();
         let stands = ballot.member == self.me && ballot != self.stored_promise;
+        let stands = stands && !self.has_stepped_down(now);
         if stands && self.support.count() >= self.others_needed() && !self.is_withdrawn {
             for other in self.others.clone() {
                 self.say(other, LogBody::LeaseRequest { ballot, time: now.0 });
@@ -444,7 +466,10 @@ impl Quorum {
         let must_write = self.must_write();
         let mut leads_now = false;
         for message in messages {
-            let Some(wire) = wire::encode(self.config, &message) else { continue };
+            let Some(mut wire) = wire::encode(self.config, &message) else { continue };
+            if let LogBody::HeartbeatReply { happy, .. } = &mut wire.body {
+                *happy &= !self.has_stepped_down(now);
+            }
             let is_promise = matches!(wire.body, LogBody::Promise { .. });
             if matches!(wire.body, LogBody::Prepare { .. }) || is_promise && cause == Cause::Input {
                 self.repeats.forget(wire.to);

@@ -17,8 +17,30 @@ const MEMORY: Duration = Duration::from_secs(30);
 /// A leader that reports this often in a row that it has no majority gets no more time.
 const DOUBTS_MAX: u32 = 5;
 
+/// The order in which members stand for election.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Candidacy {
+    #[default]
+    First,
+    Second,
+    /// It stands only if no other has won, because an unwanted leader is better than none.
+    LastResort,
+}
+
+impl Candidacy {
+    /// How much longer than the first ones it waits.
+    fn delay(self) -> Option<Duration> {
+        match self {
+            Self::First => None,
+            Self::Second => Some(ROUND * 3),
+            Self::LastResort => Some(ROUND * 15),
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Patience {
+    pub candidacy: Candidacy,
     /// When each member was last heard, if it or this member was the leader then.
     heard: BTreeMap<u64, Instant>,
     /// The longest recent silence, and when it is forgotten.
@@ -52,8 +74,12 @@ impl Patience {
 
     /// Whether this member still waits for its leader at that time.
     pub fn waits(&self, at: Instant) -> bool {
-        let is_recent = |granted: Instant| at < granted + LEASE + self.extra(at);
-        self.doubts < DOUBTS_MAX && self.lease_granted_at.is_some_and(is_recent)
+        let Some(granted) = self.lease_granted_at else { return false };
+        let end = granted + LEASE + self.extra(at);
+        match self.candidacy.delay() {
+            None => self.doubts < DOUBTS_MAX && at < end,
+            Some(delay) => at < end + delay,
+        }
     }
 
     fn extra(&self, now: Instant) -> Duration {

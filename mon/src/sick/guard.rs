@@ -48,9 +48,12 @@ pub fn dispensable(
     let mut gone: BTreeSet<OsdId> = map.osds().filter(|osd| map.is_aside(*osd)).collect();
     let may_go = |candidate: &OsdId| {
         let serves = |(complete, stat): &(Vec<OsdId>, std::rc::Rc<PgStat>)| {
-            let left = |osds| present(osds).filter(|o| o != candidate && !gone.contains(o)).count();
-            let needed = map.pools[&stat.pgid.pool].members_needed() as usize;
-            left(complete).min(left(&stat.acting)) >= needed
+            let left = |osds| present(osds).filter(|o| o != candidate && !gone.contains(o));
+            let pool = &map.pools[&stat.pgid.pool];
+            [complete, &stat.acting].into_iter().all(|osds| {
+                left(osds).count() >= pool.members_needed() as usize
+                    && osd.rooms().suffice(pool, left(osds))
+            })
         };
         let names = |stat: &PgStat| stat.acting.contains(candidate) || stat.up.contains(candidate);
         let is_safe = affected.iter().filter(|(_, stat)| names(stat)).all(serves);

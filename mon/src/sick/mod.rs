@@ -32,6 +32,9 @@ const DEMOTED_MIN: Duration = Duration::from_secs(2);
 const WITHDRAWS_WITHIN: Duration = Duration::from_secs(3);
 /// PGs lack OSDs if they say so for this long. Any change of a primary makes them stale for a moment.
 const LACK_MIN: Duration = Duration::from_secs(1);
+/// In stretch mode a cut link waits for this long, because it may be the one between the rooms.
+/// Failure reports then take one room down, and the other must keep all its OSDs.
+const ROOMS_DECIDE_WITHIN: Duration = Duration::from_secs(3);
 /// The record of an OSD that has recovered is kept for at least this long.
 const REMEMBERED_MIN: Duration = Duration::from_secs(600);
 
@@ -272,7 +275,11 @@ impl SickOsds {
                 && !map.is_aside(osd)
                 && map.is_up(osd) != case.finding.symptom.is_stuck()
         };
-        let cases = self.cases.iter().filter(|(osd, (case, _))| is_open(**osd, case));
+        let must_wait = |(case, began): &(Case, UTime)| {
+            let is_new = tick.now.wall < *began + ROOMS_DECIDE_WITHIN;
+            map.stretch.is_some() && case.finding.symptom == Symptom::Silent && is_new
+        };
+        let cases = self.cases.iter().filter(|(osd, it)| is_open(**osd, &it.0) && !must_wait(it));
         let cases: Vec<(OsdId, Case)> =
             cases.map(|(osd, (case, _))| (*osd, case.clone())).collect();
         let domains = self.choose_domains(tick, &cases);

@@ -279,7 +279,7 @@ impl OsdNode {
 
     /// Reports this core's statistics, if that is due.
     pub(super) fn report_stats(&mut self, now: Now, fx: &mut Fx) {
-        let Some(all) = self.stats.take_due(now.mono, self.core.booted()) else { return };
+        let Some(all) = self.stats.take_due(now.mono, &self.core) else { return };
         let mut pgs = Vec::new();
         self.each_shard(now, fx, |shard, _, view, _| shard.pg_stats(now, view, all, &mut pgs));
         let mut slow = self.clients.slow_parked(&self.core, now.mono);

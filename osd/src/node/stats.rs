@@ -1,5 +1,6 @@
 //! When a core collects its statistics, and what it remembers from one report to the next.
 
+use super::Core;
 use crate::core_stats::{self, CoreStats};
 use crate::observe::Average;
 use crate::shard::Shard;
@@ -7,8 +8,8 @@ use messenger::messages::internal::{SlowOps, Space};
 use messenger::messages::op_totals::OpsDone;
 use std::time::Duration;
 use types::Instant;
+use types::timeouts::{BEACON, STRETCH_BEACON};
 
-const EVERY: Duration = types::timeouts::BEACON;
 /// How often PGs are reported that have not changed.
 const ALL_EVERY: Duration = Duration::from_secs(60);
 /// The delay of a report after a change, so that it covers the changes that follow too.
@@ -68,11 +69,13 @@ impl Reporter {
     }
 
     /// If a report is due, returns whether it includes every PG. An OSD that has not booted reports nothing.
-    pub fn take_due(&mut self, now: Instant, is_booted: bool) -> Option<bool> {
+    pub fn take_due(&mut self, now: Instant, core: &Core) -> Option<bool> {
         if now < self.next_at {
             return None;
         }
-        self.next_at = now + EVERY;
+        let is_stretched = core.view.as_ref().is_some_and(|view| view.map.stretch.is_some());
+        self.next_at = now + if is_stretched && core.is_leader() { STRETCH_BEACON } else { BEACON };
+        let is_booted = core.booted();
         let all = is_booted && now >= self.all_at;
         if all {
             self.all_at = now + ALL_EVERY;

@@ -448,7 +448,7 @@ impl Survey<'_> {
         let others =
             self.peering.replies.keys().filter(|osd| !acting.contains(osd) && view.is_up(**osd));
         chosen.extend(others.filter_map(near));
-        chosen.truncate(mapping.size as usize);
+        let mut chosen = self.cut_to_size(view, chosen)?;
         if !mapping.may_serve_with(&chosen) || chosen == acting {
             return None;
         }
@@ -465,6 +465,21 @@ impl Survey<'_> {
         }
         let is_up_set = chosen.iter().eq(mapping.up.iter().map(|m| &m.osd));
         Some(if is_up_set { Vec::new() } else { chosen })
+    }
+
+    /// The first `candidates`, up to the pool's size. The last of them gives way to one in another
+    /// room if stretch mode needs that, and without such a candidate there is no acting set.
+    pub(super) fn cut_to_size(
+        self,
+        view: &dyn MapView,
+        mut candidates: Vec<OsdId>,
+    ) -> Option<Vec<OsdId>> {
+        let size = candidates.len().min(self.local.info.mapping.size as usize);
+        let mut spares = candidates.split_off(size).into_iter();
+        while !view.has_enough_rooms(self.local.id.pool, &candidates) {
+            *candidates.last_mut()? = spares.next()?;
+        }
+        Some(candidates)
     }
 }
 

@@ -104,6 +104,10 @@ pub trait MapView {
     fn epoch(&self) -> Epoch;
     /// `None` when the pool or the PG is gone.
     fn mapping(&self, pg: PgId) -> Option<Mapping>;
+    /// Whether an acting set is in as many rooms as stretch mode demands.
+    fn has_enough_rooms(&self, _: PoolId, _acting: &[OsdId]) -> bool {
+        true
+    }
     /// The OSDs that are likely to have had the PG, or its parent, before this epoch. It is only a hint.
     fn former_osds(&self, pg: PgId) -> Vec<OsdId>;
     fn is_up(&self, osd: OsdId) -> bool;

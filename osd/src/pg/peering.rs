@@ -845,7 +845,7 @@ impl Pg {
     pub(super) fn on_too_full(&mut self, view: &dyn MapView, osd: OsdId, fx: &mut Vec<Effect>) {
         let Role::Primary(Primary::Peering(p)) = &self.role else { return };
         let mapping = &self.local.info.mapping;
-        let mut acting: Vec<OsdId> = match &p.step {
+        let candidates: Vec<OsdId> = match &p.step {
             Step::Own { .. } if osd == self.local.me => {
                 p.survey(&self.local).whole_others().filter(|other| view.is_up(*other)).collect()
             }
@@ -856,8 +856,9 @@ impl Pg {
             }
             _ => return,
         };
-        acting.truncate(mapping.size as usize);
-        if mapping.may_serve_with(&acting) {
+        if let Some(acting) = p.survey(&self.local).cut_to_size(view, candidates)
+            && mapping.may_serve_with(&acting)
+        {
             fx.push(Effect::PgTemp { acting });
         }
     }

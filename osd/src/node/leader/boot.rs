@@ -228,7 +228,7 @@ impl Leader {
         if booted || !due || boot.stop_at.is_some() || epoch.0 == 0 || epoch < boot.newest {
             return;
         }
-        if !boot.configured || !self.heartbeats.is_heard(now.mono) {
+        if !boot.configured || !self.heartbeats.is_heard(core, now.mono) {
             return;
         }
         if !core.auth.has_keys() || !self.mon.is_ready() || self.sickness.is_unfit(core) {

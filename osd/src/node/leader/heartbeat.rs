@@ -7,8 +7,10 @@
 
 use super::cpu_waits::CpuWaits;
 use super::suspects::{Network, Suspects};
+use crate::map::View;
 use crate::node::{Core, Fx, Peers};
 use crate::pg::LEASE;
+use maps::stretch::Phase;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::OsdFailure;
 use messenger::messages::peer::Heartbeat;
@@ -18,15 +20,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::node::{ConnId, CoreId};
 use types::time::Now;
-use types::timeouts::{HEARTBEAT as INTERVAL, REPORT_AGAIN};
+use types::timeouts::{GRACES_MAX, HEARTBEAT as INTERVAL, REPORT_AGAIN};
 use types::{Epoch, Instant, OsdId};
 
 /// Between two looks at who is silent.
 const LOOK: Duration = Duration::from_millis(250);
 /// The longest recent answer time of an OSD is added to its grace this many times.
 const LATE_TIMES: u32 = 4;
-/// Upper bound of that sum, in graces.
-const PATIENCE_TIMES: u32 = 3;
 /// The padding of heartbeats for an OSD that is set aside. Its link has no other load, and a narrow one would seem healthy.
 const ASIDE_PADDING: usize = 16 << 10;
 
@@ -61,7 +61,7 @@ impl Peer {
 
     /// Silence after which it is reported. A machine that is busy answers late before it answers too late.
     fn patience(&self, grace: Duration) -> Duration {
-        (grace + self.late * LATE_TIMES).min(grace * PATIENCE_TIMES)
+        (grace + self.late * LATE_TIMES).min(grace * GRACES_MAX)
     }
 }
 
@@ -85,6 +85,8 @@ enum Heard {
 struct Boot {
     up_from: Epoch,
     seen_at: Instant,
+    /// This process has been up.
+    was_up: bool,
 }
 
 #[derive(Debug, Default)]
@@ -115,10 +117,42 @@ impl Heartbeats {
     }
     /// Whether a third of the peers answer. An OSD that was marked down waits for that before it boots again: with
     /// only the monitors in reach, each boot would stop its PGs for another grace.
-    pub fn is_heard(&self, now: Instant) -> bool {
-        let answers = |peer: &&Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
-        3 * self.peers.values().filter(answers).count() >= self.peers.len()
+    ///
+    /// In stretch mode one of its witnesses has to answer too, so that the room which has lost when
+    /// the link failed stays down.
+    pub(crate) fn is_heard(&self, core: &Core, now: Instant) -> bool {
+        let answers = |peer: &Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
+        let witnesses = core.view.as_ref().map(|view| self.witnesses(view, core.me));
+        let witnesses = witnesses.unwrap_or_default();
+        let has_link = witnesses.iter().any(|osd| self.peers.get(osd).is_some_and(answers));
+
+        3 * self.peers.values().filter(|peer| answers(peer)).count() >= self.peers.len()
+            && (has_link || witnesses.is_empty())
     }
+
+    /// The OSDs of the other room that are asked in any case. A new process asks them only if that
+    /// room is the survivor: after a power cut, the map shows OSDs as up that wait to boot too.
+    fn witnesses(&self, view: &View, me: OsdId) -> BTreeSet<OsdId> {
+        let Some(phase) = Phase::of(&view.map) else { return BTreeSet::new() };
+        let has_lost = phase.survivor().is_some_and(|room| view.rooms().room_of(me) != Some(room));
+        if view.booted || self.boot.was_up || has_lost {
+            view.rooms().witnesses(&view.map, me)
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// The OSDs to ask. One that is down goes on asking its last peers.
+    fn wanted(&self, view: &View, me: OsdId) -> BTreeSet<OsdId> {
+        let aside = self.peers.keys().filter(|osd| view.map.is_aside(**osd));
+        let mut wanted = self.witnesses(view, me);
+        match view.booted {
+            true => wanted.extend(self.neighbours.values().flatten().chain(aside)),
+            false => wanted.extend(self.peers.keys()),
+        }
+        wanted
+    }
+
     pub fn cpu_wait(&self) -> Duration {
         self.cpu_waits.long()
     }
@@ -184,7 +218,8 @@ impl Heartbeats {
     ) {
         let Some(view) = core.view.clone() else { return };
 
-        if !view.booted && self.peers.is_empty() {
+        self.boot.was_up |= view.booted;
+        if !view.booted && self.peers.is_empty() && self.witnesses(&view, core.me).is_empty() {
             return;
         }
         if now.mono < self.next.min(self.look_at) {
@@ -203,12 +238,8 @@ impl Heartbeats {
         if asks {
             self.next = now.mono + INTERVAL;
         }
-        let aside = self.peers.keys().filter(|osd| view.map.is_aside(**osd));
         let is_asked = |osd: OsdId| view.map.is_up(osd) || view.map.is_aside(osd);
-        let wanted: BTreeSet<OsdId> = match view.booted {
-            true => self.neighbours.values().flatten().chain(aside).copied().collect(),
-            false => self.peers.keys().copied().collect(),
-        };
+        let wanted = self.wanted(&view, core.me);
         let up_from = |osd: OsdId| view.map.info_of(osd).map_or(Epoch(0), |i| i.up_from);
         self.peers.retain(|osd, peer| {
             let stays = wanted.contains(osd) && is_asked(*osd) && peer.up_from == up_from(*osd);
@@ -263,7 +294,7 @@ impl Heartbeats {
 
     pub fn note_boot(&mut self, now: Instant, up_from: Epoch) {
         if up_from != self.boot.up_from {
-            self.boot = Boot { up_from, seen_at: now };
+            self.boot = Boot { up_from, seen_at: now, ..self.boot };
             self.peers.values_mut().for_each(|peer| peer.late = Duration::ZERO);
         }
     }

@@ -1,0 +1,117 @@
+//! Stretch mode at the monitors. docs/design/0024-two-rooms.md
+//!
+//! This file moves the map between the [`Phase`]s. [`leaders`] says which monitors should lead,
+//! [`rules`] which CRUSH rules are safe, and [`health`] describes it all.
+
+pub mod health;
+pub mod leaders;
+pub mod rules;
+
+use crate::config_service::ConfigService;
+use crate::osd_service::OsdService;
+use crate::pg_stats::{PgStat, PgStats, is_placed_as, pg_state, present};
+use maps::PgPool;
+use maps::stretch::{Phase, ROOMS, Room, RoomId};
+use types::{OsdId, PgId};
+
+/// The config-key with the bucket ID of the room that the operator prefers (docs/formats.md).
+pub const PREFERRED_ROOM_KEY: &str = "kermes/stretch/preferred-room";
+/// The config-key with the ID of the rule for new pools.
+pub const RULE_KEY: &str = "kermes/stretch/rule";
+
+pub fn stored_id(config: &ConfigService, key: &str) -> Option<i32> {
+    str::from_utf8(config.latest_key(key)?).ok()?.parse().ok()
+}
+
+pub fn store_id(config: &mut ConfigService, key: &str, id: Option<i32>) {
+    if stored_id(config, key) != id {
+        config.set_key(key, id.map(|id| id.to_string().into_bytes()));
+    }
+}
+
+pub fn preferred_room<'a>(osd: &'a OsdService, config: &ConfigService) -> Option<&'a Room> {
+    osd.rooms().get(RoomId(stored_id(config, PREFERRED_ROOM_KEY)?))
+}
+
+/// A pool's `min_size` in a phase. The survivor has half of the replicas.
+pub fn min_size(config: &ConfigService, phase: Phase, pool: &PgPool) -> u8 {
+    let whole = config.number("mon_stretch_pool_min_size").min(pool.size.into()) as u8;
+    if phase.survivor().is_some() { (whole / 2).max(1) } else { whole }
+}
+
+/// Stages a phase for the map and all its pools, unless they have it. `kind` is the rooms' type.
+pub fn set_phase(osd: &mut OsdService, config: &ConfigService, kind: i32, phase: Phase) {
+    let (mode, of_pool) = (Some(phase.for_map(kind)), Some(phase.for_pool(kind)));
+    let differs =
+        |pool: &PgPool| pool.stretch != of_pool || pool.min_size != min_size(config, phase, pool);
+    if osd.view().stretch == mode && !osd.view().pools.values().any(differs) {
+        return;
+    }
+
+    let (epoch, map) = (osd.next_epoch(), osd.edit());
+    map.stretch = mode;
+    for pool in map.pools.values_mut().filter(|pool| differs(pool)) {
+        (pool.stretch, pool.min_size) = (of_pool, min_size(config, phase, pool));
+        pool.last_change = epoch;
+    }
+}
+
+fn all_pgs(osd: &OsdService) -> impl Iterator<Item = PgId> {
+    osd.view().pools.keys().flat_map(|pool| osd.view().pgs_of_pool(*pool))
+}
+
+/// Whether OSDs of a room are down, and no PG has one that is left.
+fn is_lost(osd: &OsdService, room: &Room) -> bool {
+    let map = osd.view();
+    if room.osds().all(|id| !map.is_up(id)) {
+        return true;
+    }
+    if room.osds().all(|id| map.is_up(id)) || map.pools.is_empty() {
+        return false;
+    }
+
+    let (placer, is_inside) = (osd.placer(), |id| osd.rooms().room_of(id) == Some(room.id));
+    !all_pgs(osd).any(|pg| placer.mapping(pg).named_osds().any(|id| map.is_up(id) && is_inside(id)))
+}
+
+/// Makes the phase follow the OSDs that go down or boot, in the same epoch, and gives it to new
+/// pools. So a PG peers only once for the loss of a room.
+pub fn follow_rooms(osd: &mut OsdService, config: &ConfigService) {
+    let (Some(mode), Some(before)) = (osd.view().stretch, Phase::of(osd.view())) else { return };
+    let running = Vec::from_iter(osd.rooms().all().iter().filter(|room| !is_lost(osd, room)));
+    let phase = match (&running[..], before) {
+        ([alone], _) => Phase::Degraded { survivor: Some(alone.id) },
+        ([_, _, ..], Phase::Degraded { survivor }) => Phase::Recovering { survivor },
+        _ => before,
+    };
+
+    set_phase(osd, config, mode.bucket, phase);
+}
+
+/// Whether every PG has reported that it serves as the healthy phase demands.
+fn has_recovered(osd: &OsdService, stats: &PgStats, config: &ConfigService) -> bool {
+    let (map, placer) = (osd.view(), osd.placer());
+    let is_ready = |stat: &PgStat| {
+        let knows_boot =
+            |id: OsdId| map.info_of(id).is_some_and(|info| info.up_from <= stat.reported_epoch);
+        let needed = min_size(config, Phase::Healthy, &map.pools[&stat.pgid.pool]);
+        stat.state & (pg_state::ACTIVE | pg_state::STALE) == pg_state::ACTIVE
+            && is_placed_as(stat, &placer.mapping(stat.pgid))
+            && present(&stat.acting).all(knows_boot)
+            && present(&stat.acting).count() >= needed.into()
+            && osd.rooms().span(ROOMS, present(&stat.acting))
+    };
+    stats.all(map).all(|(_, stat)| stat.is_some_and(|stat| is_ready(&stat)))
+}
+
+/// The leader's periodic work. Returns a line for the cluster log.
+pub fn on_tick(osd: &mut OsdService, stats: &PgStats, config: &ConfigService) -> Option<String> {
+    follow_rooms(osd, config);
+
+    let kind = osd.view().stretch?.bucket;
+    let is_recovering = matches!(Phase::of(osd.view())?, Phase::Recovering { .. });
+    (is_recovering && has_recovered(osd, stats, config)).then(|| {
+        set_phase(osd, config, kind, Phase::Healthy);
+        "stretch mode is healthy: every PG has a complete copy in each room".to_owned()
+    })
+}
