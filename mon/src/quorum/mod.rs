@@ -319,6 +319,11 @@ impl Quorum {
             LogBody::HeartbeatReply { ref mut happy, ref mut ballot, leader: followed, .. } => {
                 if message.from == leader {
                     self.patience.on_leader_heartbeat(*happy);
+                    // A happy neighbour keeps this member from standing. Without the leader's
+                    // ballot it does not make it happy, which would keep the others back too.
+                    if !*happy && self.patience.gives_way(self.next_round) {
+                        (*happy, *ballot) = (true, Ballot::default());
+                    }
                 } else if leader != self.me {
                     // OmniPaxos stands for election at the end of a round in which no other member is happy.
                     *happy |= self.patience.waits(self.next_round);

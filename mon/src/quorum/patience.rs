@@ -74,12 +74,16 @@ impl Patience {
 
     /// Whether this member still waits for its leader at that time.
     pub fn waits(&self, at: Instant) -> bool {
-        let Some(granted) = self.lease_granted_at else { return false };
-        let end = granted + LEASE + self.extra(at);
-        match self.candidacy.delay() {
-            None => self.doubts < DOUBTS_MAX && at < end,
-            Some(delay) => at < end + delay,
-        }
+        self.doubts < DOUBTS_MAX && self.is_recent(at, Duration::ZERO) || self.gives_way(at)
+    }
+
+    /// Whether this member still leaves the election to better candidates at that time.
+    pub fn gives_way(&self, at: Instant) -> bool {
+        self.candidacy.delay().is_some_and(|delay| self.is_recent(at, delay))
+    }
+
+    fn is_recent(&self, at: Instant, delay: Duration) -> bool {
+        self.lease_granted_at.is_some_and(|granted| at < granted + LEASE + self.extra(at) + delay)
     }
 
     fn extra(&self, now: Instant) -> Duration {

@@ -1,6 +1,7 @@
 //! Several logs in one world of virtual time: messages are late, disks are slow, clocks run at different
 //! speeds, members crash, lose their disks and are cut off.
 
+mod candidates;
 mod links;
 
 use crate::kv::{self, KvMap};

@@ -27,9 +27,15 @@ pub fn send_boot(w: &mut World, peer: usize, id: u32) {
 
 /// Boots an OSD that reports this version and this metadata.
 pub fn send_boot_of(w: &mut World, peer: usize, id: u32, version: &str, host: HostMetadata) {
+    let boot = boot_message(w, id, version);
+    w.send(peer, Message { middle: host.to_vec().into(), ..boot.into_message(0) });
+    w.run();
+}
+
+pub fn boot_message(w: &World, id: u32, version: &str) -> OsdBoot {
     let sock = ([127, 0, 0, 1], 6800 + id as u16).into();
     let addrs = EntityAddrVec::one(EntityAddr::msgr2(sock, 1));
-    let boot = OsdBoot {
+    OsdBoot {
         osd: OsdId(id),
         uuid: Fsid([id as u8 + 1; 16]),
         public_addrs: addrs.clone(),
@@ -46,9 +52,7 @@ pub fn send_boot_of(w: &mut World, peer: usize, id: u32, version: &str, host: Ho
         crush_stays: false,
         crush_weight: -1.0,
         device_node: String::new(),
-    };
-    w.send(peer, Message { middle: host.to_vec().into(), ..boot.into_message(0) });
-    w.run();
+    }
 }
 
 /// A cluster with one PG, an administrator and the OSDs' peers.

@@ -25,5 +25,6 @@ mod repeats;
 mod scale;
 mod snaps;
 mod stalls;
+mod stretch;
 mod tickets;
 mod world;

@@ -31,6 +31,10 @@ const NOT_IN_TABLE: &[&str] = &[
     "balancer execute",
     // manager/tasks.rs repeats these. A second cancellation finds no task, as in Ceph.
     "rbd task",
+    // stretch.rs repeats these.
+    "stretch_mode",
+    "mon set_new_tiebreaker",
+    "_preferred_room",
     // These make new secrets each time, as in Ceph. The caller gets the reply with the last one.
     "auth rotate",
     "auth wipe-rotating-service-keys",

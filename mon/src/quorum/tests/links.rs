@@ -1,7 +1,7 @@
 //! Any graph of links between the members, in which each direction fails on its own.
 
 use super::{Link, MS, World, apply};
-use crate::quorum::{Members, Quorum};
+use crate::quorum::{Candidacy, Members, Quorum};
 use messenger::messages::quorum::{Ballot, LogBody, LogMessage};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +16,7 @@ impl World {
     }
 
     /// Cuts every link but those between these pairs.
-    fn connect_only(&mut self, pairs: &[(&String, &String)]) {
+    pub(super) fn connect_only(&mut self, pairs: &[(&String, &String)]) {
         let is_kept = |(a, b): &Link| pairs.contains(&(a, b)) || pairs.contains(&(b, a));
         self.cut = self.links().into_iter().filter(|link| !is_kept(link)).collect();
     }
@@ -71,7 +71,7 @@ impl World {
     }
 
     /// The leader, and then the others.
-    fn by_role<const N: usize>(&mut self) -> [String; N] {
+    pub(super) fn by_role<const N: usize>(&mut self) -> [String; N] {
         self.heal();
         let (leader, mut names) = (self.leader().expect("one leads"), self.names.clone());
         names.sort_by_key(|name| *name != leader);
@@ -91,6 +91,11 @@ fn any_connected_majority_commits() {
             }
             if world.members[&name].log.is_none() && world.below(2) == 0 {
                 world.start(&name);
+            }
+            let candidacy = [Candidacy::First, Candidacy::Second, Candidacy::LastResort];
+            let candidacy = candidacy[(seed as usize + graph) % candidacy.len()];
+            if let Some(log) = &mut world.members.get_mut(&name).unwrap().log {
+                log.set_candidacy(candidacy);
             }
             world.draw_links();
             if world.has_connected_majority() && world.below(4) > 0 {
