@@ -387,7 +387,7 @@ impl Export {
                 Ok(data) => self.pieces(offset, data.pieces)?,
                 Err(error) => {
                     let finding = finding_of(o, offset, &error);
-                    self.damage(&finding, Lost::Data { offset, len })?;
+                    self.damage(&finding, Lost::Data { offset, len, checksum: error.checksum() })?;
                 }
             }
         }

@@ -43,6 +43,8 @@ pub enum Lost {
     Data {
         offset: u64,
         len: u64,
+        /// That of the block's true contents, by which an outdated copy can supply them.
+        checksum: Option<u32>,
     },
     /// Keys of the object's omap, an unknown number.
     Omap,
@@ -125,7 +127,7 @@ impl Frame {
             }
             Self::Lost(lost) => {
                 let (kind, offset, len) = match lost {
-                    Lost::Data { offset, len } => (1, *offset, *len),
+                    Lost::Data { offset, len, .. } => (1, *offset, *len),
                     Lost::Omap => (2, 0, 0),
                     Lost::Xattrs => (3, 0, 0),
                     Lost::Objects => (4, 0, 0),
@@ -134,6 +136,9 @@ impl Frame {
                 b.put_u8(kind);
                 b.put_u64_le(offset);
                 b.put_u64_le(len);
+                if let Lost::Data { checksum: Some(checksum), .. } = lost {
+                    b.put_u32_le(*checksum);
+                }
                 LOST
             }
             Self::ObjectEnd => OBJECT_END,
@@ -201,7 +206,10 @@ impl Frame {
             LOST => {
                 let (kind, offset, len) = (r.u8()?, r.u64()?, r.u64()?);
                 Self::Lost(match kind {
-                    1 => Lost::Data { offset, len },
+                    1 => {
+                        let checksum = if r.is_empty() { None } else { Some(r.u32()?) };
+                        Lost::Data { offset, len, checksum }
+                    }
                     2 => Lost::Omap,
                     3 => Lost::Xattrs,
                     4 => Lost::Objects,
@@ -335,7 +343,8 @@ mod tests {
             Frame::Xattr { name: Bytes::from_static(b"_"), value: Bytes::new() },
             Frame::OmapHeader(Bytes::from_static(b"header")),
             Frame::Omap(vec![(Bytes::from_static(b"k"), Bytes::from_static(b"v"))]),
-            Frame::Lost(Lost::Data { offset: 8192, len: 4096 }),
+            Frame::Lost(Lost::Data { offset: 8192, len: 4096, checksum: None }),
+            Frame::Lost(Lost::Data { offset: 12288, len: 4096, checksum: Some(7) }),
             Frame::Lost(Lost::Omap),
             Frame::Lost(Lost::Xattrs),
             Frame::Lost(Lost::Objects),

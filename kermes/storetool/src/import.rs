@@ -17,6 +17,7 @@ use osd::ops::layout::STRIPE_BYTES_MAX;
 use osd::pg::doubt::{self, Doubt, Lack};
 use osd::pg::log_key;
 use osd::pg::meta_object;
+use seastore::quarantine::LostBlock;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
@@ -148,9 +149,10 @@ fn verify(mut frames: Frames<File>, begin: &Begin, progress: &mut Progress) -> R
                     inside || matches!(lost, Lost::Objects | Lost::Chunks),
                     "a loss belongs to no object"
                 );
-                if let (Lost::Data { offset, len }, Some((_, size))) = (lost, &object) {
+                if let (Lost::Data { offset, len, .. }, Some((_, size))) = (lost, &object) {
+                    let is_block = len <= BLOCK_SIZE as u64 && offset % BLOCK_SIZE as u64 == 0;
                     ensure!(
-                        len <= BLOCK_SIZE as u64 && offset < *size && offset + len <= *size,
+                        is_block && offset < *size && offset + len <= *size,
                         "a loss of {len} bytes at {offset} is no block of its object"
                     );
                 }
@@ -405,8 +407,10 @@ impl<'a> Import<'a> {
                 }
             }
             // A hole would read as zeros.
-            Frame::Lost(Lost::Data { offset, len }) => {
-                self.push(TxnOp::Lose { o: to()?, offset, len, known: None }, len as usize)?;
+            Frame::Lost(Lost::Data { offset, len, checksum }) => {
+                let block = |checksum| Box::new(LostBlock { checksum, candidate: Bytes::new() });
+                let known = checksum.map(block);
+                self.push(TxnOp::Lose { o: to()?, offset, len, known }, len as usize)?;
             }
             Frame::Lost(Lost::Objects | Lost::Xattrs) => self.is_partial = true,
             Frame::Lost(Lost::Omap) => {

@@ -77,6 +77,21 @@ fn clones_share_their_blocks_again() {
     assert!(frames(&file) == frames(&exported(&target)));
 }
 
+/// Without that checksum, recovery would overwrite an outdated replica's good copy of the block.
+#[test]
+fn a_skipped_block_keeps_its_checksum() {
+    let scratch = Scratch::new("import-checksum");
+    let checksum = seastore::checksum::of(&[1; 4096]);
+    let known = Some(Box::new(LostBlock { checksum, candidate: Bytes::new() }));
+    let lose = TxnOp::Lose { o: head("a"), offset: 4096, len: 4096, known };
+    let file = file_of(&scratch, vec![write("a", 0, 12288, 1), lose]);
+
+    let target = empty_store(&scratch, "target", 32 * MIB);
+    import(&target, &file, false).unwrap();
+    let read = with_writer(&target, |writer| writer.shard(0).read(&head("a"), 4096, 4096));
+    assert_eq!(read.unwrap().result.err().and_then(|error| error.checksum()), Some(checksum));
+}
+
 #[test]
 fn an_import_that_does_not_fit_leaves_nothing() {
     let scratch = Scratch::new("import-full");
@@ -188,7 +203,7 @@ fn a_copy_that_is_imported_without_some_objects_or_keys_says_so() {
         (Lost::Objects, Some(Lack::Objects)),
         (Lost::Xattrs, Some(Lack::Objects)),
         (Lost::Omap, Some(Lack::Objects)),
-        (Lost::Data { offset: 0, len: 4096 }, None),
+        (Lost::Data { offset: 0, len: 4096, checksum: None }, None),
         (Lost::Chunks, None),
     ];
     for (lost, lack) in cases {
