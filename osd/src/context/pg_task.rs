@@ -1,13 +1,17 @@
 //! [`PgTask`]: the handle of a task that works on one PG, and ends with its interval.
 
 use super::exchange::Exchange;
-use super::task::{Answer, Io, Pending};
+use super::task::{Answer, Io, Pending, race};
 use super::{FailedRead, PgContext};
 use crate::pg::queue::ObjectLock;
 use messenger::messages::peer::Body;
 use seastore::{Miss, ReadData, ReadError};
 use std::ops::Range;
+use std::time::Duration;
 use types::{Epoch, HObject, OsdId, PgId};
+
+/// How long [`PgTask::hold_writes`] waits for its lock.
+const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub struct PgTask {
@@ -106,5 +110,17 @@ impl PgTask {
             Answer::Locked(lock) => lock,
             other => unreachable!("a request for a lock is answered with {other:?}"),
         }
+    }
+
+    /// Locks the objects with this hash, so that steady writes cannot overtake every try of a task.
+    /// It gives up on a lock that does not come, because its owner may wait for this task, and then
+    /// writes nothing.
+    pub async fn hold_writes(&self, hash: u32) -> Option<ObjectLock> {
+        let mut lock = None;
+        if self.with(|cx| cx.pg.is_primary()).await {
+            let granted = async { lock = Some(self.lock(hash).await) };
+            race(granted, self.io.sleep(LOCK_PATIENCE)).await;
+        }
+        lock
     }
 }

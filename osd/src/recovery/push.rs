@@ -2,8 +2,8 @@
 //!
 //! A recovery target receives objects while clients write to them. A write that follows the read of
 //! a chunk may reach the target first, and the chunk must not overwrite it, so the chunk is read
-//! again. Each chunk names the last write that it contains, so that the target can refuse one that
-//! is late.
+//! again, with the object's lock. Each chunk names the last write that it contains, so that the
+//! target can refuse one that is late.
 //!
 //! What cannot be read here is [repaired](crate::repair) from another copy. What no copy has is
 //! sent as lost, so that one bad block keeps no PG from serving or moving.
@@ -33,8 +33,7 @@ use types::{HObject, OsdId};
 const CHUNK_BYTES: Bound =
     Bound { name: "osd.push_chunk_bytes", value: 1 << 20, least: CHUNK_BYTES_MIN as usize };
 
-/// The smallest chunk, for an object that is written all the time. It is read quickly enough to be
-/// current when it is sent.
+/// The smallest share of [`URGENT_BYTES`].
 const CHUNK_BYTES_MIN: u64 = 16 << 10;
 
 /// The data of one chunk for a recovery target while the core has clients, in bytes.
@@ -169,8 +168,6 @@ impl Push {
     fn send_data(&self, cx: &mut PgContext<'_>, chunk: Chunk, len: u64) -> bool {
         let mut transfer = self.transfer.borrow_mut();
         if transfer.overtaken {
-            let smaller = (transfer.chunk_bytes / 4).next_multiple_of(BLOCK);
-            transfer.chunk_bytes = smaller.max(CHUNK_BYTES_MIN);
             return false;
         }
 
@@ -257,7 +254,7 @@ impl Sender {
         loop {
             self.await_turn().await;
             if !self.send_metadata().await? {
-                while !self.send_data().await? {}
+                self.send_current_data().await?;
             }
 
             let Reply::Stored { begun } = self.await_reply().await? else { return Ok(()) };
@@ -371,6 +368,16 @@ impl Sender {
             self.push.transfer.borrow_mut().values.give_up(lost);
         } else if !self.push.transfer.borrow_mut().values.note_repair(key) {
             return Err(error.into());
+        }
+        Ok(())
+    }
+
+    /// Sends the next data. After a write has overtaken their read, further writes wait.
+    async fn send_current_data(&mut self) -> Result<(), Stop> {
+        let mut is_sent = self.send_data().await?;
+        while !is_sent {
+            let _lock = self.task.hold_writes(self.push.object.hash).await;
+            is_sent = self.send_data().await?;
         }
         Ok(())
     }

@@ -15,18 +15,16 @@ mod rewrite;
 pub mod serve;
 
 use crate::context::faults::{Bad, Lost, Outlook, Verdict};
-use crate::context::task::{join, race};
+use crate::context::task::join;
 use crate::context::{PgContext, PgTask};
 use crate::ops::info::INFO_XATTR;
 use crate::ops::own_xattrs;
-use crate::pg::queue::ObjectLock;
 use bytes::{Bytes, BytesMut};
 use fetch::Fetch;
 use messenger::messages::peer::Part;
 use seastore::{Miss, ReadError, ValueKey, ValueKind};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 use types::{HObject, Instant};
 
 pub const BLOCK: u64 = types::node::BLOCK_SIZE as u64;
@@ -36,9 +34,6 @@ const PIECE_BYTES: u64 = 1 << 20;
 
 /// The most blocks of a piece whose reads are in flight.
 const READS_MAX: usize = 32;
-
-/// How long a round waits for its object's lock.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The contents of parts. `None` is a value that the object does not have.
 type Contents = BTreeMap<Part, Option<Bytes>>;
@@ -164,7 +159,8 @@ impl Repair {
         let (mut contents, mut fetch) = (Contents::new(), Fetch::new(&self.task, &self.object));
         let mut is_overtaken = false;
         while !parts.is_empty() {
-            let lock = if is_overtaken { self.hold_writes_back().await } else { None };
+            let lock =
+                if is_overtaken { self.task.hold_writes(self.object.hash).await } else { None };
             let info = info_of(&self.task, &self.object).await?;
             let mut bad = self.read_parts(parts, &mut contents).await?;
             if bad.is_empty() {
@@ -189,17 +185,6 @@ impl Repair {
             parts = self.await_next_try(bad, outlook).await;
         }
         Ok(contents)
-    }
-
-    /// Locks the object, so that steady writes cannot overtake every round. It gives up on a lock
-    /// that does not come, because its owner may wait for this repair, and then writes nothing.
-    async fn hold_writes_back(&self) -> Option<ObjectLock> {
-        let mut lock = None;
-        if self.task.with(|cx| cx.pg.is_primary()).await {
-            let granted = async { lock = Some(self.task.lock(self.object.hash).await) };
-            race(granted, self.task.io.sleep(LOCK_PATIENCE)).await;
-        }
-        lock
     }
 
     /// Adds the readable parts to `contents`, and returns the others.

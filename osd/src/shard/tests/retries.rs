@@ -41,6 +41,40 @@ fn a_push_ends_although_its_clones_exceed_the_cache() {
     assert!((1..=CLONES).filter(is_cached).count() < 8, "no page stays held");
 }
 
+/// Each write arrives while the push's read of that block is in flight.
+#[test]
+fn a_push_ends_although_a_write_overtakes_each_read() {
+    let mut w = World::new();
+    w.send(1, "x", Op::write_full(vec![1; 64 << 10].into()));
+    w.settle();
+    let mut w = w.restarted_cold();
+    let Some((_, Body::Push { object, seq, .. })) = w.start_push(PRIMARY, head()).pop() else {
+        panic!("the first chunk is sent");
+    };
+
+    let body = Body::PushAck { object, seq, begun: false };
+    let message = PeerMessage { pg: PG, epoch: w.view.map.epoch, body };
+    w.with(w.now, |parts, cx| parts.on_peer(cx, PRIMARY, message));
+    let is_read = |effect: &StoreEffect| matches!(effect, StoreEffect::Read { .. });
+    let mut writes = 0;
+    while w.sent.is_empty() {
+        assert!(writes < 10, "the push reads without end");
+        if w.due.iter().any(is_read) {
+            writes += 1;
+            w.send(1 + writes, "x", Op::write(0, vec![2; 4096].into()));
+        }
+        while w.due.iter().any(is_read) && w.due.front().is_some_and(|first| !is_read(first)) {
+            w.one();
+        }
+        assert!(w.step() || !w.sent.is_empty(), "the push waits");
+    }
+
+    let [(_, Body::Push { chunk, .. })] = &w.sent[..] else { panic!("{:?}", w.sent) };
+    assert!(chunk.data[..4096] == [2; 4096] && chunk.last);
+    w.settle();
+    assert_eq!(w.results(), Vec::from_iter((2..2 + writes).map(|tid| (tid, 0))));
+}
+
 /// The value of the empty key of `x` fills a chunk of a push and of a copy. The next possible key follows it.
 fn with_empty_key() -> World {
     let mut w = World::new();
