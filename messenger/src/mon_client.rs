@@ -229,6 +229,16 @@ impl MonClient {
         self.dial(now, m, fx);
     }
 
+    /// Begins the search for a monitor anew, if one is under way, without the delay that its
+    /// failures have built up.
+    pub fn hunt_again<H>(&mut self, now: Now, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
+        if matches!(self.state, State::Dialling { .. } | State::Waiting { .. }) {
+            self.close_dialling(m, fx);
+            self.backoff = HUNT_BACKOFF_MIN;
+            self.start(now, m, fx);
+        }
+    }
+
     fn shuffled_monitors(&mut self) -> VecDeque<EntityAddrVec> {
         let known = self.monmap.iter().flat_map(|map| map.mons.values());
         let mut all: Vec<EntityAddrVec> =

@@ -79,6 +79,12 @@ impl EmbeddedClient {
         state.node.handle(now, input, &mut state.effects);
     }
 
+    /// See [`ClientNode::reconnect`].
+    pub fn reconnect(&self, now: Now) {
+        let state = &mut *self.0.borrow_mut();
+        state.node.reconnect(now, &mut state.effects);
+    }
+
     /// Sets the time, and wakes the futures that can go on. The owner calls it before it polls them.
     pub fn deliver(&self, now: Now) {
         let state = &mut *self.0.borrow_mut();

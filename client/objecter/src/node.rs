@@ -394,6 +394,13 @@ impl ClientNode {
         self.messenger.set_nonce(address.0);
     }
 
+    /// Call it when the network is known to work again after a long silence. TCP doubles the time
+    /// between its retransmissions, so an old connection may stay silent for as long again.
+    pub fn reconnect<H>(&mut self, now: Now, fx: &mut Fx<H>) {
+        self.mon.hunt_again(now, &mut self.messenger, fx);
+        self.objecter.reconnect(now, &mut self.messenger, &mut self.objecter_events, fx);
+    }
+
     /// See [`Objecter::use_socket_budget`].
     pub fn use_socket_budget(&mut self, budget: &'static SocketBudget) {
         self.objecter.use_socket_budget(budget);

@@ -108,6 +108,16 @@ impl Gateway {
         self.target.admit(conn);
     }
 
+    /// The control thread finds that the cluster is back, on connections of its own. Hosts then
+    /// return at once, and their commands must not wait for this core's old connections.
+    fn on_hop(&mut self, now: Now, from: CoreId, msg: Hop) {
+        let was_cut_off = self.target.is_cut_off();
+        self.target.on_hop(from, msg);
+        if was_cut_off && !self.target.is_cut_off() {
+            self.client.reconnect(now);
+        }
+    }
+
     fn perform(&mut self, conn: ConnId, output: Output, effects: &mut Vec<Effect<Hop>>) {
         let Some(connection) = self.connections.get_mut(&conn) else {
             return self.rdma.perform(conn, output);
@@ -156,7 +166,7 @@ impl Node for Gateway {
                 self.connections.remove(&conn);
                 self.target.close(conn);
             }
-            Input::Hop { from, msg } => self.target.on_hop(from, msg),
+            Input::Hop { from, msg } => self.on_hop(now, from, msg),
             Input::Stop => {
                 self.stops_at = now.mono + STOP_LIMIT;
                 self.target.stop();

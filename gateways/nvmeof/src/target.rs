@@ -427,6 +427,10 @@ impl Target {
         }
     }
 
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.served.is_cut_off
+    }
+
     /// Ends the controllers whose commands wait for the cluster, so that their hosts retry those on other paths.
     fn return_stuck_commands(&mut self) {
         for conn in self.queues_where(|queue| queue.flow.outstanding() > 0) {

@@ -237,6 +237,21 @@ impl Objecter {
         dead.into_iter().for_each(|conn| self.close(conn, m, fx));
     }
 
+    /// Replaces all sessions. Their operations are sent again in order, as after a reset.
+    pub fn reconnect<H>(
+        &mut self,
+        now: Now,
+        m: &mut Messenger,
+        out: &mut Vec<ObjecterEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
+        let sessions = std::mem::take(&mut self.sessions);
+        for conn in sessions.into_values().filter_map(|session| session.conn) {
+            self.close(conn, m, fx);
+        }
+        self.place_homeless(now, m, out, fx);
+    }
+
     /// Takes the sessions with single cores from `budget`. When that is used up, this client changes to one session for
     /// each OSD. Call it before the first operation.
     pub fn use_socket_budget(&mut self, budget: &'static SocketBudget) {

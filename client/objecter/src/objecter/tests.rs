@@ -145,6 +145,16 @@ fn a_lost_session_is_dialled_again_and_the_operation_keeps_its_tid() {
 }
 
 #[test]
+fn reconnecting_sends_an_operation_again_at_once_on_a_new_session() {
+    let mut w = World::with_map();
+    let tid = w.write();
+    let first = w.sent(tid).0.unwrap();
+
+    w.o.reconnect(w.now, &mut w.m, &mut w.out, &mut w.fx);
+    assert!(matches!(w.sent(tid), (Some(second), 2) if second != first));
+}
+
+#[test]
 fn a_new_interval_sends_again_and_other_maps_do_not() {
     let mut w = World::with_map();
     let tid = w.write();

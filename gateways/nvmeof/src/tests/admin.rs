@@ -177,6 +177,26 @@ fn a_gateway_without_the_cluster_sends_its_hosts_elsewhere() {
 }
 
 #[test]
+fn a_core_dials_again_when_its_gateway_has_the_cluster_back() {
+    let monitors = vec![types::EntityAddrVec::of_monitor(ADDRESS)];
+    let config = objecter::ClientConfig { monitors, ..client_config() };
+    let mut core = Gateway::new(CoreId(0), 1, config, [0; 32]);
+    let mut dials = |input| {
+        let mut effects = Vec::new();
+        core.handle(Now::default(), input, &mut effects);
+        core.end_of_turn(Now::default(), &mut effects);
+        effects.iter().any(|effect| matches!(effect, Effect::Connect { .. }))
+    };
+    assert!(dials(Input::Start));
+
+    let dialled = [false, true, true, false, false].map(|is_cut_off| {
+        let msg = Hop::Configure(Box::new(Served { is_cut_off, ..served() }));
+        dials(Input::Hop { from: CoreId(1), msg })
+    });
+    assert_eq!(dialled, [false, false, false, true, false]);
+}
+
+#[test]
 fn all_queues_end_before_a_silent_host_would_give_them_up() {
     let mut world = connected();
     world.wait(20, false);

@@ -64,6 +64,18 @@ fn options() -> Options {
     }
 }
 
+fn client_config() -> objecter::ClientConfig {
+    objecter::ClientConfig {
+        name: messenger::auth::AuthName::new(types::EntityKind::Client, "test"),
+        key: None,
+        required: Default::default(),
+        monitors: Vec::new(),
+        hostname: String::new(),
+        connect_timeout: Duration::MAX,
+        to_cores: false,
+    }
+}
+
 /// The gateway's end of a connection.
 #[derive(Default)]
 struct Socket {
@@ -90,15 +102,7 @@ struct World {
 
 impl World {
     fn new(served: &Served) -> Self {
-        let config = objecter::ClientConfig {
-            name: messenger::auth::AuthName::new(types::EntityKind::Client, "test"),
-            key: None,
-            required: Default::default(),
-            monitors: Vec::new(),
-            hostname: String::new(),
-            connect_timeout: Duration::MAX,
-            to_cores: false,
-        };
+        let config = client_config();
         let cores =
             [0, 1].map(|core| Gateway::new(CoreId(core), 2, config.clone(), [core as u8; 32]));
         let (inputs, sockets, connect_delays) = Default::default();
