@@ -136,7 +136,7 @@ impl Engine {
         busy_poll: Duration,
     ) -> Result<Arc<Self>> {
         let log = |level, text: &str| {
-            if level == LogLevel::Error {
+            if matches!(level, LogLevel::Warn | LogLevel::Error) {
                 error::report(text);
             }
         };
