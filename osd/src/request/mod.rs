@@ -319,9 +319,7 @@ impl Requests {
         backend: &mut dyn Backend,
         op: Box<ClientOp>,
     ) {
-        if !may_read_at_replica(cx, &op) {
-            return cx.redirect(op);
-        }
+        let Some(op) = resolve_at_replica(cx, op) else { return };
         let Some(mut op) = backend.load(cx, op) else { return };
         cx.recorder.mark(&mut op.track, Stage::Started);
         let reader = op.reader(cx.store, 0);
@@ -603,9 +601,30 @@ fn has_lease(cx: &PgContext<'_>) -> bool {
     cx.view.booted && cx.lease.holds(cx.now.mono, cx.me, cx.pg)
 }
 
+/// Returns `op`, directed to the head or clone that has its data, if this replica may serve it.
+///
+/// The head lists the clones, so all changes of both have to be durable everywhere. A replica has
+/// the map of each write that it has applied, so it knows each removal of a snapshot behind them.
+fn resolve_at_replica(cx: &mut PgContext<'_>, mut op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    // A write may have made a clone while the read has waited for metadata.
+    snaps::unresolve(&mut op);
+    if !may_read_at_replica(cx, &op) {
+        cx.redirect(op);
+        return None;
+    }
+
+    let op = snaps::resolve(cx, op)?;
+    if op.request.object.snap != SnapId::HEAD && !cx.pg.is_everywhere(&op.request.object) {
+        cx.redirect(op);
+        return None;
+    }
+    Some(op)
+}
+
 fn may_read_at_replica(cx: &PgContext<'_>, op: &ClientOp) -> bool {
+    let serves_snapshots = !cx.pg.mapping().is_erasure_coded();
     op.is_for_any_replica()
-        && op.request.snap == SnapId::HEAD
+        && (op.request.snap == SnapId::HEAD || op.request.snap != SnapId::DIR && serves_snapshots)
         && !op.is_pg_op()
         && cx.pg.is_everywhere(&op.request.object)
         && !cx.pg.is_being_copied()

@@ -438,6 +438,32 @@ fn a_replica_answers_reads_of_what_all_members_have() {
     assert_eq!(read(&mut w, 4), Some((4, -11)));
 }
 
+#[test]
+fn a_replica_answers_reads_of_snapshots_while_all_members_have_the_head() {
+    let mut w = World::with_acting(&[1, 0]);
+    w.told(activate(&[]));
+    w.flags = flag::BALANCE_READS;
+    w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
+    let read_at = |w: &mut World, snap| {
+        let mut op = w.request(7, w.replies.len() as u64 + 1, "x", vec![Op::stat()]);
+        op.request.snap = snap;
+        w.submit(op);
+        w.settle();
+        w.results().pop().map(|(_, result)| result)
+    };
+
+    w.told(rep_op(&entry(3, 1)));
+    assert_eq!(read_at(&mut w, SnapId(4)), Some(-11), "others may lack the write");
+    w.told(Body::Whole { complete: 1 });
+    assert_eq!(read_at(&mut w, SnapId(4)), Some(0));
+    assert_eq!(read_at(&mut w, SnapId::DIR), Some(-11));
+
+    Rc::make_mut(&mut w.view.map).removed_snaps_queue.entry(PG.pool).or_default().insert(4, 1);
+    assert_eq!(read_at(&mut w, SnapId(4)), Some(-2));
+    w.shard.shared.lease.until.clear();
+    assert_eq!(read_at(&mut w, SnapId(4)), Some(-11), "another interval may have begun");
+}
+
 pub(crate) const PRIMARY: OsdId = OsdId(1);
 
 impl World {

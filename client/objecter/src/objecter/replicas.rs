@@ -2,13 +2,16 @@
 //!
 //! In a pool with chain or splay replication, the tail serves reads and replies to writes. In an erasure-coded pool, a
 //! position that has both the log and the data chunk serves reads. In any replicated pool, a caller may ask for the next
-//! replica in turn (`BALANCE_READS`) or the nearest (`LOCALIZE_READS`). A replica serves a read only if the primary would
-//! give the same reply. If it declines or is late, the read is sent to the primary.
+//! replica in turn (`BALANCE_READS`) or the nearest (`LOCALIZE_READS`), also for a snapshot. In a
+//! stretched pool, a client with a location reads data from the nearest unless its caller balances.
+//! A replica serves a read only if the primary would give the same reply. If it declines or is
+//! late, the read is sent to the primary.
 //!
 //! No operation of a client overtakes its earlier write to the same object, and no write overtakes its earlier read: a
 //! replica takes part only while nothing but plain reads of that object is in flight.
 
 use super::location::Location;
+use super::targets::Target;
 use super::{Objecter, OpState, Tid};
 use maps::{Mapping, OsdMap, PgPool};
 use messenger::messages::op::{Op, OpCode};
@@ -58,13 +61,18 @@ impl Replicas {
         self.check_at
     }
 
+    /// Whether reads of this PG stay in the client's room although no caller asks for that.
+    fn stays_in_room(&self, target: &Target) -> bool {
+        target.is_stretched && self.location.is_set()
+    }
+
     /// The replica for a plain read, or `None` for the primary.
     fn choose(&mut self, map: &OsdMap, tid: Tid, op: &OpState) -> Option<Replica> {
         let pool = map.pool(op.spec.object.locator().pool)?;
         let target = op.target.as_ref()?;
         let mapping = &target.mapping;
         let is_avoided = |osd: &OsdId| self.avoided.contains_key(osd);
-        if pool.is_replicated() && op.flags & ANY_REPLICA != 0 {
+        if pool.is_replicated() && (op.flags & ANY_REPLICA != 0 || self.stays_in_room(target)) {
             let candidates = || mapping.acting_osds().filter(|osd| !is_avoided(osd));
             let osd = match op.flags & flag::BALANCE_READS {
                 0 => self.location.nearest(map, mapping.primary()?, candidates()),
@@ -72,6 +80,10 @@ impl Replicas {
             };
             return (Some(osd) != mapping.primary()).then_some(Replica::Osd(osd));
         }
+        if op.spec.snap != SnapId::HEAD {
+            return None;
+        }
+
         let replica = match target.has_data_first {
             true => Replica::Position(position_of(pool, &op.spec.ops, self.stripe_bytes)?),
             false => target.has_tail.then_some(Replica::Tail)?,
@@ -127,7 +139,7 @@ impl OpState {
     fn is_plain_read(&self) -> bool {
         let Self { spec, flags, .. } = self;
         let reads_data = |code| matches!(code, OpCode::READ | OpCode::SPARSE_READ | OpCode::STAT);
-        spec.snap == SnapId::HEAD
+        spec.snap != SnapId::DIR
             && flags & (flag::RWORDERED | flag::WRITE | flag::PGOP) == 0
             && !spec.ops.is_empty()
             && (spec.flags & ANY_REPLICA != 0 || spec.ops.iter().all(|op| reads_data(op.code)))
@@ -155,8 +167,10 @@ impl Objecter {
     /// object from replicas, which have to reach the primary first.
     pub(super) fn choose_replica(&mut self, now: Instant, tid: Tid, op: &mut OpState) -> bool {
         let has_tail = op.target.as_ref().is_some_and(|target| target.has_tail);
-        let has_data_first = op.target.as_ref().is_some_and(|target| target.has_data_first);
-        self.replicas.are_used |= has_tail || has_data_first || op.flags & ANY_REPLICA != 0;
+        let has_reader =
+            |target: &Target| target.has_data_first || self.replicas.stays_in_room(target);
+        let has_reader = op.target.as_deref().is_some_and(has_reader);
+        self.replicas.are_used |= has_tail || has_reader || op.flags & ANY_REPLICA != 0;
         if !self.replicas.are_used {
             return false;
         }

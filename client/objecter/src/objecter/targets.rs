@@ -21,6 +21,8 @@ pub(super) struct Target {
     /// The pool has chain or splay replication.
     pub has_tail: bool,
     pub has_data_first: bool,
+    /// The pool has replicas in two rooms.
+    pub is_stretched: bool,
     /// The route of its last operation, if that stays the same while its connection is open.
     pub route: Cell<Option<Route>>,
     pool: PoolInterval,
@@ -55,6 +57,7 @@ impl Target {
             shard_root: map.shard_root_of(pg),
             has_tail: Scheme::of(pool) != Scheme::PrimaryCopy,
             has_data_first: pool.has_data_first(),
+            is_stretched: pool.stretch.is_some(),
             route: Cell::new(None),
             pool: PoolInterval {
                 pg_num: pool.pg_num,

@@ -212,9 +212,8 @@ impl<'a, C: Cluster> Reader<'a, C> {
     /// Returns `None` if the object does not exist.
     async fn ask(self, depth: usize, extent: Extent) -> Result<Option<Bytes>, IoError> {
         let image = &self.layers[depth];
-        let flags = if depth == 0 { self.disk.0.header.read_flags() } else { 0 };
         let ops = vec![Op::read(extent.at, extent.len)];
-        let op = read_op(self.layers, depth, extent.object, ops, flags);
+        let op = read_op(self.layers, depth, extent.object, ops, self.disk.0.header.read_flags());
         let reply = found(image.data.cluster.object_op(op, None).await)?;
         self.layers.confirm(depth).await?;
         if reply.is_none() && depth == 0 && image.parent.is_some() {

@@ -100,6 +100,19 @@ client.close()
 with Nbd("rbd/disk") as served:
     expect("kermes rbd serve", lambda: served.read(0, BLOCK), [second])
 
+# The snapshot's data is in a clone of the same object, so the same OSDs have it.
+with rbd.Image(pool, "disk") as image:
+    image.create_snap("base")
+    image.protect_snap("base")
+    image.write(block(0), 0)
+rbd.RBD().clone(pool, "disk", "base", pool, "clone")
+client = Client(KEY)
+for name, snapshot in ("disk", "base"), ("clone", None):
+    with Image(client, name, snapshot) as image:
+        expect(f"{name}@{snapshot}", lambda image=image: image.read(0, BLOCK), [second])
+        assert image.read(0, BLOCK) == block(number)
+client.close()
+
 # The configuration file overrides the monitors.
 Path("gateway.conf").write_text(Path(os.environ["CEPH_CONF"]).read_text() + f"\n[client.a]\ncrush location = host=h{third}\n")
 disk = Disk(Target(cluster, "--conf", "gateway.conf").serve("disk"))

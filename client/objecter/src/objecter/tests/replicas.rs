@@ -76,13 +76,24 @@ fn tick_after(w: &mut World, seconds: u64) {
 }
 
 #[test]
-fn a_balanced_read_passes_no_write_and_reads_no_snapshot_from_a_replica() {
+fn a_balanced_read_passes_no_write() {
     let (mut w, [primary, _]) = with_two_replicas(Scheme::PrimaryCopy);
-    let of_snapshot = read_with(&mut w, flag::BALANCE_READS, types::SnapId(4));
-    assert_eq!(w.o.ops[&of_snapshot].flags & flag::BALANCE_READS, 0);
-    w.o.cancel(of_snapshot);
     w.write();
     assert_eq!(balanced(&mut w), [primary].into());
+}
+
+/// Submits two reads, and returns the OSDs that they go to.
+fn readers(w: &mut World, flags: u32, snap: types::SnapId) -> BTreeSet<OsdId> {
+    let reads = [0; 2].map(|_| read_with(w, flags, snap));
+    reads.iter().map(|tid| w.o.conns[&w.sent(*tid).0.unwrap()].osd).collect()
+}
+
+#[test]
+fn a_snapshot_is_read_from_a_replica_if_the_caller_asks_for_one() {
+    let (mut w, all @ [primary, _]) = with_two_replicas(Scheme::Chain);
+    assert_eq!(readers(&mut w, flag::BALANCE_READS, types::SnapId(4)), all.into());
+    assert_eq!(readers(&mut w, 0, types::SnapId(4)), [primary].into());
+    assert_eq!(readers(&mut w, flag::BALANCE_READS, types::SnapId::DIR), [primary].into());
 }
 
 #[test]
@@ -113,4 +124,49 @@ fn a_declined_read_that_opens_a_session_takes_the_writes_along_that_wait_for_it(
     w.o.on_tick(w.now, &mut w.m, &mut w.out, &mut w.fx);
     let second = write(&mut w);
     assert_eq!(w.o.sends, [read, first, second]);
+}
+
+/// Puts each OSD on a host `hN` in a room `rN`, where N is its index. The host `beside` is in `r1`.
+fn place_in_rooms(w: &mut World, osds: [OsdId; 2]) {
+    let mut crush = w.o.map().unwrap().crush.clone();
+    for (index, osd) in osds.into_iter().enumerate() {
+        let buckets = [
+            ("root", "default".into()),
+            ("room", format!("r{index}")),
+            ("host", format!("h{index}")),
+        ];
+        let location = buckets.map(|(kind, name)| (kind.to_owned(), name)).into();
+        crush.create_or_move_item(osd.0 as i32, 1, &format!("osd.{}", osd.0), &location).unwrap();
+    }
+    let beside = crush.add_bucket("beside", "host").unwrap();
+    crush.move_bucket(beside, &[("room".to_owned(), "r1".to_owned())].into()).unwrap();
+    w.incremental(|inc| inc.crush = types::enc::Encode::to_vec(&crush).into());
+}
+
+#[test]
+fn a_client_with_a_location_reads_in_its_room_once_the_pool_is_stretched() {
+    let (mut w, all @ [primary, replica]) = with_two_replicas(Scheme::PrimaryCopy);
+    place_in_rooms(&mut w, all);
+    w.o.set_crush_location("room=r1");
+    assert_eq!(readers(&mut w, 0, types::SnapId::HEAD), [primary].into());
+
+    let (id, mut pool) = (w.pool, w.o.map().unwrap().pools[&w.pool].clone());
+    pool.stretch = Some(maps::pool::StretchPool {
+        bucket_count: 2,
+        bucket_target: 2,
+        bucket_barrier: 7,
+        mandatory_member: maps::OSD_NONE,
+    });
+    w.incremental(|inc| drop(inc.new_pools.insert(id, pool)));
+
+    for (location, nearest) in
+        [("room=r1", replica), ("host=beside", replica), ("room=r0", primary), ("", primary)]
+    {
+        w.o.set_crush_location(location);
+        for snap in [types::SnapId::HEAD, types::SnapId(4)] {
+            assert_eq!(readers(&mut w, 0, snap), [nearest].into(), "{location}");
+        }
+    }
+    w.o.set_crush_location("room=r1");
+    assert_eq!(readers(&mut w, flag::BALANCE_READS, types::SnapId::HEAD), all.into());
 }
