@@ -8,7 +8,7 @@ use crate::chance::Chance;
 use crate::cores::{Cores, SharedHops};
 use crate::disk::Disk;
 use crate::operator::{Operator, Report, SharedReport};
-use crate::plan::{Coding, Plan, Racks};
+use crate::plan::{Coding, Plan, Racks, Rooms};
 use crate::rare::Coverage;
 use crate::workload::{Habits, History, SharedHistory, Workload};
 use crate::world::{ProcessId, World};
@@ -63,7 +63,7 @@ pub(crate) struct Osd {
 }
 
 pub(crate) struct Mon {
-    name: String,
+    pub name: String,
     pub host: ProcessId,
     addr: EntityAddrVec,
     /// Where it also looks for the others, as with `kermes mon --listen`.
@@ -81,6 +81,7 @@ pub(crate) struct Cluster {
     pub crashes: u32,
     erasure: Option<Coding>,
     racks: Option<Racks>,
+    rooms: Option<Rooms>,
     required: Required,
     miss_one_in: u32,
     /// While this is set, each start of an OSD draws a transaction that its stores will refuse.
@@ -217,7 +218,7 @@ impl Cluster {
             mon_key: key(&mut chance),
             osds: new_osds,
             entities: others.iter().map(|(name, caps)| entity(name, caps, admin_key)).collect(),
-            chooseleaf_type: plan.racks.map_or(0, |_| Racks::BUCKET_TYPE),
+            chooseleaf_type: plan.failure_domain(),
             config: central_config(seed, plan),
         });
         let changes = changes.expect("the parameters are right");
@@ -234,6 +235,7 @@ impl Cluster {
             crashes: 0,
             erasure: plan.erasure,
             racks: plan.racks,
+            rooms: plan.rooms,
             required: if plan.has_cephx { Required::default() } else { Required::nothing() },
             miss_one_in: plan.miss_one_in,
             refusals: plan.habits.refusals.then(|| Chance::new(seed ^ 0x7265_6675_7365)),
@@ -318,7 +320,9 @@ impl Cluster {
         let superblock = disk.superblock().expect("mkfs wrote it");
         let monitors = self.monitors();
         let refused = self.refusals.as_mut().map_or(0, |chance| chance.within(1..200) as u32);
-        let location = self.racks.map(|racks| ("crush_location".to_owned(), racks.location(id)));
+        let location =
+            self.racks.map(|it| it.location(id)).or(self.rooms.map(|it| it.location(id)));
+        let location = location.map(|location| ("crush_location".to_owned(), location));
         let node = |core: u16, seed: [u8; 32]| {
             let mut node = osd::OsdNode::new(osd::OsdConfig {
                 superblock,

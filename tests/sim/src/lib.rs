@@ -6,6 +6,7 @@
 //! hundreds of OSDs, [`papers`] measures such clusters, and [`scale`] has real monitors with models of 10,000 OSDs. The pool of an [`erasure`] world is erasure-coded. An
 //! [`unfound`] world loses more than its pool tolerates, and so may one whose `drives` fail. In a [`drain`] world only the map changes. [`gateways`] serve an
 //! image to NVMe hosts. [`shares`] worlds measure weights and limits, and [`sick`] ones what clients notice of slow and stuck parts.
+//! In [`sites`], whole hosts and rooms go silent.
 
 pub mod bounds;
 pub mod chance;
@@ -34,6 +35,7 @@ pub mod scale;
 pub mod scenario;
 pub mod shares;
 pub mod sick;
+pub mod sites;
 pub mod stranger;
 mod tally;
 mod tell;

@@ -74,6 +74,9 @@ struct Args {
     /// Run worlds in which a whole host goes silent; `--log short` prints the pauses.
     #[arg(long, group = "story")]
     hosts: bool,
+    /// Run worlds of two rooms in stretch mode; `--log short` prints the pauses.
+    #[arg(long, group = "story")]
+    rooms: bool,
     /// Run worlds with uneven loads and no fault, in which no OSD may be set aside.
     #[arg(long, group = "story")]
     healthy: bool,
@@ -115,7 +118,8 @@ impl Args {
             Args { shares: true, .. } => sim::shares::run,
             Args { fleet: true, .. } => sim::shares::fleet::run,
             Args { sick: true, .. } => sim::sick::stories::run,
-            Args { hosts: true, .. } => sim::sick::hosts::run,
+            Args { hosts: true, .. } => sim::sites::hosts::run,
+            Args { rooms: true, .. } => sim::sites::rooms::run,
             Args { healthy: true, .. } => sim::sick::healthy::run,
             _ => run,
         }
@@ -125,6 +129,7 @@ impl Args {
         let is_story = self.small
             || self.sick
             || self.hosts
+            || self.rooms
             || self.healthy
             || self.unfound
             || self.sole_replica

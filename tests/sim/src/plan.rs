@@ -100,6 +100,8 @@ pub struct Plan {
     pub spare_osds: u32,
     /// Without racks, each OSD is a host and a failure domain.
     pub racks: Option<Racks>,
+    /// The OSDs are in two rooms instead, and their hosts are the failure domains.
+    pub rooms: Option<Rooms>,
     /// The initial number of PGs of the pool.
     pub pg_num: u32,
     /// Further options of the central configuration.
@@ -188,6 +190,7 @@ impl Plan {
             osds: *chance.pick(&[3, 3, 4, 5]),
             spare_osds: 0,
             racks: None,
+            rooms: None,
             pg_num: 8,
             options: Vec::new(),
             has_cephx: true,
@@ -231,6 +234,15 @@ impl Plan {
             has_editor: false,
             has_many_snapshots: false,
             drives: None,
+        }
+    }
+
+    /// The CRUSH type of which the default rule gives a PG no two OSDs.
+    pub(crate) fn failure_domain(&self) -> u16 {
+        match self {
+            Self { racks: Some(_), .. } => Racks::BUCKET_TYPE,
+            Self { rooms: Some(_), .. } => Rooms::HOST_TYPE,
+            _ => 0,
         }
     }
 
@@ -341,6 +353,26 @@ impl Racks {
         let (rack, host) =
             (osd / self.osds_per_rack, osd % self.osds_per_rack / self.osds_per_host);
         format!("root=default rack=rack{rack} host=host{rack}-{host}")
+    }
+}
+
+/// How OSDs are divided into hosts and two rooms, in the order of their IDs.
+#[derive(Debug, Clone, Copy)]
+pub struct Rooms {
+    pub hosts_per_room: u32,
+    pub osds_per_host: u32,
+}
+
+impl Rooms {
+    pub const NAMES: [&str; 2] = ["a", "b"];
+    /// The number of the type `host` in a CRUSH map.
+    pub const HOST_TYPE: u16 = 1;
+
+    /// An OSD's `crush_location`.
+    pub fn location(self, osd: u32) -> String {
+        let host = osd / self.osds_per_host;
+        let room = Self::NAMES[(host / self.hosts_per_room) as usize];
+        format!("root=default room={room} host=host{host}")
     }
 }
 

@@ -9,6 +9,7 @@ mod hardware;
 mod meter;
 mod network;
 mod process;
+mod silence;
 mod wiretap;
 
 use crate::chance::Chance;
@@ -20,6 +21,8 @@ pub(crate) use meter::thread_cpu_time;
 pub use network::{Direction, Stall};
 use network::{End, Link};
 use process::{Process, Wrap};
+pub use silence::Path;
+use silence::Silence;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -119,6 +122,11 @@ enum Happening {
         side: usize,
         reason: CloseReason,
     },
+    /// What a silent path has held back passes.
+    Retransmit {
+        link: u64,
+        side: usize,
+    },
     SentUp {
         conn: ConnId,
         bytes: usize,
@@ -217,6 +225,7 @@ pub struct World {
     pub cut: BTreeSet<(ProcessId, ProcessId)>,
     /// Ordered pairs of processes between which all bytes are delayed until a time.
     held: BTreeMap<(ProcessId, ProcessId), Instant>,
+    silence: Silence,
     /// The end of the last stall of a connection or a core.
     pub stalled_until: Instant,
     /// Closed by their node before they were open.
@@ -258,6 +267,7 @@ impl World {
             next_write: 1,
             cut: BTreeSet::new(),
             held: BTreeMap::new(),
+            silence: Silence::default(),
             stalled_until: Instant::ZERO,
             abandoned: BTreeSet::new(),
             weather: Weather::calm(),
@@ -543,6 +553,7 @@ impl World {
             self.queue.push(next);
             return;
         }
+        let Some(next) = self.pass_silence(next) else { return };
         self.events += 1;
         self.happen(next.process, next.what);
     }
@@ -568,6 +579,7 @@ impl World {
                 input
             }
             Happening::Connecting { conn, addr } => return self.connecting(id, conn, addr),
+            Happening::Retransmit { link, side } => return self.retransmit(link, side),
             Happening::Established { link } => {
                 self.fold(id, 2, link);
                 match self.established(id, link) {

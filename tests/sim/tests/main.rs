@@ -11,6 +11,7 @@ mod programs;
 mod scale;
 mod shares;
 mod sick;
+mod sites;
 mod small;
 mod strangers;
 mod unfound;

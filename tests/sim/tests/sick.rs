@@ -34,8 +34,3 @@ fn load_is_not_taken_for_sickness() {
 fn busy_cpus_are_not_taken_for_sickness() {
     run(sim::sick::stories::run, [13]);
 }
-
-#[test]
-fn writes_resume_within_seconds_when_a_host_goes_silent() {
-    run(sim::sick::hosts::run, 0..2);
-}

@@ -16,6 +16,7 @@ const CAMPAIGN: &[(&str, u32)] = &[
     ("--drain", 700),
     ("--sole-replica", 1500),
     ("--healthy", 1000),
+    ("--rooms", 2000),
     ("--hosts", 2000),
     ("--sick", 390),
     ("--fleet", 60),

@@ -5,6 +5,7 @@
 //! No epoch has an OSD that is destroyed and up.
 
 use crate::cluster::Cluster;
+use crush::Op;
 use maps::{Mapping, OSD_NONE, OsdMap, Scratch};
 use osd::map::MapHistory;
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,12 +84,13 @@ impl Placed {
     }
 
     /// Describes the first PG whose `set` has an OSD outside of its rule's root, or two in one failure domain. The simulator's
-    /// rules have one root and one level.
+    /// rules have one root, and their last level is the failure domain.
     fn against_rule(&self, set: fn(&Mapping) -> &[i32]) -> Option<String> {
         let map = &self.map;
         map.pools.iter().find_map(|(id, pool)| {
             let steps = &map.crush.rule(pool.crush_rule.into())?.steps;
-            let [.., take, choose, _emit] = &steps[..] else { panic!("a rule has {steps:?}") };
+            let [.., choose, _emit] = &steps[..] else { panic!("a rule has {steps:?}") };
+            let take = steps.iter().find(|step| step.op == Op::Take).expect("a rule has a root");
             let kind = &map.crush.types[&choose.arg2];
             let domain = |osd: i32| {
                 let bucket = map.crush.full_location(osd).into_iter().find(|(of, _)| of == kind);

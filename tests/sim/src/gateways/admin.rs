@@ -42,7 +42,7 @@ pub struct Setup {
 
 /// The scenario's end of the client.
 pub struct Admin {
-    process: ProcessId,
+    pub process: ProcessId,
     shared: Rc<Shared>,
     tasks: Rc<Executor>,
     snapshots: u32,

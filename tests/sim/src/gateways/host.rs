@@ -20,7 +20,7 @@ use types::node::{ConnId, Effect, Input, LogLevel, Node};
 use types::time::Now;
 
 /// Linux's defaults.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
+pub const KEEP_ALIVE: Duration = Duration::from_secs(5);
 const IO_TIMEOUT: Duration = Duration::from_secs(30);
 const ADMIN_LINGER: Duration = Duration::from_secs(1);
 const IO_QUEUE: u16 = 1;

@@ -7,9 +7,11 @@
 //! host.rs      a host that fails over as Linux does
 //! admin.rs     the client that creates the image, and its snapshots
 //! history.rs   what both have seen, and the checks of it
+//! attached.rs  the same parts in the worlds of hosts and rooms
 //! ```
 
 mod admin;
+pub(crate) mod attached;
 mod history;
 mod host;
 
@@ -330,42 +332,16 @@ impl Scenario {
     }
 
     fn start_gateways(&mut self, namespace: Namespace) {
-        let listener = |index: usize| Listener {
-            gateway: index.to_string(),
-            transport: Transport::Tcp,
-            address: address(index),
-        };
-        let subsystem = Subsystem {
-            allow_any_host: true,
-            namespaces: [(1, namespace)].into(),
-            listeners: [0, 1].map(listener).into(),
-            ..Subsystem::default()
-        };
-        self.served.config.subsystems.insert(SUBSYSTEM.into(), subsystem);
-        for index in 0..2 {
-            let name = format!("gw.{index}");
-            self.gateways.push(self.cluster.world.add_host(
-                &name,
-                Disk::new(0),
-                Some(address(index)),
-            ));
-        }
+        self.served = served(namespace);
+        self.gateways = [0, 1].map(|index| add_gateway(&mut self.cluster, index)).into();
         self.restart_gateways();
     }
 
     fn restart_gateways(&mut self) {
         for (index, id) in self.gateways.iter().enumerate() {
-            if self.cluster.world.is_running(*id) {
-                continue;
+            if !self.cluster.world.is_running(*id) {
+                start_gateway(&mut self.cluster, *id, index, &self.served, self.chance.seed());
             }
-            let name = AuthName::new(EntityKind::Client, "gateway");
-            let client = ClientConfig { name, ..self.cluster.client_config("gateway") };
-            let mut gateway = Gateway::new(CoreId(0), 1, client, self.chance.seed());
-            let served =
-                Served { gateway: index.to_string(), slot: index as u16, ..self.served.clone() };
-            let configure = Input::Hop { from: CoreId(1), msg: Hop::Configure(Box::new(served)) };
-            gateway.handle(self.cluster.world.now_of(*id), configure, &mut Vec::new());
-            self.cluster.world.start(*id, gateway);
         }
     }
 
@@ -380,4 +356,42 @@ impl Scenario {
             self.hosts.push((id, orders));
         }
     }
+}
+
+/// The configuration with which both gateways serve this namespace.
+fn served(namespace: Namespace) -> Served {
+    let listener = |index: usize| Listener {
+        gateway: index.to_string(),
+        transport: Transport::Tcp,
+        address: address(index),
+    };
+    let subsystem = Subsystem {
+        allow_any_host: true,
+        namespaces: [(1, namespace)].into(),
+        listeners: [0, 1].map(listener).into(),
+        ..Subsystem::default()
+    };
+    let mut served = Served::default();
+    served.config.subsystems.insert(SUBSYSTEM.into(), subsystem);
+    served
+}
+
+fn add_gateway(cluster: &mut Cluster, index: usize) -> ProcessId {
+    cluster.world.add_host(&format!("gw.{index}"), Disk::new(0), Some(address(index)))
+}
+
+fn start_gateway(
+    cluster: &mut Cluster,
+    id: ProcessId,
+    index: usize,
+    served: &Served,
+    seed: [u8; 32],
+) {
+    let name = AuthName::new(EntityKind::Client, "gateway");
+    let client = ClientConfig { name, ..cluster.client_config("gateway") };
+    let mut gateway = Gateway::new(CoreId(0), 1, client, seed);
+    let served = Served { gateway: index.to_string(), slot: index as u16, ..served.clone() };
+    let configure = Input::Hop { from: CoreId(1), msg: Hop::Configure(Box::new(served)) };
+    gateway.handle(cluster.world.now_of(id), configure, &mut Vec::new());
+    cluster.world.start(id, gateway);
 }

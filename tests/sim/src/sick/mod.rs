@@ -1,8 +1,7 @@
-//! Worlds that measure what clients notice of one sick part ([`stories`]) or of a silent host
-//! ([`hosts`]), and worlds in which nothing is sick and nothing may be set aside ([`healthy`]).
+//! Worlds that measure what clients notice of one sick part ([`stories`]), and worlds in which
+//! nothing is sick and nothing may be set aside ([`healthy`]).
 
 pub mod healthy;
-pub mod hosts;
 pub mod stories;
 
 use crate::cluster::HEAL_PATIENCE;

@@ -1,5 +1,6 @@
 //! The network of a world: TCP streams that arrive in pieces, break with their tails lost, or stay half open.
 
+use super::silence::RETRANSMISSION;
 use super::{Happening, ProcessId, World};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
@@ -194,6 +195,9 @@ impl World {
             return;
         }
         let target = self.listeners.get(&addr).copied();
+        if target.is_some_and(|target| self.silence.separates(from, target)) {
+            return self.schedule(from, RETRANSMISSION, Happening::Connecting { conn, addr });
+        }
         if target.is_some_and(|t| self.cut.contains(&(from, t)) || self.cut.contains(&(t, from))) {
             // Only a host that is reached can refuse.
             let notice = Duration::from_millis(self.chance.within(1000..4000));

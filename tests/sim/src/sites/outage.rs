@@ -1,0 +1,131 @@
+//! A loss of power or of the network, and what must hold for the hosts that it spares.
+
+use super::watch::Demotion;
+use super::{Checked, SECOND, Site, Tenant};
+use crate::gateways::attached::FAILOVER_MAX;
+use crate::sites::guest::Guest;
+use crate::world::{Path, ProcessId};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use types::{Instant, OsdId};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Supply {
+    Power,
+    Network,
+}
+
+#[derive(Debug, Default)]
+pub struct Outage {
+    pub silent: BTreeSet<Path>,
+    pub unpowered: Vec<ProcessId>,
+}
+
+/// The beginning of a time in which clients and OSDs are checked.
+#[derive(Debug, Clone)]
+pub struct Onset {
+    pub at: Instant,
+    /// The OSDs that were the primary of a PG.
+    primaries: BTreeSet<OsdId>,
+}
+
+/// The hosts that have to go on.
+#[derive(Debug)]
+pub struct Spared {
+    pub hosts: Vec<usize>,
+    /// An OSD that has failed by itself.
+    pub except: Option<OsdId>,
+    /// The longest time for which a write may wait.
+    pub pause_max: Duration,
+}
+
+/// The paths from each of `from` to each of `to`.
+pub fn one_way(from: &[ProcessId], to: &[ProcessId]) -> BTreeSet<Path> {
+    from.iter().flat_map(|&from| to.iter().map(move |&to| Path { from, to })).collect()
+}
+
+pub fn both_ways(one: &[ProcessId], other: &[ProcessId]) -> BTreeSet<Path> {
+    &one_way(one, other) | &one_way(other, one)
+}
+
+impl Site {
+    /// The outage in which these processes together lose a supply.
+    pub fn outage_of(&self, inside: Vec<ProcessId>, supply: Supply) -> Outage {
+        let all = (0..self.cluster.world.hosts.len() as u32).map(ProcessId);
+        let outside = Vec::from_iter(all.filter(|process| !inside.contains(process)));
+        let silent = both_ways(&inside, &outside);
+        Outage { silent, unpowered: if supply == Supply::Power { inside } else { Vec::new() } }
+    }
+
+    pub fn onset(&self) -> Onset {
+        let map = self.watch.map();
+        let primaries =
+            map.pgs_of_pool(self.pool).filter_map(|pg| map.pg_to_up_acting(pg).primary());
+        Onset { at: self.now(), primaries: primaries.collect() }
+    }
+
+    /// Begins an outage while writes are in flight. Others follow at once, and wait for all of it.
+    pub fn begin(&mut self, outage: &Outage) -> Checked<Onset> {
+        self.hurry();
+        let lead = Duration::from_micros(self.chance.within(1..2000));
+        self.pass(lead)?;
+
+        let onset = self.onset();
+        self.cluster.world.silence(&self.hidden | &outage.silent);
+        // The history of the NVMe host needs the end of each command.
+        let initiator = self.gateways.as_ref().map(|gateways| gateways.initiator);
+        let unpowered = outage.unpowered.iter().filter(|process| Some(**process) != initiator);
+        unpowered.for_each(|process| self.cluster.crash(*process));
+
+        self.pass(SECOND / 100)?;
+        self.hurry();
+        Ok(onset)
+    }
+
+    /// Ends the outage, and starts all that does not run.
+    pub fn mend(&mut self) {
+        self.note("the outage ends");
+        self.cluster.world.silence(self.hidden.clone());
+        self.cluster.restart_some(1);
+        self.start_clients();
+    }
+
+    /// Demands that the OSDs and clients of the spared hosts have gone on since `onset`.
+    pub fn check(&mut self, onset: &Onset, spared: &Spared) -> Checked {
+        let hosts = Vec::from_iter(spared.hosts.iter().map(|host| &self.hosts[*host]));
+        let osds = hosts.iter().flat_map(|host| host.osds.clone()).map(OsdId);
+        let osds = BTreeSet::from_iter(osds.filter(|osd| Some(*osd) != spared.except));
+        if let Some(Demotion { at, osd, to }) =
+            self.watch.demotions_after(onset.at).find(|it| osds.contains(&it.osd))
+        {
+            return Err(format!("osd.{osd} is {to:?} after {:?}", at.since(onset.at)));
+        }
+
+        // Ceph's clients stay with a silent monitor, and get the map from an OSD that they use.
+        let hears_of_maps =
+            |tenant: &&Tenant| !tenant.is_cephs || !osds.is_disjoint(&onset.primaries);
+        let tenants = self.tenants.iter().filter(|tenant| spared.hosts.contains(&tenant.host));
+        let (span, world) = (onset.at..self.now(), &self.cluster.world);
+        let pause_of = |tenant: &Tenant| {
+            let guest = world.node::<Guest>(tenant.process).expect("its host is spared");
+            (guest.longest_wait(span.clone()), &world.hosts[tenant.process.0 as usize].name)
+        };
+        let longest = tenants.filter(hears_of_maps).map(pause_of).max();
+        if let Some((pause, name)) = longest.filter(|(pause, _)| *pause > spared.pause_max) {
+            return Err(format!("a write of {name} waits for {pause:?}"));
+        }
+
+        let is_spared = |process| hosts.iter().any(|host| host.processes.contains(&process));
+        let gateways = self.gateways.as_ref().filter(|gateways| is_spared(gateways.initiator));
+        let of_initiator = gateways.map(|gateways| gateways.longest_wait(span.clone()));
+        if let Some(pause) = of_initiator.filter(|it| *it > spared.pause_max.max(FAILOVER_MAX)) {
+            return Err(format!("a command of the NVMe host waits for {pause:?}"));
+        }
+
+        let longest = longest.map(|(pause, _)| pause);
+        self.note(&format!(
+            "measured: the longest write {longest:.2?}, of NVMe {of_initiator:.2?}"
+        ));
+        Ok(())
+    }
+}
