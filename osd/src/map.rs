@@ -290,6 +290,9 @@ impl MapView for View {
     fn lost_at(&self, osd: OsdId) -> Epoch {
         self.map.info_of(osd).map_or(Epoch(0), |i| i.lost_at)
     }
+    fn store_replaced_at(&self, osd: OsdId) -> Epoch {
+        self.map.info_of(osd).map_or(Epoch(0), |info| info.store_replaced_at())
+    }
     fn down_at(&self, osd: OsdId) -> Epoch {
         self.map.info_of(osd).map_or(Epoch(0), |i| i.down_at)
     }

@@ -116,6 +116,21 @@ pub struct OsdInfo {
     pub lost_at: Epoch,
 }
 
+impl OsdInfo {
+    /// The key of an OSD's metadata that has its UUID and that of its store, divided by a slash.
+    pub const STORE_KEY: &str = "kermes_store";
+
+    /// The epoch in which the OSD last booted with a new store under its old UUID, or 0. Kermes has
+    /// no other use for this field.
+    pub fn store_replaced_at(&self) -> Epoch {
+        self.last_clean_begin
+    }
+
+    pub fn set_store_replaced_at(&mut self, epoch: Epoch) {
+        self.last_clean_begin = epoch;
+    }
+}
+
 /// `osd_xinfo_t`: what the monitor remembers of one OSD besides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct OsdExtraInfo {

@@ -144,7 +144,6 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         epoch: boot.epoch,
         metadata,
         features: session.peer.features | maps::upgrade::PEERING_FEATURES,
-        last_clean: Default::default(),
         location,
         weight,
         device_class: boot.device_class,

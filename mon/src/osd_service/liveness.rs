@@ -6,7 +6,7 @@ use super::failure_reports::FailureReports;
 use super::group_flags::{Transition, is_forbidden};
 use super::placements::Placer;
 use super::{OsdService, subtree};
-use maps::{OsdAddrs, WEIGHT_IN, osd_state};
+use maps::{OsdAddrs, OsdInfo, WEIGHT_IN, osd_state};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -61,8 +61,6 @@ pub struct Boot {
     pub metadata: Value,
     /// Kept in the map for clients of that OSD.
     pub features: u64,
-    /// Interval of epochs in which the OSD last stopped cleanly: `[begin, end)`.
-    pub last_clean: (Epoch, Epoch),
     /// Where it is in the CRUSH map: type name -> bucket name. Empty: leave it where it is.
     pub location: BTreeMap<String, String>,
     /// CRUSH weight if it has none yet, 1.0 = 1 TiB.
@@ -186,6 +184,7 @@ impl OsdService {
         self.liveness.refused.remove(&id.0);
         self.liveness.exited.remove(&id.0);
         self.liveness.down_since.remove(&id.0);
+        self.note_store(boot);
         self.set_metadata(id.0, Some(boot.metadata.clone()));
         // A death in the epoch of this boot would count for the new process.
         let dead_epoch = self.map.xinfo.get(i).map_or(Epoch(0), |extra| extra.dead_epoch);
@@ -196,10 +195,6 @@ impl OsdService {
         map.uuid[i] = boot.uuid;
         map.xinfo[i].features = boot.features;
         map.last_up_change = now.wall;
-        if boot.last_clean.1 > map.info[i].last_clean_end {
-            map.info[i].last_clean_begin = boot.last_clean.0;
-            map.info[i].last_clean_end = boot.last_clean.1;
-        }
         if bring_in {
             let old = map.xinfo[i].old_weight;
             map.weight[i] = if old != 0 { old } else { WEIGHT_IN };
@@ -216,6 +211,22 @@ impl OsdService {
             self.set_first_class(id, &boot.device_class);
         }
         Ok(())
+    }
+
+    /// Records that an OSD has another store than at its last boot, and so may lack PGs that it has
+    /// served. Another UUID needs an order that gives those up.
+    fn note_store(&mut self, boot: &Boot) {
+        fn uuids(metadata: &Value) -> Option<(&str, &str)> {
+            metadata[OsdInfo::STORE_KEY].as_str()?.split_once('/')
+        }
+
+        let before = self.latest_metadata(boot.osd).and_then(uuids);
+        let epoch = match before.zip(uuids(&boot.metadata)) {
+            Some(((old_osd, _), (osd, _))) if old_osd != osd => Epoch(0),
+            Some(((_, old_store), (_, store))) if old_store != store => self.next_epoch(),
+            _ => return,
+        };
+        self.edit().info[boot.osd.0 as usize].set_store_replaced_at(epoch);
     }
 
     /// Takes the boots that waited for an epoch in which their OSD is down.

@@ -97,7 +97,6 @@ impl World {
                 epoch: Epoch(0),
                 metadata: serde_json::json!({"hostname": hostname}),
                 features: 0,
-                last_clean: Default::default(),
                 location: crate::placement::of_machine(hostname),
                 weight: 0.01,
                 device_class: class.to_owned(),

@@ -273,10 +273,27 @@ impl Survey<'_> {
         }
         down.extend(self.sole_holders(view));
         down.retain(|osd| {
-            self.peering.unreadable.contains(osd) || (!view.is_up(*osd) && !view.is_lost(*osd))
+            self.peering.unreadable.contains(osd)
+                || (!view.is_up(*osd) && !view.is_lost(*osd))
+                || self.has_left_copy_behind(view, &known.past, *osd)
         });
         down.extend(self.partial_beyond_cut(view));
         down
+    }
+
+    /// Whether an OSD has had the PG on an earlier store, and its present one has not imported it.
+    /// It then counts as down, until it has or the operator gives that copy up.
+    fn has_left_copy_behind(self, view: &dyn MapView, past: &PastIntervals, osd: OsdId) -> bool {
+        let is_missing = |interval: &PastInterval| {
+            let has_copy = |(holder, copy): &(OsdId, CopyInfo)| {
+                *holder == osd && (was_there(copy, interval) || copy.doubt.is_some())
+            };
+            (view.lost_at(osd)..view.store_replaced_at(osd)).contains(&interval.first)
+                && (interval.acting.contains(&osd)
+                    || self.counted_targets(interval) && interval.targets.contains(&osd))
+                && !self.copies().iter().any(has_copy)
+        };
+        !view.is_lost(osd) && past.intervals.iter().any(is_missing)
     }
 
     /// The copies that lack unknown objects, and may have writes which the only witness has lost.
@@ -491,8 +508,9 @@ mod tests {
     use crate::pg::info::PgInfo;
     use crate::pg::interval::tests::mapping;
     use crate::pg::log::PgLog;
-    use maps::OsdMap;
     use maps::osd_map::osd_state;
+    use maps::stretch::Phase;
+    use maps::{OsdInfo, OsdMap};
     use types::{EVersion, Fsid, PgId, PoolId, UTime};
 
     fn past(intervals: &[(u32, u32, &[u32])]) -> PastIntervals {
@@ -553,8 +571,14 @@ mod tests {
 
     /// Returns what a primary waits for, if osd.0 has no copy and osd.2 is down.
     fn awaited_by(local: &LocalCopy, down_at: u32) -> Vec<OsdId> {
+        awaited_beside(local, down_at, OsdInfo::default())
+    }
+
+    /// The same, with what the map knows of osd.0.
+    fn awaited_beside(local: &LocalCopy, down_at: u32, blank: OsdInfo) -> Vec<OsdId> {
         let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
         map.set_max_osd(3);
+        map.info[0] = blank;
         map.state[..2].fill(osd_state::EXISTS | osd_state::UP);
         map.state[2] = osd_state::EXISTS;
         (map.info[2].up_from, map.info[2].down_at) = (Epoch(1), Epoch(down_at));
@@ -574,6 +598,47 @@ mod tests {
 
         local.info.state = CopyState::Recovering;
         assert_eq!(awaited_by(&local, 119), [OsdId(2)], "it has the only complete copy");
+    }
+
+    #[test]
+    fn a_new_store_gives_up_nothing_that_its_osd_has_served() {
+        let awaited = |local: &LocalCopy, replaced_at, lost_at| {
+            let (up_from, down_at, lost_at) = (Epoch(130), Epoch(126), Epoch(lost_at));
+            let mut blank = OsdInfo { up_from, down_at, lost_at, ..OsdInfo::default() };
+            blank.set_store_replaced_at(Epoch(replaced_at));
+            awaited_beside(local, 1, blank)
+        };
+
+        let mut local = outdated_copy();
+        assert_eq!(awaited(&local, 130, 0), [OsdId(0)], "it may have served in a trimmed epoch");
+        local.info.past.unknown = false;
+        assert_eq!(awaited(&local, 130, 0), [], "osd.1 has all writes");
+        local.info.past.add(Epoch(119), Epoch(125), &mapping(&[(0, 1)], 1));
+        assert_eq!(awaited(&local, 130, 0), [OsdId(0)]);
+        assert_eq!(awaited(&local, 130, 126), [], "the operator has given it up");
+        assert_eq!(awaited(&local, 100, 0), [], "the present store would have the copy");
+    }
+
+    #[test]
+    fn stretch_mode_keeps_an_osd_of_each_room_in_a_shortened_acting_set() {
+        let mut map = OsdMap::new(Fsid([1; 16]), UTime::default());
+        let mut crush = crush::CrushMap::new();
+        crush.types.extend([(0, "osd".into()), (1, "room".into())]);
+        for (osd, room) in [(0, "a"), (1, "a"), (2, "a"), (3, "a"), (4, "b")] {
+            let location = [("room".to_owned(), room.to_owned())].into();
+            crush.create_or_move_item(osd, 1 << 16, &format!("osd.{osd}"), &location).unwrap();
+        }
+        map.set_crush(crush);
+        let mut pool = maps::PgPool::new_replicated(3, 1, 0, Epoch(1), UTime::default());
+        (map.stretch, pool.stretch) =
+            (Some(Phase::Healthy.for_map(1)), Some(Phase::Healthy.for_pool(1)));
+        map.pools.insert(PoolId(1), pool);
+
+        let (view, local) = (View::new(map.into(), true, Default::default()), outdated_copy());
+        let cut = |count| {
+            Peering::default().survey(&local).cut_to_size(&view, (0..count).map(OsdId).collect())
+        };
+        assert_eq!([cut(4), cut(5)], [None, Some([0, 1, 4].map(OsdId).into())]);
     }
 
     #[test]

@@ -129,6 +129,10 @@ pub trait MapView {
     fn lost_at(&self, _: OsdId) -> Epoch {
         Epoch(0)
     }
+    /// When it last booted with a new store, although nobody had given up the old one.
+    fn store_replaced_at(&self, _: OsdId) -> Epoch {
+        Epoch(0)
+    }
     /// When this OSD last replied to a heartbeat of `osd`.
     fn answered_at(&self, osd: OsdId) -> Instant;
     /// All OSDs that exist.

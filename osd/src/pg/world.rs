@@ -47,6 +47,12 @@ impl MapView for Past<'_> {
     fn lost_at(&self, osd: OsdId) -> Epoch {
         self.0.lost_at(osd)
     }
+    fn store_replaced_at(&self, osd: OsdId) -> Epoch {
+        self.0.store_replaced_at(osd)
+    }
+    fn has_enough_rooms(&self, pool: PoolId, acting: &[OsdId]) -> bool {
+        self.0.has_enough_rooms(pool, acting)
+    }
     fn down_at(&self, osd: OsdId) -> Epoch {
         self.0.down_at(osd)
     }

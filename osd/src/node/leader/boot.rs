@@ -12,13 +12,14 @@ use crate::node::hop::FromLeader;
 use crate::node::{Core, Fx, OsdHop, log};
 use crate::shard::{MAP_KEY, Shard, osd_object};
 use bytes::Bytes;
-use maps::OsdMap;
+use maps::{OsdInfo, OsdMap};
 use messenger::message::Message;
 use messenger::messages::internal::{
     BOOT_FEATURES, MarkDown, OsdBoot, RotatingKeysReply, RotatingKeysRequest,
 };
 use messenger::messages::{SubscribeItem, TypedMessage};
-use seastore::{Miss, Store, Transaction, TxnOp};
+use seastore::{Miss, Store, Superblock, Transaction, TxnOp};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use types::bound::Bound;
@@ -282,7 +283,7 @@ impl Leader {
             crush_weight: place.weight,
             device_node: core.config.device_node.clone(),
         };
-        let middle = types::enc::Encode::to_vec(&core.host).into();
+        let middle = types::enc::Encode::to_vec(&metadata(core)).into();
         self.send_mon(core, now, Message { middle, ..message.into_message(0) }, fx);
     }
 
@@ -381,6 +382,14 @@ impl Leader {
         self.on_reads_ended(core, now, shards, fx);
         core.wake_at(now.mono + Duration::from_millis(20));
     }
+}
+
+/// What the OSD says of its host and its store when it boots.
+fn metadata(core: &Core) -> BTreeMap<String, String> {
+    let Superblock { osd_uuid, store_uuid, .. } = core.config.superblock;
+    let mut metadata = core.host.clone();
+    metadata.insert(OsdInfo::STORE_KEY.into(), format!("{osd_uuid}/{store_uuid}"));
+    metadata
 }
 
 /// Why the store is not the one that the map knows under this OSD's number, if it is not.
