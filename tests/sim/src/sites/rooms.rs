@@ -164,8 +164,7 @@ fn populate(site: &mut Site, layout: Layout) -> Checked {
 fn stretch(site: &mut Site, layout: Layout) -> Checked {
     site.announce("stretch mode is enabled".into());
     let (onset, probe) = (site.onset(), Probe::start(&mut site.cluster)?);
-    let text = site.watch.map().crush.to_text() + RULE;
-    let crush = CrushMap::from_text(&text).map_err(|error| error.to_string())?;
+    let crush = with_rule(site.watch.map().crush.clone())?;
     let with_input =
         |cmd: Value, input: Bytes| Request::Command { cmd: cmd.to_string(), input: input.into() };
     let set_rule = with_input(json!({ "prefix": "osd setcrushmap" }), crush.to_vec().into());
@@ -189,6 +188,13 @@ fn stretch(site: &mut Site, layout: Layout) -> Checked {
     site.start_clients();
     let hosts = (0..site.hosts.len()).collect();
     site.check(&onset, &Spared { hosts, except: None, pause_max: PAUSE_MAX })
+}
+
+/// Adds [`RULE`] as `crushtool` would. The text form rounds the weights of small devices to 0.
+fn with_rule(mut crush: CrushMap) -> Checked<CrushMap> {
+    let root = crush.item_id("default").ok_or("there is no root")?;
+    crush.set_subtree_weight(root, maps::WEIGHT_IN).map_err(|error| error.to_string())?;
+    CrushMap::from_text(&(crush.to_text() + RULE)).map_err(|error| error.to_string())
 }
 
 fn commands(site: &Site, layout: Layout) -> Vec<Value> {
