@@ -6,6 +6,8 @@ use crate::sites::hosts::{self, AFTERMATH, duration_of};
 use crate::sites::outage::{Onset, Outage, Spared, Supply, both_ways, one_way};
 use crate::sites::watch::Mode;
 use crate::sites::{Checked, SECOND, Site};
+use maps::OsdMap;
+use maps::stretch::Phase;
 use serde_json::json;
 use types::OsdId;
 
@@ -41,6 +43,7 @@ struct Round<'a> {
     site: &'a mut Site,
     layout: Layout,
     troubled: Option<OsdId>,
+    is_recovery_held: bool,
     /// The room that has survived the previous loss of this round.
     survivor: Option<Room>,
 }
@@ -57,13 +60,16 @@ struct Incident {
 
 pub(super) fn play_round(site: &mut Site, layout: Layout) -> Checked {
     site.warm_up()?;
-    let mut round = Round { site, layout, troubled: None, survivor: None };
+    let mut round = Round { site, layout, troubled: None, is_recovery_held: false, survivor: None };
     round.trouble_osd()?;
 
     let mut incident = round.suffer()?;
-    if round.site.watch.mode() == Mode::Degraded && round.site.chance.once_in(2) {
+    if let Some(survivor) = survivor_of(round.site.watch.map())
+        && round.site.chance.once_in(2)
+    {
         round.begin_recovery()?;
-        round.survivor = round.check(&incident)?;
+        round.check(&incident)?;
+        round.survivor = Some(survivor);
         incident = round.suffer()?;
     }
 
@@ -74,7 +80,12 @@ pub(super) fn play_round(site: &mut Site, layout: Layout) -> Checked {
     }
     round.site.wait_until_well()?;
     round.site.pass(AFTERMATH)?;
-    round.check(&incident).map(drop)
+    round.check(&incident)
+}
+
+fn survivor_of(map: &OsdMap) -> Option<Room> {
+    let name = map.crush.item_name(Phase::of(map)?.survivor()?.0)?;
+    Room::BOTH.into_iter().find(|room| room.name() == name)
 }
 
 impl Round<'_> {
@@ -87,6 +98,7 @@ impl Round<'_> {
     fn perhaps_hold_recovery(&mut self) -> Checked {
         if self.site.chance.once_in(2) {
             self.hold_recovery("set");
+            self.is_recovery_held = true;
         }
         self.site.await_orders()
     }
@@ -159,7 +171,7 @@ impl Round<'_> {
         let (troubled, survivor) = (self.troubled, self.survivor);
         self.site.announce(format!("{loss:?}, beside OSD {troubled:?} and after {survivor:?} won"));
         let onset = self.site.begin(&self.outage_of(loss))?;
-        let sole_room = survivor.filter(|_| self.site.watch.mode() != Mode::Healthy);
+        let sole_room = survivor_of(self.site.watch.map());
         let leader = self.site.watch.leader.map(|(leader, _)| leader);
         let leads = |room: &Room| {
             leader.is_some_and(|it| self.site.processes_of(&self.layout.hosts(*room)).contains(&it))
@@ -225,8 +237,8 @@ impl Round<'_> {
         }
     }
 
-    /// Checks the time since the onset of a loss, and returns its winner.
-    fn check(&mut self, incident: &Incident) -> Checked<Option<Room>> {
+    /// Checks the time since the onset of a loss.
+    fn check(&mut self, incident: &Incident) -> Checked {
         let winner = self.winner(incident);
         // A room that has just returned may still be catching up, and so may its clients.
         let rooms = winner.or(self.survivor).map_or(Room::BOTH.into(), |room| vec![room]);
@@ -235,21 +247,21 @@ impl Round<'_> {
 
         match incident.loss {
             // Only the guests' data is checked then. PGs are down, unless they have recovered.
-            Loss::Room(room, _) if incident.sole_room == Some(room) => return Ok(None),
-            Loss::Host(host, _) if self.may_hold_last_copy(incident, host) => return Ok(None),
+            Loss::Room(room, _) if incident.sole_room == Some(room) => return Ok(()),
+            Loss::Host(host, _) if self.may_have_last_copy(host) => return Ok(()),
             Loss::Host(host, _) => {
                 hosts.retain(|other| *other != host);
                 pause_max = hosts::PAUSE_MAX;
             }
             Loss::Room(..) | Loss::Tiebreaker(_) | Loss::Link(_) => {}
         }
-        self.site.check(&incident.onset, &Spared { hosts, except: self.troubled, pause_max })?;
-        Ok(winner)
+        self.site.check(&incident.onset, &Spared { hosts, except: self.troubled, pause_max })
     }
 
-    /// Whether a PG may have no complete copy beside those of `host`.
-    fn may_hold_last_copy(&self, incident: &Incident, host: usize) -> bool {
+    /// Whether a PG may have no other complete copy in the room of `host`, and cannot get one.
+    fn may_have_last_copy(&self, host: usize) -> bool {
         let room = self.room_of(OsdId(self.site.hosts[host].osds.start));
-        incident.sole_room == Some(room) && self.troubled.is_some_and(|it| self.room_of(it) == room)
+        let is_behind = self.is_recovery_held && self.survivor == Some(room.other());
+        is_behind || self.troubled.is_some_and(|osd| self.room_of(osd) == room)
     }
 }
