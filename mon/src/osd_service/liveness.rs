@@ -434,17 +434,27 @@ impl OsdService {
             let reporters = self.liveness.reports.reporters(now.mono, failed, time);
             Vec::from_iter(reporters.filter(|osd| self.view().is_up(*osd)))
         };
-        let (grace, rooms) = (self.liveness.config.grace, self.rooms());
+        let grace = self.liveness.config.grace;
         let all = silent_for(grace);
 
-        // The link between the rooms may have failed. Then the winner's own reports come within
-        // the longest grace, and take these reporters down.
-        let are_beyond_link = !all.is_empty() && all.iter().all(|osd| rooms.divide(*osd, failed));
-        let placer = || Placer::new(&self.map, &self.placements);
-        match are_beyond_link && self.link.protects(now.mono, &placer(), rooms, failed) {
+        // The winner's own reports come within the longest grace, and take these reporters down.
+        match !all.is_empty() && self.may_win_link(now.mono, failed, all.iter().copied()) {
             true => silent_for(grace * GRACES_MAX),
             false => all,
         }
+    }
+
+    /// Whether the silence of `osd` towards these observers may be that of the link between the
+    /// rooms, and its room would win.
+    pub fn may_win_link(
+        &self,
+        now: Instant,
+        osd: OsdId,
+        mut observers: impl Iterator<Item = OsdId>,
+    ) -> bool {
+        let placer = || Placer::new(&self.map, &self.placements);
+        observers.all(|observer| self.rooms().divide(observer, osd))
+            && self.link.protects(now, &placer(), self.rooms(), osd)
     }
 
     fn is_failed(&self, now: Now, failed: OsdId) -> bool {

@@ -32,8 +32,7 @@ const DEMOTED_MIN: Duration = Duration::from_secs(2);
 const WITHDRAWS_WITHIN: Duration = Duration::from_secs(3);
 /// PGs lack OSDs if they say so for this long. Any change of a primary makes them stale for a moment.
 const LACK_MIN: Duration = Duration::from_secs(1);
-/// In stretch mode a cut link waits for this long, because it may be the one between the rooms.
-/// Failure reports then take one room down, and the other must keep all its OSDs.
+/// In stretch mode, no OSD is set aside for a link that has been found cut for less than this.
 const ROOMS_DECIDE_WITHIN: Duration = Duration::from_secs(3);
 /// The record of an OSD that has recovered is kept for at least this long.
 const REMEMBERED_MIN: Duration = Duration::from_secs(600);
@@ -275,11 +274,10 @@ impl SickOsds {
                 && !map.is_aside(osd)
                 && map.is_up(osd) != case.finding.symptom.is_stuck()
         };
-        let must_wait = |(case, began): &(Case, UTime)| {
-            let is_new = tick.now.wall < *began + ROOMS_DECIDE_WITHIN;
-            map.stretch.is_some() && case.finding.symptom == Symptom::Silent && is_new
+        let is_due = |osd: OsdId, (case, began): &(Case, UTime)| {
+            is_open(osd, case) && !is_left_to_rooms(tick, osd, case, *began)
         };
-        let cases = self.cases.iter().filter(|(osd, it)| is_open(**osd, &it.0) && !must_wait(it));
+        let cases = self.cases.iter().filter(|(osd, case)| is_due(**osd, case));
         let cases: Vec<(OsdId, Case)> =
             cases.map(|(osd, (case, _))| (*osd, case.clone())).collect();
         let domains = self.choose_domains(tick, &cases);
@@ -363,6 +361,16 @@ impl SickOsds {
         let fault = health::fault_of(self, osd).expect("it has a case");
         self.set(tick, osd, record, &format!("{news}: {fault}"));
     }
+}
+
+/// Whether a cut link may be the one between two rooms. Failure reports then take one room down,
+/// and the other must keep all its OSDs.
+fn is_left_to_rooms(tick: &Tick<'_>, osd: OsdId, case: &Case, began: UTime) -> bool {
+    let observers = case.observers.keys().copied();
+    tick.osd.view().stretch.is_some()
+        && case.finding.symptom == Symptom::Silent
+        && (tick.now.wall < began + ROOMS_DECIDE_WITHIN
+            || tick.osd.may_win_link(tick.now.mono, osd, observers))
 }
 
 fn general_obstacle(map: &OsdMap, is_enabled: bool) -> Option<Obstacle> {

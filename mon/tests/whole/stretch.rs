@@ -8,6 +8,7 @@ use maps::stretch::{Phase, RoomId};
 use messenger::Message;
 use messenger::messages::TypedMessage;
 use messenger::messages::internal::{OsdBoot, OsdFailure, OsdStats};
+use messenger::messages::sickness::{Finding, Findings, Symptom};
 use mon::mon_service::HostMetadata;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -332,6 +333,32 @@ fn the_winner_is_protected_only_while_it_is_heard_and_for_the_longest_grace() {
     c.w.after(3 * SECOND);
     c.accuse(&B, &[1], 6);
     assert_eq!((c.up(), c.phase()), (B.into(), Phase::Degraded { survivor: c.room("west") }));
+}
+
+#[test]
+fn a_link_between_two_hosts_sets_the_one_in_the_loser_aside_after_3_seconds() {
+    for (preferred, loser) in [("east", 2), ("west", 0)] {
+        let c = &mut Cluster::healthy();
+        c.ok("mon set_preferred_room", json!({"name": preferred}));
+        let is_aside = |c: &Cluster| [0, 2].map(|id| c.map().is_aside(OsdId(id)));
+
+        for second in 0..5 {
+            assert!(second > 3 || is_aside(c) == [false; 2], "after {second} s");
+            c.send_beacons(&c.up());
+            for (observer, osd) in [(0, 2), (2, 0)] {
+                let findings = Findings(vec![Finding {
+                    osd: OsdId(osd),
+                    symptom: Symptom::Silent,
+                    time: 6 * SECOND,
+                    usual: Duration::ZERO,
+                    delays_writes: true,
+                }]);
+                c.w.send(c.osds[observer], findings.into_message(0));
+            }
+            c.w.after(SECOND);
+        }
+        assert_eq!(is_aside(c), [0, 2].map(|id| id == loser));
+    }
 }
 
 #[test]
