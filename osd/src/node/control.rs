@@ -447,7 +447,7 @@ impl OsdNode {
         leader.store_map(&mut self.core, now, store_now, &mut self.shards[0]);
         leader.stop_if_misplaced(&mut self.core, now, &mut self.shards, fx);
         let (heartbeats, mut links) = leader.watch(&mut self.peers);
-        heartbeats.note_boot(now.mono, self.core.up_from());
+        heartbeats.note_boot(self.core.up_from());
         heartbeats.on_tick(&mut self.core, &mut links, now, fx);
         leader.try_exit(&mut self.core, now, &self.shards, fx);
     }

@@ -38,6 +38,9 @@ struct Peer {
     front: Option<Front>,
     /// How long its answers have taken: the longest one, which counts less with each answer after it.
     late: Duration,
+    /// Its first answer since either side has booted. Earlier heartbeats may have waited for the
+    /// end of an outage or for a connection, so their answers say nothing of its speed.
+    first_answer: Option<Instant>,
     reported_at: Instant,
     reported: bool,
     /// The end of the lease that it has confirmed last.
@@ -84,7 +87,6 @@ enum Heard {
 #[derive(Debug, Default)]
 struct Boot {
     up_from: Epoch,
-    seen_at: Instant,
     /// This process has been up.
     was_up: bool,
 }
@@ -260,6 +262,7 @@ impl Heartbeats {
                 last_answer: Instant::ZERO,
                 front: has_front.then(Front::default),
                 late: Duration::ZERO,
+                first_answer: None,
                 reported_at: Instant::ZERO,
                 reported: false,
                 lease: Instant::ZERO,
@@ -292,10 +295,11 @@ impl Heartbeats {
         }
     }
 
-    pub fn note_boot(&mut self, now: Instant, up_from: Epoch) {
-        if up_from != self.boot.up_from {
-            self.boot = Boot { up_from, seen_at: now, ..self.boot };
-            self.peers.values_mut().for_each(|peer| peer.late = Duration::ZERO);
+    pub fn note_boot(&mut self, up_from: Epoch) {
+        if std::mem::replace(&mut self.boot.up_from, up_from) != up_from {
+            for peer in self.peers.values_mut() {
+                (peer.late, peer.first_answer) = (Duration::ZERO, None);
+            }
         }
     }
 
@@ -382,7 +386,7 @@ impl Heartbeats {
         self.compare(core, now, (osd, Network::Back), beat);
         let Some(peer) = self.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
-        if Instant(beat.stamp) >= self.boot.seen_at {
+        if Instant(beat.stamp) >= *peer.first_answer.get_or_insert(now.mono) {
             peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
         }
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
