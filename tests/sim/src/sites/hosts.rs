@@ -37,7 +37,8 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         }
 
         site.start_clients();
-        (0..2).try_for_each(|_| lose_host(site))
+        lose_host(site)?;
+        if site.has_stretched_grace { Ok(()) } else { lose_host(site) }
     })
 }
 
@@ -68,7 +69,10 @@ pub(super) const AFTERMATH: Duration = Duration::from_secs(3);
 /// Draws how long an outage lasts. Most outlast `pause_max`, and some all timeouts of the monitors.
 pub(super) fn duration_of(site: &mut Site, supply: Supply, pause_max: Duration) -> Duration {
     match site.chance.within(0..6) {
-        0 if supply == Supply::Network => site.some_time(500..GRACE.as_millis() as u64 + 2000),
+        0 if supply == Supply::Network => {
+            site.has_stretched_grace = true;
+            site.some_time(500..GRACE.as_millis() as u64 + 2000)
+        }
         0..4 => pause_max + site.some_time(500..4000),
         _ => BEACON_PATIENCE + site.some_time(5000..8000),
     }

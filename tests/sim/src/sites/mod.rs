@@ -78,6 +78,9 @@ struct Site {
     tiebreaker: Option<ProcessId>,
     /// The paths that never exist.
     hidden: BTreeSet<Path>,
+    /// An outage has ended at about the grace. OSDs that stayed up take it for late replies, and
+    /// are more patient for a while, so no other follows.
+    has_stretched_grace: bool,
     /// What is going on, for the message of a failure.
     subject: String,
 }
@@ -115,6 +118,7 @@ fn run_story(
         watch: Watch::default(),
         tiebreaker: None,
         hidden: BTreeSet::new(),
+        has_stretched_grace: false,
         subject: "at the start".into(),
     };
     let ended = story(&mut site).and_then(|()| site.finish(seed));

@@ -117,6 +117,9 @@ pub fn run(seed: u64, log: LogLevel) -> Outcome {
         site.start_clients();
         for _ in 0..site.chance.within(1..3) {
             losses::play_round(site, layout)?;
+            if site.has_stretched_grace {
+                break;
+            }
         }
         read_in_own_room(site, layout)
     })

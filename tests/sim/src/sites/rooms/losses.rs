@@ -65,6 +65,7 @@ pub(super) fn play_round(site: &mut Site, layout: Layout) -> Checked {
 
     let mut incident = round.suffer()?;
     if let Some(survivor) = survivor_of(round.site.watch.map())
+        && !round.site.has_stretched_grace
         && round.site.chance.once_in(2)
     {
         round.begin_recovery()?;
