@@ -447,10 +447,18 @@ impl Peers {
         let view = core.view.as_ref().filter(|view| view.map.is_up(osd) || view.map.is_aside(osd));
         let addrs = view.and_then(|view| view.map.addrs_of(osd)).map(|addrs| &addrs.cluster);
         let Some(addrs) = addrs else { return false };
+        let of_peer = view.and_then(|view| view.map.info_of(osd)).map(|info| info.up_from);
+        let last_boot = core.up_from().max(of_peer.unwrap_or_default());
+
         if let Some(peer) = self.by_osd.get_mut(&osd) {
             peer.used_at = now.mono;
             let closed = matches!(peer.way, Way::Closed);
             if peer.addrs != *addrs {
+                close(&mut core.messenger, self.hang_up(osd), fx);
+            } else if !closed && peer.resolved_in.is_some_and(|epoch| epoch < last_boot) {
+                // One of the two was down. If the network was the cause, TCP may take as long
+                // again until it retransmits on the old sessions.
+                peer.lost = true;
                 close(&mut core.messenger, self.hang_up(osd), fx);
             } else if !closed || now.mono < peer.redial_at {
                 return !closed;
