@@ -1,6 +1,6 @@
 //! The network of a world: TCP streams that arrive in pieces, break with their tails lost, or stay half open.
 
-use super::silence::RETRANSMISSION;
+use super::silence::SYN_TIMEOUT;
 use super::{Happening, ProcessId, World};
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
@@ -196,7 +196,7 @@ impl World {
         }
         let target = self.listeners.get(&addr).copied();
         if target.is_some_and(|target| self.silence.separates(from, target)) {
-            return self.schedule(from, RETRANSMISSION, Happening::Connecting { conn, addr });
+            return self.schedule(from, SYN_TIMEOUT, Happening::Connecting { conn, addr });
         }
         if target.is_some_and(|t| self.cut.contains(&(from, t)) || self.cut.contains(&(t, from))) {
             // Only a host that is reached can refuse.

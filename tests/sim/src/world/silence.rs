@@ -1,15 +1,18 @@
 //! Paths on which the network drops every packet, while TCP retransmits for as long as that lasts.
 //!
 //! Unlike at a [cut](World::cut), no end of a connection gets an error. Its bytes and its close
-//! arrive some time after the path has returned, and an attempt to connect waits for that too.
+//! arrive with the first retransmission after the path has returned, and an attempt to connect waits for that too.
 
 use super::{Happening, ProcessId, Scheduled, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::time::Instant;
 
-/// The time between two SYNs, and the longest until a retransmission on a path that has returned.
-pub(super) const RETRANSMISSION: Duration = Duration::from_secs(1);
+/// The time between two SYNs.
+pub(super) const SYN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Linux's first timeout in a LAN. It doubles with each retransmission.
+const RETRANSMISSION_MIN: Duration = Duration::from_millis(204);
+const RETRANSMISSION_MAX: Duration = Duration::from_secs(120);
 
 /// The way from one process to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +36,16 @@ struct Backlog {
     due: Option<Instant>,
 }
 
+impl Backlog {
+    fn retransmission_after(&self, now: Instant) -> Instant {
+        let (mut at, mut timeout) = (self.events[0].at, RETRANSMISSION_MIN);
+        while at <= now {
+            (at, timeout) = (at + timeout, RETRANSMISSION_MAX.min(2 * timeout));
+        }
+        at
+    }
+}
+
 impl Silence {
     pub fn separates(&self, one: ProcessId, other: ProcessId) -> bool {
         self.paths.contains(&Path { from: one, to: other })
@@ -48,8 +61,7 @@ impl World {
             if paths.contains(&backlog.path) {
                 backlog.due = None;
             } else if backlog.due.is_none() {
-                let delay = self.chance.within(0..RETRANSMISSION.as_micros() as u64);
-                let at = *backlog.due.insert(self.now + Duration::from_micros(delay));
+                let at = *backlog.due.insert(backlog.retransmission_after(self.now));
                 due.push((backlog.path.to, at, Happening::Retransmit { link, side }));
             }
         }
