@@ -5,6 +5,7 @@ mod hierarchy;
 mod metadata;
 mod pools;
 mod rdma;
+mod stretch;
 
 use crate::autoscaler;
 use crate::disk_room;
@@ -43,7 +44,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     pg_counts(s, map, &mut out);
     pools::checks(s, &mut out);
     hierarchy::checks(s, &mut out);
-    crate::stretch::health::checks(s, &mut out);
+    stretch::checks(s, &mut out);
     crate::fs_service::health::checks(&s.fs, &mut out);
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.crashes.check());

@@ -49,7 +49,7 @@ use crate::mon_service::HostMetadata;
 use crate::osd_service::{OsdStoreError, pg_num};
 use crate::quorum::history::Gaps;
 use crate::services::{Order, Services};
-use crate::stretch::leaders::{self, Succession};
+use crate::stretch::leaders::Succession;
 use crate::{autoscaler, commands, compat, disk_room, migrate, stretch};
 use callers::Request;
 use context::{Context, Effects, Maps};
@@ -427,10 +427,10 @@ impl Monitor {
     /// Tells the log how soon this monitor stands for election, and makes way for a better leader.
     fn review_candidacy(&mut self) {
         let (now, cx) = (self.cx.now.mono, &mut self.cx);
-        cx.log.set_candidacy(leaders::candidacy(&cx.services, &cx.config.name));
+        cx.log.set_candidacy(cx.services.leaders().candidacy(&cx.config.name));
 
         let present = if cx.leads() { cx.log.present(now) } else { Vec::new() };
-        if self.succession.must_step_down(now, &cx.services, &present) {
+        if self.succession.must_step_down(now, cx.services.leaders(), &present) {
             let text = format!("mon.{} makes way for a preferred leader", cx.config.name);
             cx.log_line(LogLevel::Info, text);
             cx.log.step_down(now);

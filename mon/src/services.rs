@@ -25,7 +25,7 @@ use crate::scrub_orders::ScrubOrders;
 use crate::service_map::ServiceMap;
 use crate::sick::SickOsds;
 use crate::snap_purge::SnapPurge;
-use crate::stretch;
+use crate::stretch::{self, leaders::Leaders};
 use messenger::messages::force::ForceOrder;
 use messenger::messages::scrub::ScrubOrder;
 use std::cell::Cell;
@@ -154,11 +154,15 @@ impl Services {
         jump
     }
 
+    pub(crate) fn leaders(&self) -> Leaders<'_> {
+        Leaders { mon: &self.mon, osd: &self.osd, config: &self.config }
+    }
+
     /// What the services take from the configuration.
     pub fn obey_configuration(&mut self) {
         self.config.locate_self(self.osd.crush(), &self.mon.hostname);
         self.osd.liveness.config = self.config.liveness();
-        self.osd.link.favoured = stretch::leaders::favoured_room(self);
+        self.osd.link.favoured = self.leaders().favoured_room();
         self.osd.history.epochs_min = self.config.number("mon_min_osdmap_epochs").max(1) as u32;
         self.osd.history.bytes_max = self.config.number("mon_max_osdmap_bytes");
         let seconds = |name, default| {

@@ -255,9 +255,6 @@ fn change(
         }
         "replication" => set_replication(pool, val),
         "size" => set_size(cx, id, pool, parse_int(val)?, sure),
-        "min_size" if pool.stretch.is_some() && parse_int(val)? != i64::from(pool.min_size) => {
-            Err(Failure::invalid("in stretch mode, mon_stretch_pool_min_size sets min_size"))
-        }
         "min_size" => set_min_size(pool, parse_int(val)?),
         "pgp_num" | "pgp_num_actual" => set_pgp_num(pool, var, val),
         "crush_rule" => {
@@ -316,6 +313,10 @@ fn set_flag(pool: &mut PgPool, bit: u64, val: &str, sure: bool) -> Result<(), Fa
 }
 
 fn set_min_size(pool: &mut PgPool, n: i64) -> Result<(), Failure> {
+    if pool.stretch.is_some() && n != i64::from(pool.min_size) {
+        return Err(Failure::invalid("in stretch mode, mon_stretch_pool_min_size sets min_size"));
+    }
+
     let least = pool.data_chunk_count() as i64;
     if n < least || n > pool.size as i64 {
         return Err(Failure::invalid(format!(

@@ -5,9 +5,10 @@ use super::elections::{change, check_upgraded, find};
 use super::pool::rule_for;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
+use crate::osd_service::room_rules;
 use crate::pg_count::check_pg_count;
 use crate::services::Services;
-use crate::stretch::{self, PREFERRED_ROOM_KEY, RULE_KEY, rules};
+use crate::stretch::{self, PREFERRED_ROOM_KEY, RULE_KEY};
 use maps::mon_map::strategy;
 use maps::stretch::{Phase, Rooms};
 use maps::{MonMap, PgPool};
@@ -91,7 +92,7 @@ pub(super) fn check_pool(s: &Services, name: &str, pool: &PgPool) -> Result<(), 
 }
 
 fn check_in_rooms(s: &Services, rooms: &Rooms, name: &str, pool: &PgPool) -> Result<(), Failure> {
-    rules::fault(s.osd.crush_view(), rooms, pool).map_or(Ok(()), |why| {
+    room_rules::fault(s.osd.crush_view(), rooms, pool).map_or(Ok(()), |why| {
         Err(Failure::invalid(format!("pool '{name}' cannot be in stretch mode: {why}")))
     })
 }
@@ -136,7 +137,7 @@ fn find_rooms(s: &Services, kind_name: &str) -> Result<(i32, Rooms), Failure> {
         return Err(Failure::invalid(text));
     };
 
-    if let Some(percent) = stretch::health::imbalance(s, a.weight, b.weight) {
+    if let Some(percent) = stretch::imbalance(&s.config, a.weight, b.weight) {
         return Err(Failure::invalid(format!(
             "the weights of {} and {} differ by more than {percent}% \
              (mon_stretch_max_bucket_weight_delta), and each has to hold all data",
@@ -181,7 +182,7 @@ fn enable(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     check_monitors(s.mon.view(), &rooms, &kind_name, &tiebreaker)?;
     let size = s.config.number("mon_stretch_pool_size") as u8;
     let future_pool = PgPool::new_replicated(size, 1, rule, s.osd.next_epoch(), cx.now.wall);
-    if let Some(why) = rules::fault(s.osd.crush_view(), &rooms, &future_pool) {
+    if let Some(why) = room_rules::fault(s.osd.crush_view(), &rooms, &future_pool) {
         return Err(Failure::invalid(why));
     }
     let pools = reshaped_pools(s, rule, size, |name, pool| check_in_rooms(s, &rooms, name, pool))?;

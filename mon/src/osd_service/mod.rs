@@ -20,6 +20,7 @@ pub mod merges;
 pub(crate) mod migrate;
 pub mod pg_num;
 pub mod placements;
+pub mod room_rules;
 pub mod snaps;
 mod subtree;
 pub mod swap;
@@ -234,7 +235,7 @@ impl OsdService {
     }
     /// The pools of a stretched cluster that would not survive a room, each with the reason.
     pub fn unstretched_pools(&self) -> &BTreeMap<PoolId, String> {
-        let find = || crate::stretch::rules::faults(&self.map, self.rooms());
+        let find = || room_rules::faults(&self.map, self.rooms());
         self.unstretched_pools.get_or_init(find)
     }
     /// The oldest epoch from which a client can follow with incrementals alone.

@@ -2,8 +2,10 @@
 //! docs/design/0024-two-rooms.md#the-leader
 
 use super::preferred_room;
+use crate::config_service::ConfigService;
+use crate::mon_service::MonService;
+use crate::osd_service::OsdService;
 use crate::quorum::Candidacy;
-use crate::services::Services;
 use maps::mon_map::strategy;
 use maps::stretch::{Phase, RoomId};
 use std::time::Duration;
@@ -14,35 +16,45 @@ const PRESENT_FOR: Duration = Duration::from_secs(2);
 /// The better monitor may be unable to win, and each try leaves the cluster without a leader.
 const STEP_DOWN_EVERY: Duration = Duration::from_secs(30);
 
-/// The name of the bucket, of the rooms' type, that a monitor's location has.
-pub fn location_of<'a>(s: &'a Services, monitor: &str) -> Option<&'a String> {
-    let kind = s.osd.crush().types.get(&s.osd.map().stretch?.bucket)?;
-    s.mon.map.mons.get(monitor)?.crush_location.get(kind)
+/// The committed state that ranks the monitors.
+#[derive(Clone, Copy)]
+pub struct Leaders<'a> {
+    pub mon: &'a MonService,
+    pub osd: &'a OsdService,
+    pub config: &'a ConfigService,
 }
 
-fn room_of(s: &Services, monitor: &str) -> Option<RoomId> {
-    Some(s.osd.rooms().named(location_of(s, monitor)?)?.id)
-}
+impl<'a> Leaders<'a> {
+    /// The name of the bucket, of the rooms' type, that a monitor's location has.
+    pub fn location_of(self, monitor: &str) -> Option<&'a String> {
+        let kind = self.osd.crush().types.get(&self.osd.map().stretch?.bucket)?;
+        self.mon.map.mons.get(monitor)?.crush_location.get(kind)
+    }
 
-/// The room that is to win if the link fails, and so should have the leader.
-fn chosen_room(s: &Services) -> Option<RoomId> {
-    let survivor = Phase::of(s.osd.map())?.survivor();
-    survivor.or_else(|| Some(preferred_room(&s.osd, &s.config)?.id))
-}
+    fn room_of(self, monitor: &str) -> Option<RoomId> {
+        Some(self.osd.rooms().named(self.location_of(monitor)?)?.id)
+    }
 
-/// The chosen room, or else that of this monitor, which keeps its quorum if it leads.
-pub fn favoured_room(s: &Services) -> Option<RoomId> {
-    chosen_room(s).or_else(|| room_of(s, &s.mon.name))
-}
+    /// The room that is to win if the link fails, and so should have the leader.
+    fn chosen_room(self) -> Option<RoomId> {
+        let survivor = Phase::of(self.osd.map())?.survivor();
+        survivor.or_else(|| Some(preferred_room(self.osd, self.config)?.id))
+    }
 
-pub fn candidacy(s: &Services, monitor: &str) -> Candidacy {
-    let map = &s.mon.map;
-    if map.election_strategy != strategy::CLASSIC && map.disallowed_leaders.contains(monitor) {
-        Candidacy::LastResort
-    } else if chosen_room(s).is_some_and(|room| room_of(s, monitor) != Some(room)) {
-        Candidacy::Second
-    } else {
-        Candidacy::First
+    /// The chosen room, or else that of this monitor, which keeps its quorum if it leads.
+    pub fn favoured_room(self) -> Option<RoomId> {
+        self.chosen_room().or_else(|| self.room_of(&self.mon.name))
+    }
+
+    pub fn candidacy(self, monitor: &str) -> Candidacy {
+        let map = &self.mon.map;
+        if map.election_strategy != strategy::CLASSIC && map.disallowed_leaders.contains(monitor) {
+            Candidacy::LastResort
+        } else if self.chosen_room().is_some_and(|room| self.room_of(monitor) != Some(room)) {
+            Candidacy::Second
+        } else {
+            Candidacy::First
+        }
     }
 }
 
@@ -55,9 +67,14 @@ pub struct Succession {
 
 impl Succession {
     /// Runs at each tick. `present` has the monitors that this one hears as their leader.
-    pub fn must_step_down(&mut self, now: Instant, s: &Services, present: &[String]) -> bool {
-        let own = candidacy(s, &s.mon.name);
-        let is_outranked = present.iter().any(|other| candidacy(s, other) < own);
+    pub fn must_step_down(
+        &mut self,
+        now: Instant,
+        leaders: Leaders<'_>,
+        present: &[String],
+    ) -> bool {
+        let own = leaders.candidacy(&leaders.mon.name);
+        let is_outranked = present.iter().any(|other| leaders.candidacy(other) < own);
         self.outranked_since = is_outranked.then(|| self.outranked_since.unwrap_or(now));
 
         let is_due = |since: Instant| now >= self.not_before.max(since + PRESENT_FOR);

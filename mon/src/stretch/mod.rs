@@ -1,11 +1,8 @@
 //! Stretch mode at the monitors. docs/design/0024-two-rooms.md
 //!
-//! This file moves the map between the [`Phase`]s. [`leaders`] says which monitors should lead,
-//! [`rules`] which CRUSH rules are safe, and [`health`] describes it all.
+//! This file moves the map between the [`Phase`]s. [`leaders`] says which monitors should lead.
 
-pub mod health;
 pub mod leaders;
-pub mod rules;
 
 use crate::config_service::ConfigService;
 use crate::osd_service::OsdService;
@@ -31,6 +28,13 @@ pub fn store_id(config: &mut ConfigService, key: &str, id: Option<i32>) {
 
 pub fn preferred_room<'a>(osd: &'a OsdService, config: &ConfigService) -> Option<&'a Room> {
     osd.rooms().get(RoomId(stored_id(config, PREFERRED_ROOM_KEY)?))
+}
+
+/// Whether two weights differ by more than `mon_stretch_max_bucket_weight_delta` of the smaller.
+/// If so, returns that limit in percent.
+pub fn imbalance(config: &ConfigService, a: u32, b: u32) -> Option<f64> {
+    let limit: f64 = config.value("mon_stretch_max_bucket_weight_delta").parse().ok()?;
+    (f64::from(a.abs_diff(b)) > limit * f64::from(a.min(b))).then_some((limit * 1e4).round() / 1e2)
 }
 
 /// A pool's `min_size` in a phase. The survivor has half of the replicas.

@@ -57,6 +57,21 @@ struct Front {
 }
 
 impl Peer {
+    fn new(now: Instant, up_from: Epoch, front: Option<Front>) -> Self {
+        Self {
+            up_from,
+            first_asked: now,
+            last_answer: Instant::ZERO,
+            front,
+            late: Duration::ZERO,
+            first_answer: None,
+            reported_at: Instant::ZERO,
+            reported: false,
+            lease: Instant::ZERO,
+            silence: None,
+        }
+    }
+
     /// Since when it has answered in all its networks.
     fn heard_at(&self) -> Instant {
         self.front.iter().map(|front| front.last_answer).fold(self.last_answer, Instant::min)
@@ -256,18 +271,7 @@ impl Heartbeats {
             let up_from = up_from(osd);
             let has_front =
                 view.map.addrs_of(osd).is_some_and(|addrs| addrs.client != addrs.cluster);
-            let fresh = || Peer {
-                up_from,
-                first_asked: now.mono,
-                last_answer: Instant::ZERO,
-                front: has_front.then(Front::default),
-                late: Duration::ZERO,
-                first_answer: None,
-                reported_at: Instant::ZERO,
-                reported: false,
-                lease: Instant::ZERO,
-                silence: None,
-            };
+            let fresh = || Peer::new(now.mono, up_from, has_front.then(Front::default));
             let peer = self.peers.entry(osd).or_insert_with(fresh);
             if !view.booted {
                 // Silence counts from the next boot on.

@@ -1,7 +1,8 @@
 //! Paths on which the network drops every packet, while TCP retransmits for as long as that lasts.
 //!
 //! Unlike at a [cut](World::cut), no end of a connection gets an error. Its bytes and its close
-//! arrive with the first retransmission after the path has returned, and an attempt to connect waits for that too.
+//! arrive with the first retransmission after the path has returned, and an attempt to connect
+//! waits for that too.
 
 use super::{Happening, ProcessId, Scheduled, World};
 use std::collections::{BTreeMap, BTreeSet};

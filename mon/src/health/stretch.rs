@@ -1,8 +1,8 @@
 //! The health checks of stretch mode.
 
-use super::leaders::location_of;
 use crate::health_check::{Check, Severity};
 use crate::services::Services;
+use crate::stretch::imbalance;
 use maps::stretch::{Phase, ROOMS, Rooms};
 
 fn warning(code: &'static str, summary: String, detail: Vec<String>) -> Check {
@@ -30,13 +30,6 @@ fn of_phase(phase: Phase, rooms: &Rooms) -> Option<Check> {
     Some(warning(code, summary, Vec::from_iter(detail)))
 }
 
-/// Whether two weights differ by more than `mon_stretch_max_bucket_weight_delta` of the smaller.
-/// If so, returns that limit in percent.
-pub fn imbalance(s: &Services, a: u32, b: u32) -> Option<f64> {
-    let limit: f64 = s.config.value("mon_stretch_max_bucket_weight_delta").parse().ok()?;
-    (f64::from(a.abs_diff(b)) > limit * f64::from(a.min(b))).then_some((limit * 1e4).round() / 1e2)
-}
-
 fn of_rooms(s: &Services) -> Option<Check> {
     let rooms = s.osd.rooms().all();
     let weights = rooms.iter().map(|room| (&room.name, f64::from(room.weight) / 65536.0));
@@ -44,7 +37,7 @@ fn of_rooms(s: &Services) -> Option<Check> {
 
     let (code, summary) = match rooms {
         [a, b] => {
-            let percent = imbalance(s, a.weight, b.weight)?;
+            let percent = imbalance(&s.config, a.weight, b.weight)?;
             let summary = format!("Stretch mode buckets differ in weight by more than {percent}%");
             ("STRETCH_MODE_BUCKET_WEIGHT_IMBALANCE", summary)
         }
@@ -64,7 +57,7 @@ fn of_pools(s: &Services) -> Option<Check> {
 fn of_monitors(s: &Services, out: &mut Vec<Check>) {
     let (mut unplaced, mut misplaced) = (Vec::new(), Vec::new());
     for name in &s.mon.map.ranks {
-        match location_of(s, name) {
+        match s.leaders().location_of(name) {
             None => unplaced.push(format!("mon {name} has no location set while in stretch mode")),
             // The tiebreaker's site has no OSDs, and one that replaces it is at such a site too.
             Some(_) if s.mon.map.disallowed_leaders.contains(name) => {}
