@@ -198,7 +198,7 @@ pub const KNOWN: &[Known] = &[
     known("POOL_NEARFULL", Warn,
         "An OSD of this pool is above the nearfull ratio. Add OSDs or delete data before writes stop."),
     known("POOL_NOT_STRETCHED", Warn,
-        "A pool's CRUSH rule leaves a room without a replica, so its PGs may be inactive. Correct the CRUSH map, or give the pool another rule. Ceph has no such check."),
+        "A pool's CRUSH rule leaves a room with fewer than two replicas, so its PGs may be inactive. Correct the CRUSH map, or give the pool another rule. Ceph has no such check."),
     known("POOL_NO_REDUNDANCY", Warn,
         "A pool has one replica, so a failed disk loses data. Run `ceph osd pool set POOL size 3`."),
     known("POOL_PG_NUM_NOT_POWER_OF_TWO", Warn,

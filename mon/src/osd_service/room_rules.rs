@@ -1,13 +1,13 @@
-//! Whether a pool's CRUSH rule gives each PG a replica in each room.
+//! Whether a pool's CRUSH rule gives each PG two replicas in each room. With only one, the loss of
+//! a single OSD would stop the PG.
 
 use crush::{CrushMap, Scratch};
-use maps::stretch::{ROOMS, Rooms};
+use maps::stretch::{ROOMS, Room, Rooms};
 use maps::{OsdMap, PgPool, WEIGHT_IN};
 use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
 
-/// The placements that are tried. Of a rule that ignores rooms and has four replicas, one in eight
-/// fails if the rooms are large. A PG that a rarer fault hits stays inactive.
+/// The placements that are tried. A PG that a rarer fault leaves in one room stays inactive.
 const SAMPLES: u32 = 256;
 
 /// Why a pool could not survive the loss of either room. OSDs that are out count as in, because
@@ -21,11 +21,14 @@ pub fn fault(crush: &CrushMap, rooms: &Rooms, pool: &PgPool) -> Option<String> {
     let spans = |input| {
         let rule = pool.crush_rule.into();
         let osds = crush.do_rule(rule, input, pool.size.into(), &weights, None, scratch);
-        rooms.span(ROOMS, osds.iter().map(|id| OsdId(*id as u32)))
+        let inside = |room| osds.iter().filter(move |id| rooms.room_of(OsdId(**id as u32)) == room);
+        let has_two = |room: &&Room| inside(Some(room.id)).count() >= 2;
+        rooms.all().iter().filter(has_two).count() >= ROOMS as usize
     };
     (!(0..SAMPLES).all(spans)).then(|| {
         let rule = crush.rule_names.get(&pool.crush_rule.into()).map_or("", String::as_str);
-        format!("with size {}, the rule '{rule}' leaves a room without a replica", pool.size)
+        let size = pool.size;
+        format!("with size {size}, the rule '{rule}' leaves a room with fewer than two replicas")
     })
 }
 

@@ -64,18 +64,31 @@ fn all_pgs(osd: &OsdService) -> impl Iterator<Item = PgId> {
     osd.view().pools.keys().flat_map(|pool| osd.view().pgs_of_pool(*pool))
 }
 
-/// Whether OSDs of a room are down, and no PG has one that is left.
+/// Whether no PG has a running OSD in a room.
 fn is_lost(osd: &OsdService, room: &Room) -> bool {
     let map = osd.view();
     if room.osds().all(|id| !map.is_up(id)) {
         return true;
     }
-    if room.osds().all(|id| map.is_up(id)) || map.pools.is_empty() {
+    // One of two rooms that runs is waited for, even if a wrong rule gives it no PG.
+    let is_one_of_two = osd.rooms().all().len() <= ROOMS as usize;
+    if is_one_of_two && room.osds().all(|id| map.is_up(id)) || map.pools.is_empty() {
         return false;
     }
 
     let (placer, is_inside) = (osd.placer(), |id| osd.rooms().room_of(id) == Some(room.id));
     !all_pgs(osd).any(|pg| placer.mapping(pg).named_osds().any(|id| map.is_up(id) && is_inside(id)))
+}
+
+/// The survivor while only one room runs. An outdated room that returns first serves no PG, and
+/// does not replace the one that has the writes. A primary raises its `up_thru` before it serves.
+fn survivor_beside(osd: &OsdService, alone: &Room, before: Phase) -> RoomId {
+    let map = osd.view();
+    let has_served = |id| map.info_of(id).is_some_and(|info| info.up_thru >= info.up_from);
+    let serves = alone.osds().any(|id| map.is_up(id) && has_served(id));
+
+    let earlier = before.survivor().filter(|room| !serves && osd.rooms().get(*room).is_some());
+    earlier.unwrap_or(alone.id)
 }
 
 /// Makes the phase follow the OSDs that go down or boot, in the same epoch, and gives it to new
@@ -84,7 +97,7 @@ pub fn follow_rooms(osd: &mut OsdService, config: &ConfigService) {
     let (Some(mode), Some(before)) = (osd.view().stretch, Phase::of(osd.view())) else { return };
     let running = Vec::from_iter(osd.rooms().all().iter().filter(|room| !is_lost(osd, room)));
     let phase = match (&running[..], before) {
-        ([alone], _) => Phase::Degraded { survivor: Some(alone.id) },
+        ([alone], _) => Phase::Degraded { survivor: Some(survivor_beside(osd, alone, before)) },
         ([_, _, ..], Phase::Degraded { survivor }) => Phase::Recovering { survivor },
         _ => before,
     };

@@ -7,7 +7,7 @@ use maps::KermesRelease;
 use maps::stretch::{Phase, RoomId};
 use messenger::Message;
 use messenger::messages::TypedMessage;
-use messenger::messages::internal::{OsdBoot, OsdFailure, OsdStats};
+use messenger::messages::internal::{AliveRequest, OsdBoot, OsdFailure, OsdStats};
 use messenger::messages::sickness::{Finding, Findings, Symptom};
 use mon::mon_service::HostMetadata;
 use serde_json::{Value, json};
@@ -21,6 +21,7 @@ const A: [u32; 2] = [0, 1];
 const B: [u32; 2] = [2, 3];
 
 /// Two rooms of two hosts, the pool `p` with one PG, and three monitors of which `a` runs.
+/// osd.4 has not booted.
 struct Cluster {
     w: World,
     admin: usize,
@@ -29,7 +30,7 @@ struct Cluster {
 
 impl Cluster {
     fn unstretched() -> Self {
-        let mut w = World::new(4);
+        let mut w = World::new(5);
         let admin = w.add_client();
         let osds = (0..4).map(|id| boot(&mut w, id)).collect();
         let mut cluster = Self { w, admin, osds };
@@ -193,7 +194,7 @@ fn a_cluster_that_would_not_survive_a_room_is_refused() {
     let c = &mut Cluster::unstretched();
     refused(c.enable("b", "rooms", "room"), EINVAL, "needs a third site");
     refused(c.enable("x", "rooms", "room"), ENOENT, "mon.x");
-    refused(c.enable("t", "one-room", "room"), EINVAL, "leaves a room without a replica");
+    refused(c.enable("t", "one-room", "room"), EINVAL, "fewer than two replicas");
     refused(c.enable("t", "rooms", "host"), EINVAL, "4 buckets");
     refused(c.enable("t", "rooms", "floor"), ENOENT, "floor");
 
@@ -225,7 +226,7 @@ fn pools_stay_safe_until_the_mode_is_disabled() {
     let coded = json!({"pool": "coded", "pool_type": "erasure"});
     refused(c.run("osd pool create", coded), EINVAL, "erasure-coded");
     refused(c.run("osd pool create", json!({"pool": "x", "rule": "one-room"})), EINVAL, "a room");
-    for (var, val) in [("crush_rule", "one-room"), ("size", "2"), ("min_size", "1")] {
+    for (var, val) in [("crush_rule", "one-room"), ("size", "3"), ("min_size", "1")] {
         let args = json!({"pool": "p", "var": var, "val": val});
         refused(c.run("osd pool set", args), EINVAL, "stretch mode");
     }
@@ -312,6 +313,29 @@ fn the_winner_does_not_depend_on_which_room_reports_first() {
         assert_eq!(c.phase(), Phase::Recovering { survivor: c.room("west") });
         assert_eq!(c.cut_link(first, second), B, "it is the survivor");
     }
+}
+
+#[test]
+fn an_outdated_room_that_returns_first_is_not_the_survivor_until_it_serves() {
+    let c = &mut Cluster::healthy();
+    c.mark_down(&B);
+    c.mark_down(&A);
+    B.iter().for_each(|id| c.boot(*id));
+    assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("east") });
+
+    let request = AliveRequest { osd: OsdId(2), epoch: c.w.epoch(), up_thru: c.w.epoch() };
+    c.w.send(c.osds[2], request.into_message(0));
+    c.w.run();
+    assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("west") });
+}
+
+#[test]
+fn a_third_room_without_pgs_does_not_stand_for_a_lost_one() {
+    let c = &mut Cluster::healthy();
+    boot(&mut c.w, 4);
+    c.ok("osd crush set", json!({"id": 4, "weight": 1.0, "args": ["room=north", "root=spare"]}));
+    c.mark_down(&B);
+    assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("east") });
 }
 
 #[test]

@@ -170,7 +170,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "share of the smaller room's weight by which the two rooms may differ (ratio)"),
     option("mon_stretch_pool_min_size", Kind::Uint, "2..4", "2", MON, AnyTime,
         "min_size of all pools in stretch mode, which a lost room halves (replicas)"),
-    option("mon_stretch_pool_size", Kind::Uint, "3..6", "4", MON, AnyTime,
+    option("mon_stretch_pool_size", Kind::Uint, "4..6", "4", MON, AnyTime,
         "size that stretch mode gives to pools (replicas)"),
     option("mon_target_pg_per_osd", Kind::Uint, "1..", "100", MON, AnyTime,
         "PG replicas per OSD that the autoscaler aims for (PGs)"),

@@ -147,12 +147,13 @@ impl Heartbeats {
             && (has_link || witnesses.is_empty())
     }
 
-    /// The OSDs of the other room that are asked in any case. A new process asks them only if that
-    /// room is the survivor: after a power cut, the map shows OSDs as up that wait to boot too.
+    /// The OSDs of the other room that are asked in any case. Before its boot, an OSD of the
+    /// survivor waits for none. Nor does a new process while there is no survivor: after a power
+    /// cut, the map shows OSDs as up that wait to boot too.
     fn witnesses(&self, view: &View, me: OsdId) -> BTreeSet<OsdId> {
         let Some(phase) = Phase::of(&view.map) else { return BTreeSet::new() };
-        let has_lost = phase.survivor().is_some_and(|room| view.rooms().room_of(me) != Some(room));
-        if view.booted || self.boot.was_up || has_lost {
+        let has_lost = phase.survivor().map(|room| view.rooms().room_of(me) != Some(room));
+        if view.booted || has_lost.unwrap_or(self.boot.was_up) {
             view.rooms().witnesses(&view.map, me)
         } else {
             BTreeSet::new()
