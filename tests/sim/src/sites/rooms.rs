@@ -235,6 +235,7 @@ fn read_in_own_room(site: &mut Site, layout: Layout) -> Checked {
     let readers = Vec::from_iter(readers.map(|tenant| tenant.process));
     readers.iter().for_each(|reader| site.cluster.world.kill(*reader));
     site.start_clients();
+    site.wait("the readers connect", |site| site.guests().all(Guest::is_connected))?;
     site.stop_clients()?;
     // Replicas learn that the last writes are complete.
     site.pass(3 * SECOND)?;
