@@ -140,9 +140,15 @@ fn clean_pgs(status: &serde_json::Value) -> u64 {
     states
         .into_iter()
         .flatten()
-        .filter(|s| s["state_name"] == "active+clean" || s["state_name"] == "active+clean+remapped")
+        .filter(|s| s["state_name"].as_str().is_some_and(is_clean))
         .filter_map(|s| s["count"].as_u64())
         .sum()
+}
+
+/// A scrub does not count, because those of a cluster that was stopped for long are all due.
+fn is_clean(state: &str) -> bool {
+    let is_harmless = |word: &&str| matches!(*word, "remapped" | "scrubbing" | "deep");
+    state.split('+').filter(|word| !is_harmless(word)).eq(["active", "clean"])
 }
 
 /// Makes the default erasure code profile fit this cluster. Ceph's default needs four hosts.
@@ -189,4 +195,19 @@ async fn make_pool(cluster: &Cluster, pool: &PoolSpec) -> anyhow::Result<()> {
 pub fn last_line(path: &Path) -> String {
     let text = std::fs::read_to_string(path).unwrap_or_default();
     text.lines().last().unwrap_or("it logged nothing").to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_is_ready_while_it_scrubs() {
+        for state in ["active+clean", "active+clean+remapped", "active+clean+scrubbing+deep"] {
+            assert!(is_clean(state), "{state}");
+        }
+        for state in ["active+remapped", "stale+active+clean", "active+clean+inconsistent"] {
+            assert!(!is_clean(state), "{state}");
+        }
+    }
 }
