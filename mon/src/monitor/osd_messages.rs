@@ -158,6 +158,8 @@ fn on_boot(cx: &mut Context, conn: ConnId, boot: internal::OsdBoot, host: HostMe
         }
         // The cluster log reports why it is held down.
         Err(BootRefused::Flaps | BootRefused::Aside) => {}
+        // It asks again when it has the newer maps.
+        Err(BootRefused::Behind) => {}
         Err(refused) => {
             let text = format!("boot of osd.{osd} refused: {refused:?}");
             cx.log_line(LogLevel::Warn, text);

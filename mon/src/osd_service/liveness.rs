@@ -6,6 +6,7 @@ use super::failure_reports::FailureReports;
 use super::group_flags::{Transition, is_forbidden};
 use super::placements::Placer;
 use super::{OsdService, subtree};
+use maps::stretch::Phase;
 use maps::{OsdAddrs, OsdInfo, WEIGHT_IN, osd_state};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,6 +87,8 @@ pub enum BootRefused {
     Flaps,
     /// This process is set aside.
     Aside,
+    /// A room is lost, and the OSD has not seen that yet. It may have to wait for the link.
+    Behind,
 }
 
 /// Times of what was last heard.
@@ -163,6 +166,11 @@ impl OsdService {
         }
         if !map.is_up(id) && now.mono < self.liveness.kept_down_until(now, id.0) {
             return Err(BootRefused::Flaps);
+        }
+        if matches!(Phase::of(map), Some(Phase::Degraded { .. }))
+            && map.info.iter().any(|info| info.down_at > boot.epoch)
+        {
+            return Err(BootRefused::Behind);
         }
         if map.is_up(id) {
             if map.addrs[i] != boot.addrs || is_again {

@@ -47,8 +47,9 @@ use types::{DecodeError, Instant, UTime};
 pub const ROUND: Duration = Duration::from_millis(200);
 /// A member counts as part of the quorum for so long after its last answer.
 const PRESENT: Duration = Duration::from_secs(2);
-/// A leader that has stepped down leads again if no other has been elected within this time.
-const STEP_DOWN_FOR: Duration = Duration::from_secs(5);
+/// A leader that has stepped down leads again if no other has been elected within this time,
+/// which ends before a [`Candidacy::LastResort`] stands.
+const STEP_DOWN_FOR: Duration = ROUND.saturating_mul(12);
 /// Messages that wait for the disk. Members repeat what is dropped.
 const INBOX_MAX: usize = 4096;
 

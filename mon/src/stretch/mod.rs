@@ -6,6 +6,7 @@ pub mod leaders;
 
 use crate::config_service::ConfigService;
 use crate::osd_service::OsdService;
+use crate::osd_service::placements::Placer;
 use crate::pg_stats::{PgStat, PgStats, is_placed_as, pg_state, present};
 use maps::PgPool;
 use maps::stretch::{Phase, ROOMS, Room, RoomId};
@@ -76,8 +77,10 @@ fn is_lost(osd: &OsdService, room: &Room) -> bool {
         return false;
     }
 
-    let (placer, is_inside) = (osd.placer(), |id| osd.rooms().room_of(id) == Some(room.id));
-    !all_pgs(osd).any(|pg| placer.mapping(pg).named_osds().any(|id| map.is_up(id) && is_inside(id)))
+    // The staged map has no held sets yet, so the OSDs that it moves a PG from count too.
+    let placers = [osd.placer(), Placer::new(osd.map(), osd.placements())];
+    let runs_inside = |id| map.is_up(id) && osd.rooms().room_of(id) == Some(room.id);
+    !all_pgs(osd).any(|pg| placers.iter().any(|it| it.mapping(pg).named_osds().any(runs_inside)))
 }
 
 /// The survivor while only one room runs. An outdated room that returns first serves no PG, and

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use types::enc::Encode;
 use types::errno::{EBUSY, EINVAL, ENOENT, EPERM};
-use types::{OsdId, PoolId};
+use types::{Epoch, OsdId, PoolId};
 
 const SECOND: Duration = Duration::from_secs(1);
 const A: [u32; 2] = [0, 1];
@@ -124,7 +124,11 @@ impl Cluster {
     }
 
     fn boot(&mut self, id: u32) {
-        let boot = OsdBoot { crush_stays: true, ..boot_message(&self.w, id, mon::VERSION) };
+        self.boot_at(id, self.w.epoch());
+    }
+
+    fn boot_at(&mut self, id: u32, epoch: Epoch) {
+        let boot = OsdBoot { crush_stays: true, epoch, ..boot_message(&self.w, id, mon::VERSION) };
         let middle = HostMetadata::from([KermesRelease::own_metadata()]).to_vec().into();
         self.w.send(self.osds[id as usize], Message { middle, ..boot.into_message(0) });
         self.w.run();
@@ -336,6 +340,25 @@ fn a_third_room_without_pgs_does_not_stand_for_a_lost_one() {
     c.ok("osd crush set", json!({"id": 4, "weight": 1.0, "args": ["room=north", "root=spare"]}));
     c.mark_down(&B);
     assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("east") });
+}
+
+#[test]
+fn a_room_is_not_lost_while_its_last_osd_is_drained() {
+    let c = &mut Cluster::healthy();
+    c.mark_down(&[2]);
+    c.ok("osd out", json!({"ids": ["3"]}));
+    assert_eq!(c.phase(), Phase::Healthy);
+}
+
+#[test]
+fn an_osd_of_a_lost_room_boots_only_with_a_map_that_shows_the_loss() {
+    let c = &mut Cluster::healthy();
+    let stored = c.w.epoch();
+    c.mark_down(&B);
+    c.boot_at(2, stored);
+    assert_eq!(c.up(), A);
+    c.boot(2);
+    assert_eq!(c.up(), [0, 1, 2]);
 }
 
 #[test]

@@ -45,6 +45,21 @@ fn a_leader_that_steps_down_elects_the_best_candidate_with_its_vote() {
 }
 
 #[test]
+fn a_leader_without_a_successor_returns_before_the_last_resort_stands() {
+    let mut world = World::new(1, 3);
+    let [leader, lost, tiebreaker] = &world.by_role();
+    world.set_candidacy(tiebreaker, Candidacy::LastResort);
+    world.crash(lost);
+    world.with(leader, |log, now, _| {
+        log.step_down(now);
+        Ok(())
+    });
+
+    world.run(Duration::from_secs(3));
+    assert_eq!(world.leader().as_ref(), Some(leader));
+}
+
+#[test]
 fn a_last_resort_leads_only_if_no_other_member_reaches_a_majority() {
     for seed in 0..4 {
         let mut world = World::new(seed, 5);

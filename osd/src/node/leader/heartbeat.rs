@@ -138,7 +138,10 @@ impl Heartbeats {
     /// In stretch mode one of its witnesses has to answer too, so that the room which has lost when
     /// the link failed stays down.
     pub(crate) fn is_heard(&self, core: &Core, now: Instant) -> bool {
-        let answers = |peer: &Peer| now.since(peer.heard_at()) < INTERVAL * 3 + peer.late;
+        let answers = |peer: &Peer| {
+            let at = peer.heard_at();
+            at != Instant::ZERO && now.since(at) < INTERVAL * 3 + peer.late
+        };
         let witnesses = core.view.as_ref().map(|view| self.witnesses(view, core.me));
         let witnesses = witnesses.unwrap_or_default();
         let has_link = witnesses.iter().any(|osd| self.peers.get(osd).is_some_and(answers));
@@ -266,6 +269,8 @@ impl Heartbeats {
             }
             stays
         });
+        // The loss of a room may change the leader twice, and a new one has no reports.
+        let again = if view.map.stretch.is_some() { INTERVAL } else { REPORT_AGAIN };
         let mut reports = Vec::new();
         let mut ask = Vec::new();
         for osd in wanted.into_iter().filter(|osd| is_asked(*osd)) {
@@ -283,7 +288,7 @@ impl Heartbeats {
             let silent = now.mono.since(peer.heard_at().max(peer.first_asked));
             peer.silence = Some(silent).filter(|silent| *silent > peer.patience(grace));
             let is_up = view.map.is_up(osd);
-            if peer.silence.is_some() && is_up && now.mono.since(peer.reported_at) >= REPORT_AGAIN {
+            if peer.silence.is_some() && is_up && now.mono.since(peer.reported_at) >= again {
                 peer.reported = true;
                 peer.reported_at = now.mono;
                 reports.push((osd, up_from, silent));
