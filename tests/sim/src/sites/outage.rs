@@ -25,8 +25,8 @@ pub struct Outage {
 #[derive(Debug, Clone)]
 pub struct Onset {
     pub at: Instant,
-    /// The OSDs that were the primary of a PG.
-    primaries: BTreeSet<OsdId>,
+    /// From each guest to those with which it had a connection.
+    sessions: BTreeSet<Path>,
 }
 
 /// The hosts that have to go on.
@@ -58,10 +58,11 @@ impl Site {
     }
 
     pub fn onset(&self) -> Onset {
-        let map = self.watch.map();
-        let primaries =
-            map.pgs_of_pool(self.pool).filter_map(|pg| map.pg_to_up_acting(pg).primary());
-        Onset { at: self.now(), primaries: primaries.collect() }
+        let guests = self.tenants.iter().map(|tenant| tenant.process);
+        let world = &self.cluster.world;
+        let sessions =
+            guests.flat_map(|from| world.peers_of(from).map(move |to| Path { from, to }));
+        Onset { at: self.now(), sessions: sessions.collect() }
     }
 
     /// Begins an outage while writes are in flight. Others follow at once, and wait for all of it.
@@ -102,8 +103,13 @@ impl Site {
         }
 
         // Ceph's clients stay with a silent monitor, and get the map from an OSD that they use.
-        let hears_of_maps =
-            |tenant: &&Tenant| !tenant.is_cephs || !osds.is_disjoint(&onset.primaries);
+        let hears_of_maps = |tenant: &&Tenant| {
+            let path_to = |osd: &OsdId| Path {
+                from: tenant.process,
+                to: self.cluster.osds[osd.0 as usize].host,
+            };
+            !tenant.is_cephs || osds.iter().any(|osd| onset.sessions.contains(&path_to(osd)))
+        };
         let tenants = self.tenants.iter().filter(|tenant| spared.hosts.contains(&tenant.host));
         let (span, world) = (onset.at..self.now(), &self.cluster.world);
         let pause_of = |tenant: &Tenant| {

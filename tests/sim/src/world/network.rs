@@ -73,6 +73,12 @@ impl World {
         self.ends_of(id).count()
     }
 
+    /// The other end of each connection that a process has open.
+    pub fn peers_of(&self, id: ProcessId) -> impl Iterator<Item = ProcessId> {
+        let places = self.ends_of(id).map(|end| self.by_end[&end]);
+        places.filter_map(|(link, side)| Some(self.links.get(&link)?.ends[1 - side].process))
+    }
+
     /// `id` has nothing to do with the link any more; it goes when neither end has.
     pub(super) fn detach(&mut self, number: u64, id: ProcessId) {
         let Some(link) = self.links.get(&number) else { return };
