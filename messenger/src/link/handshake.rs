@@ -235,8 +235,12 @@ impl Link {
                     payload => NoneRequest::from_slice(payload).ok(),
                 };
                 let shown = shown.ok_or_else(|| broken("auth none payload"))?;
+                // OSDs tell resent requests by their client's ID, so each client needs its own.
+                let needs_id =
+                    cx.auth.service() == EntityKind::Mon && shown.name.kind != EntityKind::Mon;
                 let global_id = match shown.global_id {
-                    0 => cx.auth.new_global_id().unwrap_or(0),
+                    0 => (cx.auth.new_global_id().or((!needs_id).then_some(0)))
+                        .ok_or(CloseCause::AuthRefused { errno: cephx::EAGAIN })?,
                     id => id,
                 };
                 let caps = PeerCaps { allow_all: true, text: "allow *".to_owned() };

@@ -17,5 +17,5 @@ fn writes_resume_within_seconds_when_a_host_goes_silent() {
 
 #[test]
 fn one_room_goes_on_when_the_other_or_the_link_is_lost() {
-    run(sim::sites::rooms::run, 0..4);
+    run(sim::sites::rooms::run, [0, 1, 5, 62, 81, 86]);
 }

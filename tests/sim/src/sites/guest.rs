@@ -255,7 +255,7 @@ impl Guest {
         let ledger = &mut *ledger.borrow_mut();
         ledger.answered += u64::from(matches!(completion, Completion::Op(_)));
         match (pending, completion) {
-            (Pending::Connect, Completion::Connected { .. }) => {
+            (Pending::Connect, Completion::Connected { global_id: 1.., .. }) => {
                 self.next_at = if self.is_stopped { Instant::NEVER } else { now.mono };
                 self.ask_for_snap_id(now, fx);
             }
