@@ -27,6 +27,8 @@ pub(super) struct Silence {
     paths: BTreeSet<Path>,
     /// By the link and its receiving side.
     backlogs: BTreeMap<(u64, usize), Backlog>,
+    /// The directions whose last bytes have arrived while their acknowledgement could not.
+    unacknowledged: BTreeSet<(u64, usize)>,
 }
 
 /// What has not arrived in one direction of a connection, in order.
@@ -67,12 +69,13 @@ impl World {
             }
         }
         self.silence.paths = paths;
+        self.silence.unacknowledged.clear();
         due.into_iter().for_each(|(to, at, what)| self.schedule_at(to, at, what));
     }
 
     /// Returns `event`, unless it has to wait for its path or behind bytes that do.
     pub(super) fn pass_silence(&mut self, event: Scheduled) -> Option<Scheduled> {
-        let Silence { paths, backlogs } = &mut self.silence;
+        let Silence { paths, backlogs, unacknowledged } = &mut self.silence;
         let (link, side) = match &event.what {
             _ if paths.is_empty() && backlogs.is_empty() => return Some(event),
             Happening::Arrive { link, side, bytes } if !bytes.is_empty() => (*link, *side),
@@ -82,9 +85,13 @@ impl World {
         let Some(ends) = self.links.get(&link).map(|link| link.ends) else { return Some(event) };
 
         let path = Path { from: ends[1 - side].process, to: event.process };
-        if !paths.contains(&path) && !backlogs.contains_key(&(link, side)) {
+        let back = Path { from: path.to, to: path.from };
+        // A sender without acknowledgements only retransmits, and sends nothing new.
+        let is_stalled = paths.contains(&back) && !unacknowledged.insert((link, side));
+        if !paths.contains(&path) && !is_stalled && !backlogs.contains_key(&(link, side)) {
             return Some(event);
         }
+        let path = if paths.contains(&path) { path } else { back };
         let empty = || Backlog { path, events: Vec::new(), due: None };
         backlogs.entry((link, side)).or_insert_with(empty).events.push(event);
         None

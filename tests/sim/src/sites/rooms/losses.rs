@@ -10,6 +10,7 @@ use maps::OsdMap;
 use maps::stretch::Phase;
 use serde_json::json;
 use types::OsdId;
+use types::timeouts::READ_LEASE;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Loss {
@@ -255,6 +256,10 @@ impl Round<'_> {
                 pause_max = hosts::PAUSE_MAX;
             }
             Loss::Room(..) | Loss::Tiebreaker(_) | Loss::Link(_) => {}
+        }
+        // A primary that has just returned does not know when the old leases were confirmed.
+        if self.troubled.is_some() {
+            pause_max += READ_LEASE;
         }
         self.site.check(&incident.onset, &Spared { hosts, except: self.troubled, pause_max })
     }
