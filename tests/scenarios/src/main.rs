@@ -43,6 +43,9 @@ enum Command {
     /// Run one step of `cargo xtask test`.
     #[command(hide = true)]
     Step(steps::StepArgs),
+    /// Be an NVMe-oF host that writes through several gateways, for a script.
+    #[command(hide = true)]
+    NvmeofWriter(nvmeof::writer::WriterArgs),
     /// Run test scripts, each against a new cluster. docs/testing.md says what a script may expect.
     Scripts(scripts::ScriptsArgs),
     /// Kill, stop and cut off daemons for hours under load, and verify every reply.
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
     let passed = |()| ExitCode::SUCCESS;
     let result = match Command::parse() {
         Command::Step(args) => steps::run(&args).map(outcome::Outcome::report),
+        Command::NvmeofWriter(args) => nvmeof::writer::run(&args).map(passed),
         Command::Scripts(args) => scripts::run(&args.paths).map(outcome::Outcome::report),
         Command::Chaos(args) => chaos::chaos(&args).map(outcome::Outcome::report),
         Command::Block(args) => block::block(&args).map(passed),

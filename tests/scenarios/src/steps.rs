@@ -106,7 +106,11 @@ const _: () = assert!(SCENARIOS.len() < ports::RANGES as usize);
 pub fn run(args: &StepArgs) -> anyhow::Result<Outcome> {
     // These steps have a network of their own, so they take no range of ports.
     if args.name == "silent-host" {
-        return scripts::run_alone("tests/scripts/soak/silent_host.py", &[]);
+        let this = std::env::current_exe()?.display().to_string();
+        return scripts::run_alone("tests/scripts/soak/silent_host.py", &[&this]);
+    }
+    if args.name == "two-rooms" {
+        return scripts::run_alone("tests/scripts/soak/two_rooms.py", &[]);
     }
     if args.name == "soak" {
         program::choose(&program::target().join("release/kermes"))?;

@@ -27,7 +27,7 @@ class Network:
         self.addresses = {host: f"{SUBNET}.{number}" for number, host in enumerate(hosts, 10)}
         for host, address in self.addresses.items():
             ip(f"netns add {host}")
-            ip(f"link add {host} up type veth peer name eth0 netns {host}")
+            ip(f"link add name {host} up type veth peer name eth0 netns {host}")
             ip(f"-n {host} address add {address}/24 dev eth0")
             ip(f"-n {host} link set eth0 up")
             ip(f"-n {host} link set lo up")
@@ -37,11 +37,24 @@ class Network:
         return ["nsenter", f"--net=/run/netns/{host}", *command]
 
     def connect(self, host):
-        ip(f"link set {host} master switch")
+        ip(f"link set dev {host} master switch")
 
     def disconnect(self, host):
         """The host's link stays up, so TCP keeps what it has queued, and delivers it late."""
-        ip(f"link set {host} nomaster")
+        ip(f"link set dev {host} nomaster")
+
+    def drop(self, senders, receivers):
+        """Loses all packets in one direction, without an error: they go to an Ethernet address that nobody has."""
+        self._change_neighbours(senders, receivers, "replace {} dev eth0 lladdr 02:00:00:00:00:02 nud permanent")
+
+    def deliver(self, senders, receivers):
+        """Ends a `drop`."""
+        self._change_neighbours(senders, receivers, "delete {} dev eth0")
+
+    def _change_neighbours(self, senders, receivers, change):
+        batch = "".join(f"neighbour {change.format(self.addresses[host])}\n" for host in receivers)
+        for host in senders:
+            run("ip", "-n", host, "-batch", "-", input=batch)
 
 
 def ip(words):

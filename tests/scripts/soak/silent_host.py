@@ -1,153 +1,148 @@
 #!/usr/bin/python3
-"""Each of three hosts goes silent with its monitor and its OSD, and returns. docs/method.md#a-silent-host
+"""silent_host.py SCENARIOS [HOSTS..]: each host goes silent with its daemons and guests, and returns.
 
-No write of librbd or of our library may wait for more than PAUSE_MAX, and no OSD of another host may go down. With
-`write IMAGE`, it is one of the writers.
+No write may wait for long, and no OSD of another host may go down. SCENARIOS is the program of tests/scenarios, which
+has the NVMe-oF host. HOSTS are sizes of clusters. docs/method.md#a-silent-host
 """
 
-import os
-import random
-import re
-import select
-import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
 
-import rados
-import rbd
-from harness import KERMES, PATIENCE, Cluster, run, until
+from harness import KERMES, until
 
+from _guests import LIBRARIES, Guest, Pauses, create_image, start_writer, using_monitor
+from _hosts import PORT, Kermes
 from _network import Network
 
 # The grace and one second, and as much again for a busy machine.
 PAUSE_MAX = 8
+# Without a fence, the grace is followed by the dead owner's watch of 30 s, and by one more request for its lock.
+UNFENCED_PAUSE_MAX = PAUSE_MAX + 30 + 6
 # Longer than the leader waits for a beacon.
 SILENCE = 25
-BLOCK = 4096
-OBJECTS = 16
-OBJECT_BYTES = 1 << 20
-PORT = os.environ["PORT"]
-HOSTS = {"first": ("mon.a", "osd.0"), "second": ("mon.b", "osd.1"), "third": ("mon.c", "osd.2")}
-LIBRARIES = {"librbd": [], "kermes": [KERMES, "run", "--no-fallback", "--"]}
-# Each has a monitor of its own choice, and one write in flight.
-WRITERS_PER_LIBRARY = 3
+# A gateway then returns while TCP is waiting for 13 s to retransmit.
+SHORT_SILENCE = 14
+NAMES = ["h1", "h2", "h3", "h4", "h5"]
+GATEWAYS = NAMES[:2]
+NQN = "nqn.2026-01.io.kermes:silent"
+# The keep-alive timeouts of the NVMe-oF hosts, and their longest pauses. The last is Linux's default: a write that
+# was held up continues only with the host's next keep-alive, which comes after half the timeout.
+KEEP_ALIVES = {2: PAUSE_MAX, 5: PAUSE_MAX + 2}
 
 
-def write(name):
-    """Answers each line of its input with the longest wait since the last one. Checks its data when the input ends."""
-    client = rados.Rados(conffile=os.environ["CEPH_CONF"], conf={"rbd_cache": "false"})
-    client.connect()
-    image = rbd.Image(client.open_ioctx("rbd"), name)
-    written, longest = {}, 0
-    while True:
-        offset, data = random.randrange(OBJECTS) * OBJECT_BYTES, random.randbytes(BLOCK)
-        began = time.monotonic()
-        image.write(data, offset)
-        longest, written[offset] = max(longest, time.monotonic() - began), data
+def start_nvme_hosts(hosts, scenarios):
+    """Starts two gateways, and hosts that use both. Returns those by their keep-alive timeouts."""
+    keyring = hosts.directory / "nvmeof.keyring"
+    capabilities = ["mon", 'profile rbd, allow command "nvmeof beacon"', "osd", "profile rbd pool=rbd"]
+    hosts.create_key("client.nvmeof", keyring, *capabilities)
+    for host in GATEWAYS:
+        identity = ["--name", "client.nvmeof", "--keyring", keyring, "--conf", hosts.conf_with(NAMES[0])]
+        hosts.start(f"nvmeof.{host}", host, [KERMES, "nvmeof", *identity, "--cores", 1])
+    until("the gateways are up", lambda: all(host in hosts.shell("ceph nvmeof gateway info") for host in GATEWAYS))
 
-        if select.select([sys.stdin], [], [], 0.02)[0]:
-            if not sys.stdin.readline():
-                break
-            print(longest, flush=True)
-            longest = 0
+    commands = [f"subsystem add --nqn {NQN}", f"host add --nqn {NQN} --host-nqn '*'"]
+    for seconds in KEEP_ALIVES:
+        create_image(hosts, f"nvme{seconds}")
+        commands.append(f"namespace add --nqn {NQN} --rbd-pool rbd --rbd-image-name nvme{seconds} --nsid {seconds}")
+    for host in GATEWAYS:
+        address = hosts.network.addresses[host]
+        commands.append(f"listener add --nqn {NQN} --host-name {host} --traddr {address} --trsvcid {PORT + 1}")
+    hosts.shell("\n".join(f"ceph nvmeof {command}" for command in commands))
 
-    assert all(image.read(offset, BLOCK) == data for offset, data in written.items()), "a write is lost"
-    image.close()
-
-
-def move_to_hosts(cluster, network):
-    """`kermes dev up` starts all daemons on one address. This restarts each on its host."""
-    commands = {name: cluster.stop(name) for name in reversed(cluster.daemons())}
-    mon_host = ",".join(f"v2:{network.addresses[host]}:{PORT}" for host in HOSTS)
-    conf = Path(cluster.conf)
-    conf.write_text(re.sub("mon host = .*", f"mon host = {mon_host}", conf.read_text()))
-    for host, (mon, osd) in HOSTS.items():
-        address = network.addresses[host]
-        cluster.start(mon, network.command_on(host, [*commands[mon], "--listen", f"{address}:{PORT}"]))
-        commands[osd][commands[osd].index("--listen") + 1] = f"{address}:{int(PORT) + 10}"
-        cluster.start(osd, network.command_on(host, commands[osd]))
+    paths = [f"{hosts.network.addresses[host]}:{PORT + 1}" for host in GATEWAYS]
+    command = [scenarios, "nvmeof-writer", *paths, "--nqn", NQN]
+    return {
+        seconds: Guest(hosts, f"nvme{seconds}", [*command, "--nsid", seconds, "--keep-alive", seconds])
+        for seconds in KEEP_ALIVES
+    }
 
 
-def status(*words):
-    return run("ceph", *words, timeout=PATIENCE)
+def start_writers(hosts, role, *arguments, host=None):
+    """Starts a writer on each library. Those of one role use the same images."""
+    images = {library: f"{role}-{library.split()[0]}" for library in LIBRARIES}
+    for image in images.values():
+        if not hosts.log(image).exists():
+            create_image(hosts, image)
+    return {name: start_writer(hosts, LIBRARIES[name], image, *arguments, host=host) for name, image in images.items()}
 
 
-def is_well():
-    is_clean = re.match(r"(\d+) pgs: \1 active\+clean;", status("pg", "stat"))
-    return is_clean and "3 up" in status("osd", "stat") and "quorum 0,1,2" in status("mon", "stat")
+def cut_power(hosts, host):
+    """Silences a host while two guests on it own their images' locks. Returns the time."""
+    owners = start_writers(hosts, "guest", host=host).values()
+    for owner in owners:
+        owner.longest_wait()
+
+    hosts.network.disconnect(host)
+    cut_at = time.monotonic()
+    for owner in owners:
+        owner.kill()
+    return cut_at
 
 
-def boots():
-    """The epoch in which each OSD has last come up."""
-    return dict(re.findall(r"(osd\.\d+) .* up_from (\d+)", status("osd", "dump")))
+def check_leaving(log):
+    assert "has been silent for" in log.read_text(), f"{log.stem} has not logged that it left its monitor"
 
 
-def start_writer(library, image):
-    run("rbd", "create", "--size", f"{OBJECTS}M", "--object-size", "1M", f"rbd/{image}")
-    command = [*LIBRARIES[library], sys.executable, __file__, "write", image]
-    return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+def lose(hosts, host, silence, nvme_hosts, pauses):
+    def record(event):
+        pauses.record(event, writers, PAUSE_MAX)
+        for seconds, guest in nvme_hosts.items():
+            pauses.record(event, {f"NVMe-oF with a keep-alive timeout of {seconds} s": guest}, KEEP_ALIVES[seconds])
+
+    writers = start_writers(hosts, f"client-of-{host}", *using_monitor(hosts, host))
+    for guest in [*writers.values(), *nvme_hosts.values()]:
+        guest.longest_wait()
+    before, address = hosts.boots(), hosts.network.addresses[host]
+    which = f"{host} of {len(hosts.osds)}" + ", the leader," * (hosts.ask("quorum_status")["quorum_leader_name"] == host)
+
+    cut_at = cut_power(hosts, host)
+    hosts.ask("osd blocklist", blocklistop="add", addr=address)
+    fenced = f"{which} is fenced after {time.monotonic() - cut_at:.1f} s"
+    restarted = start_writers(hosts, "guest", "--since", cut_at)
+    pauses.record(f"{fenced}, and its guests restart", restarted, PAUSE_MAX)
+    for guest in restarted.values():
+        guest.finish()
+    time.sleep(max(0, cut_at + silence - time.monotonic()))
+    record(f"{which} is silent")
+
+    hosts.ask("osd blocklist", blocklistop="rm", addr=address)
+    hosts.network.connect(host)
+    hosts.await_health()
+    record(f"{which} has returned")
+    for writer in writers.values():
+        writer.finish()
+
+    rebooted = [name for name, epoch in hosts.boots().items() if epoch != before[name]]
+    assert rebooted == [host], f"the OSDs of {rebooted} have been down"
+    check_leaving(writers["our library"].log)
 
 
-def longest_wait(writer):
-    writer.stdin.write("\n")
-    assert select.select([writer.stdout], [], [], PATIENCE)[0], "a write does not end"
-    return float(writer.stdout.readline())
+def lose_without_fence(hosts, host, pauses):
+    restarted = start_writers(hosts, "guest", "--since", cut_power(hosts, host))
+    pauses.record(f"{host} is not fenced, and its guests restart", restarted, UNFENCED_PAUSE_MAX)
+    for guest in restarted.values():
+        guest.finish()
+
+    hosts.network.connect(host)
+    hosts.await_health()
 
 
-def report(event, writers):
-    """Prints the longest wait of each library, and returns the longest of all."""
-    waits = {library: max(map(longest_wait, own)) for library, own in writers.items()}
-    print(f"{event}: " + ", ".join(f"{library} {seconds:.1f} s" for library, seconds in waits.items()), flush=True)
-    return max(waits.values())
+def main(scenarios, *sizes):
+    network, pauses = Network(NAMES), Pauses()
+    for size in map(int, sizes or (3, 5)):
+        with Kermes(network, NAMES[:size], NAMES[:size]) as hosts:
+            nvme_hosts = start_nvme_hosts(hosts, scenarios)
+            for host in hosts.osds:
+                lose(hosts, host, SILENCE, nvme_hosts, pauses)
+            lose(hosts, GATEWAYS[0], SHORT_SILENCE, nvme_hosts, pauses)
+            for guest in nvme_hosts.values():
+                guest.finish()
+            for name in "osd.1", f"nvmeof.{GATEWAYS[1]}":
+                check_leaving(hosts.log(name))
 
-
-def lose_each_host(network, writers):
-    longest = 0
-    for host, (_, osd) in HOSTS.items():
-        before = boots()
-        network.disconnect(host)
-        time.sleep(SILENCE)
-        longest = max(longest, report(f"the {host} host is silent", writers))
-
-        network.connect(host)
-        until("the cluster is well again", is_well, pause=2)
-        longest = max(longest, report(f"the {host} host has returned", writers))
-        rebooted = [name for name, epoch in boots().items() if epoch != before[name]]
-        assert rebooted == [osd], f"{rebooted} have been down"
-    return longest
-
-
-def main(directory):
-    network = Network(HOSTS)
-    layout = ["--mons", 3, "--osds", 3, "--osd-size", "512MiB", "--pool", "rbd:3:16"]
-    with Cluster(directory, "--port", PORT, *layout) as cluster:
-        os.environ["CEPH_CONF"] = cluster.conf
-        move_to_hosts(cluster, network)
-        until("the cluster is well", is_well, pause=2)
-
-        numbers = range(WRITERS_PER_LIBRARY)
-        writers = {library: [start_writer(library, f"{library}{n}") for n in numbers] for library in LIBRARIES}
-        everybody = [writer for own in writers.values() for writer in own]
-        try:
-            time.sleep(5)
-            report("nothing has happened", writers)
-            longest = lose_each_host(network, writers)
-            for writer in everybody:
-                writer.stdin.close()
-                assert writer.wait(PATIENCE) == 0, "a writer has failed its check"
-        finally:
-            for writer in everybody:
-                writer.kill()
-
-    print(f"the longest write took {longest:.1f} s")
-    assert longest <= PAUSE_MAX
+            lose_without_fence(hosts, hosts.osds[0], pauses)
+    pauses.check()
 
 
 if __name__ == "__main__":
-    if sys.argv[1:2] == ["write"]:
-        write(sys.argv[2])
-    else:
-        with tempfile.TemporaryDirectory() as temporary:
-            main(Path(temporary, "cluster"))
+    main(*sys.argv[1:])

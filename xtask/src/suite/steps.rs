@@ -277,7 +277,10 @@ pub const STEPS: &[Step] = &[
         .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter")]),
     Step::cluster("silent-host", "writes resume within seconds when a host loses its link")
         .long()
-        .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter")]),
+        .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter setpriv unshare")]),
+    Step::cluster("two-rooms", "the recipe for two rooms, which lose each host, room and link")
+        .long()
+        .needs(&[Root, CEPH, Python("rbd"), Programs("ip nsenter setpriv unshare crushtool")]),
     Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),

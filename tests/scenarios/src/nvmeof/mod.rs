@@ -3,6 +3,7 @@
 mod commands;
 mod faults;
 mod path;
+pub mod writer;
 
 use crate::cluster::{Cluster, Shell, wait_until};
 use crate::outcome::{Outcome, ms};
