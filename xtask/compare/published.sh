@@ -9,7 +9,7 @@ set -euo pipefail
 kermes=$(realpath "$1") out=$(realpath "$2")
 shift 2
 (($#)) || set -- trace trace_clone guest large_thin database database_256k database_64k aged little_cached no_flushes qemu \
-    new replicas coded readers writers nvmeof shares faults rebuild messenger store
+    new replicas coded readers writers nvmeof shares faults pauses rebuild messenger store
 read -ra compare <<<"${COMPARE:-cargo xtask compare}"
 seconds=${RUN_SECONDS:-10}
 runs=(--program "$kermes" --rounds "${ROUNDS:-3}" --seconds "$seconds")
@@ -78,6 +78,7 @@ readers() { beside_vitastor 1 3 --start kermes --fleet one-reader,readers,shared
 writers() { beside_vitastor 3 2 --start kermes --mib 256 --fleet one-writer,writer-among-light,mixed; }
 nvmeof() { "${compare[@]}" nvmeof "${runs[@]}" --spdk "$SPDK" --mib 128; }
 faults() { "${compare[@]}" faults --program "$kermes" --start kermes,ceph --out "$out/faults"; }
+pauses() { "${compare[@]}" pauses --program "$kermes" --start kermes,ceph,ceph-tuned --out "$out/pauses" | grep '^|'; }
 
 # The image has about 4 MiB of metadata. The caches hold all of it, as much as Vitastor needs, and a third.
 little_cached() {

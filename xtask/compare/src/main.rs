@@ -9,6 +9,7 @@ mod echo;
 mod failover;
 mod fio;
 mod images;
+mod pauses;
 mod rebuild;
 mod stages;
 mod store;
@@ -62,6 +63,13 @@ enum With {
     ///
     /// Example: cargo xtask compare faults --start kermes,ceph other.json --out results/faults
     Faults(systems::FaultsArgs),
+    /// One chart of how long writes wait when a host, a room or the link between two rooms goes
+    /// silent.
+    ///
+    /// It needs root, and takes about ten minutes for each system.
+    ///
+    /// Example: cargo xtask compare pauses --start kermes,ceph,ceph-tuned --out results/pauses
+    Pauses(pauses::PausesArgs),
     /// Block images with fio and librbd, on our cluster and on real Ceph.
     Images(images::ImagesArgs),
     /// The NVMe-oF gateway beside SPDK's target and beside a client of the cluster, in interleaved rounds.
@@ -86,6 +94,7 @@ fn compare(args: &CompareArgs) -> anyhow::Result<()> {
         (Some(program), _) => harness::program::choose(program)?,
         (None, With::Systems(args)) if !args.starts_kermes() => {}
         (None, With::Faults(args)) if !args.starts_kermes() => {}
+        (None, With::Pauses(args)) if !args.starts_kermes() => {}
         (None, _) => harness::program::build_dist()?,
     }
     match &args.with {
@@ -94,6 +103,7 @@ fn compare(args: &CompareArgs) -> anyhow::Result<()> {
         With::Failover(args) => failover::compare(args),
         With::Rebuild(args) => rebuild::compare(args),
         With::Faults(args) => systems::compare_faults(args),
+        With::Pauses(args) => pauses::compare(args, &release),
         With::Images(args) => images::compare(args),
         With::Nvmeof(args) => systems::compare_nvmeof(args),
         With::Store(args) => store::compare(args),
