@@ -158,20 +158,7 @@ impl OsdService {
             }
             return Err(BootRefused::NoUp);
         }
-        if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {
-            return Err(BootRefused::NoAddress);
-        }
-        if map.is_aside(id) && map.addrs[i] == boot.addrs {
-            return Err(BootRefused::Aside);
-        }
-        if !map.is_up(id) && now.mono < self.liveness.kept_down_until(now, id.0) {
-            return Err(BootRefused::Flaps);
-        }
-        if matches!(Phase::of(map), Some(Phase::Degraded { .. }))
-            && map.info.iter().any(|info| info.down_at > boot.epoch)
-        {
-            return Err(BootRefused::Behind);
-        }
+        self.check_may_come_up(now, boot)?;
         if map.is_up(id) {
             if map.addrs[i] != boot.addrs || is_again {
                 self.mark_down(now, id);
@@ -217,6 +204,26 @@ impl OsdService {
         }
         if !is_same_process && !boot.device_class.is_empty() {
             self.set_first_class(id, &boot.device_class);
+        }
+        Ok(())
+    }
+
+    /// Refuses an OSD that cannot be reached, or has to stay down for now.
+    fn check_may_come_up(&self, now: Now, boot: &Boot) -> Result<(), BootRefused> {
+        let (map, id) = (self.view(), boot.osd);
+        if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {
+            return Err(BootRefused::NoAddress);
+        }
+        if map.is_aside(id) && map.addrs[id.0 as usize] == boot.addrs {
+            return Err(BootRefused::Aside);
+        }
+        if !map.is_up(id) && now.mono < self.liveness.kept_down_until(now, id.0) {
+            return Err(BootRefused::Flaps);
+        }
+        if matches!(Phase::of(map), Some(Phase::Degraded { .. }))
+            && map.info.iter().any(|info| info.down_at > boot.epoch)
+        {
+            return Err(BootRefused::Behind);
         }
         Ok(())
     }
