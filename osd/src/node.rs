@@ -128,6 +128,8 @@ pub struct OsdNode {
     answered: Answered,
     /// Epochs were skipped because a map could not be read.
     gap_next: bool,
+    /// The shards have had a map besides the stored one.
+    has_applied_map: bool,
     /// The OSD counts as booted only if it came up in this epoch or later: after skipped epochs, and after a reload.
     boot_from: Epoch,
     shards: Vec<Shard>,
@@ -202,6 +204,7 @@ impl OsdNode {
             log_queue: log_queue::LogQueue::default(),
             answered: Answered::default(),
             gap_next: false,
+            has_applied_map: false,
             boot_from: Epoch(0),
             shards,
             device: Default::default(),

@@ -7,6 +7,7 @@ use crate::map::{Next, Step, View, last_boot, shows_up};
 use crate::node::hop::{FromLeader, ToLeader};
 use crate::shard::Shard;
 use maps::OsdMap;
+use maps::stretch::Phase;
 use messenger::message::Message;
 use messenger::messages::SubscribeItem;
 use messenger::messages::config_changes::{self, ConfigChanges};
@@ -33,6 +34,11 @@ impl OsdNode {
             Ok(map) => {
                 let view = View::new(map.clone().into(), false, self.answered.clone());
                 self.shards.iter_mut().for_each(|shard| shard.on_stored_map(&view));
+                // A lost room boots only after heartbeats, which need a view. No new map may come.
+                let survivor = Phase::of(&map).and_then(Phase::survivor);
+                if survivor.is_some_and(|room| view.rooms().room_of(self.core.me) != Some(room)) {
+                    self.core.view = Some(view);
+                }
                 self.core.history.set(map)
             }
             Err(e) => {
@@ -87,7 +93,7 @@ impl OsdNode {
         let next = match self.intake.next.take() {
             Some(next) => next,
             None => {
-                let is_first = self.core.view.is_none();
+                let is_first = !self.has_applied_map;
                 let Some(next) = self.core.history.read(&self.intake.updates[0], is_first)? else {
                     self.intake.updates.pop_front();
                     return Ok(());
@@ -163,6 +169,7 @@ impl OsdNode {
             && shows_up(&step.map, self.core.me, &self.core.config.addrs);
         let mut view = View::new(step.map, booted, self.answered.clone());
         self.core.view = Some(view.clone());
+        self.has_applied_map = true;
         view.previous = previous;
         let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
         self.scheduler.set_cluster_cores(cores);
