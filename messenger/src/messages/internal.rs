@@ -461,6 +461,28 @@ pub struct OsdStats {
     pub images: Option<ImageStats>,
 }
 
+impl OsdStats {
+    /// A sign of life without any figures.
+    pub fn empty(osd: OsdId, epoch: Epoch, up_from: Epoch) -> Self {
+        Self {
+            osd,
+            epoch,
+            up_from,
+            sequence: 0,
+            space: Space::default(),
+            commit_latency_us: 0,
+            apply_latency_us: 0,
+            pgs: Vec::new(),
+            slow: SlowOps::default(),
+            fallbacks: types::node::Fallbacks::default(),
+            lost_metadata: 0,
+            uncopied_bytes: 0,
+            done: OpsDone::default(),
+            images: None,
+        }
+    }
+}
+
 /// What a primary knows of its PG.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PgStat {

@@ -116,20 +116,9 @@ mod tests {
 
     fn stats(seeds: std::ops::Range<u32>) -> OsdStats {
         OsdStats {
-            osd: OsdId(0),
-            epoch: Epoch(1),
-            up_from: Epoch(1),
             sequence: 1,
-            space: Default::default(),
-            commit_latency_us: 0,
-            apply_latency_us: 0,
             pgs: seeds.map(active).collect(),
-            slow: Default::default(),
-            fallbacks: Default::default(),
-            lost_metadata: 0,
-            uncopied_bytes: 0,
-            done: Default::default(),
-            images: None,
+            ..OsdStats::empty(OsdId(0), Epoch(1), Epoch(1))
         }
     }
 

@@ -99,20 +99,10 @@ pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) 
     };
     adjust(&mut stat);
     let stats = OsdStats {
-        osd: primary,
-        epoch: map.epoch,
-        up_from: map.info[primary.0 as usize].up_from,
         sequence: 1,
         space: SPACE,
-        commit_latency_us: 0,
-        apply_latency_us: 0,
         pgs: vec![stat],
-        slow: Default::default(),
-        fallbacks: Default::default(),
-        lost_metadata: 0,
-        uncopied_bytes: 0,
-        done: Default::default(),
-        images: None,
+        ..OsdStats::empty(primary, map.epoch, map.info[primary.0 as usize].up_from)
     };
     w.send(peers[primary.0 as usize], stats.into_message(0));
     w.run();

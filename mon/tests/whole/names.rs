@@ -48,20 +48,10 @@ fn cluster() -> (World, usize) {
     let totals = OpTotals { count: 50, ..OpTotals::default() };
     let used = vec![ImageUse { namespace, id: "id".into(), reads: totals, writes: totals }];
     let stats = OsdStats {
-        osd: OsdId(0),
-        epoch: w.epoch(),
-        up_from: w.monitor().services().osd.map().info[0].up_from,
         sequence: 1,
         space: Space { total: 10, used: 1, available: 9 },
-        commit_latency_us: 0,
-        apply_latency_us: 0,
         images: Some(ImageStats { core: 0, span, used, directories }),
-        pgs: Vec::new(),
-        slow: Default::default(),
-        fallbacks: Default::default(),
-        lost_metadata: 0,
-        uncopied_bytes: 0,
-        done: Default::default(),
+        ..OsdStats::empty(OsdId(0), w.epoch(), w.monitor().services().osd.map().info[0].up_from)
     };
     w.send(osd, stats.into_message(0));
     w.run();

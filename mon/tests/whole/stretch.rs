@@ -142,22 +142,7 @@ impl Cluster {
     fn send_beacons(&mut self, ids: &[u32]) {
         for id in ids {
             let up_from = self.map().info[*id as usize].up_from;
-            let stats = OsdStats {
-                osd: OsdId(*id),
-                epoch: self.w.epoch(),
-                up_from,
-                sequence: 0,
-                space: Default::default(),
-                commit_latency_us: 0,
-                apply_latency_us: 0,
-                pgs: Vec::new(),
-                slow: Default::default(),
-                fallbacks: Default::default(),
-                lost_metadata: 0,
-                uncopied_bytes: 0,
-                done: Default::default(),
-                images: None,
-            };
+            let stats = OsdStats::empty(OsdId(*id), self.w.epoch(), up_from);
             self.w.send(self.osds[*id as usize], stats.into_message(0));
         }
         self.w.run();
