@@ -72,6 +72,11 @@ impl Peer {
         }
     }
 
+    /// Whether the round trip of this heartbeat says something of its speed.
+    fn is_timed(&self, beat: Heartbeat) -> bool {
+        self.first_answer.is_some_and(|first| Instant(beat.stamp) >= first)
+    }
+
     /// Since when it has answered in all its networks.
     fn heard_at(&self) -> Instant {
         self.front.iter().map(|front| front.last_answer).fold(self.last_answer, Instant::min)
@@ -204,7 +209,8 @@ impl Heartbeats {
     }
 
     fn compare(&mut self, core: &Core, now: Now, from: (OsdId, Network), beat: Heartbeat) {
-        if let Some(view) = &core.view {
+        let is_timed = self.peers.get(&from.0).is_some_and(|peer| peer.is_timed(beat));
+        if let Some(view) = core.view.as_ref().filter(|_| is_timed) {
             let round_trip = now.mono.since(Instant(beat.stamp));
             self.suspects.on_reply(&view.map, from, round_trip, beat.condition);
         }
@@ -310,6 +316,7 @@ impl Heartbeats {
             for peer in self.peers.values_mut() {
                 (peer.late, peer.first_answer) = (Duration::ZERO, None);
             }
+            self.suspects.forget_round_trips();
         }
     }
 
@@ -396,7 +403,8 @@ impl Heartbeats {
         self.compare(core, now, (osd, Network::Back), beat);
         let Some(peer) = self.peers.get_mut(&osd) else { return };
         peer.last_answer = now.mono;
-        if Instant(beat.stamp) >= *peer.first_answer.get_or_insert(now.mono) {
+        peer.first_answer.get_or_insert(now.mono);
+        if peer.is_timed(beat) {
             peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
         }
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
