@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::node::{ConnId, Effect, LogLevel};
 use types::time::Now;
+use types::timeouts::GRACE;
 use types::{EntityKind, EntityName, Instant};
 
 pub type Effects = Vec<Effect<()>>;
@@ -73,6 +74,9 @@ impl Context {
         messenger_config.client_message_bytes_max = Some(REQUEST_BYTES_MAX);
         messenger_config.lossless_peers = vec![EntityKind::Mon];
         messenger_config.limits.backoff_max = REDIAL;
+        // After a longer outage, a new connection is ready long before TCP retransmits on the old.
+        messenger_config.limits.dead_after = GRACE;
+        messenger_config.limits.keepalive_interval = GRACE / 3;
         if let Some(addrs) = manager::addrs(&config.addrs) {
             messenger_config.also_at = addrs;
             messenger_config.also_as = Some(EntityKind::Mgr);
