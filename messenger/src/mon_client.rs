@@ -151,6 +151,8 @@ pub struct MonClient {
     /// Monitors not yet tried in this round.
     untried: VecDeque<EntityAddrVec>,
     backoff: Duration,
+    /// When the search last began with all monitors. The backoff counts from then.
+    began_at: Instant,
     /// Without it, a silent monitor is left only when the messenger gives its session up.
     watchdog: Option<Watchdog>,
     monmap: Option<MonMap>,
@@ -187,6 +189,7 @@ impl MonClient {
             dialling: Vec::new(),
             untried: VecDeque::new(),
             backoff: HUNT_BACKOFF_MIN,
+            began_at: Instant::ZERO,
             watchdog: Some(Watchdog::default()),
             monmap: None,
             announced: false,
@@ -225,12 +228,11 @@ impl MonClient {
 
     /// Starts looking for a monitor.
     pub fn start<H>(&mut self, now: Now, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
-        self.untried = self.shuffled_monitors();
+        (self.untried, self.began_at) = (self.shuffled_monitors(), now.mono);
         self.dial(now, m, fx);
     }
 
-    /// Begins the search for a monitor anew, if one is under way, without the delay that its
-    /// failures have built up.
+    /// Restarts the search for a monitor, if one is in progress, without its backoff.
     pub fn hunt_again<H>(&mut self, now: Now, m: &mut Messenger, fx: &mut Vec<Effect<H>>) {
         if matches!(self.state, State::Dialling { .. } | State::Waiting { .. }) {
             self.close_dialling(m, fx);
@@ -258,7 +260,7 @@ impl MonClient {
             let jitter = self.rng.next_u64() % (self.backoff.as_nanos() as u64 / 2).max(1);
             let wait = self.backoff + Duration::from_nanos(jitter);
             self.backoff = (self.backoff * 2).min(HUNT_BACKOFF_MAX);
-            self.state = State::Waiting { until: now.mono + wait };
+            self.state = State::Waiting { until: now.mono.max(self.began_at + wait) };
             return;
         }
         for _ in 0..HUNT_PARALLEL {

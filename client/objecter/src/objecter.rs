@@ -546,6 +546,7 @@ impl Objecter {
         if self.epoch() > before {
             out.push(ObjecterEvent::Map(self.epoch()));
             self.close_dead_sessions(m, fx);
+            self.replace_stalled_sessions(now, m, out, fx);
             self.place_homeless(now, m, out, fx);
         }
     }

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// How long a received message of a lossless session waits for a message to carry its ACK.
 pub(super) const ACK_DELAY: Duration = Duration::from_millis(20);
+/// A reply to a keepalive is overdue after this long.
+const KEEPALIVE_REPLY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
@@ -36,6 +38,12 @@ impl Messenger {
     /// When the last bytes of a session have arrived, if it has a connection.
     pub fn heard_at(&self, conn: ConnId) -> Option<Instant> {
         Some(self.transports.get(&self.sessions.get(&conn)?.transport?)?.heard_at)
+    }
+
+    /// Whether the peer of a dialled session has not replied to a keepalive in time.
+    pub fn is_overdue(&self, now: Instant, conn: ConnId) -> bool {
+        let silence_max = self.config.limits.keepalive_interval + KEEPALIVE_REPLY;
+        self.heard_at(conn).is_some_and(|at| now.since(at) > silence_max)
     }
 
     /// Asks the peer of a ready session for a sign of life.

@@ -92,6 +92,14 @@ impl Session {
         }
     }
 
+    /// Whether it has failed and not recovered, or its OSD has fallen silent.
+    fn is_stalled(&self, now: Instant, m: &Messenger) -> bool {
+        match self.conn {
+            Some(conn) if self.is_ready => m.is_overdue(now, conn),
+            _ => self.redial > REDIAL_MIN,
+        }
+    }
+
     fn is_of_boot(&self, map: &OsdMap, osd: OsdId) -> bool {
         map.client_addrs(osd) == Some(&self.addrs) && up_from(map, osd) == Some(self.up_from)
     }
@@ -226,15 +234,31 @@ impl Objecter {
         if let Some(book) = &mut self.cores {
             book.keep(|osd| up_from(map, osd));
         }
-        let mut dead = Vec::new();
-        self.sessions.retain(|door, session| {
-            let alive = session.is_of_boot(map, door.osd);
-            if !alive {
-                dead.extend(session.conn);
-            }
-            alive
-        });
+        let dead = self.sessions.extract_if(.., |door, it| !it.is_of_boot(map, door.osd));
+        let dead = Vec::from_iter(dead.filter_map(|(_, session)| session.conn));
         dead.into_iter().for_each(|conn| self.close(conn, m, fx));
+    }
+
+    /// Replaces the sessions that have stalled. Call it at a sign that an outage may have ended,
+    /// because TCP doubles the time between its retransmissions and would stay silent for long.
+    pub fn replace_stalled_sessions<H>(
+        &mut self,
+        now: Now,
+        m: &mut Messenger,
+        out: &mut Vec<ObjecterEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
+        if !self.has_extensions {
+            return;
+        }
+        let stalled =
+            Vec::from_iter(self.sessions.extract_if(.., |_, it| it.is_stalled(now.mono, m)));
+        for conn in stalled.iter().filter_map(|(_, session)| session.conn) {
+            self.close(conn, m, fx);
+        }
+        if !stalled.is_empty() {
+            self.place_homeless(now, m, out, fx);
+        }
     }
 
     /// Replaces all sessions. Their operations are sent again in order, as after a reset.

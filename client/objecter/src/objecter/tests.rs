@@ -145,6 +145,20 @@ fn a_lost_session_is_dialled_again_and_the_operation_keeps_its_tid() {
 }
 
 #[test]
+fn a_new_map_replaces_a_session_that_has_stalled_and_no_other() {
+    let mut w = World::with_map();
+    let tid = w.write();
+    let first = w.sent(tid).0.unwrap();
+    w.event(Event::Closed { conn: first, why: CloseCause::Reset });
+    w.incremental(|_| {});
+    let (Some(second), 2) = w.sent(tid) else { panic!("it waits for its backoff") };
+
+    w.now.mono = w.now.mono + Duration::from_secs(13);
+    w.incremental(|_| {});
+    assert_eq!(w.sent(tid), (Some(second), 2), "the first handshake has its own timeout");
+}
+
+#[test]
 fn reconnecting_sends_an_operation_again_at_once_on_a_new_session() {
     let mut w = World::with_map();
     let tid = w.write();
