@@ -181,6 +181,11 @@ impl Guest {
         self.is_stopped || self.next_at != Instant::NEVER
     }
 
+    /// Whether all appends that began before `time` have their reply.
+    pub fn has_written_until(&self, time: Instant) -> bool {
+        self.appends().all(|(_, since)| since >= time)
+    }
+
     /// The longest time within `span` for which one append has waited, or still waits.
     pub fn longest_wait(&self, span: Range<Instant>) -> Duration {
         let unanswered = self.appends().map(|(_, since)| since..span.end);

@@ -55,7 +55,8 @@ fn lose_host(site: &mut Site) -> Checked {
     let onset = site.begin(&site.outage_of(site.processes_of(&[lost]), supply))?;
     let span = duration_of(site, supply, PAUSE_MAX);
     site.pass(span)?;
-    site.mend();
+    site.end_outage();
+    site.check_return(site.now(), PAUSE_MAX)?;
     site.wait_until_well()?;
     site.pass(AFTERMATH)?;
 

@@ -46,7 +46,7 @@ struct Host {
     processes: Vec<ProcessId>,
 }
 
-/// A [`Guest`] as its host knows it. It starts anew after a loss of power.
+/// A [`Guest`] as its host knows it. It starts again after a loss of power.
 struct Tenant {
     process: ProcessId,
     host: usize,
@@ -249,6 +249,10 @@ impl Site {
             self.hurry();
             self.pass(STEP / 4)?;
         }
+        // A client of Ceph that was cut off itself waits for TCP's next retransmission.
+        let since = self.now();
+        self.wait("all guests write", |site| site.guests().all(|it| it.has_written_until(since)))?;
+
         let rest = self.some_time(500..2000);
         self.pass(rest)
     }

@@ -84,11 +84,32 @@ impl Site {
     }
 
     /// Ends the outage, and starts all that does not run.
-    pub fn mend(&mut self) {
+    pub fn end_outage(&mut self) {
         self.note("the outage ends");
         self.cluster.world.silence(self.hidden.clone());
         self.cluster.restart_some(1);
         self.start_clients();
+    }
+
+    /// Demands that our clients on all hosts have gone on since an outage ended at `end`.
+    pub fn check_return(&mut self, end: Instant, pause_max: Duration) -> Checked {
+        self.wait("our clients write", |site| {
+            site.own_guests().all(|(_, guest)| guest.has_written_until(end))
+        })?;
+        let pauses = self.own_guests().map(|(name, it)| (it.longest_wait(end..self.now()), name));
+        match pauses.max().filter(|(pause, _)| *pause > pause_max) {
+            Some((pause, name)) => Err(format!("after the return, {name} waits for {pause:?}")),
+            None => Ok(()),
+        }
+    }
+
+    /// The guests that run our client, with their names.
+    fn own_guests(&self) -> impl Iterator<Item = (&str, &Guest)> {
+        let world = &self.cluster.world;
+        self.tenants.iter().filter(|tenant| !tenant.is_cephs).filter_map(|tenant| {
+            let name = world.hosts[tenant.process.0 as usize].name.as_str();
+            Some((name, world.node(tenant.process)?))
+        })
     }
 
     /// Demands that the OSDs and clients of the spared hosts have gone on since `onset`.

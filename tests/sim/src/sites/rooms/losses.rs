@@ -75,8 +75,9 @@ pub(super) fn play_round(site: &mut Site, layout: Layout) -> Checked {
         incident = round.suffer()?;
     }
 
-    round.site.mend();
+    round.site.end_outage();
     round.hold_recovery("unset");
+    round.site.check_return(round.site.now(), PAUSE_MAX)?;
     if let Some(osd) = round.troubled {
         round.site.order(json!({ "prefix": "osd in", "ids": [osd.0.to_string()] }));
     }
@@ -209,7 +210,7 @@ impl Round<'_> {
     /// Lets the lost room return, and runs until some moment of its recovery.
     fn begin_recovery(&mut self) -> Checked {
         self.perhaps_hold_recovery()?;
-        self.site.mend();
+        self.site.end_outage();
         self.site.wait("the mode recovers", |site| site.watch.mode() != Mode::Degraded)?;
         let longest = *self.site.chance.pick(&[10, 3000]);
         let span = self.site.some_time(0..longest);
