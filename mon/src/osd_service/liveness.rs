@@ -208,7 +208,7 @@ impl OsdService {
         Ok(())
     }
 
-    /// Refuses an OSD that cannot be reached, or has to stay down for now.
+    /// Refuses an OSD that cannot be reached, or that a rule keeps down.
     fn check_may_come_up(&self, now: Now, boot: &Boot) -> Result<(), BootRefused> {
         let (map, id) = (self.view(), boot.osd);
         if boot.addrs.client.is_empty() || boot.addrs.cluster.is_empty() {

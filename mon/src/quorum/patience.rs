@@ -77,7 +77,7 @@ impl Patience {
         self.doubts < DOUBTS_MAX && self.is_recent(at, Duration::ZERO) || self.gives_way(at)
     }
 
-    /// Whether this member still leaves the election to better candidates at that time.
+    /// Whether this member leaves the election to better candidates at that time.
     pub fn gives_way(&self, at: Instant) -> bool {
         self.candidacy.delay().is_some_and(|delay| self.is_recent(at, delay))
     }
