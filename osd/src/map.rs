@@ -151,6 +151,8 @@ impl MapHistory {
                 self.full = Some((map.epoch, map.encode().into()));
             }
             update.fulls.extend(self.full.clone());
+            // Otherwise Ceph's clients ask their monitor for the epochs in between.
+            update.oldest = map.epoch;
         }
         Some(update)
     }

@@ -6,6 +6,7 @@ use crate::client_op::{
     Arrival, ClientId, ClientOp, INTERNAL, KeyName, Origin, Reply, Sender, invalid_reply,
 };
 use crate::config;
+use crate::map::MapHistory;
 use crate::observe::{Kept, OPS_LISTED_MAX};
 use crate::ops::perm;
 use maps::OsdMap;
@@ -75,6 +76,21 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Brings the client to the newest epoch without its monitor. It gets each epoch once.
+    fn send_maps(
+        &mut self,
+        history: &mut MapHistory,
+        m: &mut Messenger,
+        now: Now,
+        conn: ConnId,
+        fx: &mut Fx,
+    ) {
+        while let Some(update) = history.share(self.known_epoch) {
+            self.known_epoch = update.incrementals.keys().last().copied().unwrap_or(update.newest);
+            m.send(now, conn, update.into_message(0), fx);
+        }
+    }
+
     pub(super) fn arrival(&self, came: Came, parsed: Instant) -> Arrival {
         Arrival { received: came.since, parsed, client: self.addr, key: self.key }
     }
@@ -188,15 +204,12 @@ impl Clients {
 
     /// Sends all clients the epochs that they lack, because an OSD has gone down. Their monitor may
     /// have gone with it, and a client whose requests all wait for that OSD sends nothing here.
-    ///
-    /// A session gets each epoch once. Those that would need a full map are left to the monitors.
     pub fn share_maps(&mut self, core: &mut Core, now: Now, fx: &mut Fx) {
         let send_queue_bytes = core.messenger.config().limits.send_queue_bytes;
         for (conn, session) in self.sessions.iter_mut() {
             let has_room = session.has_room(&core.messenger, *conn, send_queue_bytes / 2);
-            if has_room && let Some(update) = core.history.share_incrementals(session.known_epoch) {
-                session.known_epoch = *update.incrementals.keys().next_back().expect("it has one");
-                core.messenger.send(now, *conn, update.into_message(0), fx);
+            if has_room && session.known_epoch > Epoch(0) {
+                session.send_maps(&mut core.history, &mut core.messenger, now, *conn, fx);
             }
         }
     }
@@ -309,11 +322,8 @@ impl Clients {
         let epoch = view.map.epoch;
         // By a newer map the client learns where to send what is dropped here.
         session.known_epoch = session.known_epoch.max(head.epoch);
-        if session.known_epoch < epoch
-            && let Some(update) = core.history.share(session.known_epoch)
-        {
-            session.known_epoch = core.history.epoch();
-            core.messenger.send(now, conn, update.into_message(0), fx);
+        if session.known_epoch < epoch {
+            session.send_maps(&mut core.history, &mut core.messenger, now, conn, fx);
         }
 
         let origin = Origin::new(core.config.core, conn, message.tid);
