@@ -21870,6 +21870,8 @@ mod root {
             pub head: self::PgHead,
             /// The field `copy` in the table `PgInfo`
             pub copy: ::core::option::Option<::planus::alloc::boxed::Box<self::CopyInfo>>,
+            /// The field `expired` in the table `PgInfo`
+            pub expired: ::core::option::Option<::planus::alloc::vec::Vec<u32>>,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -21878,6 +21880,7 @@ mod root {
                 Self {
                     head: ::core::default::Default::default(),
                     copy: ::core::default::Default::default(),
+                    expired: ::core::default::Default::default(),
                 }
             }
         }
@@ -21894,15 +21897,20 @@ mod root {
                 builder: &mut ::planus::Builder,
                 field_head: impl ::planus::WriteAs<self::PgHead>,
                 field_copy: impl ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
+                field_expired: impl ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
             ) -> ::planus::Offset<Self> {
                 let prepared_head = field_head.prepare(builder);
                 let prepared_copy = field_copy.prepare(builder);
+                let prepared_expired = field_expired.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<8> =
+                let mut table_writer: ::planus::table_writer::TableWriter<10> =
                     ::core::default::Default::default();
                 table_writer.write_entry::<self::PgHead>(0);
                 if prepared_copy.is_some() {
                     table_writer.write_entry::<::planus::Offset<self::CopyInfo>>(1);
+                }
+                if prepared_expired.is_some() {
+                    table_writer.write_entry::<::planus::Offset<[u32]>>(2);
                 }
 
                 unsafe {
@@ -21910,6 +21918,9 @@ mod root {
                         object_writer.write::<_, _, 16>(&prepared_head);
                         if let ::core::option::Option::Some(prepared_copy) = prepared_copy {
                             object_writer.write::<_, _, 4>(&prepared_copy);
+                        }
+                        if let ::core::option::Option::Some(prepared_expired) = prepared_expired {
+                            object_writer.write::<_, _, 4>(&prepared_expired);
                         }
                     });
                 }
@@ -21941,7 +21952,7 @@ mod root {
         impl ::planus::WriteAsOffset<PgInfo> for PgInfo {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                PgInfo::create(builder, self.head, &self.copy)
+                PgInfo::create(builder, self.head, &self.copy, &self.expired)
             }
         }
 
@@ -21985,6 +21996,26 @@ mod root {
         }
 
         impl<T0, T1> PgInfoBuilder<(T0, T1)> {
+            /// Setter for the [`expired` field](PgInfo#structfield.expired).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn expired<T2>(self, value: T2) -> PgInfoBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+            {
+                let (v0, v1) = self.0;
+                PgInfoBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`expired` field](PgInfo#structfield.expired) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn expired_as_null(self) -> PgInfoBuilder<(T0, T1, ())> {
+                self.expired(())
+            }
+        }
+
+        impl<T0, T1, T2> PgInfoBuilder<(T0, T1, T2)> {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [PgInfo].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo>
@@ -21998,7 +22029,8 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAs<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -22011,7 +22043,8 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOptional<::planus::Offset<PgInfo>> for PgInfoBuilder<(T0, T1, T2)>
         {
             type Prepared = ::planus::Offset<PgInfo>;
 
@@ -22027,12 +22060,13 @@ mod root {
         impl<
             T0: ::planus::WriteAs<self::PgHead>,
             T1: ::planus::WriteAsOptional<::planus::Offset<self::CopyInfo>>,
-        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1)>
+            T2: ::planus::WriteAsOptional<::planus::Offset<[u32]>>,
+        > ::planus::WriteAsOffset<PgInfo> for PgInfoBuilder<(T0, T1, T2)>
         {
             #[inline]
             fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<PgInfo> {
-                let (v0, v1) = &self.0;
-                PgInfo::create(builder, v0, v1)
+                let (v0, v1, v2) = &self.0;
+                PgInfo::create(builder, v0, v1, v2)
             }
         }
 
@@ -22052,6 +22086,14 @@ mod root {
             pub fn copy(&self) -> ::planus::Result<::core::option::Option<self::CopyInfoRef<'a>>> {
                 self.0.access(1, "PgInfo", "copy")
             }
+
+            /// Getter for the [`expired` field](PgInfo#structfield.expired).
+            #[inline]
+            pub fn expired(
+                &self,
+            ) -> ::planus::Result<::core::option::Option<::planus::Vector<'a, u32>>> {
+                self.0.access(2, "PgInfo", "expired")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for PgInfoRef<'a> {
@@ -22060,6 +22102,9 @@ mod root {
                 f.field("head", &self.head());
                 if let ::core::option::Option::Some(field_copy) = self.copy().transpose() {
                     f.field("copy", &field_copy);
+                }
+                if let ::core::option::Option::Some(field_expired) = self.expired().transpose() {
+                    f.field("expired", &field_expired);
                 }
                 f.finish()
             }
@@ -22076,6 +22121,11 @@ mod root {
                         ::core::option::Option::Some(::planus::alloc::boxed::Box::new(
                             ::core::convert::TryInto::try_into(copy)?,
                         ))
+                    } else {
+                        ::core::option::Option::None
+                    },
+                    expired: if let ::core::option::Option::Some(expired) = value.expired()? {
+                        ::core::option::Option::Some(expired.to_vec()?)
                     } else {
                         ::core::option::Option::None
                     },
@@ -22152,7 +22202,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:294`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:296`
         #[derive(
             Clone,
             Debug,
@@ -22542,7 +22592,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:301`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:303`
         #[derive(
             Clone,
             Debug,
@@ -22934,7 +22984,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:303`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:305`
         #[derive(
             Clone,
             Debug,
@@ -24288,7 +24338,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:334`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:336`
         #[derive(
             Clone,
             Debug,
@@ -24647,7 +24697,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:335`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:337`
         #[derive(
             Clone,
             Debug,
@@ -25037,7 +25087,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:336`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:338`
         #[derive(
             Clone,
             Debug,
@@ -25420,7 +25470,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:340`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:342`
         #[derive(
             Clone,
             Debug,
@@ -25987,7 +26037,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:352`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:354`
         #[derive(
             Clone,
             Debug,
@@ -26429,7 +26479,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:353`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:355`
         #[derive(
             Clone,
             Debug,
@@ -26975,7 +27025,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:365`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:367`
         #[derive(
             Clone,
             Debug,
@@ -27272,7 +27322,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:374`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:376`
         #[derive(
             Clone,
             Debug,
@@ -27617,7 +27667,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:377`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:379`
         #[derive(
             Clone,
             Debug,
@@ -28731,7 +28781,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:400`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:402`
         #[derive(
             Clone,
             Debug,
@@ -29494,7 +29544,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:402`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:404`
         #[derive(
             Clone,
             Debug,
@@ -29771,7 +29821,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:404`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:406`
         #[derive(
             Clone,
             Debug,
@@ -30210,7 +30260,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:406`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:408`
         #[derive(
             Clone,
             Debug,
@@ -30609,7 +30659,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:409`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:411`
         #[derive(
             Clone,
             Debug,
@@ -31557,7 +31607,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:426`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:428`
         #[derive(
             Clone,
             Debug,
@@ -32235,7 +32285,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:441`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:443`
         #[derive(
             Clone,
             Debug,

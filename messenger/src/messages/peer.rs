@@ -238,6 +238,8 @@ pub enum Body {
     /// `None`: no copy of the PG.
     Info {
         info: Option<CopyInfo>,
+        /// OSDs of past intervals for which no read lease runs that the sender has confirmed.
+        expired: Vec<OsdId>,
     },
     /// The reply of an OSD that has a copy and cannot load it. Releases up to 0.5.0 ignore it, and go on waiting.
     Unreadable,
@@ -369,6 +371,11 @@ pub enum Body {
 const _: () = assert!(size_of::<Body>() <= 160);
 
 impl Body {
+    /// An [`Info`](Self::Info) that says nothing of leases.
+    pub fn info(info: Option<CopyInfo>) -> Self {
+        Self::Info { info, expired: Vec::new() }
+    }
+
     fn kind(&self) -> u16 {
         match self {
             Self::RepOp(_) => kind::REP_OP,

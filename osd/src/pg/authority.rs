@@ -415,13 +415,18 @@ impl Survey<'_> {
             osd != self.local.me && !self.peering.replies.contains_key(&osd) && !view.is_dead(osd)
         };
         let ends = known.past.intervals.iter().flat_map(|i| {
-            let served = i.acting.iter().copied().filter(|osd| silent(*osd));
-            served.map(|osd| match i.acting.contains(&self.local.me) {
-                // Every member has to confirm a lease, so it began no later than our last answer.
-                true => view.answered_at(osd) + LEASE,
-                // The members confirmed leases until they learned of this interval, which was no later than their
-                // replies.
-                false => interval_began.max(self.peering.heard_at) + LEASE,
+            // A lease needs every replica, so it has ended if one of them says so.
+            let expired =
+                || i.acting.iter().filter_map(|it| self.peering.expired.get(it)).flatten();
+            let may_read = move |osd: &OsdId| silent(*osd) && !expired().any(|it| it == osd);
+            i.acting.iter().copied().filter(may_read).map(|osd| {
+                match i.acting.contains(&self.local.me) {
+                    // Every member has to confirm a lease, so it began no later than our last answer.
+                    true => view.answered_at(osd) + LEASE,
+                    // The members confirmed leases until they learned of this interval, which was no later than their
+                    // replies.
+                    false => interval_began.max(self.peering.heard_at) + LEASE,
+                }
             })
         });
         ends.max().unwrap_or(Instant::ZERO)
@@ -585,6 +590,39 @@ mod tests {
         let view = View::new(map.into(), true, Default::default());
         let peering = Peering { replies: [(OsdId(0), None)].into(), ..Peering::default() };
         peering.survey(local).blocked_by(&view).into_iter().collect()
+    }
+
+    #[test]
+    fn only_a_replica_of_its_interval_can_report_that_a_lease_has_ended() {
+        let mut local = outdated_copy();
+        local.info.past = past(&[(119, 125, &[0, 2])]);
+        let began = Instant(1);
+        let end_if = |reporter: u32, expired: u32| {
+            let map = OsdMap::new(Fsid([1; 16]), UTime::default());
+            let view = View::new(map.into(), true, Default::default());
+            let peering = Peering {
+                replies: [(OsdId(0), None), (OsdId(3), None)].into(),
+                expired: [(OsdId(reporter), vec![OsdId(expired)])].into(),
+                ..Peering::default()
+            };
+            peering.survey(&local).old_leases_end(&view, began)
+        };
+
+        assert_eq!(end_if(0, 2), Instant::ZERO);
+        assert_eq!(end_if(0, 4), began + LEASE);
+        assert_eq!(end_if(3, 2), began + LEASE);
+    }
+
+    #[test]
+    fn a_replica_reports_a_lease_as_ended_when_its_last_reply_is_that_old() {
+        let mut local = outdated_copy();
+        local.info.past = past(&[(119, 125, &[1, 2])]);
+        let (replied, mut answered) = (Instant(7), crate::map::Answered::default());
+        answered.note(OsdId(2), replied);
+        let view = View::new(OsdMap::new(Fsid([1; 16]), UTime::default()).into(), true, answered);
+
+        assert_eq!(local.expired_leases(Instant(6) + LEASE, &view), []);
+        assert_eq!(local.expired_leases(replied + LEASE, &view), [OsdId(2)]);
     }
 
     #[test]

@@ -13,12 +13,12 @@ use super::doubt::{DOUBT_KEY, Doubt, Lack, change_to};
 use super::executed::Executed;
 use super::info::{CopyInfo, CopyState, PgInfo};
 use super::log::{Entry, PgLog};
-use super::{Effect, INFO_KEY, MetaChange, Token, log_key};
+use super::{Effect, INFO_KEY, LEASE, MapView, MetaChange, Token, log_key};
 use bytes::Bytes;
 use messenger::messages::peer::{Body, Change};
 use std::collections::BTreeSet;
 use types::enc::{Decode, Encode};
-use types::{EVersion, Epoch, HObject, OsdId, PgId};
+use types::{EVersion, Epoch, HObject, Instant, OsdId, PgId};
 
 /// The key that marks, in the meta object's omap, an incomplete copy whose objects are intact unless they are dirty.
 /// Its value is the epoch since which the copy has kept them.
@@ -157,6 +157,13 @@ impl LocalCopy {
             past: self.info.past.clone(),
             doubt: self.doubt,
         }
+    }
+
+    /// The OSDs of past intervals for which no read lease runs that this one has confirmed.
+    pub fn expired_leases(&self, now: Instant, view: &dyn MapView) -> Vec<OsdId> {
+        let served = self.info.past.intervals.iter().flat_map(|it| it.acting.iter().copied());
+        let others = BTreeSet::from_iter(served.filter(|osd| *osd != self.me));
+        others.into_iter().filter(|osd| view.answered_at(*osd) + LEASE <= now).collect()
     }
 
     pub(super) fn send_primary(&self, body: Body, fx: &mut Vec<Effect>) {

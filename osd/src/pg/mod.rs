@@ -820,7 +820,7 @@ impl Pg {
     fn report_if_stray(&self, fx: &mut Vec<Effect>) {
         if self.is_stray() {
             let info = Some(self.local.copy_info().into());
-            self.local.send_primary(Body::Info { info }, fx);
+            self.local.send_primary(Body::info(info), fx);
         }
     }
 
@@ -886,7 +886,8 @@ impl Pg {
             Body::Answer { version } => self.on_rep_ack(from, version, fx),
             Body::Query => {
                 let info = (!self.local.dropping).then(|| self.local.copy_info().into());
-                fx.push(Effect::Send { to: from, body: Body::Info { info } });
+                let expired = self.local.expired_leases(now, view);
+                fx.push(Effect::Send { to: from, body: Body::Info { info, expired } });
             }
             Body::GetLog | Body::GetLogAndExecuted => {
                 let body = self.local.log_message(matches!(body, Body::GetLogAndExecuted));
@@ -911,7 +912,10 @@ impl Pg {
             }
             Body::Whole { complete } => self.on_whole(complete, fx),
             Body::Drop(proof) => self.on_drop(proof, fx),
-            Body::Info { info } => self.on_info(now, view, from, info.map(Into::into), fx),
+            Body::Info { info, expired } => {
+                self.note_expired_leases(from, expired);
+                self.on_info(now, view, from, info.map(Into::into), fx)
+            }
             Body::Unreadable => self.on_unreadable(now, view, from, fx),
             Body::Log { info, entries, dirty, executed } => {
                 let reply = peering::LogReply { info: info.into(), entries, dirty, executed };

@@ -50,6 +50,8 @@ pub(super) struct Peering {
     pub asked: BTreeSet<OsdId>,
     /// When the last OSD was added to `replies`.
     pub heard_at: Instant,
+    /// For each of them, the OSDs whose read leases it knows to have ended.
+    pub expired: BTreeMap<OsdId, Vec<OsdId>>,
     pub step: Step,
 }
 
@@ -306,6 +308,12 @@ impl Pg {
             }
         }
         self.ask_monitor(fx);
+    }
+
+    pub(super) fn note_expired_leases(&mut self, from: OsdId, expired: Vec<OsdId>) {
+        if let Some(peering) = self.peering() {
+            peering.expired.insert(from, expired);
+        }
     }
 
     pub(super) fn on_info(

@@ -765,7 +765,7 @@ fn a_stray_reports_to_each_new_primary_at_once() {
     w.remap();
     stray.handle(Instant(1), &w.map, Input::Map { gap: false }, &mut fx);
     let is_report = |effect: &Effect| {
-        matches!(effect, Effect::Send { to: OsdId(0), body: Body::Info { info: Some(_) } })
+        matches!(effect, Effect::Send { to: OsdId(0), body: Body::Info { info: Some(_), .. } })
     };
     assert!(fx.iter().any(is_report));
 }
@@ -808,7 +808,7 @@ fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
         let mut pg =
             Pg::create(ID, OsdId(0), Instant(1), &w.map, Creation::InOldPool, &mut fx).unwrap();
         assert_eq!(asked(&mut fx), [1]);
-        let answer = Input::Message { from: OsdId(1), epoch: w.map.0, body: Body::Info { info } };
+        let answer = Input::Message { from: OsdId(1), epoch: w.map.0, body: Body::info(info) };
         pg.handle(Instant(1), &w.map, answer, &mut fx);
         assert_eq!(asked(&mut fx), others);
     }

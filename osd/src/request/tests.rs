@@ -23,7 +23,7 @@ fn last_output(w: &World) -> Bytes {
 /// Ends the peering of a PG with one replica.
 fn activate(w: &mut World) {
     w.shard.shared.lease.until.insert(PRIMARY, NOW.mono + Duration::from_secs(1));
-    for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
+    for body in [Body::info(None), Body::Prepared, Body::Activated] {
         w.told(body);
     }
 }
@@ -207,7 +207,7 @@ fn a_read_for_any_member_is_sent_on_to_the_primary() {
 #[test]
 fn a_primary_reads_only_while_its_members_confirm_it() {
     let mut w = World::with_acting(&[0, 1]);
-    w.told(Body::Info { info: None });
+    w.told(Body::info(None));
     w.told(Body::Prepared);
     w.told(Body::Activated);
     assert!(w.shard.shared.pgs[&PG].is_active());

@@ -257,7 +257,7 @@ impl Parts {
         if matches!(body, Body::Query) {
             // A copy that exists and is not loaded must not be reported as absent.
             let body = match self.loader.holder_of(cx, pg) {
-                None => Body::Info { info: None },
+                None => Body::info(None),
                 Some(_) if cx.store.lost.damages(cx.view, pg) => Body::Unreadable,
                 Some(_) => return,
             };
@@ -279,7 +279,7 @@ impl Parts {
                 cx.on_space_report(from, *space);
             }
             Body::Pull { object, base } if !push::on_pull(cx, from, object, *base) => return,
-            Body::Info { info: Some(_) } => cx.pg.transfers_mut().note_holder(from),
+            Body::Info { info: Some(_), .. } => cx.pg.transfers_mut().note_holder(from),
             Body::Prepare { .. } | Body::Drop(_) if damage::declines(cx, &body) => return,
             Body::Query => records::offer_to_primary(cx, from),
             // The primary may have given up what it was pulling from here.

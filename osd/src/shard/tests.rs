@@ -604,7 +604,7 @@ fn a_message_that_cannot_be_decoded_raises_an_alarm() {
 #[test]
 fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     let info = |sent: &[(OsdId, Body)]| match sent {
-        [(PRIMARY, Body::Info { info: Some(info) })] => info.clone(),
+        [(PRIMARY, Body::Info { info: Some(info), .. })] => info.clone(),
         other => panic!("{other:?}"),
     };
     let mut w = World::with_acting(&[1, 0]);
@@ -653,8 +653,8 @@ fn a_copy_that_is_left_over_says_so_until_the_primary_lets_it_go() {
     assert!(again.shard.shared.pgs.contains_key(&PG), "the map assigns it here again");
 
     let mut primary = World::new();
-    assert_eq!(primary.told(Body::Info { info: heard }), [(PRIMARY, drop_order())]);
-    assert_eq!(primary.told(Body::Info { info: None }), []);
+    assert_eq!(primary.told(Body::info(heard)), [(PRIMARY, drop_order())]);
+    assert_eq!(primary.told(Body::info(None)), []);
 }
 
 #[test]

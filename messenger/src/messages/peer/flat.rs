@@ -35,9 +35,11 @@ pub(super) fn encode_flat(head: PgHead, body: &Body) -> Vec<u8> {
             let root = schema::PgWhole::create(b, h, 1);
             finish(b, root)
         }
-        Body::Info { info } => {
+        Body::Info { info, expired } => {
+            let expired = Vec::from_iter(expired.iter().map(|osd| osd.0));
             let copy = info.as_ref().map(|info| put_copy(b, info));
-            let root = schema::PgInfo::create(b, h, copy);
+            let root =
+                schema::PgInfo::create(b, h, copy, Some(expired).filter(|it| !it.is_empty()));
             finish(b, root)
         }
         Body::Log { info, entries, dirty, .. } => {
@@ -278,7 +280,8 @@ impl<'a> Front<'a> {
             kind::PG_INFO => {
                 let t: schema::PgInfoRef<'_> = self.root()?;
                 let copy = self.value(t.copy())?;
-                (t.head(), Body::Info { info: copy.map(|c| self.copy(c)).transpose()? })
+                let info = copy.map(|c| self.copy(c)).transpose()?;
+                (t.head(), Body::Info { info, expired: self.osds(t.expired())? })
             }
             kind::PG_UNREADABLE => (self.request()?, Body::Unreadable),
             kind::PG_LOG => {
@@ -490,17 +493,19 @@ impl<'a> Front<'a> {
         })
     }
 
+    fn osds(&mut self, list: schema::Result<Option<Vector<'a, u32>>>) -> Result<Vec<OsdId>> {
+        let Some(list) = self.value(list)? else { return Ok(Vec::new()) };
+        self.account(list.len().saturating_mul(4))?;
+        Ok(list.iter().map(OsdId).collect())
+    }
+
     fn interval(&mut self, t: schema::PastIntervalRef<'a>) -> Result<PastInterval> {
-        let (acting, targets) = (self.value(t.acting())?, self.value(t.targets())?);
-        for osds in [acting, targets] {
-            self.account(osds.map_or(0, |osds| osds.len().saturating_mul(4)))?;
-        }
         Ok(PastInterval {
             first: Epoch(self.value(t.first())?),
             last: Epoch(self.value(t.last())?),
-            acting: acting.map(|a| a.iter().map(OsdId).collect()).unwrap_or_default(),
+            acting: self.osds(t.acting())?,
             primary: OsdId(self.value(t.primary())?),
-            targets: targets.map(|t| t.iter().map(OsdId).collect()).unwrap_or_default(),
+            targets: self.osds(t.targets())?,
         })
     }
 

@@ -184,7 +184,7 @@ fn objects_are_listed_when_nothing_is_delayed() {
     // The primary lists its own, and does so again on its timer.
     let mut w = World::with_acting(&[0, 1]);
     w.sent.clear();
-    let asked = w.told(Body::Info { info: None });
+    let asked = w.told(Body::info(None));
     assert_eq!(asked, [(PRIMARY, Body::Prepare { wipe: true, objects: vec![], keep: false })]);
     w.delay(write("late", 1));
     assert_eq!(w.told(Body::Prepared), []);

@@ -237,7 +237,7 @@ fn a_replica_stores_none_of_the_writes_behind_a_refused_one() {
 #[test]
 fn a_pg_serves_without_a_member_that_has_no_space_for_the_last_writes() {
     let mut w = World::with_acting(&[0, 1]);
-    w.told(Body::Info { info: None });
+    w.told(Body::info(None));
     w.at(1, Shard::on_tick);
     assert_eq!(w.lent, Vec::<Vec<OsdId>>::new());
     let space = SpaceReport { refuses_transfers: true, ..FULL };

@@ -44,7 +44,7 @@ impl World {
 
     fn with_objects(objects: &[(&str, usize)]) -> Self {
         let mut w = Self::with_acting(&[0, 1]);
-        w.told(Body::Info { info: None });
+        w.told(Body::info(None));
         w.told(Body::Prepared);
         w.told(Body::Activated);
         w.shard.shared.lease.until.insert(REPLICA, NOW.mono + Duration::from_secs(1000));
@@ -388,7 +388,7 @@ fn at(seconds: u64) -> Now {
 #[test]
 fn slots_are_taken_in_the_order_of_the_osds_and_a_silent_one_is_waited_for() {
     let mut w = World::with_acting(&[0, 2, 1]);
-    for body in [Body::Info { info: None }, Body::Prepared, Body::Activated] {
+    for body in [Body::info(None), Body::Prepared, Body::Activated] {
         [1, 2].into_iter().for_each(|osd| drop(w.told_by(OsdId(osd), Epoch(3), body.clone())));
     }
     w.request_scrub(ScrubLevel::Light);

@@ -25,7 +25,7 @@ impl World {
         let mut w = Self::with_acting(&[0, 1]);
         let (o, data) = (entry(2, 1).object().into(), vec![7; CHUNKS * MIB].into());
         w.shard.submit_raw(vec![TxnOp::Write { o, offset: 0, data }].into());
-        w.told(Body::Info { info: None });
+        w.told(Body::info(None));
         let sent = w.told(Body::Prepared);
         (w, sent)
     }
@@ -36,7 +36,7 @@ impl World {
         let (last, tail) = (entry(2, 1), EVersion::default());
         let (state, last_started, past) = (CopyState::Complete, Epoch(2), Default::default());
         let info = CopyInfo { state, last_started, head: last.version, tail, past, doubt: None };
-        w.told(Body::Info { info: Some(info.clone().into()) });
+        w.told(Body::info(Some(info.clone().into())));
 
         let (entries, dirty, executed) = (vec![last.bytes().clone()], Vec::new(), Bytes::new());
         let sent = w.told(Body::Log { info: info.into(), entries, dirty, executed });

@@ -404,7 +404,7 @@ impl World {
         let mut sent = std::mem::take(&mut w.sent);
         for second in 1..40 {
             let body = match sent.pop() {
-                Some((_, Body::Query)) => Body::Info { info: Some(info.clone().into()) },
+                Some((_, Body::Query)) => Body::info(Some(info.clone().into())),
                 Some((_, Body::GetLog)) => Body::Log {
                     info: info.clone().into(),
                     entries: entries.clone(),
@@ -498,7 +498,7 @@ fn a_returning_primary_that_has_an_unfound_object_yields_and_pulls_nothing() {
     map.epoch = Epoch(9);
     w.view = View::new(Rc::new(map), true, Default::default());
     w.map();
-    w.told_in(Epoch(9), Body::Info { info: Some(info) });
+    w.told_in(Epoch(9), Body::info(Some(info)));
     assert_eq!(w.told_in(Epoch(9), log), []);
     assert_eq!(w.lent, [[PRIMARY, OsdId(0)]]);
 }

@@ -195,7 +195,7 @@ fn a_repair_keeps_a_block_that_its_source_has_lost() {
 #[test]
 fn a_stray_is_kept_while_the_pg_has_a_lost_block() {
     let mut w = World::new().with_rot();
-    let report = Body::Info { info: Some(w.shard.shared.pgs[&PG].local.copy_info().into()) };
+    let report = Body::info(Some(w.shard.shared.pgs[&PG].local.copy_info().into()));
     assert_eq!(w.told(report.clone()), [(PRIMARY, drop_order())]);
     w.with(NOW, |_, cx| cx.with_pg(PG, crate::scrub::records::note_lost_block));
     assert_eq!(w.told(report.clone()), []);

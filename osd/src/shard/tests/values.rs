@@ -241,7 +241,7 @@ fn a_primary_asks_another_whole_copy_before_it_waits_for_trust_in_checksums() {
     let (mut sent, mut asked) = (VecDeque::from(std::mem::take(&mut w.sent)), Vec::new());
     while let Some((to, body)) = sent.pop_front() {
         let reply = match body {
-            Body::Query => Body::Info { info: Some(info.clone().into()) },
+            Body::Query => Body::info(Some(info.clone().into())),
             Body::GetLog | Body::GetLogAndExecuted => Body::Log {
                 info: info.clone().into(),
                 entries: vec![last.bytes().clone()],

@@ -10,7 +10,6 @@ use maps::OsdMap;
 use maps::stretch::Phase;
 use serde_json::json;
 use types::OsdId;
-use types::timeouts::READ_LEASE;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Loss {
@@ -233,6 +232,10 @@ impl Round<'_> {
         let first_loser =
             demoted.find(|osd| Some(*osd) != self.troubled).map(|it| self.room_of(it));
         match loss {
+            // A room that returns at about the grace cannot be told from a cut link.
+            Loss::Room(room, _) if self.site.has_stretched_grace => {
+                Some(first_loser.unwrap_or(room).other())
+            }
             Loss::Room(room, _) => Some(room.other()),
             Loss::Link(_) if has_ended => first_loser.map(Room::other).or(favourite),
             Loss::Link(_) => favourite.or(first_loser.map(Room::other)),
@@ -257,10 +260,6 @@ impl Round<'_> {
                 pause_max = hosts::PAUSE_MAX;
             }
             Loss::Room(..) | Loss::Tiebreaker(_) | Loss::Link(_) => {}
-        }
-        // A primary that has just returned does not know when the old leases were confirmed.
-        if self.troubled.is_some() {
-            pause_max += READ_LEASE;
         }
         self.site.check(&incident.onset, &Spared { hosts, except: self.troubled, pause_max })
     }
