@@ -25,6 +25,7 @@ use types::errno::ECONNREFUSED;
 use types::node::{CloseReason, ConnId, LogLevel};
 use types::shard::CoreAddrs;
 use types::time::Now;
+use types::timeouts::GRACE;
 use types::{EntityAddrVec, EntityKind, Epoch, FixedMap, Instant, OsdId, PgId};
 
 /// After a session was lost that had not been ready, or soon after another one; else at once: who is gone
@@ -129,6 +130,11 @@ enum Next {
     Dial(u16),
     /// It waits until the way is known.
     Nowhere,
+}
+
+/// Whether nothing has arrived on a session for the grace.
+pub(crate) fn is_silent(messenger: &Messenger, now: Instant, conn: ConnId) -> bool {
+    messenger.heard_at(conn).is_some_and(|at| now.since(at) > GRACE)
 }
 
 impl Peers {
@@ -421,6 +427,14 @@ impl Peers {
             self.by_osd.entry(to).and_modify(|peer| peer.heartbeats = HeartbeatConn::Opening(conn));
         }
         self.send_to_osd(core, now, to, beat.padded(padding), fx);
+    }
+
+    /// Closes the sessions with an OSD if the one that has the heartbeats is silent.
+    pub fn close_if_silent(&mut self, core: &mut Core, now: Now, osd: OsdId, fx: &mut Fx) {
+        let conn = self.by_osd.get(&osd).and_then(|peer| peer.heartbeats.conn().or(peer.map));
+        if conn.is_some_and(|conn| is_silent(&core.messenger, now.mono, conn)) {
+            self.lose_peer(core, now, osd, fx);
+        }
     }
 
     /// Whether there are sessions with an OSD that is up or set aside, the first one dialled if need be.

@@ -8,6 +8,7 @@
 use super::cpu_waits::CpuWaits;
 use super::suspects::{Network, Suspects};
 use crate::map::View;
+use crate::node::peers::is_silent;
 use crate::node::{Core, Fx, Peers};
 use crate::pg::LEASE;
 use maps::stretch::Phase;
@@ -41,6 +42,9 @@ struct Peer {
     /// Its first answer since either side has booted. Earlier heartbeats may have waited for the
     /// end of an outage or for a connection, so their answers say nothing of its speed.
     first_answer: Option<Instant>,
+    /// Its first answer after that, or after its last long silence. Round trips of earlier
+    /// heartbeats show an outage, and not a slow link.
+    resumed_at: Option<Instant>,
     reported_at: Instant,
     reported: bool,
     /// The end of the lease that it has confirmed last.
@@ -65,6 +69,7 @@ impl Peer {
             front,
             late: Duration::ZERO,
             first_answer: None,
+            resumed_at: None,
             reported_at: Instant::ZERO,
             reported: false,
             lease: Instant::ZERO,
@@ -72,9 +77,19 @@ impl Peer {
         }
     }
 
-    /// Whether the round trip of this heartbeat says something of its speed.
+    fn on_answer(&mut self, now: Instant, beat: Heartbeat) {
+        let silence = now.since(std::mem::replace(&mut self.last_answer, now));
+        if self.first_answer.is_none() || silence > INTERVAL * 3 {
+            self.resumed_at = Some(now);
+        }
+        if Instant(beat.stamp) >= *self.first_answer.get_or_insert(now) {
+            self.late = now.since(Instant(beat.stamp)).max(self.late - self.late / 16);
+        }
+    }
+
+    /// Whether the round trip of this heartbeat says something of its link.
     fn is_timed(&self, beat: Heartbeat) -> bool {
-        self.first_answer.is_some_and(|first| Instant(beat.stamp) >= first)
+        self.resumed_at.is_some_and(|at| Instant(beat.stamp) >= at)
     }
 
     /// Since when it has answered in all its networks.
@@ -307,6 +322,9 @@ impl Heartbeats {
             report(core, links, now, osd, up_from, Heard::Silence(silent), fx);
         }
         for osd in ask {
+            if !view.booted {
+                self.close_silent_sessions(core, links, now, osd, fx);
+            }
             self.ask(core, links, now, osd, fx);
         }
     }
@@ -316,7 +334,24 @@ impl Heartbeats {
             for peer in self.peers.values_mut() {
                 (peer.late, peer.first_answer) = (Duration::ZERO, None);
             }
-            self.suspects.forget_round_trips();
+        }
+    }
+
+    /// An OSD that is down boots when its peers reply, which must not wait for TCP's backoff. It has
+    /// no data in flight that a new session would have to send again.
+    fn close_silent_sessions(
+        &mut self,
+        core: &mut Core,
+        links: &mut Links<'_>,
+        now: Now,
+        osd: OsdId,
+        fx: &mut Fx,
+    ) {
+        links.peers.close_if_silent(core, now, osd, fx);
+
+        let is_dead = |conn: &mut ConnId| is_silent(&core.messenger, now.mono, *conn);
+        if let Some(conn) = self.front(osd).and_then(|front| front.conn.take_if(is_dead)) {
+            core.messenger.close(conn, fx);
         }
     }
 
@@ -400,13 +435,9 @@ impl Heartbeats {
         fx: &mut Fx,
     ) {
         let epoch = core.history.epoch();
+        self.peers.entry(osd).and_modify(|peer| peer.on_answer(now.mono, beat));
         self.compare(core, now, (osd, Network::Back), beat);
         let Some(peer) = self.peers.get_mut(&osd) else { return };
-        peer.last_answer = now.mono;
-        peer.first_answer.get_or_insert(now.mono);
-        if peer.is_timed(beat) {
-            peer.late = now.mono.since(Instant(beat.stamp)).max(peer.late - peer.late / 16);
-        }
         let back = peer.heard_at() >= peer.reported_at && std::mem::take(&mut peer.reported);
         let up_from = peer.up_from;
         let until = Instant(beat.stamp) + LEASE;

@@ -109,11 +109,6 @@ impl Suspects {
         *shortest = round_trip.min(*shortest);
     }
 
-    /// This OSD has booted again. Its round trips may have included an outage of its own link.
-    pub fn forget_round_trips(&mut self) {
-        self.peers.values_mut().for_each(|peer| peer.round_trips = Default::default());
-    }
-
     pub fn on_ack_times(&mut self, now: Instant, times: &AckTimesByOsd) {
         for (osd, times) in times {
             let Some(peer) = self.peers.get_mut(osd) else { continue };
