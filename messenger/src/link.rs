@@ -28,7 +28,7 @@ use legacy::LegacyLink;
 use rand_chacha::ChaCha12Rng;
 use types::enc::{Decode, Encode, Reader};
 use types::time::Now;
-use types::{EntityAddr, EntityAddrVec, EntityKind, UTime};
+use types::{EntityAddr, EntityAddrVec, EntityKind, Instant, UTime};
 
 const BANNER: &[u8; 8] = b"ceph v2\n";
 /// Features of the framing itself: bit 0 is revision 1, without which there is no connection.
@@ -191,6 +191,8 @@ pub struct Link {
     challenge: u64,
     /// Present while the connection is, or may turn out to be, one of the legacy protocol.
     legacy: Option<Box<LegacyLink>>,
+    /// When the first keepalive since the last reply to one was sent.
+    unanswered_since: Option<Instant>,
 }
 
 fn broken(rule: &'static str) -> CloseCause {
@@ -236,6 +238,7 @@ impl Link {
             reader: FrameReader::default(),
             writer: FrameWriter::default(),
             wanted: 0,
+            unanswered_since: None,
             received: Vec::new(),
             sent: Vec::new(),
             exchange: Exchange::Start,
@@ -518,7 +521,7 @@ impl Link {
                 let echo = payload.clone();
                 self.control(tag::KEEPALIVE2_ACK, &echo, cx.out)?;
             }
-            tag::KEEPALIVE2_ACK => {}
+            tag::KEEPALIVE2_ACK => self.unanswered_since = None,
             _ => return Err(broken("frame on a ready session")),
         }
         Ok(None)
@@ -556,7 +559,13 @@ impl Link {
     }
 
     pub fn send_keepalive(&mut self, now: Now, out: &mut Vec<Bytes>) -> Result<(), CloseCause> {
+        self.unanswered_since.get_or_insert(now.mono);
         self.control(tag::KEEPALIVE2, &now.wall.to_vec(), out)
+    }
+
+    /// Since when a keepalive has had no reply.
+    pub fn unanswered_since(&self) -> Option<Instant> {
+        self.unanswered_since
     }
 
     /// Shows a peer from which nothing is read that this end is alive. The kernel's client takes only the reply to a keepalive.

@@ -659,6 +659,22 @@ fn silence_ends_connections_and_keepalives_prevent_it() {
 }
 
 #[test]
+fn a_session_is_overdue_while_a_keepalive_has_had_no_reply_for_two_seconds() {
+    let (mut net, credentials) = osds(Some(Mode::Crc), 1);
+    let conn = net.connect(0, EntityKind::Osd, Policy::Lossy, credentials[0].clone());
+    net.settle();
+    net.advance();
+    let sent = net.now.mono;
+    let is_overdue_after = |net: &Net, millis| {
+        net.ends[0].m.is_overdue(sent + std::time::Duration::from_millis(millis), conn)
+    };
+
+    assert!(!is_overdue_after(&net, 2000) && is_overdue_after(&net, 2001));
+    net.settle();
+    assert!(!is_overdue_after(&net, 2001));
+}
+
+#[test]
 fn the_last_message_precedes_a_close_and_a_timeout() {
     for times_out in [false, true] {
         let (mut net, credentials) = osds(Some(Mode::Crc), 1);

@@ -40,10 +40,12 @@ impl Messenger {
         Some(self.transports.get(&self.sessions.get(&conn)?.transport?)?.heard_at)
     }
 
-    /// Whether the peer of a dialled session has not replied to a keepalive in time.
+    /// Whether a keepalive has had no reply for some time, and nothing else has arrived either. In a
+    /// session that is only congested, other replies arrive.
     pub fn is_overdue(&self, now: Instant, conn: ConnId) -> bool {
-        let silence_max = self.config.limits.keepalive_interval + KEEPALIVE_REPLY;
-        self.heard_at(conn).is_some_and(|at| now.since(at) > silence_max)
+        let transport = self.sessions.get(&conn).and_then(|it| self.transports.get(&it.transport?));
+        let since = transport.and_then(|t| Some(t.link.unanswered_since()?.max(t.heard_at)));
+        since.is_some_and(|since| now.since(since) > KEEPALIVE_REPLY)
     }
 
     /// Asks the peer of a ready session for a sign of life.
