@@ -603,7 +603,8 @@ impl Monitor {
             None => {
                 let lag = self.barriers.lag(now.mono);
                 let subscribers = self.publisher.map_subscribers().chain(self.gate.waiting());
-                for conn in self.forwarder.timed_out(now.mono, lag, subscribers) {
+                let stretch = maps::stretch::Phase::of(self.cx.services.osd.map());
+                for conn in self.forwarder.timed_out(now.mono, lag, stretch, subscribers) {
                     self.close_session(conn);
                 }
             }

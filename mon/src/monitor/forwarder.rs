@@ -11,6 +11,7 @@ use super::proposer::Proposer;
 use super::reports::Reports;
 use crate::barrier::{self, Barriers};
 use crate::session::Session;
+use maps::stretch::Phase;
 use messenger::Message;
 use messenger::messages::internal::OsdStats;
 use messenger::messages::quorum::{Caller, Forward, Forwarded};
@@ -19,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use types::Instant;
 use types::node::{ConnId, LogLevel};
+use types::timeouts::MONITOR_REPLY;
 
 /// Sessions with open requests are closed after this long without a leader, so that their clients try another monitor.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -252,10 +254,12 @@ impl Forwarder {
     }
 
     /// The sessions to close because this monitor is cut off, or because its disk is `lag` behind the leader.
+    /// In stretch mode the OSDs of its room must reach the tiebreaker before the rooms are decided.
     pub fn timed_out(
         &mut self,
         now: Instant,
         lag: Duration,
+        stretch: Option<Phase>,
         subscribers: impl Iterator<Item = ConnId>,
     ) -> BTreeSet<ConnId> {
         let (is_electing, mut conns) = (self.role == Role::Electing, BTreeSet::new());
@@ -264,7 +268,9 @@ impl Forwarder {
             conns.extend(self.open.values().map(|open| open.conn));
         }
         let is_behind = is_electing || lag >= SUBSCRIBER_TIMEOUT;
-        if is_behind && now >= self.subscribers_since + SUBSCRIBER_TIMEOUT {
+        let is_urgent = is_electing && stretch.is_some();
+        let timeout = if is_urgent { MONITOR_REPLY } else { SUBSCRIBER_TIMEOUT };
+        if is_behind && now >= self.subscribers_since + timeout {
             self.subscribers_since = now;
             conns.extend(subscribers.chain(self.early.iter().map(|(_, conn, _)| *conn)));
         }
@@ -357,10 +363,22 @@ mod tests {
         forwarder.on_session_closed(&mut cx, ConnId(2));
         let timed_out = [2, 3, 10].map(|seconds| {
             let now = Instant::ZERO + Duration::from_secs(seconds);
-            let conns = forwarder.timed_out(now, Duration::ZERO, [ConnId(9)].into_iter());
+            let conns = forwarder.timed_out(now, Duration::ZERO, None, [ConnId(9)].into_iter());
             conns.iter().map(|conn| conn.0).collect::<Vec<_>>()
         });
         assert_eq!(timed_out, [vec![], vec![1, 3], vec![1, 3, 9]]);
+    }
+
+    #[test]
+    fn in_stretch_mode_subscribers_are_sent_away_after_two_seconds() {
+        let mut forwarder = Forwarder::default();
+        let counts = [1999, 2000].map(|millis| {
+            let now = Instant::ZERO + Duration::from_millis(millis);
+            forwarder
+                .timed_out(now, Duration::ZERO, Some(Phase::Healthy), [ConnId(9)].into_iter())
+                .len()
+        });
+        assert_eq!(counts, [0, 1]);
     }
 
     #[test]

@@ -13,7 +13,8 @@ use types::Instant;
 
 /// A better monitor must have been in the quorum for this long.
 const PRESENT_FOR: Duration = Duration::from_secs(2);
-/// The better monitor may be unable to win, and each try leaves the cluster without a leader.
+/// The longest time between two tries, up to which it doubles. The better monitor may be unable to
+/// win, and each try leaves the cluster without a leader.
 const STEP_DOWN_EVERY: Duration = Duration::from_secs(30);
 
 /// The committed state that ranks the monitors.
@@ -63,6 +64,8 @@ pub struct Succession {
     /// Since when this leader has heard a better candidate.
     outranked_since: Option<Instant>,
     not_before: Instant,
+    /// The time from the last try to `not_before`.
+    pause: Duration,
 }
 
 impl Succession {
@@ -80,7 +83,10 @@ impl Succession {
         let is_due = |since: Instant| now >= self.not_before.max(since + PRESENT_FOR);
         let steps_down = self.outranked_since.is_some_and(is_due);
         if steps_down {
-            self.not_before = now + STEP_DOWN_EVERY;
+            let is_retry = now < self.not_before + STEP_DOWN_EVERY;
+            let doubled = if is_retry { self.pause * 2 } else { Duration::ZERO };
+            self.pause = doubled.clamp(PRESENT_FOR, STEP_DOWN_EVERY);
+            self.not_before = now + self.pause;
         }
         steps_down
     }
