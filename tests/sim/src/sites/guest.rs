@@ -128,7 +128,7 @@ pub struct Guest {
     is_stopped: bool,
     /// From the submission of each append to its reply.
     waits: Vec<Range<Instant>>,
-    /// The versions that it has to read, however long that takes.
+    /// The versions that it has to read. Once it is stopped, it repeats a read until that succeeds.
     unread: Vec<Version>,
 }
 
@@ -219,7 +219,7 @@ impl Guest {
                 let log = self.chance.within(0..ledger.logs.len() as u64) as usize;
                 let version = *self.chance.pick(&ledger.versions_of(log));
                 drop(ledger);
-                self.read(now, version, Some(READ_PATIENCE), fx);
+                self.read(now, version, fx);
             }
         }
     }
@@ -245,10 +245,11 @@ impl Guest {
         self.submit(now, Request::Op(spec), Pending::Append { log: index, since: now.mono }, fx);
     }
 
-    fn read(&mut self, now: Now, version: Version, timeout: Option<Duration>, fx: &mut Fx) {
+    fn read(&mut self, now: Now, version: Version, fx: &mut Fx) {
         let ledger = self.ledger.borrow();
         let Log { ref name, known, .. } = ledger.logs[version.log];
         let snap = version.snapshot.map_or(SnapId::HEAD, |snapshot| snapshot.id);
+        let timeout = Some(READ_PATIENCE);
         let spec =
             OpSpec { snap, timeout, ..OpSpec::new(self.pool, "", name, vec![Op::read(0, 0)]) };
         drop(ledger);
@@ -282,7 +283,10 @@ impl Guest {
                     ledger.anomalies.push(format!("at {:?}, {name} {text}", now.mono));
                 }
             }
-            (Pending::Read { .. } | Pending::SnapId, Completion::Failed(Failure::TimedOut)) => {}
+            (Pending::Read { version, .. }, Completion::Failed(Failure::TimedOut)) => {
+                self.unread.extend(self.is_stopped.then_some(version));
+            }
+            (Pending::SnapId, Completion::Failed(Failure::TimedOut)) => {}
             (pending, other) => ledger.anomalies.push(format!("{pending:?} ends with {other:?}")),
         }
     }
@@ -319,7 +323,7 @@ impl Node for Guest {
         if self.is_connected() {
             (0..std::mem::take(&mut self.burst)).for_each(|_| self.begin(now, fx));
             while let Some(version) = self.unread.pop() {
-                self.read(now, version, None, fx);
+                self.read(now, version, fx);
             }
         }
         self.client.end_of_turn(now, fx);

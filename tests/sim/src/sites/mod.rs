@@ -37,8 +37,8 @@ use watch::{Mode, Service, Watch};
 const SECOND: Duration = Duration::from_secs(1);
 /// The time between two looks at the monitors.
 const STEP: Duration = Duration::from_millis(100);
-/// The longest time for which the tiebreaker may lead.
-const TIEBREAKER_LEADS_MAX: Duration = Duration::from_secs(5);
+/// The longest time for which the tiebreaker may lead. Its first try to step down may fail.
+const TIEBREAKER_LEADS_MAX: Duration = Duration::from_secs(8);
 
 struct Host {
     osds: Range<u32>,

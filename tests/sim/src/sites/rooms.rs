@@ -237,11 +237,7 @@ fn read_in_own_room(site: &mut Site, layout: Layout) -> Checked {
     site.start_clients();
     site.wait("the readers connect", |site| site.guests().all(Guest::is_connected))?;
     site.stop_clients()?;
-    // After a write or a move of the PG, replicas need two ticks to learn what is complete.
-    site.order(json!({ "prefix": "balancer off" }));
-    site.await_orders()?;
     site.wait_until_well()?;
-    site.pass(3 * SECOND)?;
 
     let mut silent = site.hidden.clone();
     for (room, reader) in Room::BOTH.into_iter().zip(readers) {

@@ -178,7 +178,9 @@ impl Round<'_> {
         let leads = |room: &Room| {
             leader.is_some_and(|it| self.site.processes_of(&self.layout.hosts(*room)).contains(&it))
         };
-        let favourite = sole_room.or(self.layout.preferred).or(Room::BOTH.into_iter().find(leads));
+        let can_win = |room: &Room| leads(room) || !self.layout.hides_tiebreaker;
+        let preferred = self.layout.preferred.filter(can_win);
+        let favourite = sole_room.or(preferred).or(Room::BOTH.into_iter().find(leads));
         let incident = Incident { loss, onset, favourite, sole_room };
 
         let span = match loss {
