@@ -7,7 +7,8 @@ use maps::replication::Scheme;
 use maps::served::Served;
 use maps::stretch::Rooms;
 use maps::{Incremental, OsdMap};
-use messenger::messages::OsdMapUpdate;
+use messenger::Message;
+use messenger::messages::{OsdMapUpdate, TypedMessage};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,7 +25,8 @@ const SHARE_MAX: Bound = Bound { name: "osd.incrementals_per_message", value: 10
 pub struct MapHistory {
     map: Option<Rc<OsdMap>>,
     incrementals: BTreeMap<Epoch, Bytes>,
-    full: Option<(Epoch, Bytes)>,
+    /// The message with the full map of this epoch. All who need it share its bytes.
+    full: Option<(Epoch, Message)>,
 }
 
 /// An epoch that has been read, and is not the current one yet.
@@ -124,43 +126,45 @@ impl MapHistory {
         Ok(Step { map, gap: false, new_pools, new_pg_temp: inc.new_pg_temp.into_keys().collect() })
     }
 
-    /// What brings a peer at `from` forward; `None` if it is up to date.
-    pub fn share(&mut self, from: Epoch) -> Option<OsdMapUpdate> {
-        let map = self.map.clone()?;
-        if from >= map.epoch {
-            return None;
+    /// The message that brings a peer at `from` forward, and the epoch that it then has. `None` if
+    /// it is up to date.
+    pub fn share(&mut self, from: Epoch) -> Option<(Epoch, Message)> {
+        let map = self.map.as_ref().filter(|map| from < map.epoch)?;
+        if let Some(shared) = self.share_incrementals(from) {
+            return Some(shared);
         }
-        let mut update = OsdMapUpdate {
-            fsid: map.fsid,
-            incrementals: BTreeMap::new(),
-            fulls: BTreeMap::new(),
-            oldest: self.incrementals.first_key_value().map_or(map.epoch, |(e, _)| *e),
-            newest: map.epoch,
-        };
-        if from != Epoch(0) && self.incrementals.contains_key(&from.next()) {
-            let is_far_behind = SHARE_MAX.is_exceeded_by((map.epoch.0 - from.0) as usize);
-            let range = from.next()..=if is_far_behind {
-                Epoch(from.0 + SHARE_MAX.get() as u32)
-            } else {
-                map.epoch
+
+        self.full.take_if(|(epoch, _)| *epoch != map.epoch);
+        let full = self.full.get_or_insert_with(|| {
+            let update = OsdMapUpdate {
+                fsid: map.fsid,
+                incrementals: BTreeMap::new(),
+                fulls: [(map.epoch, map.encode().into())].into(),
+                // Otherwise Ceph's clients ask their monitor for the epochs in between.
+                oldest: map.epoch,
+                newest: map.epoch,
             };
-            update.incrementals =
-                self.incrementals.range(range).map(|(e, b)| (*e, b.clone())).collect();
-        } else {
-            if self.full.as_ref().is_none_or(|(e, _)| *e != map.epoch) {
-                self.full = Some((map.epoch, map.encode().into()));
-            }
-            update.fulls.extend(self.full.clone());
-            // Otherwise Ceph's clients ask their monitor for the epochs in between.
-            update.oldest = map.epoch;
-        }
-        Some(update)
+            (map.epoch, update.into_message(0))
+        });
+        Some(full.clone())
     }
 
     /// The same, unless that takes a full map.
-    pub fn share_incrementals(&mut self, from: Epoch) -> Option<OsdMapUpdate> {
+    pub fn share_incrementals(&self, from: Epoch) -> Option<(Epoch, Message)> {
         let is_kept = from != Epoch(0) && self.incrementals.contains_key(&from.next());
-        is_kept.then(|| self.share(from)).flatten()
+        let map = self.map.as_ref().filter(|_| is_kept)?;
+        let is_far_behind = SHARE_MAX.is_exceeded_by((map.epoch.0 - from.0) as usize);
+        let last = if is_far_behind { Epoch(from.0 + SHARE_MAX.get() as u32) } else { map.epoch };
+
+        let range = self.incrementals.range(from.next()..=last);
+        let update = OsdMapUpdate {
+            fsid: map.fsid,
+            incrementals: range.map(|(epoch, bytes)| (*epoch, bytes.clone())).collect(),
+            fulls: BTreeMap::new(),
+            oldest: *self.incrementals.keys().next()?,
+            newest: map.epoch,
+        };
+        Some((last, update.into_message(0)))
     }
 }
 

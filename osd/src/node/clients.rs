@@ -85,9 +85,9 @@ impl Session {
         conn: ConnId,
         fx: &mut Fx,
     ) {
-        while let Some(update) = history.share(self.known_epoch) {
-            self.known_epoch = update.incrementals.keys().last().copied().unwrap_or(update.newest);
-            m.send(now, conn, update.into_message(0), fx);
+        while let Some((epoch, message)) = history.share(self.known_epoch) {
+            self.known_epoch = epoch;
+            m.send(now, conn, message, fx);
         }
     }
 

@@ -350,8 +350,8 @@ impl OsdNode {
             }
             // A monitor whose store is older than this OSD's map asks for that map.
             messenger::messages::kind::MON_SUBSCRIBE => {
-                if let Some(update) = self.core.history.share(Epoch(0)) {
-                    leader.send_mon(&mut self.core, now, update.into_message(0), fx);
+                if let Some((_, map)) = self.core.history.share(Epoch(0)) {
+                    leader.send_mon(&mut self.core, now, map, fx);
                 }
             }
             kind::CONFIG_CHANGES => {

@@ -73,8 +73,8 @@ pub(crate) fn share_maps(core: &mut Core, now: Now, conn: ConnId, message: &Mess
     let Some(request) = core.decode::<Subscribe>(now, "an OSD", message, fx) else { return };
     let has =
         request.what.get("osdmap").and_then(|item| u32::try_from(item.start.checked_sub(1)?).ok());
-    if let Some(update) = has.and_then(|has| core.history.share_incrementals(Epoch(has))) {
-        core.messenger.send(now, conn, update.into_message(0), fx);
+    if let Some((_, maps)) = has.and_then(|has| core.history.share_incrementals(Epoch(has))) {
+        core.messenger.send(now, conn, maps, fx);
     }
 }
 
