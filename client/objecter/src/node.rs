@@ -694,7 +694,7 @@ impl ClientNode {
                 let auth = self.mon.service_auth(EntityKind::Osd);
                 let out = &mut self.objecter_events;
                 self.objecter.set_auth(now, auth, &mut self.messenger, out, fx);
-                self.objecter.replace_stalled_sessions(now, &mut self.messenger, out, fx);
+                self.objecter.review_sessions(now, &mut self.messenger, out, fx);
             }
             MonEvent::AuthFailed { errno } => {
                 if self.objecter.map().is_none() {

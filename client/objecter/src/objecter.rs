@@ -133,6 +133,8 @@ pub struct Objecter {
     lacks_sockets: bool,
     /// False only if no session is waiting to become ready, which spares every turn a look at all of them.
     is_dialling: bool,
+    /// When sessions are reviewed once more. See [`Objecter::review_sessions`].
+    review_at: Instant,
     deadlines: BTreeSet<(Instant, Tid)>,
     standing: BTreeMap<WatchId, Standing>,
     tokens: Tokens,
@@ -159,6 +161,7 @@ impl Objecter {
             targets: Targets::default(),
             ops: Slots::default(),
             is_dialling: false,
+            review_at: Instant::NEVER,
             throttled: BTreeSet::new(),
             sessions: BTreeMap::new(),
             conns: FixedMap::default(),
@@ -546,7 +549,7 @@ impl Objecter {
         if self.epoch() > before {
             out.push(ObjecterEvent::Map(self.epoch()));
             self.close_dead_sessions(m, fx);
-            self.replace_stalled_sessions(now, m, out, fx);
+            self.review_sessions(now, m, out, fx);
             self.place_homeless(now, m, out, fx);
         }
     }

@@ -659,19 +659,16 @@ fn silence_ends_connections_and_keepalives_prevent_it() {
 }
 
 #[test]
-fn a_session_is_overdue_while_a_keepalive_has_had_no_reply_for_two_seconds() {
+fn a_session_is_overdue_while_a_keepalive_has_had_no_reply_for_four_seconds() {
     let (mut net, credentials) = osds(Some(Mode::Crc), 1);
     let conn = net.connect(0, EntityKind::Osd, Policy::Lossy, credentials[0].clone());
     net.settle();
     net.advance();
-    let sent = net.now.mono;
-    let is_overdue_after = |net: &Net, millis| {
-        net.ends[0].m.is_overdue(sent + std::time::Duration::from_millis(millis), conn)
-    };
+    let four_seconds = std::time::Duration::from_secs(4);
+    assert_eq!(net.ends[0].m.overdue_at(conn), Some(net.now.mono + four_seconds));
 
-    assert!(!is_overdue_after(&net, 2000) && is_overdue_after(&net, 2001));
     net.settle();
-    assert!(!is_overdue_after(&net, 2001));
+    assert_eq!(net.ends[0].m.overdue_at(conn), None);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 /// How long a received message of a lossless session waits for a message to carry its ACK.
 pub(super) const ACK_DELAY: Duration = Duration::from_millis(20);
-/// A reply to a keepalive is overdue after this long.
-const KEEPALIVE_REPLY: Duration = Duration::from_secs(2);
+/// A reply to a keepalive is overdue after this long. A peer that throttles us replies that late.
+const KEEPALIVE_REPLY: Duration = throttle::PATIENCE.saturating_add(Duration::from_secs(1));
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Timer {
@@ -40,12 +40,11 @@ impl Messenger {
         Some(self.transports.get(&self.sessions.get(&conn)?.transport?)?.heard_at)
     }
 
-    /// Whether a keepalive has had no reply for some time, and nothing else has arrived either. In a
-    /// session that is only congested, other replies arrive.
-    pub fn is_overdue(&self, now: Instant, conn: ConnId) -> bool {
-        let transport = self.sessions.get(&conn).and_then(|it| self.transports.get(&it.transport?));
-        let since = transport.and_then(|t| Some(t.link.unanswered_since()?.max(t.heard_at)));
-        since.is_some_and(|since| now.since(since) > KEEPALIVE_REPLY)
+    /// When the reply to a keepalive is overdue, unless something arrives before. In a session that
+    /// is only congested, other replies arrive.
+    pub fn overdue_at(&self, conn: ConnId) -> Option<Instant> {
+        let t = self.transports.get(&self.sessions.get(&conn)?.transport?)?;
+        Some(t.link.unanswered_since()?.max(t.heard_at) + KEEPALIVE_REPLY)
     }
 
     /// Asks the peer of a ready session for a sign of life.

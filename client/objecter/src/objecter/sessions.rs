@@ -95,7 +95,7 @@ impl Session {
     /// Whether it has failed and not recovered, or its OSD has fallen silent.
     fn is_stalled(&self, now: Instant, m: &Messenger) -> bool {
         match self.conn {
-            Some(conn) if self.is_ready => m.is_overdue(now, conn),
+            Some(conn) if self.is_ready => m.overdue_at(conn).is_some_and(|at| at <= now),
             _ => self.redial > REDIAL_MIN,
         }
     }
@@ -239,9 +239,9 @@ impl Objecter {
         dead.into_iter().for_each(|conn| self.close(conn, m, fx));
     }
 
-    /// Replaces the sessions that have stalled. Call it at a sign that an outage may have ended,
-    /// because TCP doubles the time between its retransmissions and would stay silent for long.
-    pub fn replace_stalled_sessions<H>(
+    /// Replaces the sessions that have stalled, at a sign that an outage may have ended. TCP doubles
+    /// the time between its retransmissions, and would stay silent for long.
+    pub fn review_sessions<H>(
         &mut self,
         now: Now,
         m: &mut Messenger,
@@ -251,6 +251,20 @@ impl Objecter {
         if !self.has_extensions {
             return;
         }
+        self.replace_stalled_sessions(now, m, out, fx);
+
+        // A session that has just received old bytes may still be unable to send.
+        let overdue = self.conns.keys().filter_map(|conn| m.overdue_at(*conn));
+        self.review_at = overdue.max().unwrap_or(Instant::NEVER);
+    }
+
+    fn replace_stalled_sessions<H>(
+        &mut self,
+        now: Now,
+        m: &mut Messenger,
+        out: &mut Vec<ObjecterEvent>,
+        fx: &mut Vec<Effect<H>>,
+    ) {
         let stalled =
             Vec::from_iter(self.sessions.extract_if(.., |_, it| it.is_stalled(now.mono, m)));
         for conn in stalled.iter().filter_map(|(_, session)| session.conn) {
@@ -424,7 +438,7 @@ impl Objecter {
             return Instant::ZERO;
         }
         if self.homeless_count() == 0 && !self.is_dialling {
-            return Instant::NEVER;
+            return self.review_at;
         }
         // A session is dialled for an operation that may go. One that waits for a map, a ticket or
         // room is placed when that comes: a dial that is overdue until then would keep us awake.
@@ -439,7 +453,7 @@ impl Objecter {
             Some(_) if !session.is_ready => session.ready_by,
             _ => Instant::NEVER,
         };
-        let sessions = self.sessions.iter().map(due).min().unwrap_or(Instant::NEVER);
+        let sessions = self.sessions.iter().map(due).fold(self.review_at, Instant::min);
         sessions.min(self.cores.as_ref().map_or(Instant::NEVER, CoreBook::next_deadline))
     }
 
@@ -450,6 +464,11 @@ impl Objecter {
         out: &mut Vec<ObjecterEvent>,
         fx: &mut Vec<Effect<H>>,
     ) {
+        if now.mono >= self.review_at {
+            self.review_at = Instant::NEVER;
+            self.replace_stalled_sessions(now, m, out, fx);
+        }
+
         let mut go_on = self.cores.as_mut().is_some_and(|book| book.expire(now));
         if self.must_free_sockets() {
             self.free_sockets(m, fx);
