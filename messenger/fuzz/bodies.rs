@@ -143,9 +143,9 @@ fn first_bodies() -> Vec<Body> {
             space: messenger::messages::peer::SpaceReport::with_room(9),
         }),
         Body::Query,
-        Body::Info { info: None },
-        Body::Info { info: Some(info()) },
-        Body::Info { info: Some(empty.clone()) },
+        Body::info(None),
+        Body::info(Some(info())),
+        Body::info(Some(empty.clone())),
         Body::GetLog,
         Body::Log {
             info: info(),
@@ -233,7 +233,7 @@ fn later_bodies() -> Vec<Body> {
             Reply::Listed { chunks: vec![ChunkId::default()], is_last: true },
         )),
         Body::Scrubbed { record: b("record"), is_offer: true },
-        Body::Info { info: Some(with_targets) },
+        Body::info(Some(with_targets)),
         Body::Unreadable,
         Body::Kept { head: 7 },
         Body::Answer { version: 8 },
@@ -242,7 +242,8 @@ fn later_bodies() -> Vec<Body> {
         Body::Repair { object, number: 2, remedy: Remedy::Mend },
         Body::Look { number: 6, look: Box::new(with_agreed) },
         Body::Seen { number: 6, seen: with_hashes },
-        Body::Info { info: Some(in_doubt) },
+        Body::info(Some(in_doubt)),
+        Body::Info { info: None, expired: vec![OsdId(1), OsdId(7)] },
     ]
 }
 
