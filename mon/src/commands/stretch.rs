@@ -99,29 +99,15 @@ fn check_in_rooms(s: &Services, rooms: &Rooms, name: &str, pool: &PgPool) -> Res
 
 /// Fails unless the tiebreaker is in neither room, and makes a majority with each of them.
 fn check_monitors(map: &MonMap, rooms: &Rooms, kind: &str, name: &str) -> Result<(), Failure> {
-    let location = |name: &str| {
-        find(map, name)?.crush_location.get(kind).ok_or_else(|| {
-            Failure::invalid(format!("mon.{name} has no {kind}: see `ceph mon set_location`"))
-        })
-    };
-    let own = location(name)?;
-    if rooms.named(own).is_some() {
-        let text = format!("the tiebreaker mon.{name} is in {kind} {own}, and needs a third site");
-        return Err(Failure::invalid(text));
-    }
-
-    let locations: Vec<_> = map.ranks.iter().map(|it| location(it)).collect::<Result<_, _>>()?;
-    for room in rooms.all() {
-        let (all, inside) = (locations.len(), locations.iter().filter(|it| ***it == room.name));
-        let (inside, room) = (inside.count(), &room.name);
-        if inside == 0 || 2 * inside >= all {
-            return Err(Failure::invalid(format!(
-                "{kind} {room} has {inside} of {all} monitors; it needs at least one, and the \
-                 others must be a majority without it"
-            )));
+    find(map, name)?;
+    for name in &map.ranks {
+        if !find(map, name)?.crush_location.contains_key(kind) {
+            let text = format!("mon.{name} has no {kind}: see `ceph mon set_location`");
+            return Err(Failure::invalid(text));
         }
     }
-    Ok(())
+    stretch::monitors::fault(map, rooms, kind, name)
+        .map_or(Ok(()), |why| Err(Failure::invalid(why)))
 }
 
 /// The two rooms of the type with this name.

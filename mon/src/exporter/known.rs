@@ -85,6 +85,8 @@ pub const KNOWN: &[Known] = &[
         "A monitor of a stretched cluster has no room. Run `ceph mon set_location`."),
     known("MON_MAP_UNCONFIRMED", Warn,
         "The monitors have started, and create no pool or snapshot until OSDs show that their stores are not from a backup. Start the OSDs. Ceph has no such check."),
+    known("MON_NOT_STRETCHED", Warn,
+        "The loss of a room would leave the monitors without a majority or a leader. Give each room as many, and put the tiebreaker at a third site. Ceph has no such check."),
     known("NONEXISTENT_MON_CRUSH_LOC_STRETCH_MODE", Warn,
         "A monitor other than the tiebreaker is in neither room. Run `ceph mon set_location`."),
     known("NVMEOF_GATEWAY_CUT_OFF", Warn,

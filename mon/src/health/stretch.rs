@@ -2,7 +2,7 @@
 
 use crate::health_check::{Check, Severity};
 use crate::services::Services;
-use crate::stretch::imbalance;
+use crate::stretch::{imbalance, monitors};
 use maps::stretch::{Phase, ROOMS, Rooms};
 
 fn warning(code: &'static str, summary: String, detail: Vec<String>) -> Check {
@@ -14,6 +14,7 @@ pub fn checks(s: &Services, out: &mut Vec<Check>) {
     out.extend(of_phase(phase, s.osd.rooms()));
     out.extend(of_rooms(s));
     out.extend(of_pools(s));
+    out.extend(of_quorum(s));
     of_monitors(s, out);
 }
 
@@ -52,6 +53,13 @@ fn of_pools(s: &Services) -> Option<Check> {
     let detail = Vec::from_iter(faults.map(|(id, why)| format!("pool '{}': {why}", name(*id))));
     let summary = format!("{} pool(s) would not survive the loss of a room", detail.len());
     (!detail.is_empty()).then(|| warning("POOL_NOT_STRETCHED", summary, detail))
+}
+
+fn of_quorum(s: &Services) -> Option<Check> {
+    let kind = s.osd.crush().types.get(&s.osd.map().stretch?.bucket)?;
+    let why = monitors::fault(&s.mon.map, s.osd.rooms(), kind, &s.mon.map.tiebreaker)?;
+    let summary = "the monitors would not survive the loss of a room".to_owned();
+    Some(warning("MON_NOT_STRETCHED", summary, vec![why]))
 }
 
 fn of_monitors(s: &Services, out: &mut Vec<Check>) {

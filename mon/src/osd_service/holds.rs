@@ -8,7 +8,9 @@
 
 use super::diff::{changed, removed};
 use super::placements::Placements;
+use maps::stretch::Rooms;
 use maps::{OSD_NONE, OsdMap, PgPool, PgTemp, pool_flags};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,6 +35,7 @@ pub(super) struct Holds {
 struct Cache<'a> {
     placements: &'a Placements,
     domains: BTreeMap<PoolId, Box<Domains>>,
+    rooms: OnceCell<Rooms>,
 }
 
 /// See [`OsdMap::failure_domains`].
@@ -55,7 +58,7 @@ impl Holds {
         next: &mut OsdMap,
         placements: &Placements,
     ) {
-        let mut cache = Cache { placements, domains: BTreeMap::new() };
+        let mut cache = Cache { placements, domains: BTreeMap::new(), rooms: OnceCell::new() };
         let mut ends = BTreeMap::new();
         for id in moved_pools(&last.0, next) {
             let end = spend(&mut choices, &next.pools[&id], 0);
@@ -152,7 +155,7 @@ fn settle(
     cache: &mut Cache<'_>,
 ) {
     let Some(pool) = next.pool(pg.pool).filter(|pool| pg.seed < pool.pg_num) else { return };
-    let Cache { placements, domains } = cache;
+    let Cache { placements, domains, rooms } = cache;
     let domain = &**domains.entry(pg.pool).or_insert_with(|| Box::new(next.failure_domains(pool)));
     let ((before, placed_before), (last, placed_last)) = (origin.unwrap_or(last), last);
     let temp = next.pg_temp_of(pg);
@@ -170,7 +173,7 @@ fn settle(
             let mut spares = earlier();
             spares.extend(temp.serving.iter().chain(&placed_last.wanted(last, pg)));
             spares.retain(|osd| has_disk(next, *osd) && !wanted.contains(osd));
-            fill_replicas((next, pool, domain), up, spares)
+            fill_replicas((next, pool, domain), rooms.get_or_init(|| Rooms::of(next)), up, spares)
         } else {
             Vec::new()
         }
@@ -207,15 +210,20 @@ fn has_disk(map: &OsdMap, osd: i32) -> bool {
 }
 
 /// The held set of a replicated PG: its up set and the best of `spares`. It is empty without any.
+/// In stretch mode, the room with the fewest replicas comes first.
 fn fill_replicas(
     (map, pool, domain): (&OsdMap, &PgPool, &Domains),
+    rooms: &Rooms,
     up: Vec<i32>,
     mut spares: Vec<i32>,
 ) -> Vec<i32> {
     let mut held = if spares.is_empty() { Vec::new() } else { up };
     while held.len() < pool.size.into() {
         let is_crowded = |osd: i32| held.iter().any(|o| domain(*o) == domain(osd));
-        let best = spares.iter().copied().min_by_key(|osd| (!is_up(map, *osd), is_crowded(*osd)));
+        let room = |osd: i32| rooms.room_of(OsdId(osd as u32));
+        let in_room = |osd: i32| held.iter().filter(|it| room(**it) == room(osd)).count();
+        let rank = |osd: &i32| (!is_up(map, *osd), in_room(*osd), is_crowded(*osd));
+        let best = spares.iter().copied().min_by_key(rank);
         let Some(best) = best else { break };
         spares.retain(|osd| *osd != best);
         held.push(best);

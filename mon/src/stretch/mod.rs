@@ -1,8 +1,10 @@
 //! Stretch mode at the monitors. docs/design/0024-two-rooms.md
 //!
-//! This file moves the map between the [`Phase`]s. [`leaders`] says which monitors should lead.
+//! This file moves the map between the [`Phase`]s. [`monitors`] says where monitors must be, and
+//! [`leaders`] which of them should lead.
 
 pub mod leaders;
+pub mod monitors;
 
 use crate::config_service::ConfigService;
 use crate::osd_service::OsdService;
@@ -88,7 +90,8 @@ fn is_lost(osd: &OsdService, room: &Room) -> bool {
 fn survivor_beside(osd: &OsdService, alone: &Room, before: Phase) -> RoomId {
     let map = osd.view();
     let has_served = |id| map.info_of(id).is_some_and(|info| info.up_thru >= info.up_from);
-    let serves = alone.osds().any(|id| map.is_up(id) && has_served(id));
+    // The staged map still has the previous `up_from` of an OSD that boots in it.
+    let serves = alone.osds().any(|id| osd.map().is_up(id) && map.is_up(id) && has_served(id));
 
     let earlier = before.survivor().filter(|room| !serves && osd.rooms().get(*room).is_some());
     earlier.unwrap_or(alone.id)

@@ -139,6 +139,13 @@ impl Cluster {
         self.w.after(2 * SECOND);
     }
 
+    fn raise_up_thru(&mut self, id: u32) {
+        let epoch = self.w.epoch();
+        let request = AliveRequest { osd: OsdId(id), epoch, up_thru: epoch };
+        self.w.send(self.osds[id as usize], request.into_message(0));
+        self.w.run();
+    }
+
     fn send_beacons(&mut self, ids: &[u32]) {
         for id in ids {
             let up_from = self.map().info[*id as usize].up_from;
@@ -250,6 +257,38 @@ fn the_tiebreaker_is_replaced_before_it_is_removed() {
 }
 
 #[test]
+fn health_names_monitors_that_would_not_survive_a_room() {
+    let c = &mut Cluster::healthy();
+    for (name, home, why) in
+        [("b", "room=west", "room east has 2 of 3"), ("t", "room=far", "needs a third site")]
+    {
+        assert!(!c.health().contains("MON_NOT_STRETCHED"));
+        c.ok("mon set_location", json!({"name": name, "args": ["room=east"]}));
+        let health = c.health();
+        assert!(health.contains("MON_NOT_STRETCHED") && health.contains(why), "{health}");
+        c.ok("mon set_location", json!({"name": name, "args": [home]}));
+    }
+}
+
+#[test]
+fn a_room_that_is_out_keeps_its_replicas_while_the_other_moves() {
+    let c = &mut Cluster::healthy();
+    boot(&mut c.w, 4);
+    let args = ["host=h4", "room=east", "root=default"];
+    c.ok("osd crush set", json!({"id": 4, "weight": 1.0, "args": args}));
+    c.ok("osd pool create", json!({"pool": "many", "pg_num": 32}));
+    for ids in [["2", "3"], ["0", "0"]] {
+        c.ok("osd out", json!({"ids": ids}));
+    }
+
+    let map = c.map();
+    for pg in map.pgs_of_pool(map.pool_id("many").unwrap()) {
+        let acting = Vec::from_iter(map.pg_to_up_acting(pg).acting_osds());
+        assert!(B.iter().all(|id| acting.contains(&OsdId(*id))), "{pg}: {acting:?}");
+    }
+}
+
+#[test]
 fn a_lost_room_is_recovered_when_every_pg_has_served_from_both() {
     let c = &mut Cluster::healthy();
     let (survivor, sure) = (c.room("east"), json!({"yes_i_really_mean_it": true}));
@@ -307,14 +346,13 @@ fn the_winner_does_not_depend_on_which_room_reports_first() {
 #[test]
 fn an_outdated_room_that_returns_first_is_not_the_survivor_until_it_serves() {
     let c = &mut Cluster::healthy();
+    c.raise_up_thru(2);
     c.mark_down(&B);
     c.mark_down(&A);
     B.iter().for_each(|id| c.boot(*id));
     assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("east") });
 
-    let request = AliveRequest { osd: OsdId(2), epoch: c.w.epoch(), up_thru: c.w.epoch() };
-    c.w.send(c.osds[2], request.into_message(0));
-    c.w.run();
+    c.raise_up_thru(2);
     assert_eq!(c.phase(), Phase::Degraded { survivor: c.room("west") });
 }
 
