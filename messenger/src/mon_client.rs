@@ -30,8 +30,9 @@ use types::time::Now;
 use types::{EntityAddrVec, EntityKind, EntityName, Fsid, Instant, PoolId};
 use watchdog::{Step, Watchdog};
 
-/// Monitors dialled at the same time; the first that answers is taken.
-const HUNT_PARALLEL: usize = 3;
+/// Monitors dialled at the same time; the first that answers is taken. Of the five of a stretched
+/// cluster, only the tiebreaker may both be reachable and have a leader.
+const HUNT_PARALLEL: usize = 5;
 /// Between rounds over all monitors, doubled up to the second value, with jitter.
 const HUNT_BACKOFF_MIN: Duration = Duration::from_millis(100);
 const HUNT_BACKOFF_MAX: Duration = Duration::from_secs(10);
