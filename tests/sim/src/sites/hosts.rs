@@ -61,7 +61,7 @@ fn lose_host(site: &mut Site) -> Checked {
     site.pass(AFTERMATH)?;
 
     let hosts = (0..site.hosts.len()).filter(|host| *host != lost).collect();
-    site.check(&onset, &Spared { hosts, except: None, pause_max: PAUSE_MAX })
+    site.check(&onset, &Spared { hosts, excused: Vec::new(), pause_max: PAUSE_MAX })
 }
 
 /// The time after a recovery in which an old report or a timeout could still do harm.

@@ -33,8 +33,8 @@ pub struct Onset {
 #[derive(Debug)]
 pub struct Spared {
     pub hosts: Vec<usize>,
-    /// An OSD that has failed by itself.
-    pub except: Option<OsdId>,
+    /// Their OSDs that may go down all the same.
+    pub excused: Vec<OsdId>,
     /// The longest time for which a write may wait.
     pub pause_max: Duration,
 }
@@ -116,7 +116,7 @@ impl Site {
     pub fn check(&mut self, onset: &Onset, spared: &Spared) -> Checked {
         let hosts = Vec::from_iter(spared.hosts.iter().map(|host| &self.hosts[*host]));
         let osds = hosts.iter().flat_map(|host| host.osds.clone()).map(OsdId);
-        let osds = BTreeSet::from_iter(osds.filter(|osd| Some(*osd) != spared.except));
+        let osds = BTreeSet::from_iter(osds.filter(|osd| !spared.excused.contains(osd)));
         if let Some(Demotion { at, osd, to }) =
             self.watch.demotions_after(onset.at).find(|it| osds.contains(&it.osd))
         {

@@ -190,7 +190,7 @@ fn stretch(site: &mut Site, layout: Layout) -> Checked {
     }
     site.start_clients();
     let hosts = (0..site.hosts.len()).collect();
-    site.check(&onset, &Spared { hosts, except: None, pause_max: PAUSE_MAX })
+    site.check(&onset, &Spared { hosts, excused: Vec::new(), pause_max: PAUSE_MAX })
 }
 
 /// Adds [`RULE`] as `crushtool` would. The text form rounds the weights of small devices to 0.

@@ -178,9 +178,12 @@ impl Round<'_> {
         let leads = |room: &Room| {
             leader.is_some_and(|it| self.site.processes_of(&self.layout.hosts(*room)).contains(&it))
         };
-        let can_win = |room: &Room| leads(room) || !self.layout.hides_tiebreaker;
-        let preferred = self.layout.preferred.filter(can_win);
-        let favourite = sole_room.or(preferred).or(Room::BOTH.into_iter().find(leads));
+        let favourite = sole_room.or(match self.layout.preferred {
+            // It wins only if the leader moves there in time.
+            Some(room) if self.layout.hides_tiebreaker && !leads(&room) => None,
+            Some(room) => Some(room),
+            None => Room::BOTH.into_iter().find(leads),
+        });
         let incident = Incident { loss, onset, favourite, sole_room };
 
         let span = match loss {
@@ -263,7 +266,13 @@ impl Round<'_> {
             }
             Loss::Room(..) | Loss::Tiebreaker(_) | Loss::Link(_) => {}
         }
-        self.site.check(&incident.onset, &Spared { hosts, except: self.troubled, pause_max })
+
+        let mut excused = Vec::from_iter(self.troubled);
+        // Heartbeats resume one by one, so each room may miss an OSD of the other for the grace.
+        if matches!(incident.loss, Loss::Room(..)) && self.site.has_stretched_grace {
+            excused.extend(self.site.watch.demotions_after(incident.onset.at).map(|it| it.osd));
+        }
+        self.site.check(&incident.onset, &Spared { hosts, excused, pause_max })
     }
 
     /// Whether a PG may have no other complete copy in the room of `host`, and cannot get one.
