@@ -275,11 +275,17 @@ impl Link {
     pub fn is_ready(&self) -> bool {
         matches!(self.state, State::Ready | State::Legacy { ready: true })
     }
-    /// Whether a monitor's challenge is out and not answered.
+    /// Whether a monitor's challenge is out and not answered. Without cephx, a client's signature
+    /// stands for its proof, so that a monitor which holds proofs back is not the first to admit it.
     pub fn awaits_proof(&self) -> bool {
+        let is_client =
+            self.accepted && self.called.is_none() && self.peer_kind != Some(EntityKind::Mon);
+        let has_no_proof = matches!(self.state, State::Signature) && self.session_key.is_none();
         match &self.legacy {
             Some(legacy) => legacy.awaits_proof(),
-            None => matches!(self.exchange, Exchange::MonChallenged { .. }),
+            None => {
+                matches!(self.exchange, Exchange::MonChallenged { .. }) || is_client && has_no_proof
+            }
         }
     }
     /// From HELLO.
