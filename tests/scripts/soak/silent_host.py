@@ -14,8 +14,8 @@ from _guests import LIBRARIES, Guest, Pauses, create_image, start_writer, using_
 from _hosts import PORT, Kermes
 from _network import Network
 
-# The grace and one second, and as much again for a busy machine.
-PAUSE_MAX = 8
+# The grace and one second.
+PAUSE_MAX = 7
 # Without a fence, the grace is followed by the dead owner's watch of 30 s, and by one more request for its lock.
 UNFENCED_PAUSE_MAX = PAUSE_MAX + 30 + 6
 # Longer than the leader waits for a beacon.
@@ -27,7 +27,7 @@ GATEWAYS = NAMES[:2]
 NQN = "nqn.2026-01.io.kermes:silent"
 # The keep-alive timeouts of the NVMe-oF hosts, and their longest pauses. The last is Linux's default: a write that
 # was held up continues only with the host's next keep-alive, which comes after half the timeout.
-KEEP_ALIVES = {2: PAUSE_MAX, 5: PAUSE_MAX + 2}
+KEEP_ALIVES = {2: PAUSE_MAX, 5: PAUSE_MAX + 1.5}
 
 
 def start_nvme_hosts(hosts, scenarios):

@@ -28,7 +28,7 @@ from _rooms import (
 )
 
 # As in silent_host.py.
-HOST_PAUSE_MAX = 8
+HOST_PAUSE_MAX = 7
 ROOM_PAUSE_MAX = 10
 # Longer than the grace, and than the leader waits for a beacon.
 SHORT_SILENCE, LONG_SILENCE = 10, 25
@@ -63,10 +63,12 @@ class Trial:
         self.pauses.record(event, {name: guest for room in rooms for name, guest in self.guests[room].items()}, limit)
 
     def await_return(self, event, winner):
-        """The loser's guests have waited all the time."""
+        """The loser's guests have waited all the time, and those on librbd also wait for TCP's backoff."""
         self.hosts.await_health()
         self.record(event, [winner], ROOM_PAUSE_MAX)
-        self.record("the loser's guests go on", [OTHER[winner]], float("inf"))
+        for name, guest in self.guests[OTHER[winner]].items():
+            limit = float("inf") if name.startswith("librbd") else LONG_SILENCE + 2 * ROOM_PAUSE_MAX
+            self.pauses.record("the loser's guest goes on", {name: guest}, limit)
         assert self.sizes() == {(4, 2)}, self.sizes()
 
     def sizes(self, monitors=None):
