@@ -276,7 +276,7 @@ impl Link {
         matches!(self.state, State::Ready | State::Legacy { ready: true })
     }
     /// Whether a monitor's challenge is out and not answered. Without cephx, a client's signature
-    /// stands for its proof, so that a monitor which holds proofs back is not the first to admit it.
+    /// stands for its proof, so that a monitor without a leader is not the first to admit it.
     pub fn awaits_proof(&self) -> bool {
         let is_client =
             self.accepted && self.called.is_none() && self.peer_kind != Some(EntityKind::Mon);

@@ -239,8 +239,8 @@ impl Objecter {
         dead.into_iter().for_each(|conn| self.close(conn, m, fx));
     }
 
-    /// Replaces the sessions that have stalled, at a sign that an outage may have ended. TCP doubles
-    /// the time between its retransmissions, and would stay silent for long.
+    /// Replaces the sessions that have stalled, at a sign that an outage may have ended. TCP
+    /// doubles the time between its retransmissions, and would stay silent for long.
     pub fn review_sessions<H>(
         &mut self,
         now: Now,

@@ -337,8 +337,8 @@ impl Heartbeats {
         }
     }
 
-    /// An OSD that is down boots when its peers reply, which must not wait for TCP's backoff. It has
-    /// no data in flight that a new session would have to send again.
+    /// An OSD that is down boots when its peers reply, which must not wait for TCP's backoff. It
+    /// has no data in flight that a new session would have to send again.
     fn close_silent_sessions(
         &mut self,
         core: &mut Core,
