@@ -119,7 +119,7 @@ pub struct MountReport {
     pub records: u64,
     /// Bytes of those records.
     pub journal_bytes: u64,
-    /// Whether unfinished writes were cut off the journal's end.
+    /// Whether writes may have been cut off the journal's end.
     pub tail_cut: bool,
 }
 

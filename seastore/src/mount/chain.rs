@@ -595,8 +595,11 @@ impl Chain {
                     self.raise_doubt(head.sequence, error);
                     Bytes::new()
                 }
-                // The block is behind the journal's end, unless a readable record proves otherwise.
-                Err(_) => Bytes::new(),
+                // It may be free space, or all that is left to show a destroyed record.
+                Err(_) => {
+                    saw_later = true;
+                    Bytes::new()
+                }
             };
             at += blocks;
             for (place, bytes) in (start..).zip(bytes.as_chunks::<BLOCK_SIZE>().0) {

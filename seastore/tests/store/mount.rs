@@ -252,6 +252,9 @@ fn an_unreadable_block_in_free_space() {
     let mut damaged = world.disk.clone();
     damaged.blocks.remove(&headers[0]);
     assert!(matches!(mount(&damaged, end, false), Err(StoreError::JournalCorrupt { .. })));
+    // If that record is the unreadable one, the mount admits that it may lack some.
+    assert!(mount(&damaged, headers[1], false).unwrap().store.is_cut());
+    assert!(!mount(&world.disk, u32::MAX.into(), false).unwrap().store.is_cut());
 }
 
 #[test]
