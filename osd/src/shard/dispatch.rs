@@ -281,8 +281,11 @@ impl Parts {
             Body::Pull { object, base } if !push::on_pull(cx, from, object, *base) => return,
             Body::Info { info: Some(_), .. } => cx.pg.transfers_mut().note_holder(from),
             Body::Prepare { .. } | Body::Drop(_) if damage::declines(cx, &body) => return,
-            Body::Query => records::offer_to_primary(cx, from),
-            // The primary may have given up what it was pulling from here.
+            // With these the primary may have given up what it was pulling from here.
+            Body::Query => {
+                push::cancel_to_primary(cx);
+                records::offer_to_primary(cx, from);
+            }
             Body::Prepare { .. } | Body::Activate { .. } => push::cancel_to_primary(cx),
             _ => {}
         }
