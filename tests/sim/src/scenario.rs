@@ -2,6 +2,7 @@
 //! must become active+clean and every operation must complete (progress).
 
 mod episodes;
+mod idle_pool;
 mod permanent;
 
 use crate::check::monitors::{self, Epochs};
@@ -220,6 +221,7 @@ pub(crate) fn heal(
     while !(clean(report) && done(history)) && cluster.world.now() < patience {
         cluster.world.run_for(Duration::from_millis(500));
         cluster.replace(report, 1);
+        idle_pool::recreate_lost_pg(cluster, report);
         cluster.restart_some(1);
         if cluster.world.now() > healed + HEAL_PATIENCE / 3 {
             report.borrow_mut().end_frequent_scrubs();

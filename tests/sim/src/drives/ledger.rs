@@ -110,7 +110,7 @@ impl Ledger {
         if harm.until == Instant::NEVER {
             self.lasting.add(1 << osd, address);
             self.harmed_at = now;
-            match address.filter(|at| at.object < self.missed.len()) {
+            match address.filter(|at| at.object < self.missed.len() && at.block < BLOCKS_MAX) {
                 Some(at) => self.count_blocks(at.object, at.block..at.block + 1),
                 None => (0..self.missed.len()).for_each(|object| self.count(object)),
             }

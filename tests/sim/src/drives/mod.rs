@@ -17,7 +17,7 @@ mod model;
 mod oracle;
 mod rescue;
 mod small;
-mod status;
+pub(crate) mod status;
 
 use crate::check::monitors::have_snapshots_to_trim;
 use crate::check::stores;

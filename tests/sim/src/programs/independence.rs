@@ -14,7 +14,7 @@ use std::time::Duration;
 use types::ObjectLocator;
 
 const NAMESPACE: &str = "independence";
-const IDLE_POOL: &str = "idle";
+pub const IDLE_POOL: &str = "idle";
 /// More replicas than any world with programs has OSDs.
 const TOO_MANY: u32 = 10;
 const SOURCE: &str = "source";

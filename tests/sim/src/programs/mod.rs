@@ -37,6 +37,7 @@ use crate::disk::Disk;
 use crate::plan::{Plan, Program};
 use crate::workload::{Habits, SharedHistory};
 use host::{Host, HostNode};
+pub(crate) use independence::IDLE_POOL;
 use objecter::Failure;
 use std::rc::Rc;
 use types::errno::{EIO, ENOSPC};
