@@ -30,8 +30,17 @@ pub const LARGE_VALUE_BYTES_MAX: usize = 128 << 20;
 /// The longest value that is stored in a page, in bytes, and the longest that releases up to 0.2.0 store at all. With
 /// its key it fits in the smallest segment. A longer one is a *large value*, which is stored as data blocks.
 pub const VALUE_BYTES_MAX: usize = 512 << 10;
-/// Bytes of the superblock that mean something; the rest of its block is zero.
+/// Bytes of the superblock that mean something; the rest of its block is zero, but for
+/// [`SIGNATURE`].
 const SUPERBLOCK_BYTES: usize = 128;
+/// These bytes of the superblock are a protective MBR, by which other programs see that the disk is
+/// in use.
+///
+/// No GPT goes with it, because firmware would write the missing second copy of that over our data.
+pub const SIGNATURE: std::ops::Range<usize> = 446..512;
+/// Its only entry: the type 0xEE, from sector 1 to the end. The kernel makes no partition of it.
+const WHOLE_DISK: [u8; 16] =
+    [0, 0, 2, 0, 0xee, 0xff, 0xff, 0xff, 1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff];
 const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 /// The segments of a new store begin at multiples of this, which is the largest unit in which QLC drives map their flash.
@@ -459,6 +468,8 @@ impl Superblock {
         let mut block = aligned_buf(BLOCK_SIZE);
         block.extend_from_slice(&b);
         block.resize(BLOCK_SIZE, 0);
+        block[SIGNATURE][..WHOLE_DISK.len()].copy_from_slice(&WHOLE_DISK);
+        block[SIGNATURE.end - 2..SIGNATURE.end].copy_from_slice(&[0x55, 0xaa]);
         block.freeze()
     }
 

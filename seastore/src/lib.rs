@@ -78,7 +78,7 @@ pub use event::{
     ReadError, ReadStart, StatFs, StoreEffect, StoreError, StoreEvent, SubmitError, Undecodable,
 };
 pub use format::{
-    MkfsError, MkfsParams, ProbeError, Superblock, mkfs_plan, probe, superblock_offsets,
+    MkfsError, MkfsParams, ProbeError, SIGNATURE, Superblock, mkfs_plan, probe, superblock_offsets,
     zoned_superblock_offsets,
 };
 pub use lost_page::{HashPosition, LostPage};

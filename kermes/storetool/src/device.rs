@@ -3,7 +3,7 @@
 use anyhow::{Context, bail, ensure};
 use runtime::device::{Device, OpenError};
 use runtime::signatures::{self, Signature};
-use seastore::{ProbeError, Superblock};
+use seastore::{ProbeError, SIGNATURE, Superblock};
 use std::path::Path;
 use std::time::{Duration, Instant};
 use types::Fsid;
@@ -115,6 +115,13 @@ pub(super) fn write_superblock(device: &Device, sb: &Superblock) -> anyhow::Resu
     })
 }
 
+/// Whether a block has nothing behind its boot code but the store's signature, which 0.6.0 did not
+/// write.
+fn has_own_end(block: &[u8], sb: &Superblock) -> bool {
+    let end = &block[BOOT_CODE_BYTES..];
+    *end == sb.encode()[BOOT_CODE_BYTES..] || types::is_zero(end)
+}
+
 /// The copies of the superblock that are not as the store wrote them: where, and what is wrong.
 fn damaged_copies(device: &Device, sb: &Superblock) -> Vec<(u64, anyhow::Error)> {
     let mut damaged = Vec::new();
@@ -129,7 +136,7 @@ fn damaged_copies(device: &Device, sb: &Superblock) -> Vec<(u64, anyhow::Error)>
         match Superblock::decode(&block) {
             Err(why) => damaged.push((offset, why.into())),
             // Partitioning tools keep the first bytes as boot code, and the superblock with them.
-            Ok(_) if block[BOOT_CODE_BYTES..] != sb.encode()[BOOT_CODE_BYTES..] => {
+            Ok(_) if !has_own_end(&block, sb) => {
                 damaged.push((offset, ProbeError::Foreign.into()));
             }
             Ok(_) => {}
@@ -151,15 +158,20 @@ pub fn check_not_reused(device: &Device, sb: &Superblock) -> anyhow::Result<()> 
         return Ok(());
     }
     let osd = sb.osd;
-    let found = signatures::find(device).with_context(|| {
+    let mut found = signatures::find(device).with_context(|| {
         format!("a superblock of osd.{osd} is damaged, and the device cannot be examined; {HOW}")
     })?;
+    // That is the store's own. With a GPT, the library finds that too.
+    found.retain(|signature| signature.kind != "PMBR");
     if !found.is_empty() {
         let found: Vec<_> = found.iter().map(Signature::to_string).collect();
         bail!("the device was osd.{osd} and now holds {}; {HOW}", found.join(" and "));
     }
     let first = read_block(device, 0).context("cannot read the superblock")?;
-    let differing = first.iter().zip(sb.encode()).filter(|(found, own)| **found != *own).count();
+    let own = sb.encode();
+    let differs =
+        |at: &usize| first[*at] != own[*at] && (first[*at] != 0 || !SIGNATURE.contains(at));
+    let differing = (0..BLOCK_SIZE).filter(differs).count();
     ensure!(
         Superblock::decode(&first).is_ok() || differing <= ROTTEN_BYTES_MAX,
         "the first superblock of osd.{osd} has been wiped or overwritten; {HOW}"
@@ -227,6 +239,23 @@ pub(super) mod tests {
             let file = File::options().write(true).open(self.0.path().join(name)).unwrap();
             file.write_all_at(bytes, offset).unwrap();
         }
+    }
+
+    #[test]
+    fn other_programs_see_a_store_and_one_of_0_6_0_gets_the_signature() {
+        let scratch = Scratch::new("signature");
+        scratch.store("disk", 1);
+        let (device, sb) = open_store(&scratch.0.path().join("disk"), None).unwrap();
+        let kinds =
+            || Vec::from_iter(signatures::find(&device).unwrap().into_iter().map(|it| it.kind));
+        assert_eq!(kinds(), ["PMBR"]);
+
+        for offset in sb.offsets() {
+            scratch.overwrite("disk", offset + SIGNATURE.start as u64, &vec![0; SIGNATURE.len()]);
+        }
+        assert!(kinds().is_empty() && damaged_copies(&device, &sb).is_empty());
+        crate::upgrade::prepare_for_writing(&device, sb).unwrap();
+        assert_eq!(kinds(), ["PMBR"]);
     }
 
     #[test]

@@ -41,8 +41,9 @@ pub fn upgrade_store(
         let block = read_block(device, offset).with_context(failed)?;
         // Anything but another superblock of this store is not ours to overwrite here. Besides an older
         // format, that may be what a crash left of a step of resharding.
+        let lacks_signature = new.zones.is_none() && types::is_zero(&block[seastore::SIGNATURE]);
         if Superblock::decode(&block)
-            .is_ok_and(|old| old != new && old.store_uuid == new.store_uuid)
+            .is_ok_and(|old| (old != new || lacks_signature) && old.store_uuid == new.store_uuid)
         {
             write_copy(device, offset, &new).with_context(failed)?;
         }

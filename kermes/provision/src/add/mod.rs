@@ -30,7 +30,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 /// Create and start an OSD on each of these disks.
 ///
 /// A disk must be blank. If one has anything on it, the command names it and changes nothing. To make a used
-/// disk blank, run `wipefs --all DEVICE && sgdisk --zap-all DEVICE`; `wipefs` alone does not see an OSD.
+/// disk blank, run `wipefs --all DEVICE && sgdisk --zap-all DEVICE`; `wipefs` alone leaves an OSD
+/// as it is.
 ///
 /// A disk that holds an OSD of this cluster is started as it is, so this also takes in a disk from another host.
 ///
