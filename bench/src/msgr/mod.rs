@@ -193,12 +193,11 @@ fn resources(
     rdma: Option<RdmaConfig>,
     cpu_latency: Option<CpuLatency>,
 ) -> Resources<()> {
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     let core = port.core().0 as usize;
     Resources {
         listeners,
         device: None,
-        cpu: cpu_first.map(|first| (first + core) % cpus),
+        cpu: cpu_first.map(|first| first.saturating_add(core)),
         port,
         rdma,
         cpu_latency,

@@ -318,8 +318,8 @@ pub fn own_ticket(key: &CryptoKey, global_id: u64, now: types::UTime) -> messeng
     use rand_chacha::{ChaCha12Rng, rand_core::SeedableRng};
     let name = AuthName::new(EntityKind::Client, "bench");
     let expires = now + std::time::Duration::from_secs(24 * 3600);
-    let caps = PeerCaps { allow_all: true, text: String::new() };
-    let ticket = AuthTicket { name, global_id, created: now, expires, caps, flags: 0 };
+    let caps = PeerCaps { allow_all: true, text: String::new(), edition: 0 };
+    let ticket = AuthTicket { name, global_id, created: now, expires, caps };
     let session_key = CryptoKey::new(now, *b"benches' own key");
     let blob = TicketInfo { ticket, session_key }.seal(
         wire::SECRET_ID,

@@ -306,8 +306,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
             pids: args.pids.clone(),
             gate: gate.clone(),
         };
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        let cpu = args.cores.cpu_first.map(|first| (first + core) % cpus);
+        let cpu = args.cores.cpu_first.map(|first| first.saturating_add(core));
         let (stopper, verbose) = (stopper.clone(), args.connect.verbose);
         let cpu_latency = cpu_latency.clone();
         let rdma = args.transport.config(&args.connect, &config)?;
@@ -316,11 +315,7 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         // `None`: another core has failed, a signal came, or this one is not reported.
         let body = move || -> anyhow::Result<Option<Outcome>> {
             let verdict = Verdict::default();
-            let log = Box::new(move |_, level, text: &str| {
-                if verbose || level != LogLevel::Debug {
-                    super::say(level, text);
-                }
-            });
+            let log = client_log(verbose);
             let resources = Resources {
                 listeners: Vec::new(),
                 device: None,
@@ -347,6 +342,14 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
     let started = gate.open_when_complete(&threads, hosts, &stopper);
     let outcome = super::join_cores(threads, Outcome::add);
     started.and(outcome.with_context(|| format!("pool {}", args.pool)))
+}
+
+fn client_log(verbose: bool) -> runtime::LogSink {
+    Box::new(move |_, level, text| {
+        if verbose || level != LogLevel::Debug {
+            super::say(level, text);
+        }
+    })
 }
 
 #[cfg(test)]

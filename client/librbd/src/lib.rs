@@ -29,3 +29,12 @@ mod rados;
 /// For this library's own memory; the program keeps its `malloc`.
 #[global_allocator]
 static ALLOCATOR: runtime::allocator::Allocator = runtime::allocator::Allocator;
+
+extern "C" fn on_load() {
+    runtime::allocator::use_small_arenas();
+}
+
+// SAFETY: the loader calls each entry of this section once, and the function only sets an option.
+#[unsafe(link_section = ".init_array")]
+#[used]
+static ON_LOAD: extern "C" fn() = on_load;

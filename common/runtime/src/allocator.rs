@@ -13,6 +13,13 @@ use types::time::Instant;
 /// Longer than the allocator's own delay, which is one second.
 const PERIOD: Duration = Duration::from_secs(2);
 
+/// Has the allocator map 32 MiB at a time instead of 1 GiB, all of which a program that locks its
+/// memory would keep resident. Call it before the first allocation.
+pub fn use_small_arenas() {
+    const ARENA_KIB: std::ffi::c_long = 32 << 10;
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_reserve, ARENA_KIB);
+}
+
 /// Of one thread.
 pub(crate) struct GiveBack {
     next: Instant,

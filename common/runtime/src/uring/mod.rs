@@ -184,6 +184,12 @@ fn run_on<N: Node>(
 
 /// Binds the calling thread to one CPU.
 pub fn pin(cpu: usize) -> io::Result<()> {
+    let refused =
+        |why: io::Error| io::Error::new(why.kind(), format!("CPU {cpu} cannot be used: {why}"));
+    if cpu >= libc::CPU_SETSIZE as usize {
+        return Err(refused(io::Error::from_raw_os_error(libc::EINVAL)));
+    }
+
     // SAFETY: `cpu_set_t` is an array of bits, for which zero is the empty set. `CPU_SET` panics if the index is out of
     // range, and the kernel reads only the size that it is given.
     let set = unsafe {
@@ -191,7 +197,7 @@ pub fn pin(cpu: usize) -> io::Result<()> {
         libc::CPU_SET(cpu, &mut set);
         libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &set)
     };
-    if set == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+    if set == 0 { Ok(()) } else { Err(refused(io::Error::last_os_error())) }
 }
 
 /// The driver's state for one core. `H` is the type of the messages between cores.
@@ -477,7 +483,7 @@ impl<H> Core<H> {
                 let entry = opcode::Timeout::new(&raw const *time).build();
                 self.submit(Op::Timeout { _time: time }, entry);
             }
-            let result = wait::sleep(&mut self.uring, 1 + quiet_sends);
+            let result = wait::sleep(&mut self.uring, 1 + quiet_sends, self.slab.awaited());
             self.port.awake();
             result
         };

@@ -127,11 +127,21 @@ impl SendBatch {
 pub struct Slab {
     slots: Vec<Op>,
     free: Vec<u32>,
+    /// How many of the operations are requests to the device.
+    at_device: usize,
+}
+
+impl Op {
+    #[inline]
+    fn is_for_device(&self) -> bool {
+        matches!(self, Self::Read { .. } | Self::Write { .. } | Self::Flush { .. })
+    }
 }
 
 impl Slab {
     #[inline]
     pub fn insert(&mut self, op: Op) -> u64 {
+        self.at_device += usize::from(op.is_for_device());
         match self.free.pop() {
             Some(index) => {
                 self.slots[index as usize] = op;
@@ -147,7 +157,13 @@ impl Slab {
     #[inline]
     pub fn remove(&mut self, key: u64) -> Op {
         self.free.push(key as u32);
-        std::mem::replace(&mut self.slots[key as usize], Op::Shared)
+        let op = std::mem::replace(&mut self.slots[key as usize], Op::Shared);
+        self.at_device -= usize::from(op.is_for_device());
+        op
+    }
+
+    pub(super) fn awaited(&self) -> super::wait::Awaited {
+        if self.at_device > 0 { super::wait::Awaited::Device } else { super::wait::Awaited::Other }
     }
 
     /// Starts loading the data of a completed read into the CPU's cache.
@@ -170,6 +186,17 @@ impl Slab {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::uring::wait::Awaited;
+
+    #[test]
+    fn only_a_request_to_the_device_makes_a_sleep_count_as_iowait() {
+        let mut slab = Slab::default();
+        slab.insert(Op::Wake);
+        let flush = slab.insert(Op::Flush { io: IoId(1) });
+        assert_eq!(slab.awaited(), Awaited::Device);
+        slab.remove(flush);
+        assert_eq!(slab.awaited(), Awaited::Other);
+    }
 
     #[test]
     fn what_lies_together_is_one_vector() {

@@ -1,9 +1,17 @@
 //! Sleeping in a ring whose completions are deferred until its thread enters the kernel.
 
-use io_uring::IoUring;
+use io_uring::{EnterFlags, IoUring};
 use std::io;
 
-const ENTER_GETEVENTS: u32 = 1;
+const ENTER_GETEVENTS: u32 = EnterFlags::GETEVENTS.bits();
+
+/// What a sleeping thread waits for. The kernel counts any pending request as I/O unless it is
+/// told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Awaited {
+    Device,
+    Other,
+}
 
 /// Submits the queued entries and posts the completions that are ready, without sleeping.
 pub(super) fn poll(uring: &mut IoUring) -> io::Result<()> {
@@ -18,8 +26,13 @@ pub(super) fn poll(uring: &mut IoUring) -> io::Result<()> {
 ///
 /// After a sleep, recent kernels post only as many completions as the caller waited for. The first one would get a turn
 /// of its own, with its own send and its own notification of the device, so the others are fetched at once.
-pub(super) fn sleep(uring: &mut IoUring, count: usize) -> io::Result<()> {
-    uring.submit_and_wait(count)?;
+pub(super) fn sleep(uring: &mut IoUring, count: usize, awaited: Awaited) -> io::Result<()> {
+    let is_idle = awaited == Awaited::Other && uring.params().is_feature_no_iowait();
+    let flags = ENTER_GETEVENTS | if is_idle { EnterFlags::NO_IOWAIT.bits() } else { 0 };
+    let to_submit = uring.submission().len() as u32;
+    // SAFETY: no argument pointer is passed.
+    unsafe { uring.submitter().enter::<libc::sigset_t>(to_submit, count as u32, flags, None) }?;
+
     if uring.submission().taskrun() && uring.completion().len() < super::TURN_COMPLETIONS {
         poll(uring)?;
     }
@@ -47,7 +60,7 @@ mod tests {
             writer.write_all(b"x").unwrap();
             writer
         });
-        sleep(uring, 1).unwrap();
+        sleep(uring, 1, Awaited::Other).unwrap();
         let posted = uring.completion().count();
         waker.join().unwrap();
         poll(uring).unwrap();

@@ -123,12 +123,11 @@ pub fn run_cores(
             runtime::reportln!("no admin socket and no metrics: {e:#}");
         }
     })?;
-    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     let (ended_tx, mut ended) = tokio::sync::mpsc::unbounded_channel();
     for (config, port) in configs.into_iter().zip(ports) {
         let core = port.core();
         let name = format!("osd.{}/{}", config.superblock.osd, core.0);
-        let cpu = args.cpu_first.map(|first| (first + core.0 as usize) % cpus);
+        let cpu = args.cpu_first.map(|first| first.saturating_add(core.0.into()));
         let device = device.try_clone()?;
         let mut listeners = Vec::new();
         for network in &networks {
