@@ -110,6 +110,13 @@ impl LocalCluster {
         self.0.borrow_mut().node.use_address(address);
     }
 
+    /// See [`ClientNode::reconnect`].
+    pub fn reconnect(&self) {
+        let state = &mut *self.0.borrow_mut();
+        state.node.reconnect(state.clock.now(), &mut state.effects);
+        state.wake_driver();
+    }
+
     /// Sends `data` without a copy while the result lives. The kernel may read it until the OSD has replied, so it must
     /// keep its contents until its writes are complete.
     ///

@@ -394,7 +394,7 @@ impl ClientNode {
         self.messenger.set_nonce(address.0);
     }
 
-    /// Call it when the network is known to work again after a long silence. TCP doubles the time
+    /// Call it when the network may work although a connection is silent. TCP doubles the time
     /// between its retransmissions, so an old connection may stay silent for as long again.
     pub fn reconnect<H>(&mut self, now: Now, fx: &mut Fx<H>) {
         self.mon.hunt_again(now, &mut self.messenger, fx);

@@ -118,6 +118,13 @@ impl<C: Cluster> Disk<C> {
         self.with_header(|image| Rc::new(self.with_own_client(image))).await
     }
 
+    /// Refuses a clone that librbd encrypts with a key of its own. A copy of its bytes would mix
+    /// two keys, and could not be decrypted.
+    pub async fn check_copyable(&self) -> Result<(), IoError> {
+        crate::support::check_copyable(&*self.image().await?, async |len| self.read(0, len).await)
+            .await
+    }
+
     /// The current size in bytes.
     pub fn size(&self) -> impl Future<Output = Result<u64, IoError>> {
         self.with_header(|image| image.size)
@@ -168,6 +175,11 @@ impl<C: Cluster> Disk<C> {
     /// The size of a data object.
     pub fn object_bytes(&self) -> u64 {
         self.open.0.header.cached()[0].object_bytes()
+    }
+
+    /// The client through which it is open.
+    pub fn cluster(&self) -> &C {
+        &self.cluster
     }
 
     /// Whether it was opened at a snapshot or only for reading. Changes then fail with

@@ -46,3 +46,10 @@ pub fn memory_file(size_bytes: u64) -> io::Result<File> {
     file.set_len(size_bytes)?;
     Ok(file)
 }
+
+/// Whether the peer of a socket has closed it or will send no more, even if bytes are still unread.
+pub fn has_hung_up(socket: std::os::fd::BorrowedFd<'_>) -> bool {
+    let mut entry = libc::pollfd { fd: socket.as_raw_fd(), events: libc::POLLRDHUP, revents: 0 };
+    // SAFETY: the call gets one entry, which it only uses until it returns.
+    unsafe { libc::poll(&raw mut entry, 1, 0) > 0 }
+}

@@ -93,6 +93,11 @@ impl Borrower {
             },
             // Writes are durable when they complete, and an image that is lent is not lost.
             Command::Flush => loan().map(|_| Bytes::new()),
+            // The owner has some of this thread's requests.
+            Command::Reconnect => {
+                disk.cluster().reconnect();
+                None
+            }
             _ => None,
         })
     }

@@ -30,6 +30,8 @@ pub enum Command {
         offset: u64,
         len: u64,
     },
+    /// Sends the requests in flight again, on new connections. Each still runs only once.
+    Reconnect,
 }
 
 impl Command {
@@ -42,6 +44,7 @@ impl Command {
             Self::Discard { offset, len } => disk.discard(offset, len).await?,
             Self::Trim { offset, len } => disk.trim(offset, len).await?,
             Self::WriteZeros { offset, len } => disk.write_zeros(offset, len).await?,
+            Self::Reconnect => disk.cluster().reconnect(),
         }
         Ok(Bytes::new())
     }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use threads::Threads;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::AsyncWrite;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinHandle;
@@ -223,25 +223,27 @@ struct Connections<'a> {
     threads: &'a Threads,
     /// Each connection has a reference to the counter of its thread.
     counters: Vec<Arc<()>>,
+    order: nbd::Order,
 }
 
 impl<'a> Connections<'a> {
     fn new(threads: &'a Threads) -> Self {
-        Self { threads, counters: (0..threads.count()).map(|_| Arc::new(())).collect() }
+        let counters = (0..threads.count()).map(|_| Arc::new(())).collect();
+        Self { threads, counters, order: nbd::Order::default() }
     }
 
     /// Serves a connection on the first of the threads that have the fewest. `register` runs on that thread.
-    fn serve<R: AsyncRead + Unpin + 'static, W: AsyncWrite + Unpin + 'static>(
+    fn serve<R: nbd::Incoming + 'static, W: AsyncWrite + Unpin + 'static>(
         &self,
         register: impl FnOnce() -> std::io::Result<(R, W)> + Send + 'static,
     ) {
         let count = |index: &usize| Arc::strong_count(&self.counters[*index]);
         let index = (0..self.counters.len()).min_by_key(count).unwrap_or(0);
-        let counter = self.counters[index].clone();
+        let (counter, order) = (self.counters[index].clone(), self.order.clone());
         self.threads.spawn(index, async move |export| {
             let served = async {
                 let (read, write) = register()?;
-                nbd::serve(read, write, export).await
+                nbd::serve(read, write, export, &order).await
             };
             if let Err(e) = served.await {
                 runtime::reportln!("kermes: a client of the block device: {e:#}");

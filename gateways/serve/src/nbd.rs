@@ -1,18 +1,24 @@
 //! The NBD protocol, "fixed newstyle" with structured replies and block status (doc/proto.md of the NBD project).
 
 mod context;
+mod order;
 mod reply;
+
+pub use order::Order;
 
 use crate::command::Command;
 use crate::export::Export;
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
 use context::{ALLOCATION, ALLOCATION_ID, Query, take_string};
+use order::{Connection, Doubt, Link, Place};
 use rbd::io::IoError;
 use reply::Reply;
-use std::sync::Arc;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use types::node::BLOCK_SIZE;
 
 /// The most that one request may read or write.
@@ -25,6 +31,9 @@ const BLOCK_STATUS_BYTES: u32 = 4 << 20;
 
 /// One system call moves the requests or the replies of a queue of 32 blocks of 4 KiB.
 const BUFFER_BYTES: usize = 160 << 10;
+
+/// How long a change that is in doubt waits for the end of its connection, which follows its data.
+const SETTLING: Duration = Duration::from_millis(200);
 
 const MAGIC: u64 = u64::from_be_bytes(*b"NBDMAGIC");
 const OPTION_MAGIC: u64 = u64::from_be_bytes(*b"IHAVEOPT");
@@ -97,12 +106,37 @@ impl Export {
     }
 }
 
+/// The half of a socket from which requests are read.
+pub trait Incoming: AsyncRead + Unpin {
+    const LINK: Link;
+
+    fn socket(&self) -> BorrowedFd<'_>;
+}
+
+impl Incoming for tokio::net::tcp::OwnedReadHalf {
+    const LINK: Link = Link::Remote;
+
+    fn socket(&self) -> BorrowedFd<'_> {
+        self.as_ref().as_fd()
+    }
+}
+
+impl Incoming for tokio::net::unix::OwnedReadHalf {
+    const LINK: Link = Link::Local;
+
+    fn socket(&self) -> BorrowedFd<'_> {
+        self.as_ref().as_fd()
+    }
+}
+
 /// Serves one client until it leaves.
-pub async fn serve(
-    read: impl AsyncRead + Unpin,
+pub async fn serve<R: Incoming>(
+    read: R,
     mut write: impl AsyncWrite + Unpin + 'static,
     export: Export,
+    order: &Order,
 ) -> Result<()> {
+    let connection = order.connect(R::LINK, Instant::now());
     let mut read = BufReader::with_capacity(BUFFER_BYTES, read);
     let Some(extensions) = negotiate(&mut read, &mut write, &export).await? else { return Ok(()) };
     let (replies, mut to_write) = mpsc::unbounded_channel::<Queued>();
@@ -121,7 +155,10 @@ pub async fn serve(
         }
         write.shutdown().await
     });
-    let result = transmit(&mut read, &export, extensions, &replies).await;
+    let room = Arc::new(Semaphore::new(PAGES_MAX as usize));
+    let requests = Arc::downgrade(&room);
+    let result = transmit(&mut read, &export, extensions, connection, room, &replies).await;
+    tokio::task::spawn_local(hasten(export, requests));
     // What is under way has a sender of its own, so that all is answered first.
     drop(replies);
     let written = writer.await?;
@@ -262,6 +299,16 @@ struct Request {
     len: u32,
 }
 
+impl Request {
+    fn is_change(&self) -> bool {
+        matches!(self.command, command::WRITE | command::TRIM | command::WRITE_ZEROES)
+    }
+
+    fn bytes(&self) -> std::ops::Range<u64> {
+        self.offset..self.offset.saturating_add(self.len.into())
+    }
+}
+
 /// A reply that waits to be written.
 struct Queued {
     reply: Reply,
@@ -270,14 +317,25 @@ struct Queued {
     _pages: OwnedSemaphorePermit,
 }
 
-/// Takes requests, and runs them side by side.
+/// Gives the `requests` that outlast their connection another way to the OSDs. Their repeats wait
+/// for them, and Linux fails the disk if those time out too.
+async fn hasten(export: Export, requests: Weak<Semaphore>) {
+    tokio::time::sleep(2 * SETTLING).await;
+    if requests.strong_count() > 0 {
+        _ = export.run(Command::Reconnect).await;
+    }
+}
+
+/// Takes requests, and runs them side by side. Each has a part of `room` until its reply is sent.
 async fn transmit(
-    read: &mut (impl AsyncRead + Unpin),
+    read: &mut BufReader<impl Incoming>,
     export: &Export,
     extensions: Extensions,
+    mut connection: Connection,
+    room: Arc<Semaphore>,
     replies: &mpsc::UnboundedSender<Queued>,
 ) -> Result<()> {
-    let room = Arc::new(Semaphore::new(PAGES_MAX as usize));
+    let has_disconnected = watch::Sender::new(false);
     loop {
         match read.read_u32().await {
             Ok(REQUEST_MAGIC) => {}
@@ -304,7 +362,10 @@ async fn transmit(
         let taken = room.clone().acquire_many_owned(payload.div_ceil(PAGE) + 1);
         let taken = taken.await.expect("it is never closed");
         let data = match request.command {
-            command::DISCONNECT => return Ok(()),
+            command::DISCONNECT => {
+                has_disconnected.send_replace(true);
+                return Ok(());
+            }
             command::WRITE => {
                 let mut data = BytesMut::zeroed(request.len as usize);
                 read.read_exact(&mut data).await?;
@@ -312,14 +373,24 @@ async fn transmit(
             }
             _ => Bytes::new(),
         };
+        let has_hung_up = || runtime::unix::has_hung_up(read.get_ref().socket());
+        let change = request.is_change().then(|| {
+            let place = connection.begin(request.bytes(), Instant::now(), has_hung_up);
+            let end = (place.doubt != Doubt::None).then(|| has_disconnected.subscribe());
+            (place, end)
+        });
+
         let (export, replies) = (export.clone(), replies.clone());
         // A task of its own ends also when the client has left, as a write must.
         tokio::task::spawn_local(async move {
-            let reply = match request.command {
-                command::BLOCK_STATUS if extensions.has_block_status => {
+            let reply = match (request.command, change) {
+                (_, Some((place, end))) => {
+                    Reply::simple(&request, run_change(&export, &request, data, place, end).await)
+                }
+                (command::BLOCK_STATUS, _) if extensions.has_block_status => {
                     Box::pin(block_status(&export, &request)).await
                 }
-                command::READ if extensions.has_structured_replies => {
+                (command::READ, _) if extensions.has_structured_replies => {
                     Reply::structured_read(&request, run(&export, &request, data).await)
                 }
                 _ => Reply::simple(&request, run(&export, &request, data).await),
@@ -329,9 +400,28 @@ async fn transmit(
     }
 }
 
+/// Runs a change in its place, unless its client has given it up. One that is in doubt has
+/// `has_disconnected`, which ends with its connection, and is true if the client has said goodbye.
+async fn run_change(
+    export: &Export,
+    request: &Request,
+    data: Bytes,
+    mut place: Place,
+    has_disconnected: Option<watch::Receiver<bool>>,
+) -> Result<Bytes, IoError> {
+    if let Some(mut has_disconnected) = has_disconnected {
+        let end = tokio::time::timeout(SETTLING, has_disconnected.wait_for(|has| *has)).await;
+        if !end.map_or(place.doubt == Doubt::Late, |end| end.is_ok()) {
+            return Err(IoError::Abandoned);
+        }
+    }
+
+    place.reached().await;
+    run(export, request, data).await
+}
+
 async fn block_status(export: &Export, request: &Request) -> Reply {
-    let range = request.offset..request.offset.saturating_add(request.len.into());
-    match export.extents(range).await {
+    match export.extents(request.bytes()).await {
         Ok(extents) if request.flags & command::REQ_ONE != 0 => {
             Reply::block_status(request, &extents[..1])
         }

@@ -32,6 +32,8 @@ use vmm_sys_util::sock_ctrl_msg::ScmSocket;
 
 /// The limit of memory regions that KVM has.
 const REGIONS_MAX: u64 = 509;
+/// It is beyond the end of a block device's configuration.
+const MMIO_CONFIG: u32 = 0x100;
 const UNSUPPORTED: Error = Error::InvalidOperation("not supported");
 
 /// Serves a monitor until it disconnects.
@@ -199,6 +201,9 @@ impl VhostUserBackendReqHandlerMut for Device {
     /// Fields that are not known are zeros.
     fn get_config(&mut self, offset: u32, size: u32, _: VhostUserConfigFlags) -> Result<Vec<u8>> {
         let config = device::configuration(self.ask(Event::Size)?, self.rings.len() as u16);
+        // cloud-hypervisor before 51 names the place that the configuration has among virtio-mmio's
+        // registers.
+        let offset = offset.checked_sub(MMIO_CONFIG).unwrap_or(offset);
         let known = config.into_iter().chain(std::iter::repeat(0));
         Ok(known.skip(offset as usize).take(size as usize).collect())
     }

@@ -13,17 +13,19 @@ use vm_memory::{GuestMemoryLoadGuard, GuestMemoryMmap};
 pub type Chain = DescriptorChain<GuestMemoryLoadGuard<GuestMemoryMmap>>;
 
 pub const SECTOR: u64 = 512;
-/// The most data that one request has: segments of this many bytes. With header and outcome they fill a ring of 128,
-/// the usual length.
+/// The most data that one request should have: segments of this many bytes. With header and outcome
+/// they fill a ring of 128, the usual length.
 pub const SEGMENT_BYTES_MAX: u32 = 256 << 10;
 pub const SEGMENTS_MAX: u32 = 126;
-const PAYLOAD_MAX: usize = SEGMENT_BYTES_MAX as usize * SEGMENTS_MAX as usize;
+/// A larger request is served in parts of this size. UEFI ignores the limits, and reads a whole
+/// file at once.
+const PART_MAX: usize = SEGMENT_BYTES_MAX as usize * SEGMENTS_MAX as usize;
 /// The most that is discarded or zeroed at once: with objects of 4 MiB, 256 requests that go out together.
 pub const DISCARD_MAX: u64 = 1 << 30;
 /// Payloads that one thread has in flight for one machine.
 const PAGE: usize = 4096;
 const PAGES_MAX: usize = (64 << 20) / PAGE;
-const _: () = assert!(PAYLOAD_MAX <= PAGES_MAX * PAGE);
+const _: () = assert!(PART_MAX <= PAGES_MAX * PAGE);
 
 /// What a guest hears of an error.
 #[derive(Debug, PartialEq, Eq)]
@@ -122,14 +124,19 @@ impl Target {
     async fn work(&self, request: &mut Reader<'_>, room: &mut Writer<'_>) -> Result<(), Refusal> {
         match parse(request, room.available_bytes())? {
             Work::Read { offset, len } => {
-                let _taken = self.take_pages(len).await;
-                room.write_all(&self.export.run(Command::Read { offset, len: len as u64 }).await?)?;
+                for (offset, len) in parts(offset, len) {
+                    let _taken = self.take_pages(len).await;
+                    let read = Command::Read { offset, len: len as u64 };
+                    room.write_all(&self.export.run(read).await?)?;
+                }
             }
             Work::Write { offset, len } => {
-                let _taken = self.take_pages(len).await;
-                let mut data = vec![0; len];
-                request.read_exact(&mut data)?;
-                self.export.run(Command::Write { offset, data: data.into() }).await?;
+                for (offset, len) in parts(offset, len) {
+                    let _taken = self.take_pages(len).await;
+                    let mut data = vec![0; len];
+                    request.read_exact(&mut data)?;
+                    self.export.run(Command::Write { offset, data: data.into() }).await?;
+                }
             }
             Work::Flush => _ = self.export.run(Command::Flush).await?,
             Work::Name => {
@@ -166,13 +173,19 @@ impl Target {
     }
 }
 
+/// The offset and the length of each part of a request.
+fn parts(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize)> {
+    let part = move |done: usize| (offset.saturating_add(done as u64), PART_MAX.min(len - done));
+    (0..len).step_by(PART_MAX).map(part)
+}
+
 /// Reads the header, and what a discard names. `room`: bytes for the answer.
 fn parse(request: &mut Reader<'_>, room: usize) -> Result<Work, Refusal> {
     let [kind, _priority]: [u32; 2] = [u32_le(request)?, u32_le(request)?];
     let offset = bytes(u64_le(request)?)?;
     let data = |len: usize| match len {
         0 => Err(Refusal::Malformed),
-        len if !(len as u64).is_multiple_of(SECTOR) || len > PAYLOAD_MAX => Err(Refusal::Malformed),
+        len if !(len as u64).is_multiple_of(SECTOR) => Err(Refusal::Malformed),
         len => Ok(len),
     };
     match kind {
@@ -256,6 +269,14 @@ mod tests {
     }
 
     #[test]
+    fn a_large_request_is_served_in_parts() {
+        let (len, second) = (PART_MAX + 512, 1024 + PART_MAX as u64);
+        let read = parsed(&header(blk::VIRTIO_BLK_T_IN, 2), len);
+        assert_eq!(read, Ok(Work::Read { offset: 1024, len }));
+        assert_eq!(Vec::from_iter(parts(1024, len)), [(1024, PART_MAX), (second, 512)]);
+    }
+
+    #[test]
     fn what_a_guest_may_not_ask_is_refused() {
         let read = |sector, room| parsed(&header(blk::VIRTIO_BLK_T_IN, sector), room);
         for malformed in [
@@ -265,7 +286,6 @@ mod tests {
             parsed(&header(blk::VIRTIO_BLK_T_DISCARD, 0), 0),
             read(0, 0),
             read(0, 511),
-            read(0, PAYLOAD_MAX + 512),
             read(u64::MAX / 512 + 1, 512),
             range(blk::VIRTIO_BLK_T_DISCARD, u64::MAX, 1, 0),
             range(blk::VIRTIO_BLK_T_DISCARD, 0, u32::MAX, 0),
