@@ -211,9 +211,14 @@ impl Builder {
         let is_given = self.monitors.is_some();
         let monitors = monitors.map_err(|why| SetupError::Monitors { is_given, why })?;
         let required = Required::read(|name| conf.get(&entity, name));
-        let required = required.map_err(|e| SetupError::Other(e.to_string()))?;
+        let mut required = required.map_err(|e| SetupError::Other(e.to_string()))?;
         let find = || files::find_key(&conf, &entity, self.keyring.as_deref());
         let (key, remark) = key_for(&required.client, self.keyring.is_some(), find)?;
+        if key.is_some() && !Required::names_client_methods(|name| conf.get(&entity, name)) {
+            // Whoever has the monitors' address could otherwise pose as the cluster.
+            required.client = vec![AuthMethod::Cephx];
+        }
+
         let config = ClientConfig {
             name: entity.name,
             key,

@@ -44,7 +44,8 @@ fn message(data_bytes: usize) -> Message {
 }
 
 fn osd_authorizer() -> Authorizer {
-    let (service, caps) = (EntityKind::Osd, PeerCaps { allow_all: false, text: "allow r".into() });
+    let (service, caps) =
+        (EntityKind::Osd, PeerCaps { allow_all: false, text: "allow r".into(), edition: 0 });
     let grant = cephx::grant(
         &mut OneKey,
         NOW.wall,

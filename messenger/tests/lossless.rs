@@ -518,7 +518,7 @@ fn end(side: usize, nonce: u32, mode: Mode, rng: &mut ChaCha12Rng) -> End {
     rng.fill_bytes(&mut seed);
     let m = Messenger::new(config, seed);
     let name = AuthName::new(EntityKind::Osd, &side.to_string());
-    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
+    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned(), edition: 0 };
     let mut auth = Osds { mode };
     let grant = cephx::grant(&mut auth, WALL, rng, EntityKind::Osd, (&name, 77), Cipher::Aes, caps);
     let grant = grant.expect("there are secrets");

@@ -1,17 +1,20 @@
 //! Who may connect: entities with their keys and capabilities, the rotating secrets that seal tickets,
 //! and global ids. Answers the messenger's questions as its [`AuthServer`].
 
+mod editions;
 pub mod pending_keys;
 
 use crate::clock_jumps::Jump;
 use crate::issued_tickets::IssuedTickets;
 use crate::kv::{self, KvMap};
+use editions::Editions;
 use maps::ciphers::{AuthSettings, Cipher};
 use messenger::auth::cephx::{AuthTicket, RotatingSecrets, TicketInfo};
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::keyring::{Keyring, KeyringEntry};
 use messenger::auth::required::{Required, is_daemon};
 use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode, PeerCaps, Ticket};
+use messenger::messages::revocations::Revocations;
 use pending_keys::PendingKeys;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -67,6 +70,7 @@ pub struct AuthService {
     rng: ChaCha12Rng,
     entities: BTreeMap<AuthName, EntityAuth>,
     pub pending: PendingKeys,
+    editions: Editions,
     /// From the committed MonMap.
     ciphers: AuthSettings,
     rotating: BTreeMap<u32, RotatingSecrets>,
@@ -127,6 +131,7 @@ impl AuthService {
             rng: ChaCha12Rng::from_seed(seed),
             entities: BTreeMap::new(),
             pending: PendingKeys::default(),
+            editions: Editions::default(),
             ciphers: AuthSettings::default(),
             rotating: BTreeMap::new(),
             staged: BTreeMap::new(),
@@ -205,6 +210,7 @@ impl AuthService {
             let mut r = Reader::new(value.unwrap_or(&[0; 16]));
             (self.own_ids, self.own_ids_wanted) = (r.get()?..r.get()?, false);
         }
+        self.editions.apply(key, value)?;
         self.pending.apply(key, value)
     }
 
@@ -223,6 +229,7 @@ impl AuthService {
             });
         }
         self.pending.stage(out);
+        self.editions.stage(out);
         if let Some(rotating) = self.staged_rotating.take() {
             out.push(kv::put("auth", "rotating", rotating.to_vec()));
         }
@@ -248,6 +255,7 @@ impl AuthService {
     pub fn has_staged(&self) -> bool {
         !self.staged.is_empty()
             || self.pending.has_staged()
+            || self.editions.has_staged()
             || self.staged_rotating.is_some()
             || self.own_ids_wanted
             || !self.ids_for.is_empty()
@@ -264,6 +272,22 @@ impl AuthService {
                 secrets.rotate(now, validity, self.ciphers.service, &mut self.rng);
             }
         }
+
+        if let Some(secrets) = self.rotating.get(&(EntityKind::Osd as u32)) {
+            self.editions.expire(secrets);
+        }
+    }
+
+    /// Ends the sessions and the tickets that an entity has got so far.
+    pub fn revoke(&mut self, name: AuthName) {
+        let rotating = self.staged_rotating.as_ref().unwrap_or(&self.rotating);
+        if let Some(secrets) = rotating.get(&(EntityKind::Osd as u32)) {
+            self.editions.begin(name, self.rng.next_u32(), secrets);
+        }
+    }
+
+    pub fn revocations(&self) -> Revocations {
+        self.editions.revocations()
     }
 
     /// Replaces all secrets of the services. Those of AUTH tickets stay: clients keep their global IDs with these tickets, which
@@ -378,8 +402,7 @@ impl AuthService {
             global_id: 0,
             created: now,
             expires,
-            caps: PeerCaps { allow_all: true, text: String::new() },
-            flags: 0,
+            caps: PeerCaps { allow_all: true, ..PeerCaps::default() },
         };
         let blob = TicketInfo { ticket, session_key }.seal(MON_KEY_ID, &secret, &mut self.rng);
         Some(Ticket { service: EntityKind::Mon, session_key, blob, expires, renew_after: expires })
@@ -420,6 +443,12 @@ impl AuthServer for AuthService {
     }
     fn on_pending_key_used(&mut self, name: &AuthName) {
         self.pending.on_used(self.pending.committed(name).map(|key| (name.clone(), key)));
+    }
+    fn edition(&self, name: &AuthName) -> u32 {
+        self.editions.of(name)
+    }
+    fn is_revoked(&self, name: &AuthName, caps: &PeerCaps) -> bool {
+        ![0, caps.edition].contains(&self.editions.of(name))
     }
     fn allows(&self, cipher: Cipher) -> bool {
         self.config.emergency_ciphers.as_ref().unwrap_or(&self.ciphers.allowed).contains(&cipher)
@@ -476,6 +505,24 @@ mod tests {
 
     fn fresh() -> AuthService {
         AuthService::load(AuthConfig::default(), &KvMap::new(), "a", [7; 32]).unwrap()
+    }
+
+    #[test]
+    fn a_revocation_lasts_as_long_as_the_secrets_of_its_tickets() {
+        let (mut auth, name) = (fresh(), AuthName::new(EntityKind::Client, "gone"));
+        auth.rotate(NOW);
+        commit(&mut auth);
+        let (secret, _) = auth.current_secret(EntityKind::Osd).unwrap();
+        auth.revoke(name.clone());
+        commit(&mut auth);
+
+        for hour in 1..=6 {
+            let is_revoked = auth.revocations().revoke(&name, &PeerCaps::default());
+            assert!(is_revoked || auth.service_secret(EntityKind::Osd, secret).is_none());
+            auth.rotate(NOW + Duration::from_secs(3601 * hour));
+            commit(&mut auth);
+        }
+        assert_eq!(auth.revocations(), Revocations::default());
     }
 
     #[test]

@@ -50,7 +50,7 @@ impl Session {
                 addr: Some(self.peer.socket.ip()),
             };
             // At the manager's address the peer's ticket holds its `mgr` capabilities.
-            let PeerCaps { allow_all, text } = &self.peer.caps;
+            let PeerCaps { allow_all, text, .. } = &self.peer.caps;
             let may = *allow_all || MgrCaps::parse(text).is_ok_and(|caps| caps.allows(&access));
             // ceph-csi looks for "access denied:", and then does the work itself.
             return may
@@ -243,7 +243,7 @@ pub mod tests {
         session(text).check_command(spec, &args).is_ok()
     }
     fn session(text: &str) -> Session {
-        let caps = PeerCaps { allow_all: false, text: text.to_owned() };
+        let caps = PeerCaps { text: text.to_owned(), ..PeerCaps::default() };
         Session { caps: parse_caps(&caps), peer: peer(caps), manager: false }
     }
 
@@ -390,7 +390,7 @@ pub mod tests {
         assert!(session("allow service osd w").may_write("osd"));
         assert!(!session("allow r").may_write("osd"));
         assert!(!session("allow command \"osd pool create\"").may_write("osd"));
-        let all = PeerCaps { allow_all: true, text: String::new() };
+        let all = PeerCaps { allow_all: true, ..PeerCaps::default() };
         assert!(parse_caps(&all).is_allow_all());
     }
 

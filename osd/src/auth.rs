@@ -2,8 +2,9 @@
 
 use messenger::auth::crypto::CryptoKey;
 use messenger::auth::required::{Required, is_daemon};
-use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode};
+use messenger::auth::{AuthMethod, AuthName, AuthServer, EntityAuth, Mode, PeerCaps};
 use messenger::messages::internal::RotatingKeysReply;
+use messenger::messages::revocations::Revocations;
 use std::collections::BTreeMap;
 use types::EntityKind;
 use types::enc::Decode;
@@ -13,11 +14,16 @@ use types::enc::Decode;
 pub struct OsdAuth {
     required: Required,
     secrets: BTreeMap<u64, CryptoKey>,
+    pub revocations: Revocations,
 }
 
 impl OsdAuth {
     pub fn new(required: Required) -> Self {
-        Self { required, secrets: BTreeMap::new() }
+        Self { required, secrets: BTreeMap::new(), revocations: Revocations::default() }
+    }
+    /// Whether `reply` has none of the present secrets. Revocations may then have ended unseen.
+    pub fn is_outlived_by(&self, reply: &RotatingKeysReply) -> bool {
+        !self.secrets.is_empty() && !reply.keys.iter().any(|key| self.secrets.contains_key(&key.id))
     }
     /// True if every key could be read.
     pub fn take(&mut self, reply: &RotatingKeysReply) -> bool {
@@ -49,6 +55,9 @@ impl AuthServer for OsdAuth {
     }
     fn entity(&mut self, _: &AuthName) -> Option<EntityAuth> {
         None
+    }
+    fn is_revoked(&self, name: &AuthName, caps: &PeerCaps) -> bool {
+        self.revocations.revoke(name, caps)
     }
     fn requires_signatures(&self) -> bool {
         self.required.signatures

@@ -25,6 +25,7 @@ mod peers;
 mod placed;
 mod pulse;
 mod receipts;
+mod revocations;
 mod route;
 mod shares;
 mod stats;
@@ -542,7 +543,16 @@ impl OsdNode {
                 leader::relay::ask_for_maps(&mut self.core, now, conn, fx)
             }
             FromLeader::Credentials(auth) => self.peers.credentials = Some(*auth),
-            FromLeader::Secrets(reply) => _ = self.core.auth.take(&reply),
+            FromLeader::Secrets(reply) => {
+                revocations::review(&mut self.clients, &mut self.core, &reply, fx);
+                self.core.auth.take(&reply);
+            }
+            FromLeader::Revocations(list) => {
+                revocations::apply(&mut self.clients, &mut self.core, list, fx)
+            }
+            FromLeader::Purged(purged) => {
+                self.shards.iter_mut().for_each(|shard| shard.on_purged(&purged))
+            }
             FromLeader::Lease(until) => self.on_lease(now, until, fx),
             FromLeader::Scrub(order) => self.order_scrubs(now, &order, fx),
             FromLeader::Force(order) => self.force_recovery(now, &order, fx),

@@ -90,8 +90,8 @@ pub struct AuthTicket {
     pub global_id: u64,
     pub created: UTime,
     pub expires: UTime,
+    /// Their edition takes the place of the flags, which Ceph does not use.
     pub caps: PeerCaps,
-    pub flags: u32,
 }
 impl Encode for AuthTicket {
     fn encode(&self, out: &mut Vec<u8>) {
@@ -108,7 +108,7 @@ impl Encode for AuthTicket {
             true => 0u32.encode(out),
             false => types::enc::put_blob(out, &self.caps.text.to_vec()),
         }
-        self.flags.encode(out);
+        self.caps.edition.encode(out);
     }
 }
 impl Decode for AuthTicket {
@@ -127,8 +127,8 @@ impl Decode for AuthTicket {
             true => String::new(),
             false => Reader::new(caps).get()?,
         };
-        let flags = r.u32()?;
-        Ok(Self { name, global_id, created, expires, caps: PeerCaps { allow_all, text }, flags })
+        let caps = PeerCaps { allow_all, text, edition: r.u32()? };
+        Ok(Self { name, global_id, created, expires, caps })
     }
 }
 
@@ -208,7 +208,6 @@ pub fn grant(
         created: now,
         expires: now + validity,
         caps,
-        flags: 0,
     };
     let blob = TicketInfo { ticket, session_key }.seal(secret_id, &secret, rng);
     Some(Grant { service, session_key, validity, blob })

@@ -154,6 +154,16 @@ pub struct PeerCaps {
     pub allow_all: bool,
     /// Parse with [`crate::caps::MonCaps`] or [`crate::caps::OsdCaps`].
     pub text: String,
+    /// Tells these capabilities from those that the entity had before a change of its key or of
+    /// them.
+    pub edition: u32,
+}
+
+impl PeerCaps {
+    /// The capabilities of a peer that has not authenticated, where that is allowed.
+    pub fn of_anybody() -> Self {
+        Self { allow_all: true, text: "allow *".to_owned(), edition: 0 }
+    }
 }
 
 /// Questions that the accepting side asks. Answered at once, from memory.
@@ -173,6 +183,14 @@ pub trait AuthServer {
     }
     /// The entity has authenticated with its pending key.
     fn on_pending_key_used(&mut self, _name: &AuthName) {}
+    /// The [`PeerCaps::edition`] that the entity has now. Monitors only.
+    fn edition(&self, _name: &AuthName) -> u32 {
+        0
+    }
+    /// Whether a ticket with these capabilities has been revoked.
+    fn is_revoked(&self, _name: &AuthName, _caps: &PeerCaps) -> bool {
+        false
+    }
     /// Whether entities may authenticate with keys of this type.
     fn allows(&self, _cipher: Cipher) -> bool {
         true

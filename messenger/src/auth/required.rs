@@ -106,6 +106,11 @@ impl Required {
         Self { cluster: none.clone(), service: none.clone(), client: none, ..Self::default() }
     }
 
+    /// Whether [`Required::client`] is set by an option, and is not the default.
+    pub fn names_client_methods(option: impl Fn(&str) -> Option<String>) -> bool {
+        [SUPPORTED, CLIENT].into_iter().filter_map(option).any(|text| !text.trim().is_empty())
+    }
+
     /// `option` returns the text of an option by its name, if it is set. One that is set to nothing
     /// counts as not set.
     pub fn read(option: impl Fn(&str) -> Option<String>) -> Result<Self, RequiredError> {

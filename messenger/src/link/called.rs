@@ -54,6 +54,12 @@ impl AuthServer for Called<'_> {
     fn may_be_stale(&self) -> bool {
         self.auth.may_be_stale()
     }
+    fn is_revoked(&self, name: &AuthName, caps: &PeerCaps) -> bool {
+        self.auth.is_revoked(name, caps)
+    }
+    fn edition(&self, name: &AuthName) -> u32 {
+        self.auth.edition(name)
+    }
     fn service_secret(&mut self, service: EntityKind, id: u64) -> Option<CryptoKey> {
         self.auth.service_secret(service, id)
     }

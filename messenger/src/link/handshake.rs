@@ -243,7 +243,7 @@ impl Link {
                         .ok_or(CloseCause::AuthRefused { errno: cephx::EAGAIN })?,
                     id => id,
                 };
-                let caps = PeerCaps { allow_all: true, text: "allow *".to_owned() };
+                let caps = PeerCaps::of_anybody();
                 self.accept_peer(cx, shown.name, global_id, caps, method, mode, &[], &[])
             }
             AuthMethod::Cephx => match Request::from_slice(request.payload) {

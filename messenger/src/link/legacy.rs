@@ -315,6 +315,6 @@ fn proven(name: AuthName, global_id: u64, caps: PeerCaps, challenge: u64) -> Ide
 
 /// A client of a service that requires no authentication.
 fn unproven(name: AuthName, global_id: u64) -> Identity {
-    let caps = PeerCaps { allow_all: true, text: "allow *".to_owned() };
+    let caps = PeerCaps::of_anybody();
     Identity { method: AuthMethod::None, ..proven(name, global_id, caps, 0) }
 }

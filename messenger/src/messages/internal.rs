@@ -76,6 +76,8 @@ pub mod kind {
     pub const TOKEN_GRANTS: u16 = 0x6b61;
     pub const TENANT_STATS: u16 = 0x6b62;
     pub const CONFIG_CHANGES: u16 = 0x6b63;
+    pub const REVOCATIONS: u16 = 0x6b64;
+    pub const PURGED_SNAPS: u16 = 0x6b65;
 }
 
 /// State of a PG, bits of [`PgStat::state`]. Numbers as in Ceph's `pg_state`, so that the same names

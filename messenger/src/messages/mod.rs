@@ -22,6 +22,7 @@ pub mod pool;
 pub mod qos;
 pub mod quorum;
 mod replication;
+pub mod revocations;
 pub mod scrub;
 pub mod sickness;
 

@@ -478,7 +478,7 @@ impl TypedMessage for Caller {
             name: EntityName::new(kind, t.name_number),
             auth_name: nested(t.auth_name)?,
             global_id: t.global_id,
-            caps: PeerCaps { allow_all: t.caps_all, text: t.caps.unwrap_or_default() },
+            caps: PeerCaps { allow_all: t.caps_all, text: t.caps.unwrap_or_default(), edition: 0 },
             addrs: nested(t.addrs)?,
             socket: socket.parse().map_err(|_| bad("address of a caller"))?,
             features: t.features,

@@ -268,7 +268,7 @@ pub(super) fn addr(n: u8) -> EntityAddrVec {
 }
 
 fn osd_ticket(mon: &mut Keys, name: &AuthName, rng: &mut ChaCha12Rng) -> Ticket {
-    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
+    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned(), edition: 0 };
     let g = cephx::grant(mon, wall(), rng, EntityKind::Osd, (name, 77), Cipher::Aes, caps).unwrap();
     let far = wall() + Duration::from_secs(3600);
     Ticket {

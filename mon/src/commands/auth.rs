@@ -288,7 +288,7 @@ fn caps(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         return Err(Failure::not_found(format!("couldn't find entry {name}")));
     };
     let key = known.key;
-    cx.services.auth.set(name.clone(), EntityAuth { key, caps });
+    replace(cx, name.clone(), Some(EntityAuth { key, caps }));
     Ok(Reply::status(format!("updated caps for {name}")))
 }
 
@@ -316,7 +316,7 @@ fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
         .iter()
         .try_for_each(|(name, entry)| check_key_type(cx, name, entry.key.cipher()))?;
     for (name, entry) in ring.entries {
-        cx.services.auth.set(name, EntityAuth { key: entry.key, caps: entry.caps });
+        replace(cx, name, Some(EntityAuth { key: entry.key, caps: entry.caps }));
     }
     Ok(Reply::status("imported keyring"))
 }
@@ -330,6 +330,22 @@ fn rm(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         let text = "monitors cannot connect to each other without the key mon.: use `auth rotate`";
         return Err(Failure::new(super::errno::EPERM, text));
     }
-    cx.services.auth.remove(name);
+    replace(cx, name, None);
     Ok(Reply::status("updated"))
+}
+
+/// Changes or removes an entity, and revokes what it was granted before.
+///
+/// OSDs and monitors keep their sessions: the end of one passes for the end of a process.
+pub(super) fn replace(cx: &mut Cx<'_>, name: AuthName, entity: Option<EntityAuth>) {
+    let is_member = matches!(name.kind, types::EntityKind::Osd | types::EntityKind::Mon);
+    let is_changed = cx.services.auth.get(&name).is_some_and(|old| Some(old) != entity.as_ref());
+    if is_changed && !is_member && cx.services.osd.view().all_run_this_release() {
+        cx.services.auth.revoke(name.clone());
+    }
+
+    match entity {
+        Some(entity) => cx.services.auth.set(name, entity),
+        None => cx.services.auth.remove(name),
+    }
 }

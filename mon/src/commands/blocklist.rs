@@ -2,14 +2,13 @@
 
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer};
+use crate::osd_service::fences;
 use crate::text;
 use maps::OsdMap;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::{AddrKind, EntityAddr, UTime};
-
-const DEFAULT_SECONDS: f64 = 3600.0;
 
 pub const COMMANDS: &[Spec] = &[
     cmd(
@@ -82,11 +81,19 @@ fn edit(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let is_older = args.prefix() == "osd blacklist" && args.has("blacklistop");
     match args.need(if is_older { "blacklistop" } else { "blocklistop" })?.as_str() {
         "add" => {
-            let seconds =
-                args.float("expire")?.filter(|s| *s > 0.0).unwrap_or(DEFAULT_SECONDS).min(1e9);
-            let until = cx.now.wall + Duration::from_secs_f64(seconds);
-            list_of(cx.services.osd.edit(), &addr).insert(addr, until);
-            let (until, seconds) = (text::stamp(until), text::general(seconds));
+            let named = args.float("expire")?.filter(|seconds| *seconds > 0.0);
+            let named =
+                named.map(|it| Duration::from_secs_f64(it.min(fences::NAMED_MAX.as_secs_f64())));
+            let (map, now) = (cx.services.osd.edit(), cx.now.wall);
+            let time = if named.is_none() && addr.kind != AddrKind::Cidr && addr.nonce != 0 {
+                fences::add_lasting(map, addr, now);
+                fences::LASTING
+            } else {
+                let time = named.unwrap_or(fences::DEFAULT);
+                list_of(map, &addr).insert(addr, now + time);
+                time
+            };
+            let (until, seconds) = (text::stamp(now + time), text::general(time.as_secs_f64()));
             Ok(Reply::status(format!("blocklisting {shown} until {until} ({seconds} sec)")))
         }
         "rm" => Ok(Reply::status(match list_of(cx.services.osd.edit(), &addr).remove(&addr) {

@@ -44,7 +44,7 @@ fn rotate(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let (name, known) = entity(cx, args)?;
     check_key_change(cx, &name)?;
     let entity = EntityAuth { key: new_key(cx, args, &name)?, ..known };
-    cx.services.auth.set(name.clone(), entity.clone());
+    super::auth::replace(cx, name.clone(), Some(entity.clone()));
     keyring(args, &name, &entity)
 }
 
@@ -78,7 +78,7 @@ fn commit_pending(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         return Ok(Reply::status("no pending key"));
     };
     check_key_type(cx, &name, key.cipher())?;
-    cx.services.auth.set(name, EntityAuth { key, ..known });
+    super::auth::replace(cx, name, Some(EntityAuth { key, ..known }));
     Ok(Reply::default())
 }
 

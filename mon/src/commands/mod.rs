@@ -25,7 +25,7 @@ mod key_rotation;
 mod listing;
 pub mod local;
 mod logs;
-mod mgr;
+pub(crate) mod mgr;
 pub(crate) mod mon;
 mod mute;
 pub(crate) mod nvmeof;

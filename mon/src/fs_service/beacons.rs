@@ -127,7 +127,7 @@ impl FsService {
             state => {
                 // Only a store that was restored or rebuilt forgets a holder without blocklisting it.
                 if state.holds_rank() && !osd.view().is_any_blocklisted(addrs) {
-                    super::blocklist(osd, &addrs.0, now.wall + self.config.blocklist_for);
+                    super::blocklist(osd, &addrs.0, now.wall, self.config.blocklist_for);
                 }
                 Response::Restart
             }

@@ -13,7 +13,7 @@ pub mod ranks;
 pub mod restore;
 
 use crate::kv::{self, KvMap};
-use crate::osd_service::OsdService;
+use crate::osd_service::{OsdService, fences};
 use beacons::Heard;
 pub use beacons::Response;
 use bytes::Bytes;
@@ -193,7 +193,7 @@ impl FsService {
                 if after.as_deref().is_some_and(keeps_rank) {
                     continue;
                 }
-                blocklist(osd, &holder.addrs.0, now + self.config.blocklist_for);
+                blocklist(osd, &holder.addrs.0, now, self.config.blocklist_for);
                 if let Some(fs) = after {
                     fs.last_failure_osd_epoch = osd.next_epoch();
                 }
@@ -236,10 +236,11 @@ impl FsService {
 
 /// Blocklists addresses in the next OSDMap. That map always differs from the committed one, even if the addresses
 /// are blocklisted already, because a successor waits for its epoch.
-fn blocklist(osd: &mut OsdService, addrs: &[EntityAddr], until: UTime) {
+fn blocklist(osd: &mut OsdService, addrs: &[EntityAddr], now: UTime, time: Duration) {
     for addr in addrs {
         let addr = EntityAddr { kind: AddrKind::Any, ..*addr };
         let later = osd.map().blocklist.get(&addr).map(|end| *end + Duration::from_secs(1));
-        osd.edit().blocklist.insert(addr, later.unwrap_or_default().max(until));
+        osd.edit().blocklist.insert(addr, later.unwrap_or_default().max(now + time));
+        fences::bound(osd.edit(), now);
     }
 }

@@ -169,7 +169,7 @@ impl Context {
         } else {
             let entity = self.services.auth.get(&peer.auth_name);
             let text = entity.and_then(|e| e.caps.get("mon")).cloned().unwrap_or_default();
-            parse_caps(&PeerCaps { allow_all: false, text })
+            parse_caps(&PeerCaps { text, ..PeerCaps::default() })
         };
         let session = Session { peer, caps, manager };
         if !manager && !self.sessions.contains_key(&conn) {
@@ -272,7 +272,11 @@ pub mod tests {
 
     /// Opens a session with all capabilities.
     pub fn session(cx: &mut Context, id: u64, kind: EntityKind) -> ConnId {
-        let peer = crate::session::tests::peer(PeerCaps { allow_all: true, text: String::new() });
+        let peer = crate::session::tests::peer(PeerCaps {
+            allow_all: true,
+            text: String::new(),
+            edition: 0,
+        });
         cx.open_session(ConnId(id), PeerInfo { name: EntityName::new(kind, 0), ..peer }, false);
         ConnId(id)
     }

@@ -173,6 +173,7 @@ impl Monitor {
             charge_for(&self.cx, msg);
             let relayed = self.relay.offer(&mut self.cx, &request);
             let relayed = relayed.or_else(|| self.nvmeof.offer(&mut self.cx, &request));
+            let relayed = relayed.or_else(|| self.additions.offer(&mut self.cx, &request));
             if let Some(finished) = relayed.or_else(|| self.listings.offer(&mut self.cx, &request))
             {
                 self.complete(finished);

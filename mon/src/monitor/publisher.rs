@@ -221,6 +221,10 @@ impl Publisher {
                     None
                 }
                 what => {
+                    let is_first_config = what == "config" && subscriber.config_versions.is_none();
+                    if is_first_config && session.osd().is_some() {
+                        messages.extend(services.osd.purged_snaps().map(|it| it.into_message(0)));
+                    }
                     messages.extend(subscriber.update(services, session, what, item.start));
                     Some(newest)
                 }

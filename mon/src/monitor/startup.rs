@@ -105,6 +105,8 @@ pub fn load_services(
         scrub_orders: Default::default(),
         rbd_tasks: Default::default(),
         orphans: Default::default(),
+        bindings: Default::default(),
+        schedule_failures: Default::default(),
         listing: Default::default(),
         orders: Vec::new(),
     };

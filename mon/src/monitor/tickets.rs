@@ -5,8 +5,10 @@ use super::context::Context;
 use crate::session::Session;
 use messenger::Message;
 use messenger::auth::cephx::{self, RotatingSecrets};
-use messenger::auth::{AuthMethod, Mode};
+use messenger::auth::{AuthMethod, AuthServer, Mode};
+use messenger::messages::revocations::Revocations;
 use messenger::messages::{self, AuthReply, TypedMessage, internal};
+use messenger::table::PeerInfo;
 use std::collections::BTreeMap;
 use types::enc::Encode;
 use types::node::{ConnId, LogLevel};
@@ -21,6 +23,41 @@ fn ticket_holders(cx: &Context) -> Vec<ConnId> {
         !is_remote(conn) && !session.manager && session.peer.method == AuthMethod::Cephx
     };
     cx.sessions.iter().filter(|(conn, s)| holds(**conn, s)).map(|(conn, _)| *conn).collect()
+}
+
+/// The OSDs that have their sessions with this monitor.
+fn own_osds(cx: &Context) -> Vec<ConnId> {
+    let own = cx.sessions.iter().filter(|(conn, s)| s.osd().is_some() && !is_remote(**conn));
+    own.map(|(conn, _)| *conn).collect()
+}
+
+/// Puts revocations in force, each one tick after it was first seen. By then the command that made
+/// it has its reply, which may hold the caller's own new key.
+#[derive(Debug, Default)]
+pub struct Revoker {
+    seen: Revocations,
+    in_force: Revocations,
+}
+
+impl Revoker {
+    /// Tells the OSDs of a change, and returns the sessions to close.
+    pub fn on_tick(&mut self, cx: &mut Context) -> Vec<ConnId> {
+        let due = std::mem::replace(&mut self.seen, cx.services.auth.revocations());
+        if std::mem::replace(&mut self.in_force, due) != self.in_force {
+            let message = self.seen.clone().into_message(0);
+            own_osds(cx).into_iter().for_each(|conn| cx.send(conn, message.clone()));
+        }
+
+        let is_revoked = |peer: &PeerInfo| {
+            peer.method == AuthMethod::Cephx
+                && [&self.in_force, &self.seen]
+                    .iter()
+                    .all(|it| it.revoke(&peer.auth_name, &peer.caps))
+        };
+        let revoked =
+            cx.sessions.iter().filter(|(conn, s)| !is_remote(**conn) && is_revoked(&s.peer));
+        revoked.map(|(conn, _)| *conn).collect()
+    }
 }
 
 /// The sessions to close because their tickets are void. Clients and daemons reconnect, and get new tickets with the handshake.
@@ -42,8 +79,7 @@ pub fn service_secrets(cx: &Context) -> ServiceSecrets {
 pub fn push_secrets(cx: &mut Context, before: ServiceSecrets) {
     let [osd, mds] = service_secrets(cx);
     if osd != before[0] {
-        let own = cx.sessions.iter().filter(|(conn, s)| s.osd().is_some() && !is_remote(**conn));
-        for conn in own.map(|(conn, _)| *conn).collect::<Vec<_>>() {
+        for conn in own_osds(cx) {
             send_osd_secrets(cx, conn, 0);
         }
     }
@@ -75,6 +111,9 @@ pub fn send_osd_secrets(cx: &mut Context, conn: ConnId, tid: u64) {
         }
         return;
     }
+    // An OSD that starts can open no ticket before it knows which to refuse.
+    cx.send(conn, cx.services.auth.revocations().into_message(0));
+
     let auth = &mut cx.services.auth;
     let secrets = auth.rotating(EntityKind::Osd).map_or(BTreeMap::new(), |r| r.secrets.clone());
     let key = |(id, secret): (u64, cephx::ExpiringKey)| internal::RotatingKey {
@@ -106,7 +145,8 @@ pub fn renew(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Message, D
         &request.payload,
     )
     .and_then(Result::ok);
-    let payload = rotating.or(renewed);
+    // A revoked session stays open for a moment, and must not get tickets of the new edition.
+    let payload = rotating.or(renewed).filter(|_| !auth.is_revoked(&peer.auth_name, &peer.caps));
     let reply = AuthReply {
         protocol: request.protocol,
         result: if payload.is_some() { 0 } else { errno::EACCES },

@@ -10,6 +10,7 @@ mod diff;
 mod draft;
 pub mod erasure;
 mod failure_reports;
+pub mod fences;
 mod group_flags;
 mod history;
 mod holds;

@@ -162,6 +162,10 @@ impl Clients {
         self.sessions.get(&conn)
     }
 
+    pub fn conns(&self) -> impl Iterator<Item = ConnId> {
+        self.sessions.keys().copied()
+    }
+
     /// How many sessions there are, and how many messages wait for a newer map.
     pub fn counts(&self) -> (usize, usize) {
         (self.sessions.len(), self.parked.len())

@@ -2,7 +2,7 @@
 
 use super::leader::Leader;
 use super::leader::boot::{leave, pg_nums};
-use super::{Fx, OsdNode, log};
+use super::{Fx, OsdNode, log, revocations};
 use crate::map::{Next, Step, View, last_boot, shows_up};
 use crate::node::hop::{FromLeader, ToLeader};
 use crate::shard::Shard;
@@ -15,6 +15,7 @@ use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::{RotatingKeysReply, kind};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::TokenGrants;
+use messenger::messages::revocations::{PurgedSnaps, Revocations};
 use messenger::messages::scrub::ScrubOrder;
 use messenger::messages::{OsdMapUpdate, TypedMessage};
 use messenger::mon_client::MonEvent;
@@ -346,7 +347,22 @@ impl OsdNode {
                 else {
                     return;
                 };
-                leader.on_keys(&mut self.core, now, &reply, fx);
+                revocations::review(&mut self.clients, &mut self.core, &reply, fx);
+                if let Some(leader) = &mut self.leader {
+                    leader.on_keys(&mut self.core, now, &reply, fx);
+                }
+            }
+            kind::REVOCATIONS => {
+                if let Some(list) = self.core.decode::<Revocations>(now, from, &message, fx) {
+                    self.core.to_others(fx, || FromLeader::Revocations(list.clone()));
+                    revocations::apply(&mut self.clients, &mut self.core, list, fx);
+                }
+            }
+            kind::PURGED_SNAPS => {
+                if let Some(purged) = self.core.decode::<PurgedSnaps>(now, from, &message, fx) {
+                    self.core.to_others(fx, || FromLeader::Purged(purged.clone()));
+                    self.shards.iter_mut().for_each(|shard| shard.on_purged(&purged));
+                }
             }
             // A monitor whose store is older than this OSD's map asks for that map.
             messenger::messages::kind::MON_SUBSCRIBE => {

@@ -18,6 +18,7 @@ use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::Grant;
+use messenger::messages::revocations::{PurgedSnaps, Revocations};
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use seastore::sharing::{ToBroker, ToShard};
 use std::collections::BTreeMap;
@@ -138,6 +139,10 @@ pub enum FromLeader {
     Credentials(Box<ClientAuth>),
     /// The secrets of tickets.
     Secrets(Box<RotatingKeysReply>),
+    /// The tickets to refuse.
+    Revocations(Revocations),
+    /// Reads of these snapshots are refused.
+    Purged(PurgedSnaps),
     /// Until when some peers have confirmed the map.
     Lease(BTreeMap<OsdId, Instant>),
     /// These PGs are to be scrubbed.

@@ -134,6 +134,10 @@ pub fn check(
     let service = auth.service();
     let mut r = Reader::new(payload);
     let shown = open(&mut r, service, auth)?;
+    if auth.is_revoked(&shown.info.ticket.name, &shown.info.ticket.caps) {
+        return Err(CephxError::Refused(EACCES));
+    }
+
     let key = shown.info.session_key;
     let Some(sent) = sent else {
         let payload = key.seal(Usage::AuthorizerChallenge, rng, |out| {

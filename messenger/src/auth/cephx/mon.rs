@@ -240,10 +240,11 @@ pub struct Proven {
     pub payload: Vec<u8>,
 }
 
-fn caps_of(entity: &super::super::EntityAuth, service: EntityKind) -> PeerCaps {
+fn caps_of(entity: &super::super::EntityAuth, edition: u32, service: EntityKind) -> PeerCaps {
     PeerCaps {
         allow_all: false,
         text: entity.caps.get(service.name()).cloned().unwrap_or_default(),
+        edition,
     }
 }
 
@@ -256,10 +257,11 @@ fn service_grants(
     services: u32,
 ) -> Vec<Grant> {
     let Some(entity) = auth.entity(holder.0) else { return Vec::new() };
+    let edition = auth.edition(holder.0);
     let asked = SERVICES.into_iter().filter(|service| services & *service as u32 != 0);
     asked
         .filter_map(|service| {
-            grant(auth, now, rng, service, holder, cipher, caps_of(&entity, service))
+            grant(auth, now, rng, service, holder, cipher, caps_of(&entity, edition, service))
         })
         .collect()
 }
@@ -313,7 +315,7 @@ pub fn check_for(
     let is_proved = |key: &CryptoKey| key.proof(challenge, answer.client_challenge) == answer.proof;
     let key = [Some(entity.key), auth.pending_key(name)].into_iter().flatten().find(is_proved);
     let key = key.filter(|key| auth.allows(key.cipher())).ok_or(refused.clone())?;
-    let caps = caps_of(&entity, EntityKind::Mon);
+    let caps = caps_of(&entity, auth.edition(name), EntityKind::Mon);
     if caps.text.is_empty() {
         return Err(refused);
     }

@@ -9,7 +9,7 @@ fn dial(as_manager: bool, ticket_for: EntityKind) -> Net {
     let name = AuthName::new(EntityKind::Client, "a");
     let key = CryptoKey::random(Cipher::Aes, wall(), &mut rng);
     keys.add("client.a", key, "allow r", "");
-    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned() };
+    let caps = PeerCaps { allow_all: false, text: "allow *".to_owned(), edition: 0 };
     let granted =
         cephx::grant(&mut keys, wall(), &mut rng, ticket_for, (&name, 77), Cipher::Aes, caps)
             .unwrap();

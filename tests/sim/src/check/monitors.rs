@@ -57,7 +57,8 @@ pub fn keeps_deadlines(cluster: &Cluster, ttl: u64, report: &Report, failures: &
         let node = cluster.world.node::<mon::Monitor>(mon.host);
         let Some(s) = node.map(mon::Monitor::services).filter(|s| s.mon.leads()) else { continue };
         let now = i64::from(cluster.world.now_of(mon.host).wall.sec);
-        let left = s.osd.map().blocklist.values().next().map(|end| i64::from(end.sec) - now);
+        let entry = s.osd.map().blocklist.iter().find(|(addr, _)| addr.nonce == 1);
+        let left = entry.map(|(_, end)| i64::from(end.sec) - now);
         // A new leader may add the time since the last log entry.
         let is_right = left.is_some_and(|left| (1..2 * i64::from(FENCE_SECONDS)).contains(&left));
         if !is_right && report.done.iter().any(|(order, _)| *order == fence()) {
