@@ -137,6 +137,8 @@ pub struct ClientOp {
     pub repairs: u8,
     /// The snapshot that a read has named, once `request` names its clone or the head instead.
     pub resolved_snap: Option<SnapId>,
+    /// When a client's write was admitted, if its pool has had snapshots.
+    pub snap_time: crate::ops::info::SnapTime,
     /// The result of a write that is refused, and only has that logged.
     pub failure: Option<i32>,
     /// The request trims its object.
@@ -279,6 +281,7 @@ impl ClientOp {
             has_failed_read: false,
             repairs: 0,
             resolved_snap: None,
+            snap_time: Default::default(),
             failure: None,
             trims: None,
             layout: None,
@@ -328,6 +331,7 @@ impl ClientOp {
             has_failed_read: false,
             repairs: 0,
             resolved_snap: None,
+            snap_time: Default::default(),
             failure: None,
             trims: None,
             layout: None,

@@ -37,6 +37,11 @@ impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let os = |errno: i32| std::io::Error::from_raw_os_error(-errno);
         match self {
+            Self::Refused { errno: types::errno::EOPNOTSUPP } => write!(
+                f,
+                "the monitor takes none of this client's methods of authentication; a client with \
+                 a key needs `auth client required = none` for a cluster without cephx"
+            ),
             Self::Refused { errno } => write!(f, "the monitor refused us: {}", os(*errno)),
             Self::NoMonitor => write!(f, "no monitor responds"),
             Self::NoSuchPool => write!(f, "the pool does not exist"),

@@ -281,6 +281,12 @@ impl PgPool {
         self.kind == PoolKind::Replicated
     }
 
+    /// Whether a removed snapshot's ID may name a live snapshot later. A pool's own counter never
+    /// repeats an ID, but each file system that uses the pool counts from 2.
+    pub fn may_reuse_snap_ids(&self) -> bool {
+        self.applications.contains_key("cephfs")
+    }
+
     pub fn has_flag(&self, flag: u64) -> bool {
         self.flags & flag == flag
     }

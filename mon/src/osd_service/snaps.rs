@@ -9,6 +9,7 @@ use crate::kv::{self, KvMap};
 use maps::pool::PoolSnap;
 use maps::snaps::SnapSet;
 use maps::{Incremental, OsdMap, PgPool, pool_flags};
+use messenger::messages::revocations::PurgedSnaps;
 use std::collections::BTreeMap;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
@@ -122,6 +123,16 @@ pub fn named(pool: &PgPool, name: &str) -> Option<u64> {
 
 /// Pools are named by ids that the map has.
 impl OsdService {
+    /// The purged snapshots of each pool whose IDs are never used again.
+    pub fn purged_snaps(&self) -> impl Iterator<Item = PurgedSnaps> {
+        let is_final =
+            |pool: &PoolId| self.map().pool(*pool).is_some_and(|it| !it.may_reuse_snap_ids());
+        self.purged.known.iter().filter(move |(pool, _)| is_final(pool)).map(|(pool, ranges)| {
+            let snaps = ranges.iter().map(|(first, count)| (*first, *count)).collect();
+            PurgedSnaps { pool: *pool, snaps }
+        })
+    }
+
     fn pool_for_snaps(&self, id: PoolId, other_kind: u64) -> Result<&PgPool, SnapRefused> {
         let pool = &self.view().pools[&id];
         if pool.has_flag(other_kind) { Err(SnapRefused::OtherKind) } else { Ok(pool) }

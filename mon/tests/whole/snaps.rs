@@ -5,6 +5,7 @@ use maps::snaps::SnapSet;
 use messenger::auth::Mode;
 use messenger::messages::internal::{OsdBoot, OsdStats, PgStat, Space, pg_state};
 use messenger::messages::pool::pool_op as code;
+use messenger::messages::revocations::PurgedSnaps;
 use messenger::messages::{ObjectStatSum, TypedMessage};
 use messenger::mon_client::{MonEvent, MonRequestId};
 use std::time::Duration;
@@ -200,4 +201,31 @@ fn removed_snapshots_are_purged_when_every_pg_has_trimmed_them() {
     report(&mut w, osd, (3, 0), [&[(1, 1), (5, 1)], &[(1, 5)]]);
     w.after(wait);
     assert_eq!(queue(&w), []);
+}
+
+#[test]
+fn an_osd_learns_of_the_snapshots_that_were_purged_before_it_came() {
+    let mut w = World::new(2);
+    let (peer, osd) = (w.add_client(), w.add_as("osd.0", vec![Mode::Secure]));
+    boot(&mut w, osd);
+    assert_eq!(w.command(peer, CREATE).0, 0);
+    let made = w.pool_op(peer, POOL, code::CREATE_UNMANAGED_SNAP, Ok(0));
+    w.run();
+    let (_, snap) = answer(&w, made).unwrap();
+    let snap = snap.unwrap();
+    w.pool_op(peer, POOL, code::DELETE_UNMANAGED_SNAP, Ok(snap));
+    w.run();
+    report(&mut w, osd, (1, 0), [&[(snap, 2)], &[(snap, 2)]]);
+    w.after(Duration::from_secs(6));
+    assert_eq!(queue(&w), []);
+
+    let late = w.add_as("osd.1", vec![Mode::Secure]);
+    w.subscribe(late, "config", Default::default());
+    let told = w.heard.iter().find_map(|(peer, event)| match event {
+        MonEvent::Other(message) if *peer == late && message.kind == PurgedSnaps::KIND => {
+            PurgedSnaps::from_message(message).ok()
+        }
+        _ => None,
+    });
+    assert!(told.is_some_and(|purged| purged.snaps.contains(snap)));
 }

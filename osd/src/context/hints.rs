@@ -5,7 +5,7 @@ mod removed_snaps;
 
 use super::{LocalStore, OnDurable};
 use bytes::Bytes;
-use maps::{OsdMap, SnapSet};
+use maps::{OsdMap, PgPool, SnapSet};
 use removed_snaps::RemovedSnaps;
 use seastore::{Miss, Store, TxnOp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,10 +42,8 @@ fn removed_key(pool: PoolId) -> Bytes {
     [REMOVED_PREFIX, &pool.0.to_le_bytes()].concat().into()
 }
 
-/// Whether a removed snapshot's ID may name a live snapshot later. A pool's own counter never repeats an ID, but each file
-/// system that uses the pool counts from 2.
 fn may_reuse_ids(map: &OsdMap, pool: PoolId) -> bool {
-    map.pool(pool).is_some_and(|pool| pool.applications.contains_key("cephfs"))
+    map.pool(pool).is_some_and(PgPool::may_reuse_snap_ids)
 }
 
 fn save(store: &mut LocalStore, key: Bytes, value: Vec<u8>) {
@@ -104,7 +102,17 @@ impl Hints {
         save(store, Bytes::from_static(SUSPECTS_KEY), Encode::to_vec(&all));
     }
 
-    /// Whether a map that this shard has seen had the snapshot in its queue of removed ones.
+    pub fn add_removed(&mut self, store: &mut LocalStore, pool: PoolId, snaps: &SnapSet) {
+        let known = self.removed_snaps.entry(pool).or_default();
+        for number in known.add(snaps) {
+            match known.block(number) {
+                Some(block) => save(store, bitmap_key(pool, number), block.into()),
+                None => remove(store, bitmap_key(pool, number)),
+            }
+        }
+    }
+
+    /// Whether a map or a monitor has told this shard that the snapshot is removed.
     pub fn is_removed(&self, pool: PoolId, snap: u64) -> bool {
         self.removed_snaps.get(&pool).is_some_and(|removed| removed.contains(snap))
     }
@@ -113,15 +121,8 @@ impl Hints {
     /// may reuse IDs.
     pub fn on_map(&mut self, store: &mut LocalStore, map: &OsdMap) {
         for (pool, queued) in &map.removed_snaps_queue {
-            if may_reuse_ids(map, *pool) {
-                continue;
-            }
-            let known = self.removed_snaps.entry(*pool).or_default();
-            for number in known.add(queued) {
-                match known.block(number) {
-                    Some(block) => save(store, bitmap_key(*pool, number), block.into()),
-                    None => remove(store, bitmap_key(*pool, number)),
-                }
+            if !may_reuse_ids(map, *pool) {
+                self.add_removed(store, *pool, queued);
             }
         }
         // After a start, older maps come first. They do not have the pools that were created later.

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
-use types::{EVersion, ReqId, UTime};
+use types::{EVersion, ReqId, SnapId, UTime};
 
 /// Name of the xattr that holds an encoded [`ObjectInfo`].
 pub const INFO_XATTR: &[u8] = b"_";
@@ -17,7 +17,7 @@ pub fn is_client_xattr(stored_name: &[u8]) -> bool {
 }
 
 const FORMAT: u8 = 1;
-/// Length of the encoding, bytes.
+/// Length of the encoding without its last field, bytes.
 const SIZE: usize = 120;
 
 /// Object info, one per object that exists.
@@ -37,8 +37,9 @@ const SIZE: usize = 120;
 /// |    8 | expected_write_size                                               |
 /// |    4 | alloc_hint_flags                                                  |
 /// |    4 | flags: 1 has_omap, 2 dirty, 4 has_clones, 8 is_whiteout,          |
-/// |      | 16 is_measured, 32 has_usage                                      |
+/// |      | 16 is_measured, 32 has_usage; `written` in the upper 24 bits      |
 /// |   27 | last_reqid (Ceph's osd_reqid_t)                                   |
+/// |    4 | created, unless that is 0                                         |
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectInfo {
@@ -67,7 +68,33 @@ pub struct ObjectInfo {
     pub is_measured: bool,
     /// It has a [`super::usage::Record`].
     pub has_usage: bool,
+    /// When a client last changed it.
+    pub written: SnapTime,
     pub last_reqid: ReqId,
+    /// When it was created, or the default if that is not known.
+    pub created: SnapTime,
+}
+
+/// A time, as the newest snapshot ID that the object's pool had then. It has 24 bits, and its
+/// largest value stands for all later times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct SnapTime(u32);
+
+impl SnapTime {
+    const SHIFT: u32 = 8;
+    const LATEST: Self = Self(u32::MAX >> Self::SHIFT);
+
+    pub fn after(newest_snap: u64) -> Self {
+        Self(newest_snap.min(Self::LATEST.0.into()) as u32)
+    }
+
+    pub fn is_after(self, snap: SnapId) -> bool {
+        u64::from(self.0) >= snap.0
+    }
+
+    pub fn is_before(self, snap: SnapId) -> bool {
+        self != Self::LATEST && u64::from(self.0) < snap.0
+    }
 }
 
 impl Encode for ObjectInfo {
@@ -93,8 +120,11 @@ impl Encode for ObjectInfo {
             self.has_usage,
         ];
         let bits = flags.iter().enumerate().map(|(bit, flag)| u32::from(*flag) << bit);
-        bits.sum::<u32>().encode(out);
+        (bits.sum::<u32>() | self.written.0 << SnapTime::SHIFT).encode(out);
         self.last_reqid.encode(out);
+        if self.created != SnapTime::default() {
+            self.created.0.encode(out);
+        }
     }
 }
 
@@ -130,14 +160,18 @@ impl Decode for ObjectInfo {
         info.is_whiteout = flags & 8 != 0;
         info.is_measured = flags & 16 != 0;
         info.has_usage = flags & 32 != 0;
+        info.written = SnapTime(flags >> SnapTime::SHIFT);
         info.last_reqid = r.get()?;
+        if !r.is_empty() {
+            info.created = SnapTime(r.u32()?);
+        }
         Ok(info)
     }
 }
 
 impl ObjectInfo {
     pub fn to_xattr(&self) -> Bytes {
-        let mut out = Vec::with_capacity(SIZE);
+        let mut out = Vec::with_capacity(SIZE + size_of::<SnapTime>());
         self.encode(&mut out);
         out.into()
     }
@@ -147,6 +181,14 @@ impl ObjectInfo {
 mod tests {
     use super::*;
     use types::EntityName;
+
+    #[test]
+    fn a_time_beyond_the_field_is_before_no_snapshot() {
+        let last = u64::from(SnapTime::LATEST.0);
+        assert!(SnapTime::after(last - 1).is_before(SnapId(last)));
+        assert!(!SnapTime::after(last - 1).is_before(SnapId(last - 1)));
+        assert!(!SnapTime::after(last + 5).is_before(SnapId(last + 3)));
+    }
 
     #[test]
     fn info_round_trips_and_rejects_other_formats() {
@@ -168,6 +210,8 @@ mod tests {
             is_whiteout: true,
             is_measured: true,
             has_usage: true,
+            written: SnapTime::after(u64::MAX),
+            created: SnapTime::default(),
             last_reqid: ReqId { name: EntityName::client(4100), tid: 15, inc: 16 },
         };
         let bytes = info.to_xattr();

@@ -371,6 +371,15 @@ pub struct Finished {
 }
 
 impl Mutation {
+    /// Records the time of a client's write. OSDs of 0.6.0 cannot decode that of a creation.
+    pub fn note_written(&mut self, time: info::SnapTime, map: &maps::OsdMap) {
+        let Some(info) = &mut self.info else { return };
+        info.written = info.written.max(time);
+        if self.prior_version == EVersion::default() && map.all_run_this_release() {
+            info.created = time;
+        }
+    }
+
     /// False for a message that deletes the object (a delete entry of the PG log).
     pub fn object_remains(&self) -> bool {
         self.info.is_some()
@@ -436,6 +445,7 @@ impl Mutation {
 /// is ENOENT tells the client a floor for the object's next version: there `user_version` is the
 /// PG's last user version and `bad_replay_version` the PG's last update.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost every write an allocation")]
 pub enum Disposition {
     /// Refused before any op ran (object missing, name too long): the reply's flags lack ACK, all
     /// versions are zero, nothing is logged.

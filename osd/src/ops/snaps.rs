@@ -123,6 +123,29 @@ pub fn find(object: &dyn ObjectReader, snap: SnapId) -> Result<At, Miss> {
     Ok(if at == At::Head && info.is_whiteout { At::Nothing } else { at })
 }
 
+/// As [`find`], for a removed snapshot. Returns `None` if its data is not known any more.
+///
+/// Nothing is preserved for such a snapshot, so the head shows it only if it is older, and a clone
+/// only if it stays for one that `is_kept`. An object that has been deleted has left no trace, and
+/// cannot be told from a hole.
+pub fn find_removed(
+    object: &dyn ObjectReader,
+    snap: SnapId,
+    is_kept: impl Fn(u64) -> bool,
+) -> Result<Option<At>, Miss> {
+    let Some(ObjectState { info }) = object.state()? else { return Ok(Some(At::Nothing)) };
+    let clones = clones_of(object, &info)?;
+    let stays =
+        |id| clones.iter().any(|it| it.id == id && it.snaps.iter().any(|snap| is_kept(*snap)));
+
+    Ok(match clones.at(snap.0) {
+        At::Clone(id) if stays(id) => Some(At::Clone(id)),
+        At::Head if !info.is_whiteout && info.written.is_before(snap) => Some(At::Head),
+        At::Head | At::Nothing if info.created.is_after(snap) => Some(At::Nothing),
+        _ => None,
+    })
+}
+
 /// Bytes that the message's changes touch, of an object that had `size`.
 fn changed_ranges(cx: &Context<'_>, size: u64) -> Ranges {
     let mut ranges = cx.rolled_back.clone();

@@ -5,7 +5,7 @@ use crate::backend::Backend;
 use crate::client_op::{ClientOp, Origin, Reply, ReplyVersions};
 use crate::context::PgContext;
 use crate::observe::{Recorder, Stage};
-use crate::ops::info::{INFO_XATTR, ObjectInfo};
+use crate::ops::info::{INFO_XATTR, ObjectInfo, SnapTime};
 use crate::ops::watch::{WatchEvent, connected_again};
 use crate::ops::{Disposition, Execution, OpOutcome, Piece, errno};
 use crate::pg::Pg;
@@ -134,7 +134,10 @@ impl Writes {
         let Execution { result, events, usage, .. } = *execution;
         let (version, reqid) = (cx.pg.next_version(), op.request.reqid);
         let (kind, prior, user_version, changes) = match execution.disposition {
-            Disposition::Write(mutation) => {
+            Disposition::Write(mut mutation) => {
+                if op.snap_time != SnapTime::default() {
+                    mutation.note_written(op.snap_time, &cx.view.map);
+                }
                 let kind =
                     if mutation.object_remains() { EntryKind::Modify } else { EntryKind::Delete };
                 let done =

@@ -30,6 +30,7 @@ use messenger::messages::OsdOpReply;
 use messenger::messages::force::ForceOrder;
 use messenger::messages::internal::pg_state;
 use messenger::messages::peer::PeerMessage;
+use messenger::messages::revocations::PurgedSnaps;
 use messenger::messages::scrub::{ScrubOrder, ScrubSlot};
 use reload::{HeldMap, Reload};
 use seastore::{
@@ -254,6 +255,10 @@ impl Shard {
     /// Queues the scrubs that the monitor has ordered.
     pub fn order_scrubs(&mut self, order: &ScrubOrder) {
         schedule::order(&mut self.shared.pgs, order);
+    }
+
+    pub fn on_purged(&mut self, purged: &PurgedSnaps) {
+        self.shared.hints.add_removed(&mut self.shared.store, purged.pool, &purged.snaps);
     }
 
     pub fn on_scrub_slot(&mut self, from: OsdId, reply: ScrubSlot) {

@@ -373,6 +373,7 @@ impl World {
             has_failed_read: false,
             repairs: 0,
             resolved_snap: None,
+            snap_time: Default::default(),
             failure: None,
             trims: None,
             layout: None,

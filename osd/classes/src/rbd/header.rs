@@ -4,13 +4,15 @@ use super::features::{self, FEATURES};
 use super::parent::{PARENT, Parent};
 use super::snapshots::Snapshot;
 use crate::call::{DONE, answer, found};
-use crate::{Answer, Call, errno};
+use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use types::{Reader, SnapId, UTime};
 
 pub const SIZE: &str = "size";
 pub const FLAGS: &str = "flags";
 pub const SNAP_SEQ: &str = "snap_seq";
+/// The flag of an object map that no client may trust.
+const MAP_INVALID: u64 = 1;
 const ORDER: &str = "order";
 const OBJECT_PREFIX: &str = "object_prefix";
 const DATA_POOL: &str = "data_pool_id";
@@ -155,13 +157,27 @@ pub fn get_flags(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     answer(&flags)
 }
 
+/// Whether a snapshot to which a user can roll back has an object map that may lack objects.
+fn has_invalid_snapshot(object: &Call<'_>) -> Result<bool, Fail> {
+    let is_invalid =
+        |snapshot: &Snapshot| snapshot.flags & MAP_INVALID != 0 && snapshot.is_of_user_or_group();
+    Ok(features::of(object)? & features::OBJECT_MAP != 0
+        && Snapshot::all(object)?.iter().any(is_invalid))
+}
+
+/// Unlike in Ceph, the image's object map stays invalid as long as that of a snapshot is: librbd's
+/// rollback would give that map to the image, without its flag. A client that has made all objects
+/// of those maps pending says so in a last argument.
 pub fn set_flags(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (flags, mask) = (input.u64()?, input.u64()?);
     let id = if input.is_empty() { SnapId::HEAD } else { input.get()? };
     let changed = |before: u64| before & !mask | flags & mask;
     if id == SnapId::HEAD {
         let before = found(object.get(FLAGS))?.unwrap_or(0);
-        object.set(FLAGS, &changed(before))?;
+        let is_vouched_for = !input.is_empty() && input.bool()?;
+        let must_stay =
+            before & MAP_INVALID != 0 && !is_vouched_for && has_invalid_snapshot(object)?;
+        object.set(FLAGS, &(changed(before) | if must_stay { before } else { 0 }))?;
     } else {
         let mut snapshot = Snapshot::read(object, id)?;
         snapshot.flags = changed(snapshot.flags);

@@ -78,6 +78,10 @@ impl Snapshot {
     fn key(id: SnapId) -> String {
         format!("{PREFIX}{:016x}", id.0)
     }
+    /// Whether an image can be rolled back to it.
+    pub fn is_of_user_or_group(&self) -> bool {
+        matches!(self.space.known, Space::User | Space::Group { .. })
+    }
     /// ENOENT without it.
     pub fn read(object: &Call<'_>, id: SnapId) -> Result<Self, Fail> {
         object.get(Self::key(id))

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use types::Reader;
 
 const PREFIX: &[u8] = b"id_";
+/// The state that a client sets before it removes the data.
+const REMOVING: u8 = 2;
 
 type Removed = Extended<rbd_format::trash::Removed<Bytes>>;
 
@@ -24,8 +26,13 @@ pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     if object.has(key(&id))? {
         return Err(errno::EEXIST.into());
     }
+    check_not_served(object, &id)?;
     object.set(key(&id), &removed)?;
     DONE
+}
+
+fn check_not_served(object: &Call<'_>, id: &[u8]) -> Result<(), Fail> {
+    if object.has(rbd_format::trash::served_key(id))? { Err(errno::EBUSY.into()) } else { Ok(()) }
 }
 
 pub fn remove(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -47,6 +54,11 @@ pub fn list(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 /// Input: id, the new state, and the one that it must have. ESTALE: another client was faster.
 pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (id, state, expected): (Bytes, u8, u8) = (input.get()?, input.u8()?, input.u8()?);
+    // librbd calls this also when `add` has failed, and reports only this error.
+    if state == REMOVING || !object.has(key(&id))? {
+        check_not_served(object, &id)?;
+    }
+
     let mut removed: Removed = object.get(key(&id))?;
     if removed.known.state == expected {
         removed.known.state = state;

@@ -47,6 +47,20 @@ kermes("snap", "create", "theirs@new")
 check_rollback("theirs", "old")
 check_rollback("theirs", "new")
 
+# librbd does all of it. The class keeps the image's map invalid until that of the snapshot is rebuilt.
+create("alone")
+with rbd.Image(pool, "alone") as image:
+    image.update_features(MAPS, True)
+    image.create_snap("new")
+for snapshot in "old", "new":
+    check_rollback("alone", snapshot)
+for snapshot in "old", "new", None:
+    with rbd.Image(pool, "alone", snapshot) as image:
+        assert image.flags() != 0
+        image.rebuild_object_map()
+with rbd.Image(pool, "alone") as image:
+    assert image.flags() == 0
+
 # Kermes writes while the map is invalid, and librbd copies that map for a snapshot.
 create("written", DATA[:OBJECT])
 with rbd.Image(pool, "written") as image:
