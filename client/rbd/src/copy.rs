@@ -5,9 +5,7 @@ use crate::calls::header;
 use crate::calls::snapshots::{Kind as SnapshotKind, Protection};
 use crate::diff::{Change, Diff, Kind, READS};
 use crate::io::{Disk, IoError, with_disk};
-use crate::{
-    At, Cluster, Error, Image, ImageRef, Pool, Progress, parent, resize, snapshot, support,
-};
+use crate::{At, Cluster, Error, Image, ImageRef, Pool, Progress, parent, resize, snapshot};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -36,7 +34,7 @@ pub async fn deep<C: Cluster>(
                 Disk::open_read_only(&source.pool, ImageRef::Id(&source.id), At::SnapshotId(at))
                     .await?;
             let image = state.image().await?;
-            support::check_copyable(&image, async |len| state.read(0, len).await).await?;
+            state.check_copyable().await?;
             if disk.size().await? != image.size {
                 resize::resize_on(disk, image.size, true).await?;
             }

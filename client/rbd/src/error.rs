@@ -182,6 +182,9 @@ pub enum Error {
     /// This many other clients have the image open.
     #[error("{0} clients have the image open; one that crashed is forgotten after 30 s")]
     HasWatchers(usize),
+    /// Gateways serve the image to hosts, so it can be neither rolled back nor removed.
+    #[error("the image is served over NVMe-oF; run `ceph nvmeof namespace del` first")]
+    Served,
     /// The image cannot be removed, because it is a member of a group.
     #[error("the image belongs to a group; remove it with Ceph's `rbd group image rm` first")]
     InGroup,
@@ -261,6 +264,7 @@ impl Error {
             Self::Locked => 30,
             Self::HasWatchers(_) | Self::Protected | Self::HasClones | Self::NamespaceInUse => 16,
             Self::ImageExists | Self::SnapshotExists | Self::NamespaceExists => 17,
+            Self::Served => 16,
             Self::OldClones => 18,
             Self::BadName | Self::BadOrder(_) | Self::BadStripe | Self::TooManyObjects => 22,
             Self::FeatureNeeds { feature: 0, .. } => 38,

@@ -52,6 +52,7 @@ mod pool;
 pub mod pools;
 mod procedure;
 pub mod resize;
+pub mod served;
 mod shared;
 mod signature;
 pub mod snapshot;

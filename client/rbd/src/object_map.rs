@@ -394,6 +394,12 @@ async fn reset<C: Cluster>(image: &Image<C>, at: SnapId, size: u64) -> Result<()
     }
 }
 
+/// Sets the flags in `mask` of the image's own map.
+pub async fn set_flags<C: Cluster>(image: &Image<C>, flags: u64, mask: u64) -> Result<(), Failure> {
+    repair_snapshots(image).await?;
+    image.pool.write(&image.header(), vec![header::set_flags_beside_safe_maps(flags, mask)]).await
+}
+
 /// librbd and release 0.3.0 give existing snapshots empty maps when they enable the feature.
 async fn repair_snapshots<C: Cluster>(image: &Image<C>) -> Result<(), Failure> {
     let invalid =

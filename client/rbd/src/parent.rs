@@ -16,7 +16,7 @@ use crate::erased::AnyCluster;
 use crate::error::{NEEDS_LAYERING, means};
 use crate::header::{image::header_object, support};
 use crate::notify::{self, messages::Operation};
-use crate::operations::clones::{as_parent, attached_parent, old_children};
+use crate::operations::clones::{as_parent, old_children};
 use crate::{Cluster, Error, Image, Pool, Progress, compiled, found, trash};
 use messenger::Data;
 use objecter::{Completion, Failure, Request};
@@ -152,6 +152,5 @@ pub async fn name_of<C: Cluster>(pool: &Pool<C>, id: &str) -> Result<(String, bo
 /// Copies the parent's data into a clone, and detaches the clone from its parent.
 pub async fn flatten<C: Cluster>(image: &Image<C>, progress: Progress<'_>) -> Result<(), Error> {
     support::check_maintenance(image)?;
-    attached_parent(image).await?.ok_or(Error::NoParent)?;
     compiled::perform(&AnyCluster::image(image), Operation::Flatten, progress).await.map(drop)
 }

@@ -87,6 +87,7 @@ async fn move_id<C: Cluster>(
             found(pool.write_when_full(TRASH, vec![directory::remove_trash(id)]).await)?;
             add().await?;
         }
+        Err(Failure::Errno(types::errno::EBUSY)) => return Err(Error::Served),
         added => added?,
     }
     pool.remove(&directory::id_object(name)).await?;

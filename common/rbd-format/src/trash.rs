@@ -4,6 +4,12 @@ use crate::Text;
 use types::enc::{self, versioned};
 use types::{Decode, Encode, Reader, UTime};
 
+/// The key that marks an image as served by gateways, which keeps it out of the trash. Ceph does
+/// not have it.
+pub fn served_key(id: &[u8]) -> Vec<u8> {
+    [b"served_", id].concat()
+}
+
 /// An image in the trash (`TrashImageSpec`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removed<T> {

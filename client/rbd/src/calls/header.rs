@@ -82,6 +82,11 @@ pub fn set_flags(at: SnapId, flags: u64, mask: u64) -> Op {
     change("set_flags", input![flags, mask, at])
 }
 
+/// As [`set_flags`] for the image itself, if no invalid map of a snapshot lacks an object.
+pub(crate) fn set_flags_beside_safe_maps(flags: u64, mask: u64) -> Op {
+    change("set_flags", input![flags, mask, SnapId::HEAD, true])
+}
+
 /// Reads all features, and those that a client must support in order to write, or with `reads_only`
 /// to read.
 pub fn get_features(reads_only: bool) -> Call<(u64, u64)> {

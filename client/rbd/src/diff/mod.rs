@@ -168,17 +168,26 @@ impl<C: Cluster> Diff<'_, C> {
             };
             runs.iter().filter_map(place).collect::<Vec<Change>>()
         };
+        let inherited = || {
+            let overlap = image.parent.as_ref().map_or(0, |parent| parent.overlap);
+            image.layout().bytes_of(object, overlap.min(image.size))
+        };
+
         match difference {
             Difference::Data { written, cut } => {
                 let written = written.into_iter().flat_map(|range| place(range, Kind::Written));
                 written.chain(place(cut, Kind::Discarded)).collect()
             }
+            // The parent shows through, as it does after an interrupted shrink.
+            Difference::Removed(size) if !inherited().is_empty() => {
+                let shown = inherited().iter().map(|run| run.at + run.len).max().unwrap_or(0);
+                [place(0..shown, Kind::Written), place(shown..size, Kind::Discarded)].concat()
+            }
             Difference::Removed(size) => place(0..size, Kind::Discarded),
             // A snapshot showed the same of the parent.
             Difference::Absent if self.from.is_some() => Vec::new(),
             Difference::Absent => {
-                let shown = image.parent.as_ref().map_or(0, |parent| parent.overlap);
-                let runs = image.layout().bytes_of(object, shown.min(image.size)).into_iter();
+                let runs = inherited().into_iter();
                 runs.map(|run| Change { offset: run.offset, len: run.len, kind: Kind::Parent })
                     .collect()
             }
@@ -217,6 +226,10 @@ impl<C: Cluster> Diff<'_, C> {
         let image = self.image;
         let (id, at) = (ImageRef::Id(&image.id), At::SnapshotId(image.at));
         let disk = &Disk::open_read_only(&image.pool, id, at).await?;
+        if self.from.is_none() {
+            disk.check_copyable().await?;
+        }
+
         let changes = self.changes().await.map_err(IoError::from)?;
         let pieces = changes.map_ok(|changes| {
             stream::iter(changes.into_iter().flat_map(Change::pieces).map(Ok::<_, Failure>))

@@ -4,16 +4,17 @@ use super::{OpenDisk, Parts, check_range};
 use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::{Extent, Run};
-use crate::{Cluster, IoError, found};
+use crate::{Cluster, IoError, OpenError, found};
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use messenger::messages::Op;
 use messenger::messages::osd_op::flag;
 use objecter::cluster::ReadBuffer;
-use objecter::{ObjectOp, OpReply};
+use objecter::{Failure, ObjectOp, OpReply};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use types::errno::ESTALE;
 
 /// The size of the requests of a large read. Device, checksum and network then work on different parts at the same time,
 /// and a part stays in the CPU's cache from its checksum to its send (docs/design/0013-measured-choices.md).
@@ -81,7 +82,7 @@ impl<C: Cluster> OpenDisk<C> {
         if !self.0.map.is_absent(object) && !layers.is_absent(0, object) {
             let ops = vec![Op::read(at, len)];
             let op = read_op(layers, 0, object, ops, self.0.header.read_flags());
-            reply = found(layers[0].data.cluster.object_op(op, buffer).await)?;
+            reply = in_layer(layers[0].data.cluster.object_op(op, buffer).await)?;
             layers.confirm(0).await?;
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
@@ -101,6 +102,15 @@ impl<C: Cluster> OpenDisk<C> {
             Reader { disk: self, layers }.descend(depth, offset, len.min(shown)).await
         };
         Ok(padded(self.0.header.read_through(layers, read).await?, len as usize))
+    }
+}
+
+/// The reply to a read of a layer, or `None` if that lacks the object.
+#[inline]
+fn in_layer(result: Result<OpReply, Failure>) -> Result<Option<OpReply>, IoError> {
+    match result {
+        Err(Failure::Errno(ESTALE)) => Err(OpenError::NoSuchSnapshot.into()),
+        other => Ok(found(other)?),
     }
 }
 
@@ -214,7 +224,7 @@ impl<'a, C: Cluster> Reader<'a, C> {
         let image = &self.layers[depth];
         let ops = vec![Op::read(extent.at, extent.len)];
         let op = read_op(self.layers, depth, extent.object, ops, self.disk.0.header.read_flags());
-        let reply = found(image.data.cluster.object_op(op, None).await)?;
+        let reply = in_layer(image.data.cluster.object_op(op, None).await)?;
         self.layers.confirm(depth).await?;
         if reply.is_none() && depth == 0 && image.parent.is_some() {
             self.disk.0.lock.on_read_missed();

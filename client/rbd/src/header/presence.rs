@@ -1,7 +1,8 @@
 //! The proof that a snapshot still existed when it was read.
 //!
-//! An OSD answers a read of a removed snapshot with ENOENT or with the head's data, and nothing notifies a client that has
-//! no watch. But a removal makes a new epoch of the OSDMap. So the header is asked only after a reply of a newer epoch.
+//! An OSD of Ceph answers a read of a removed snapshot with ENOENT or with the head's data, and
+//! nothing notifies a client that has no watch. But a removal makes a new epoch of the OSDMap. So
+//! the header is asked only after a reply of a newer epoch.
 
 use super::image::Image;
 use crate::shared::{OnDrop, Shared, Waiters};

@@ -4,15 +4,18 @@
 //! write therefore expires at its OSD less than five seconds after its client has last confirmed both its watch and the
 //! header's version. A stalled client then cannot write into a snapshot of which it has not heard.
 //!
-//! Fenced changes also pause while another client creates a snapshot, so that all clients have the same ones in it.
+//! All changes pause while another client creates a snapshot. It then has one moment of all
+//! clients, and of all images of a group.
 
 use super::ExclusiveLock;
 use crate::header::Layers;
 use crate::notify::messages::RequestId;
 use crate::shared::{OnDrop, Shared, Waiters};
 use crate::{Cluster, IoError};
+use futures_util::future::select;
 use objecter::Failure;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use types::Instant;
@@ -117,7 +120,8 @@ impl<C: Cluster> Lease<C> {
         Ok(())
     }
 
-    /// Handles the request `id` to quiesce, or its end. `acknowledge` runs when no fenced change is in flight.
+    /// Handles the request `id` to quiesce, or its end. `acknowledge` runs when no change is in
+    /// flight.
     pub(super) async fn pause(&self, id: RequestId, is_end: bool, acknowledge: impl Future) {
         if is_end {
             self.lock.header.expire();
@@ -129,17 +133,26 @@ impl<C: Cluster> Lease<C> {
             state.pauses.retain(|_, pause| !pause.is_over());
             round
         });
-        let drained = self
-            .state
-            .until(|state| (state.changes == 0 || !state.pauses.contains_key(&id)).then_some(()));
-        drained.await;
+        let changes = self.lock.pause();
+        let pause_is = |test: fn(&Pause) -> bool| {
+            self.state.until(move |state| state.pauses.get(&id).is_none_or(test).then_some(()))
+        };
+        select(pin!(pause_is(|_| false)), pin!(self.lock.drain_data())).await;
         acknowledge.await;
+
+        // Only fenced changes wait for the new header to be announced. The others read it
+        // themselves.
+        let end = async {
+            pause_is(|pause| pause.is_ended).await;
+            drop(changes);
+            pause_is(|_| false).await;
+        };
+        // librbd announces nothing after a failure. A watcher that has missed the end has lost its lease after a term.
+        let expiry = self.lock.notifier.cluster().sleep(if is_end { TERM } else { PAUSE_MAX });
+        select(pin!(end), pin!(expiry)).await;
+
         let is_last = |state: &State| state.pauses.get(&id).is_some_and(|p| p.round == round);
-        if self.state.read(is_last) {
-            // librbd announces nothing after a failure. A watcher that has missed the end has lost its lease after a term.
-            self.lock.notifier.cluster().sleep(if is_end { TERM } else { PAUSE_MAX }).await;
-            self.state.change(|state| is_last(state).then(|| state.pauses.remove(&id)));
-        }
+        self.state.change(|state| is_last(state).then(|| state.pauses.remove(&id)));
     }
 
     pub(super) fn on_header_changed(&self) {

@@ -74,6 +74,8 @@ struct State {
     pauses: usize,
     /// [`ExclusiveLock::paused`] is running.
     is_in_maintenance: bool,
+    /// It has begun its change.
+    is_maintaining: bool,
     /// How often another client has released the lock.
     releases: u64,
     /// Why a lost watch has not been replaced yet. Changes fail with this meanwhile.
@@ -219,6 +221,8 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.state.until(|state| take(&mut state.is_in_maintenance)).await;
         let maintenance = OnDrop(|| self.state.change(|state| state.is_in_maintenance = false));
         let before = self.begin_with(if_owned).await?[0].clone();
+        self.state.change(|state| state.is_maintaining = true);
+        let maintaining = OnDrop(|| self.state.change(|state| state.is_maintaining = false));
         let pause = self.pause();
         let drain = pin!(async {
             self.drain_to(1).await?;
@@ -241,6 +245,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         let has_lock = matches!(self.phase(), Phase::Owned | Phase::Releasing);
         let must_abandon =
             has_lock && (self.releases_after_maintenance.get() || self.reload().await != Ok(true));
+        drop(maintaining);
         self.end();
         let notified = if must_abandon {
             // A client that learned of the release first would acquire a lock that the image has stopped using.
@@ -524,6 +529,16 @@ impl<C: Cluster> ExclusiveLock<C> {
             let _pause = self.pause();
             let _ = self.drain_to(0).await;
         }
+    }
+
+    /// Waits until no change of data is in flight, or the image is lost. A maintenance operation
+    /// does not count, because it may itself wait for the other clients to quiesce.
+    async fn drain_data(&self) {
+        let is_drained = |state: &State| {
+            state.changes == usize::from(state.is_maintaining)
+                || matches!(state.phase, Phase::Lost { .. })
+        };
+        self.state.until(|state| is_drained(state).then_some(())).await;
     }
 
     /// Keeps new changes from beginning until the result is dropped.

@@ -8,9 +8,12 @@ use crate::header::image::{Snapshot, header_object};
 use crate::header::support;
 use crate::object_map::select;
 use crate::{Cluster, Error, Image, Pool, Progress, found};
+use bytes::Bytes;
+use messenger::messages::Op;
 use objecter::{Completion, Failure, Request};
-use types::SnapId;
+use std::collections::BTreeMap;
 use types::errno::{EACCES, EPERM};
+use types::{Decode, Encode, SnapId};
 
 pub fn as_parent<C>(image: &Image<C>, snapshot: SnapId) -> ParentImage {
     let Pool { id, namespace, .. } = &image.pool;
@@ -86,25 +89,74 @@ pub async fn unregister<C: Cluster>(
     image: &Image<C>,
     parent: &ParentImage,
 ) -> Result<bool, Failure> {
-    if image.operations & operation::CLONE_CHILD == 0 {
-        let op = calls::remove_old_child(parent, &image.id);
-        found(image.pool.write_when_full(CHILDREN, vec![op]).await)?;
-        return Ok(false);
+    Registration::of(image, parent.clone()).end(image).await
+}
+
+/// Where a clone is listed, so that its parent's snapshot stays.
+pub struct Registration {
+    parent: ParentImage,
+    /// It is in the parent's header, and not in [`CHILDREN`].
+    is_format_2: bool,
+}
+
+impl Registration {
+    /// The key of the header that has it from the end of a flatten until it has ended too.
+    const KEY: Bytes = Bytes::from_static(b"former_parent");
+
+    fn of<C>(image: &Image<C>, parent: ParentImage) -> Self {
+        Self { parent, is_format_2: image.operations & operation::CLONE_CHILD != 0 }
     }
-    let Pool { id, namespace, cluster } = image.pool.clone();
-    let op =
-        calls::detach_child(parent.snapshot, &Child { pool: id, namespace, id: image.id.clone() });
-    let pool = Pool::new(cluster, parent.pool, &parent.namespace);
-    match pool.write_when_full(&header_object(&parent.id), vec![op]).await {
-        Err(Failure::NoSuchPool) => Ok(false),
-        detached => found(detached).map(|_| true),
+
+    /// The one that an interrupted flatten has left.
+    pub async fn left_in<C: Cluster>(image: &Image<C>) -> Result<Option<Self>, Failure> {
+        let ops = vec![Op::omap_get_vals_by_keys(&[Self::KEY])];
+        let reply = image.pool.read(&image.header(), ops).await?;
+        let decode = || {
+            let mut values = BTreeMap::<Bytes, Bytes>::from_slice(&reply.output(0).to_bytes())?;
+            values.pop_first().map(|(_, value)| Decode::from_slice(&value)).transpose()
+        };
+        let stored = decode().map_err(|_| Failure::BadReply)?;
+        Ok(stored.map(|(parent, is_format_2)| Self { parent, is_format_2 }))
+    }
+
+    fn store(&self) -> Op {
+        Op::omap_set_vals(&[(Self::KEY, (self.parent.clone(), self.is_format_2).to_vec().into())])
+    }
+
+    /// Ends one that is stored. Returns the parent if its snapshot may be unused now.
+    pub async fn finish<C: Cluster>(
+        self,
+        image: &Image<C>,
+    ) -> Result<Option<ParentImage>, Failure> {
+        let may_be_unused = self.end(image).await?;
+        image.pool.write_when_full(&image.header(), vec![Op::omap_rm_keys(&[Self::KEY])]).await?;
+        Ok(may_be_unused.then_some(self.parent))
+    }
+
+    async fn end<C: Cluster>(&self, image: &Image<C>) -> Result<bool, Failure> {
+        let parent = &self.parent;
+        if !self.is_format_2 {
+            let op = calls::remove_old_child(parent, &image.id);
+            found(image.pool.write_when_full(CHILDREN, vec![op]).await)?;
+            return Ok(false);
+        }
+        let Pool { id, namespace, cluster } = image.pool.clone();
+        let op = calls::detach_child(
+            parent.snapshot,
+            &Child { pool: id, namespace, id: image.id.clone() },
+        );
+        let pool = Pool::new(cluster, parent.pool, &parent.namespace);
+        match pool.write_when_full(&header_object(&parent.id), vec![op]).await {
+            Err(Failure::NoSuchPool) => Ok(false),
+            detached => found(detached).map(|_| true),
+        }
     }
 }
 
 /// Flattens an image that may be in use. Writes pause only while the parent is removed from the header.
 ///
-/// Returns the parent if its snapshot may be unused now. That snapshot must not be removed earlier, because no client can open
-/// an image whose header names a missing one.
+/// Returns the parent if its snapshot may be unused now. The clone stays registered until its
+/// header has no parent, because no client can open an image whose header names a missing snapshot.
 pub async fn flatten<C: Cluster>(
     disk: &OpenDisk<C>,
     progress: Progress<'_>,
@@ -121,9 +173,15 @@ pub async fn flatten<C: Cluster>(
         let Some(parent) = attached_parent(image).await? else { return Ok(None) };
         let is_independent = image.has(features::DEEP_FLATTEN)
             || image.snapshots.iter().all(|s| s.overlap.is_none());
-        let may_be_unused = is_independent && unregister(image, &parent).await?;
-        found(image.pool.write_when_full(&image.header(), vec![calls::detach_parent()]).await)?;
-        Ok(may_be_unused.then_some(parent))
+        let registration = is_independent.then(|| Registration::of(image, parent));
+        let ops = [calls::detach_parent()]
+            .into_iter()
+            .chain(registration.iter().map(Registration::store));
+        found(image.pool.write_when_full(&image.header(), ops.collect()).await)?;
+        match registration {
+            Some(registration) => Ok(registration.finish(image).await?),
+            None => Ok(None),
+        }
     };
     disk.0.lock.paused(finish).await
 }

@@ -34,6 +34,10 @@ pub async fn perform<C: Cluster>(
     progress: Progress<'_>,
 ) -> Outcome {
     support::check_maintenance(image)?;
+    if operation == Operation::Flatten && clones::attached_parent(image).await?.is_none() {
+        return if finish_flatten(image).await? { Ok(None) } else { Err(Error::NoParent) };
+    }
+
     let work = async |disk: &OpenDisk<C>| disk.perform(&operation, progress).await;
     for_one_operation(image, work).await
 }
@@ -119,6 +123,7 @@ impl<C: Cluster> OpenDisk<C> {
 
     /// A rollback is not forwarded, because the owner's guest would not know of the change.
     pub async fn roll_back(&self, id: SnapId, progress: Progress<'_>) -> Result<(), Error> {
+        crate::served::check_not(&self.0.header.layers().await?[0]).await?;
         let work = async |image: &Image<C>| snapshots::rollback(self, image, id, progress).await;
         self.0.lock.paused_unless_owned(work).await
     }
@@ -191,6 +196,16 @@ pub async fn detach_child<C: Cluster>(image: &Image<C>, parent: &ParentImage) ->
     Ok(())
 }
 
+/// Releases the former parent of an image whose flatten was interrupted at its end. Returns whether
+/// it was.
+async fn finish_flatten<C: Cluster>(image: &Image<C>) -> Result<bool, Error> {
+    let Some(registration) = clones::Registration::left_in(image).await? else { return Ok(false) };
+    if let Some(parent) = registration.finish(image).await? {
+        Box::pin(release_parent(&image.pool.cluster, &parent)).await?;
+    }
+    Ok(true)
+}
+
 /// Removes what was kept only for the clones of `parent`, if it has none left.
 async fn release_parent<C: Cluster>(cluster: &C, parent: &ParentImage) -> Result<(), Error> {
     let pool = Pool::new(cluster.clone(), parent.pool, &parent.namespace);
@@ -227,5 +242,9 @@ pub async fn remove_from_trash<C: Cluster>(
     force: bool,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
-    removal::remove(pool, (id, force), progress, remove_hidden, detach_child).await
+    let detach = async |image: &Image<C>, parent: &ParentImage| match parent.exists() {
+        true => detach_child(image, parent).await,
+        false => finish_flatten(image).await.map(drop),
+    };
+    removal::remove(pool, (id, force), progress, remove_hidden, detach).await
 }

@@ -22,7 +22,7 @@ async fn begin<C: Cluster>(image: &Image<C>) -> Result<u64, Error> {
         return Err(Error::Features(features::OBJECT_MAP));
     }
     object_map::invalidate(image, SnapId::HEAD, image.size).await?;
-    clear(image, flag::OBJECT_MAP_INVALID).await?;
+    object_map::set_flags(image, 0, flag::OBJECT_MAP_INVALID).await?;
     Ok(image.object_count(image.size))
 }
 
@@ -30,9 +30,6 @@ async fn finish<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
     if !image.has_valid_map() {
         return Err(Error::ChangedMeanwhile);
     }
-    clear(image, flag::FAST_DIFF_INVALID).await
-}
-
-async fn clear<C: Cluster>(image: &Image<C>, flag: u64) -> Result<(), Error> {
-    Ok(image.pool.write(&image.header(), vec![header::set_flags(SnapId::HEAD, 0, flag)]).await?)
+    let op = header::set_flags(SnapId::HEAD, 0, flag::FAST_DIFF_INVALID);
+    Ok(image.pool.write(&image.header(), vec![op]).await?)
 }

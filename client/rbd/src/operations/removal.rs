@@ -17,7 +17,8 @@ use types::errno::{EBUSY, EOPNOTSUPP};
 /// librbd's error for an image that is still being moved to the trash.
 const EUCLEAN: i32 = -117;
 
-/// `remove_hidden` removes a snapshot that was kept only for its clones, and `detach` releases the image's parent.
+/// `remove_hidden` removes a snapshot that was kept only for its clones, and `detach` releases the
+/// image's parent, or its former one.
 pub async fn remove<C: Cluster>(
     pool: &Pool<C>,
     (id, force): (&str, bool),
@@ -51,7 +52,8 @@ pub async fn remove<C: Cluster>(
         }
     }
     let begin = directory::set_trash_state(id, trash_state::REMOVING, removed.state);
-    means(pool.write_when_full(TRASH, vec![begin]).await, &[(116, Error::ChangedMeanwhile)])?;
+    let meanings = [(116, Error::ChangedMeanwhile), (16, Error::Served)];
+    means(pool.write_when_full(TRASH, vec![begin]).await, &meanings)?;
     let remove_objects = async {
         let Some(image) = &image else { return Ok::<_, Error>(()) };
         let map = if image.has_valid_map() { image.load_map(SnapId::HEAD).await? } else { None };
@@ -62,9 +64,7 @@ pub async fn remove<C: Cluster>(
         }
         // `image.parent` would miss a parent with an overlap of 0.
         let parent = pool.ask(&image.header(), clones::get_parent()).await?;
-        if parent.exists() {
-            detach(image, &parent).await?;
-        }
+        detach(image, &parent).await?;
         pool.remove(&object_map::object(id, SnapId::HEAD)).await?;
         Ok(pool.remove(&image.header()).await?)
     };

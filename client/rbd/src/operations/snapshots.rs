@@ -172,6 +172,5 @@ async fn restore_map<C: Cluster>(image: &Image<C>, id: SnapId, map: Map) -> Resu
         image.pool.write(&head, vec![op]).await?;
     }
     let flags = image.pool.ask(&image.header(), header::get_flags(id)).await?;
-    let op = header::set_flags(SnapId::HEAD, flags, features::invalid_flags(image.features));
-    image.pool.write(&image.header(), vec![op]).await
+    crate::object_map::set_flags(image, flags, features::invalid_flags(image.features)).await
 }

@@ -38,6 +38,7 @@ impl Source {
     async fn open(image: &Opened) -> Result<Self> {
         let (id, at) = (ImageRef::Id(&image.id), At::SnapshotId(image.at));
         let disk = Disk::open_read_only(&image.pool, id, at).await?;
+        disk.check_copyable().await?;
         Ok(Self { disk, size: image.size, next: 0, under_way: VecDeque::new() })
     }
 

@@ -84,6 +84,35 @@ def flatten(name):
 
 
 @check
+def flatten_before_release(name):
+    """A key that may not change the parent's header ends it after the clone's. Its repeat or a removal releases the parent."""
+    for last in "flatten", "rm":
+        parent, child = f"{name}-{last}-parent", f"{name}-{last}"
+        create(parent)
+        clone(parent, io, child, 2)
+        with rbd.Image(io, child) as image:
+            others = [f"allow rwx object_prefix {it}" for it in ("rbd_data", "rbd_object_map", f"rbd_header.{image.id()}")]
+        assert errno_of(*key(child, ", ".join(["allow rw", "allow class-read", *others])), "flatten", child) == 1
+        kermes("snap", "rm", f"{parent}@base")
+        with rbd.Image(io, child) as image, rbd.Image(io, parent) as former:
+            assert image.overlap() == 0 and len(list(former.list_snaps())) == 1
+        kermes(last, child)
+        with rbd.Image(io, parent) as former:
+            assert not list(former.list_snaps())
+
+
+@check
+def shrink_of_clone(name):
+    """Diffs have the parent's data where it shows through again."""
+    parent_id = create(f"{name}-parent")
+    clone(f"{name}-parent", io, name, 2)
+    with rbd.Image(io, name) as image:
+        image.create_snap("one")
+    assert errno_of(*key_without_header(name, parent_id), "resize", "--allow-shrink", "-s", "16K", name) == 1
+    assert Kermes(io).backup(name, "one", None) == kermes("export", name, "-")
+
+
+@check
 def shrink(name):
     """Diffs have the objects that were removed."""
     create(name)

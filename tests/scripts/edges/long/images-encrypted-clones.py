@@ -53,6 +53,7 @@ with rbd.Image(io, "sealed") as clone:
     clone.create_snap("s")
 
 commands_are_refused("flatten sealed", "deep cp sealed copy", "resize --allow-shrink --size 512K sealed")
+commands_are_refused("export sealed raw", "export-diff sealed diff", "cp sealed copy")
 a_task_is_not_passed_to_cephs_rbd()
 the_owner_leaves_the_work_to_librbd(lambda image: image.resize(SIZE // 2))
 the_owner_leaves_the_work_to_librbd(lambda image: image.flatten())
