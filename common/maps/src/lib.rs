@@ -10,6 +10,7 @@ pub mod dump;
 mod erasure;
 pub mod fs;
 pub mod fullness;
+pub mod gateways;
 pub mod incremental;
 mod incremental_codec;
 pub mod json;

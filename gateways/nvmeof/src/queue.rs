@@ -48,7 +48,7 @@ impl From<Refusal> for Reply {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Host => Status::INVALID_HOST.into(),
-            _ => (Status::INVALID_CONNECT_PARAMETER, Connect::BAD_SUBSYSTEM).into(),
+            _ => (Status::NO_SUCH_SUBSYSTEM, Connect::BAD_SUBSYSTEM).into(),
         }
     }
 }

@@ -38,6 +38,9 @@ pub struct NvmeofArgs {
     /// Also serve discovery at this TCP port, on the address of each listener; 0 for none.
     #[arg(long, value_name = "PORT", default_value_t = 8009)]
     discovery_port: u16,
+    /// Let listeners use soft RoCE, for tests only: after packet loss it can store wrong data.
+    #[arg(long)]
+    allow_soft_roce: bool,
     /// Lowest severity to log.
     #[arg(long, value_enum, default_value_t = daemon::Verbosity::Info)]
     log: daemon::Verbosity,
@@ -69,6 +72,7 @@ pub fn run(args: &NvmeofArgs) -> anyhow::Result<i32> {
             napi: micros(args.napi_busy_poll),
             reads: false,
         },
+        allows_soft_roce: args.allow_soft_roce,
         discovery_port: Some(args.discovery_port).filter(|port| *port != 0),
         log_level: log.into(),
     })

@@ -24,6 +24,9 @@ const TASKS_MAX: usize = 16;
 const NAME_BYTES_MAX: usize = 64;
 /// The most namespace IDs that are skipped after the monitors have lost changes.
 const SKIPPED_IDS_MAX: u32 = 10_000;
+/// Monitors without any configuration begin in one of this many ranges of that size, by the epoch
+/// of their OSDMap.
+const ID_RANGES: u64 = 100_000;
 /// Monitors that were restored from a backup leave a key in this section when they have caught up with the OSDs.
 const GAPS: &str = "osdmap/gap";
 
@@ -70,6 +73,10 @@ impl NvmeofService {
         let known = std::mem::replace(&mut state.history.extent.last_gap, self.last_gap);
         if known < self.last_gap && state.epoch > 0 {
             state.history.assume_more(SKIPPED_IDS_MAX);
+        } else if known < self.last_gap {
+            // All of the configuration may be lost, perhaps not for the first time.
+            let range = 1 + (self.last_gap % ID_RANGES) as u32;
+            state.history.assume_ids_of_others(range * SKIPPED_IDS_MAX);
         }
         state
     }
@@ -109,6 +116,17 @@ impl NvmeofService {
     /// Runs at the leader, at least every second.
     pub fn review(&mut self, now: Instant) {
         self.gateways.review(now, &self.staged.as_ref().unwrap_or(&self.committed).slots);
+    }
+
+    /// Shows the configuration's epoch in the OSDMap while a gateway is down. It may still reach
+    /// the OSDs, and must not go on serving a host that was removed.
+    pub fn show_epoch(&self, osd: &mut crate::osd_service::OsdService) {
+        let (state, shown) = (&self.committed, maps::gateways::epoch_in(osd.view()));
+        let is_needed = state.slots.keys().any(|name| self.gateways.is_down(name));
+        let is_due = shown > Some(state.epoch) || is_needed && shown != Some(state.epoch);
+        if is_due && !osd.view().pools.is_empty() {
+            maps::gateways::set_epoch(osd.edit(), state.epoch);
+        }
     }
 
     /// Gives a gateway a slot unless it has one.

@@ -36,7 +36,8 @@ class GuestGateways(Gateways):
                 self.start(name)
 
     def start(self, name, prefix=""):
-        gateway = f"{KERMES} nvmeof --gateway {name} --cores 2 --conf /tmp/ceph.conf --id nvmeof --keyring /tmp/keyring"
+        gateway = f"{KERMES} nvmeof --gateway {name} --cores 2 --allow-soft-roce"
+        gateway += " --conf /tmp/ceph.conf --id nvmeof --keyring /tmp/keyring"
         self.guest.run(f": >/tmp/{name}.log; {prefix} {gateway} >>/tmp/{name}.log 2>&1 & echo $! >/tmp/{name}.pid")
         until(f"gateway {name} is up", lambda: "the monitors know this gateway" in self.log(name))
 

@@ -1,5 +1,6 @@
 //! The control thread's loop: it puts the configuration in force, reports to the monitors, and waits for their orders or
-//! for news from its own parts. Without monitors it goes on with the configuration that it has.
+//! for news from its own parts. Without monitors it goes on with the configuration that it has,
+//! until the OSDs show that this is outdated.
 
 use crate::Options;
 use crate::cores::Cores;
@@ -236,6 +237,7 @@ impl Control {
 
     /// Brings the watches, the cores and the listeners in line with the assignment and with what has become of the images.
     async fn enforce(&mut self) {
+        self.drop_outdated_assignment();
         let has_turned = self.review_cut_off();
         let Some(assignment) = &mut self.assignment else { return };
         let is_new = std::mem::take(&mut assignment.is_new);
@@ -259,6 +261,23 @@ impl Control {
         if let Some(watching) = watching {
             watching.await;
         }
+    }
+
+    /// Ends all service if the configuration has changed while no monitor could be reached.
+    fn drop_outdated_assignment(&mut self) {
+        let newest = self.cluster.inspect(|client| maps::gateways::epoch_in(client.map()?));
+        let is_outdated = |it: &&mut Assignment| {
+            self.ordered_at.elapsed() >= MONITOR_PATIENCE
+                && newest > Some(it.config.epoch)
+                && !it.config.subsystems.is_empty()
+        };
+        let Some(assignment) = self.assignment.as_mut().filter(is_outdated) else { return };
+
+        assignment.config.subsystems.clear();
+        assignment.listeners.clear();
+        assignment.is_new = true;
+        let text = "the configuration has changed, so nothing is served until a monitor responds";
+        (self.log)(LogLevel::Warn, text);
     }
 
     /// Decides whether hosts should use other paths, and returns whether that has changed. If the monitors say that no

@@ -57,6 +57,7 @@ pub struct Options {
     pub polling: Polling,
     /// The port at which each address of a listener also serves discovery.
     pub discovery_port: Option<u16>,
+    pub allows_soft_roce: bool,
     pub log_level: LogLevel,
     pub driver: Driver,
 }
@@ -88,7 +89,12 @@ pub fn run(mut options: Options) -> anyhow::Result<i32> {
     spawn("control".into(), &ended_sender, &log, move || {
         let cores = cores::Cores::new(for_messages, options.cores);
         let rdma = has_rings.then_some(handout);
-        let door = listeners::Door { cores: for_connections, is_blocking: has_rings, rdma };
+        let door = listeners::Door {
+            cores: for_connections,
+            is_blocking: has_rings,
+            rdma,
+            allows_soft_roce: options.allows_soft_roce,
+        };
         cli::connect::block_on(control::run(options, cores, door, own_log, stopped)).map(|()| 0)
     })?;
     drop(ended_sender);
@@ -142,14 +148,14 @@ fn run_core(
     ring: Option<Ring>,
     handout: &Handout,
 ) -> anyhow::Result<i32> {
-    let (core, cpus) = (port.core(), std::thread::available_parallelism().map_or(1, usize::from));
+    let core = port.core();
     let node = Gateway::new(core, options.cores, options.client, runtime::clock::seed()?);
     node.set_client_options(options.client_options);
     let resources = Resources {
         listeners: Vec::new(),
         device: None,
         port,
-        cpu: options.cpu_first.map(|first| (first + usize::from(core.0)) % cpus),
+        cpu: options.cpu_first.map(|first| first.saturating_add(core.0.into())),
         rdma: options.rdma,
         cpu_latency: None,
         log: logger(format!("nvmeof.{}/{}", options.name, core.0), options.log_level),

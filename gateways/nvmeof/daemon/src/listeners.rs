@@ -24,6 +24,7 @@ pub struct Door {
     pub is_blocking: bool,
     /// The way of a request of rdma_cm, if the cores' driver has RDMA.
     pub rdma: Option<Handout>,
+    pub allows_soft_roce: bool,
 }
 
 impl Door {
@@ -100,6 +101,9 @@ impl Listeners {
                     handout.ok_or_else(|| io::Error::other("NVMe/RDMA needs io_uring"))?;
                 let (address, log) = (listener.address, self.log.clone());
                 let socket = server::Listener::bind(address).map_err(io::Error::other)?;
+                if !self.door.allows_soft_roce {
+                    socket.refuse_soft_roce().map_err(io::Error::other)?;
+                }
                 Ok(tokio::task::spawn_local(async move {
                     let error = socket.serve(&handout).await;
                     log(LogLevel::Warn, &format!("no longer listening on {address}: {error}"));

@@ -91,7 +91,9 @@ async fn run(cluster: LocalCluster, task: &Task) -> Result<Found, Refusal> {
         }
         Step::Identify { .. } => String::new(),
         Step::Release { features, .. } => {
-            match nvmeof::reservations::remove(&pool, &task.namespace.image_id).await {
+            let id = &task.namespace.image_id;
+            let removed = nvmeof::reservations::remove(&pool, id).await;
+            match removed.and(rbd::served::unmark(&pool, id).await) {
                 Ok(()) | Err(Failure::NoSuchPool) => {}
                 Err(failure) => return Err(failure.into()),
             }
@@ -172,6 +174,7 @@ async fn check_unused(image: &Image) -> Result<(), Refusal> {
 
 async fn prepare(image: &Image) -> Result<String, Refusal> {
     nvmeof::reservations::create(&image.pool, &image.id).await?;
+    rbd::served::mark(&image.pool, &image.id).await?;
     let bits = image.features & SINGLE_WRITER;
     if bits == 0 {
         return Ok(String::new());

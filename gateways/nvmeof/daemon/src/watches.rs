@@ -49,7 +49,7 @@ pub struct Seen {
 impl Seen {
     /// Why the image cannot be served well, if so.
     pub fn error(&self) -> Option<String> {
-        const TRASHED: &str = "the image is in the trash, and can be purged while no gateway is up";
+        const TRASHED: &str = "the image is in the trash";
         let error = self.header_error.as_deref().or(self.data_error.as_deref());
         error.or(self.facts.name.is_empty().then_some(TRASHED)).map(str::to_owned)
     }
@@ -225,11 +225,23 @@ impl Watcher {
 
     /// Keeps checking the pools of the image's data. Gateways may have different keys, and a pool may be removed.
     async fn check_data(&self) -> std::convert::Infallible {
+        let mut is_marked = false;
         loop {
+            is_marked = is_marked || self.mark().await.is_ok();
             let denial = access::check(&self.pool, &self.id, self.is_written).await.err();
             let pause = if denial.is_some() { RETRY } else { REFRESH };
             self.update(|seen| seen.data_error = denial.map(|denial| denial.text));
             tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Marks an image that an earlier release has begun to serve. Its release may have ended
+    /// meanwhile.
+    async fn mark(&self) -> Result<(), Failure> {
+        rbd::served::mark(&self.pool, &self.id).await?;
+        match nvmeof::reservations::exist(&self.pool, &self.id).await? {
+            true => Ok(()),
+            false => rbd::served::unmark(&self.pool, &self.id).await,
         }
     }
 

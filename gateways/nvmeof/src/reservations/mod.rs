@@ -31,6 +31,11 @@ pub async fn create<C: Cluster>(pool: &Pool<C>, image_id: &str) -> Result<(), Fa
     send(pool, &object(image_id), vec![Op::create(false)]).await.map(drop)
 }
 
+/// Whether the image is between [`create`] and [`remove`].
+pub async fn exist<C: Cluster>(pool: &Pool<C>, image_id: &str) -> Result<bool, Failure> {
+    Ok(rbd::found(pool.read(&object(image_id), vec![Op::stat()]).await)?.is_some())
+}
+
 /// Removes the registrations and the reservation of an image. Call it when no gateway has the image open any more.
 pub async fn remove<C: Cluster>(pool: &Pool<C>, image_id: &str) -> Result<(), Failure> {
     pool.remove(&object(image_id)).await

@@ -39,7 +39,10 @@ impl Status {
     pub const INCOMPATIBLE_FORMAT: Self = permanent(0x180);
     pub const CONTROLLER_BUSY: Self = Self(0x181);
     pub const INVALID_CONNECT_PARAMETER: Self = permanent(0x182);
-    pub const INVALID_HOST: Self = permanent(0x184);
+    /// The next two end with a command of the operator. Linux removes a disk after a permanent
+    /// refusal.
+    pub const NO_SUCH_SUBSYSTEM: Self = Self(0x182);
+    pub const INVALID_HOST: Self = Self(0x184);
     pub const AUTHENTICATION_REQUIRED: Self = permanent(0x191);
 
     pub const WRITE_FAULT: Self = permanent(0x280);

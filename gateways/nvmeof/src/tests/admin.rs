@@ -53,7 +53,8 @@ fn only_an_admitted_host_connects_and_only_at_a_listener() {
 
     served.gateway = "b".into();
     world.configure(&served);
-    assert_eq!(world.connect(options()), Err(Error::Refused(Status::INVALID_CONNECT_PARAMETER)));
+    assert_eq!(world.connect(options()), Err(Error::Refused(Status::NO_SUCH_SUBSYSTEM)));
+    assert!(Status::INVALID_HOST.may_retry() && Status::NO_SUCH_SUBSYSTEM.may_retry());
 }
 
 #[test]

@@ -118,7 +118,7 @@ fn a_request_is_accepted_within_the_limits_or_rejected_with_its_status() {
 #[test]
 fn a_listener_serves_only_its_own_transport() {
     let completion = World::new(&served()).connect_queue(ADMIN, Connect::NEW_CONTROLLER, 0);
-    assert_eq!(completion.status, Status::INVALID_CONNECT_PARAMETER);
+    assert_eq!(completion.status, Status::NO_SUCH_SUBSYSTEM);
 }
 
 #[test]

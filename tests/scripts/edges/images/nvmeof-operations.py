@@ -2,8 +2,9 @@
 import contextlib
 import struct
 
+import rados
 import rbd
-from _clients import connect, kermes
+from _clients import Refused, connect, kermes
 from _nvme import IDENTIFY, INVALID_NAMESPACE, MIB, OUT_OF_RANGE, Disk, Target
 from harness import until
 
@@ -36,35 +37,44 @@ nsid = target.serve(create("disk"))
 assert nsid != old and Disk(old).write(0, b"scratch") == INVALID_NAMESPACE
 assert "warning" in target.nvmeof("namespace add", rbd_image_name="scratch", nsid=old)[1]
 
-# Hosts see a rollback at once, and a smaller size.
+# Hosts see librbd's rollback at once, and a smaller size.
 disk = Disk(nsid)
 assert [disk.write(offset, b"good") for offset in (0, 12 * MIB)] == [0, 0]
 with rbd.Image(pool, "disk") as image:
     image.create_snap("good")
-    for rollback in (lambda: image.rollback_to_snap("good"), lambda: kermes("snap", "rollback", "disk@good")):
-        assert disk.write(0, b"bad") == 0
-        image.resize(8 * MIB)
-        until("the host has the new size", lambda: disk.size() == 8 * MIB)
-        assert (disk.read(12 * MIB), disk.write(12 * MIB, b"bad")) == (OUT_OF_RANGE, OUT_OF_RANGE)
-        rollback()
-        until("the host has the old size", lambda: disk.size() == 16 * MIB)
-        assert (disk.read(0), disk.read(12 * MIB)) == (b"good", b"good")
-    image_id = image.id()
+    assert disk.write(0, b"bad") == 0
+    image.resize(8 * MIB)
+    until("the host has the new size", lambda: disk.size() == 8 * MIB)
+    assert (disk.read(12 * MIB), disk.write(12 * MIB, b"bad")) == (OUT_OF_RANGE, OUT_OF_RANGE)
+    with contextlib.suppress(Refused):
+        kermes("snap", "rollback", "disk@good")
+    assert disk.read(0) == b"bad"
+    image.rollback_to_snap("good")
+    until("the host has the old size", lambda: disk.size() == 16 * MIB)
+    assert (disk.read(0), disk.read(12 * MIB)) == (b"good", b"good")
 
-# An image in the trash is still served, and is reported. Another one with its name is another namespace.
-images.trash_move(pool, "disk")
-assert disk.write(0, b"trashed") == 0 and disk.read(0) == b"trashed"
-assert "repeat the command" in target.refusal(create("disk"), block_size=4096)
-assert Disk(target.serve("disk")).read(0) == b"" and disk.read(0) == b"trashed"
-until("the trash is reported", lambda: "in the trash" in target.unusable())
-target.remove(nsid)
-images.trash_restore(pool, image_id, "restored")
-images.trash_move(pool, "scratch")
-[scratch] = images.trash_list(pool)
+# A served image stays out of the trash, where it could be purged while no gateway is up.
 with contextlib.suppress(rbd.ImageBusy):
-    images.trash_remove(pool, scratch["id"])
-images.trash_restore(pool, scratch["id"], "scratch")
+    images.trash_move(pool, "disk")
+assert not list(images.trash_list(pool)) and disk.read(0) == b"good"
+
+images.create(pool, "marked", MIB)
+with rbd.Image(pool, "marked", read_only=True) as image, rados.WriteOpCtx() as mark:
+    pool.set_omap(mark, (f"served_{image.id()}",), (b"",))
+    pool.operate_write_op(mark, "rbd_trash")
+with contextlib.suppress(rbd.ImageBusy):
+    images.remove(pool, "marked")
+with contextlib.suppress(Refused):
+    kermes("rm", "marked")
+assert "marked" in images.list(pool), "it was removed without a watcher"
+
+# Another image with its former name is another namespace.
+images.rename(pool, "disk", "restored")
+assert "repeat the command" in target.refusal(create("disk"), block_size=4096)
+assert Disk(target.serve("disk")).read(0) == b"" and disk.read(0) == b"good"
+target.remove(nsid)
 target.remove(old)
+images.remove(pool, "scratch")
 
 # librbd's rollback copies the object map that the snapshot has got from `namespace del`.
 with rbd.Image(pool, "restored") as image:

@@ -1,9 +1,9 @@
-"""Monitors that are restored from a backup do not hand out a namespace ID that hosts have seen since."""
+"""Monitors that are restored or rebuilt hand out no namespace ID that hosts have seen, and remove no image."""
 
 import os
 import shutil
 
-from harness import Cluster, ceph, run
+from harness import KERMES, Cluster, ceph, run
 
 DIR, BACKUP = os.path.abspath("restored"), os.path.abspath("backup")
 os.environ["CEPH_CONF"] = f"{DIR}/ceph.conf"
@@ -19,8 +19,8 @@ def serve(image):
     return ceph("nvmeof", "namespace", "add", *words)["nsid"]
 
 
-cluster.up()
-cluster.down()
+with cluster:
+    run("rbd", "trash", "purge", "schedule", "add", "--pool", "rbd", "1d")
 for name in "abc":
     shutil.copytree(f"{DIR}/mon.{name}", f"{BACKUP}/mon.{name}")
 with cluster:
@@ -28,3 +28,18 @@ with cluster:
 shutil.copytree(BACKUP, DIR, dirs_exist_ok=True)
 with cluster:
     assert serve("guests") > earlier
+    assert not [key for key in ceph("config-key", "ls") if "trash_purge_schedule" in key]
+
+single = Cluster("single", "--port", PORT, "--osds", 1, "--osd-size", "256MiB", "--pool", "rbd:1:4", "--nvmeof", PORT + 80)
+os.environ["CEPH_CONF"] = single.conf
+with single:
+    seen = [serve("first")]
+    run("ceph", "auth", "export", "-o", "keys")
+for image in "second", "third":
+    shutil.rmtree("single/mon.a")
+    sources = ["--keyring", "keys", "--device", "single/osd.0/block"]
+    run(KERMES, "mon", "rebuild", "--name", "a", "--data", "single/mon.a", "--listen", f"127.0.0.1:{PORT}", *sources)
+    with single:
+        ceph("nvmeof", "subsystem", "add", "--nqn", "nqn.2026-01.com.example:disks")
+        seen.append(serve(image))
+assert len(set(seen)) == len(seen), seen

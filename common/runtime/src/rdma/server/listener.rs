@@ -18,6 +18,10 @@ pub enum ListenError {
     NoDevice,
     #[error("the RDMA device uses iWARP, but only RoCE and InfiniBand are supported")]
     Iwarp,
+    #[error(
+        "{0} is soft RoCE, which can take an incomplete transfer for a complete one; tests may pass --allow-soft-roce"
+    )]
+    SoftRoce(String),
     #[error("the RDMA device was removed, or no longer has this address")]
     Lost,
     #[error("{0}")]
@@ -35,7 +39,7 @@ impl From<io::Error> for ListenError {
 
 pub struct Listener {
     channel: AsyncFd<Arc<Channel>>,
-    _id: CmId,
+    id: CmId,
 }
 
 impl Listener {
@@ -52,7 +56,17 @@ impl Listener {
         }
         // SAFETY: the result owns a reference to the channel, whose descriptor stays open and the same while it lives.
         let channel = unsafe { AsyncFd::register_with_interest(channel, Interest::READABLE) };
-        Ok(Self { channel: channel.map_err(io::Error::from)?, _id: id })
+        Ok(Self { channel: channel.map_err(io::Error::from)?, id })
+    }
+
+    /// Refuses a device of the driver rdma_rxe, which alone names a network interface as its
+    /// parent.
+    pub fn refuse_soft_roce(&self) -> Result<(), ListenError> {
+        let (device, _) = self.id.port().ok_or(ListenError::NoDevice)?;
+        match std::fs::exists(format!("/sys/class/infiniband/{device}/parent"))? {
+            true => Err(ListenError::SoftRoce(device)),
+            false => Ok(()),
+        }
     }
 
     /// Hands requests to the cores until the address is lost.
