@@ -251,6 +251,7 @@ def create_subvolume(volume: Volume, args: Args) -> None:
     with subvolume.creating("subvolume", "complete") as path:
         group = volume.fs.stat(subvolume.group.path)
         configure(path, {"uid": group.st_uid, "gid": group.st_gid, "pool_layout": volume.inherited(path, POOL)})
+        isolate(volume, path)
 
 
 @command("subvolume rm")
@@ -431,10 +432,9 @@ def start_clone(volume: Volume, args: Args) -> None:
     with clone.creating("clone", "pending") as path:
         volume.set_xattr(path, POOL, args.get("pool_layout") or volume.inherited(files, POOL))
         namespace = volume.xattr(files, NAMESPACE)
-        is_isolated = namespace.startswith(ISOLATED)
-        if is_isolated and clone is not source:
+        if clone is not source:
             isolate(volume, path)
-        elif is_isolated or (namespace and not args.get("pool_layout")):
+        elif namespace.startswith(ISOLATED) or (namespace and not args.get("pool_layout")):
             volume.set_xattr(path, NAMESPACE, namespace)
         # The index comes before the clone's metadata, so that every pending clone is found after a crash.
         key = str(uuid.uuid4())

@@ -1,6 +1,8 @@
 //! The manager that clients and people hear of. No process is one: monitors answer its commands, at an address
 //! that differs from theirs in its nonce. What the MgrMap says here, `ceph mgr` and `ceph status` say too.
 
+pub mod bindings;
+pub mod failures;
 pub mod orphans;
 pub mod schedules;
 

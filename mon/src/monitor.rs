@@ -32,6 +32,7 @@ mod probes;
 mod proposer;
 mod publisher;
 mod reports;
+mod schedules;
 mod stale_store;
 mod startup;
 mod state_transfer;
@@ -90,6 +91,8 @@ pub struct Monitor {
     barriers: Barriers,
     probes: probes::Probes,
     relay: volumes::Relay,
+    additions: schedules::Additions,
+    revoker: tickets::Revoker,
     nvmeof: nvmeof::Dispatcher,
     listings: listings::Listings,
     pool_ops: pool_ops::PoolOps,
@@ -130,6 +133,8 @@ impl Monitor {
             barriers: Default::default(),
             probes: Default::default(),
             relay: Default::default(),
+            additions: Default::default(),
+            revoker: Default::default(),
             nvmeof: Default::default(),
             listings: Default::default(),
             pool_ops: Default::default(),
@@ -194,6 +199,13 @@ impl Monitor {
         self.cx.log.leader(now).is_some()
     }
 
+    /// Whether the driver may carry out tasks and schedules: this monitor leads, and its store is
+    /// known not to be an outdated backup.
+    pub fn may_work(&self, now: Instant) -> bool {
+        let catch_up = &self.cx.services.catch_up;
+        self.leads(now) && catch_up.witnesses.is_confirmed() && !catch_up.is_waiting()
+    }
+
     /// Where the driver reports its work on the tasks of `ceph rbd task`.
     pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
         &mut self.cx.services.rbd_tasks
@@ -202,6 +214,16 @@ impl Monitor {
     /// Where the driver reports the schedules whose namespaces or images are gone.
     pub fn orphans(&mut self) -> &mut crate::manager::orphans::Orphans {
         &mut self.cx.services.orphans
+    }
+
+    /// Where the driver reports the images of schedules.
+    pub fn bindings(&mut self) -> &mut crate::manager::bindings::Bindings {
+        &mut self.cx.services.bindings
+    }
+
+    /// Where the driver reports the runs of schedules.
+    pub fn schedule_failures(&mut self) -> &mut crate::manager::failures::Failures {
+        &mut self.cx.services.schedule_failures
     }
 
     /// Whether the last turn has left work for the next one.
@@ -402,7 +424,8 @@ impl Monitor {
         self.expire_reads();
         // This repeats a barrier that the leader has dropped, and measures how far this monitor lags.
         self.barriers.begin();
-        for conn in tickets::sessions_with_void_tickets(&mut self.cx) {
+        let revoked = self.revoker.on_tick(&mut self.cx);
+        for conn in tickets::sessions_with_void_tickets(&mut self.cx).into_iter().chain(revoked) {
             self.close_session(conn);
         }
         // The leader may be new, or may not have asked for the map yet.
@@ -651,6 +674,7 @@ impl Monitor {
 
     fn forget_callers(&mut self) {
         self.relay = Default::default();
+        self.additions = Default::default();
         self.nvmeof = Default::default();
         self.listings = Default::default();
         self.proposer.drop_remote_requests();
@@ -736,6 +760,7 @@ impl Monitor {
             files::review_daemons(&mut self.cx, &mut self.probes);
             let mut finished = self.relay.run(&self.cx);
             finished.extend(self.nvmeof.run(&mut self.cx));
+            finished.extend(self.additions.run(&mut self.cx));
             finished.extend(self.listings.run(&mut self.cx));
             self.complete(finished);
         }
@@ -833,6 +858,7 @@ fn tick_services(cx: &mut Context) {
     let repeated = s.scrub_orders.on_tick(s.osd.map(), &s.stats);
     s.orders.extend(repeated.into_iter().map(|(osd, order)| (osd, Order::Scrub(order))));
     crate::served::on_tick(&mut s.osd, &s.stats);
+    s.nvmeof.show_epoch(&mut s.osd);
     pg_num::follow_pg_targets(&mut s.osd, &s.stats);
     s.merges.on_tick(&mut s.osd, now.mono, &s.stats);
     s.balancer.on_tick(now, &mut s.osd, &s.mon, &s.stats, &s.config);

@@ -7,6 +7,7 @@
 //! no client I/O, so its driver does the work, as [`entity`]. Both kinds of work are safe to repeat.
 
 use crate::config_service::ConfigService;
+use crate::manager::schedules;
 use messenger::auth::AuthName;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -170,6 +171,19 @@ impl Queue {
     pub fn on_tick(&mut self, config: &mut ConfigService) {
         self.ended.retain(|sequence, work| stored(config, work) == Some(*sequence));
         self.ended.values().for_each(|work| config.set_key(&work.key(), None));
+    }
+}
+
+/// Drops the tasks and the schedules that remove images.
+pub fn drop_removals(config: &mut ConfigService) {
+    let works = entries(config).filter_map(|(key, _)| Work::from_key(key));
+    for work in Vec::from_iter(works.filter(|work| work.action == Action::TrashRemove)) {
+        config.set_key(&work.key(), None);
+    }
+
+    let purge = schedules::Task::TrashPurge;
+    for level in schedules::all(config, purge).into_keys() {
+        schedules::store(config, purge, &level, &Default::default());
     }
 }
 

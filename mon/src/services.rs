@@ -60,6 +60,8 @@ pub struct Services {
     pub scrub_orders: ScrubOrders,
     pub rbd_tasks: rbd_tasks::Queue,
     pub orphans: Orphans,
+    pub bindings: crate::manager::bindings::Bindings,
+    pub schedule_failures: crate::manager::failures::Failures,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,
     /// The rest of the command that has just run.
@@ -115,6 +117,10 @@ impl Services {
         let drafting = self.osd.stage(now, &mut changes);
         self.nvmeof.stage(&mut changes);
         self.catch_up.stage(&mut changes);
+        if crate::quorum::history::Gaps::is_recorded_in(&changes) {
+            // The missed changes may have canceled them.
+            crate::rbd_tasks::drop_removals(&mut self.config);
+        }
         self.mon.stage(&mut changes);
         let created = self.osd.map().created.to_duration();
         self.auth.set_cluster_age(now.to_duration().saturating_sub(created));
@@ -172,7 +178,8 @@ impl Services {
         };
         self.fs.config = FsConfig {
             beacon_grace: seconds("mds_beacon_grace", 15),
-            blocklist_for: seconds("mon_mds_blocklist_interval", 86_400),
+            blocklist_for: Duration::from_secs(self.config.number("mon_mds_blocklist_interval"))
+                .min(crate::osd_service::fences::LASTING),
         };
         self.auth.set_validity(self.config.ticket_validity());
         self.auth.set_ciphers(self.mon.map.auth());

@@ -8,12 +8,13 @@ use maps::OsdMap;
 use messenger::caps::{MgrAccess, MgrCaps, ObjectAccess, OsdCaps};
 use messenger::messages::LogEntry;
 use messenger::messages::qos::{RULE_PREFIX, Rule};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::PoolId;
 
 /// The health checks whose details name images.
-const NAMING_CHECKS: [&str; 2] = ["NVMEOF_IMAGE_UNUSABLE", "OSD_LATENCY_TARGET_MISSED"];
+const NAMING_CHECKS: [&str; 3] =
+    ["NVMEOF_IMAGE_UNUSABLE", "OSD_LATENCY_TARGET_MISSED", "RBD_MIRROR_SCHEDULE_FAILED"];
 /// The beginnings of the commands whose arguments may name an image, a subvolume or an object.
 const NAMING_COMMANDS: [&str; 8] =
     ["config-key", "fs clone", "fs quiesce", "fs subvolume", "nvmeof", "osd map", "osd qos", "rbd"];
@@ -22,6 +23,8 @@ const NAMING_COMMANDS: [&str; 8] =
 #[derive(Default)]
 pub struct Viewer {
     sees_all: bool,
+    /// The pools in which it sees all names without any capability.
+    pools: BTreeSet<String>,
     osd: OsdCaps,
     mgr: MgrCaps,
     addr: Option<IpAddr>,
@@ -32,11 +35,16 @@ impl Viewer {
         Self { sees_all: true, ..Self::default() }
     }
 
+    pub fn of_pools(pools: BTreeSet<String>) -> Self {
+        Self { pools, ..Self::default() }
+    }
+
     /// The holder of a key with these capabilities, by service.
     pub fn of_key(caps: &BTreeMap<String, String>, addr: IpAddr) -> Self {
         let text = |service| caps.get(service).map_or("", String::as_str);
         let mut viewer = Self {
             sees_all: false,
+            pools: BTreeSet::new(),
             osd: OsdCaps::parse(text("osd")).unwrap_or_default(),
             mgr: MgrCaps::parse(text("mgr")).unwrap_or_default(),
             addr: Some(addr),
@@ -66,7 +74,9 @@ impl Viewer {
             addr: self.addr,
         };
         let target = || [("pool".into(), name.into()), ("namespace".into(), namespace.into())];
-        self.osd.allows(&directory) || self.manager_lists(&target().into())
+        self.pools.contains(name)
+            || self.osd.allows(&directory)
+            || self.manager_lists(&target().into())
     }
 
     fn manager_lists(&self, target: &BTreeMap<String, String>) -> bool {

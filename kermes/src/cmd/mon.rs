@@ -1,6 +1,7 @@
 //! `kermes mon mkfs` and `kermes mon`.
 
 mod address;
+mod bindings;
 mod legacy_port;
 mod rbd;
 mod rebuild;
@@ -309,6 +310,38 @@ fn file_options(conf: &Conf, entity: &Entity) -> BTreeMap<String, String> {
     options
 }
 
+/// What ceph.conf says about authentication.
+fn auth_config(
+    conf: Option<&Conf>,
+    entity: &Entity,
+    log: &mut runtime::LogSink,
+) -> anyhow::Result<mon::AuthConfig> {
+    let required = Required::read(|name| conf?.get(entity, name))?;
+    if let Err(e) = required.of_osd() {
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &e.to_string());
+    }
+
+    let emergency = conf.and_then(|conf| conf.get(entity, EMERGENCY_CIPHERS));
+    let emergency = emergency.filter(|text| !text.is_empty()).map(|text| Cipher::parse_list(&text));
+    let emergency_ciphers = emergency.transpose().context(EMERGENCY_CIPHERS)?;
+    if emergency_ciphers.is_some() {
+        let text = format!("{EMERGENCY_CIPHERS} overrides auth_allowed_ciphers");
+        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
+    }
+    Ok(mon::AuthConfig { required, emergency_ciphers, ..Default::default() })
+}
+
+/// Starts the threads that run schedules and tasks on images.
+fn spawn_image_workers(args: &RunArgs, handle: &tokio_driver::Handle<mon::Monitor>) {
+    let (name, level) = (format!("mon.{}", args.name), args.log.into());
+    for task in [Task::TrashPurge, Task::MirrorSnapshot] {
+        let name = name.clone();
+        schedules::spawn(handle.clone(), task, move || daemon::logger(name, level));
+    }
+    bindings::spawn(handle.clone());
+    tasks::spawn(handle.clone(), move || daemon::logger(name, level));
+}
+
 fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let data = args.data.as_deref().expect("clap requires it");
     let path = store_path(data);
@@ -327,17 +360,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
     let (kv, store) = store::open(data)?;
     let conf = files::read_conf(args.conf.as_deref())?;
     let entity = files::entity(AuthName::new(EntityKind::Mon, &args.name));
-    let required = Required::read(|name| conf.as_ref()?.get(&entity, name))?;
-    if let Err(e) = required.of_osd() {
-        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &e.to_string());
-    }
-    let emergency = conf.as_ref().and_then(|conf| conf.get(&entity, EMERGENCY_CIPHERS));
-    let emergency = emergency.filter(|text| !text.is_empty()).map(|text| Cipher::parse_list(&text));
-    let emergency_ciphers = emergency.transpose().context(EMERGENCY_CIPHERS)?;
-    if emergency_ciphers.is_some() {
-        let text = format!("{EMERGENCY_CIPHERS} overrides auth_allowed_ciphers");
-        log(runtime::clock::Clock::new().now(), LogLevel::Warn, &text);
-    }
+    let auth = auth_config(conf.as_ref(), &entity, &mut log)?;
     let options = conf.as_ref().map(|conf| file_options(conf, &entity)).unwrap_or_default();
     let service = mon::mon_service::MonService::load(&store, &args.name, daemon::wall_now())?
         .with_context(|| format!("{} holds no MonMap", path.display()))?;
@@ -356,17 +379,8 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         Some(listen) => address::choose(&addrs, listen, mon_host())?,
         None => (addrs, Vec::new()),
     };
-    let config = mon::Config {
-        name: args.name.clone(),
-        addrs: addrs.clone(),
-        auth: mon::AuthConfig {
-            required: required.clone(),
-            emergency_ciphers,
-            ..Default::default()
-        },
-        hostname: entity.host.clone(),
-        options,
-    };
+    let (name, hostname) = (args.name.clone(), entity.host.clone());
+    let config = mon::Config { name, addrs: addrs.clone(), auth: auth.clone(), hostname, options };
     let mut node = mon::Monitor::new(config, store, runtime::clock::seed()?)?;
     node.seek_peers_at(candidates);
     node.describe_host(crate::host::metadata());
@@ -387,12 +401,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         log,
     };
     let (handle, calls) = tokio_driver::handle::<mon::Monitor>();
-    let (name, level) = (format!("mon.{}", args.name), args.log.into());
-    for task in [Task::TrashPurge, Task::MirrorSnapshot] {
-        let name = name.clone();
-        schedules::spawn(handle.clone(), task, move || daemon::logger(name, level));
-    }
-    tasks::spawn(handle.clone(), move || daemon::logger(name, level));
+    spawn_image_workers(args, &handle);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let (asker, mut questions) = asker::asker();
@@ -401,7 +410,7 @@ fn serve(args: &RunArgs) -> anyhow::Result<i32> {
         std::thread::Builder::new()
             .name("disk".into())
             .spawn(move || watch_disk(&data, &monitor))?;
-        let mut legacy_port = legacy_port::LegacyPort::new(handle.clone(), &required);
+        let mut legacy_port = legacy_port::LegacyPort::new(handle.clone(), &auth.required);
         // Whether there is a quorum is up to others.
         notify::when_ready(&asker, "version", |_| true);
         tokio::spawn(async move {

@@ -247,10 +247,9 @@ fn pools(s: &Services) -> Value {
 }
 
 fn images(s: &Services) -> Value {
-    if !viewer(s).sees_all() {
-        return json!([]);
-    }
-    let rows = s.stats.images.all().into_iter().filter_map(|image| {
+    let (viewer, mut images) = (viewer(s), s.stats.images.all());
+    images.retain(|image| viewer.sees(s.osd.map(), image.namespace.0, &image.namespace.1));
+    let rows = images.into_iter().filter_map(|image| {
         Some(json!({
             "pool": s.osd.map().pool_name(image.namespace.0)?,
             "namespace": image.namespace.1,

@@ -24,12 +24,15 @@ const GAUGES: [(&str, &str, Figure); 7] = [
 
 /// The reader of the metrics and the web page, who has no key.
 pub(super) fn viewer(s: &Services) -> Viewer {
-    if s.config.flag("kermes_metrics_image_names") { Viewer::of_all() } else { Viewer::default() }
+    match s.config.value("kermes_metrics_image_names") {
+        "true" => Viewer::of_all(),
+        "false" => Viewer::default(),
+        pools => Viewer::of_pools(pools.split(',').map(|name| name.trim().to_owned()).collect()),
+    }
 }
 
 fn busiest(s: &Services) -> Vec<(Label<'_>, Rates)> {
-    let detail = if viewer(s).sees_all() { Detail::Images } else { Detail::Namespaces };
-    usage::busiest(s, None, detail).into_iter().take(TENANTS_MAX).collect()
+    usage::busiest(s, None, Detail::SeenBy(&viewer(s))).into_iter().take(TENANTS_MAX).collect()
 }
 
 pub(super) fn metrics(s: &Services, out: &mut Exposition) {

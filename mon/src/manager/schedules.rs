@@ -45,7 +45,7 @@ pub enum Level {
     Cluster,
     Pool(PoolId),
     Namespace(PoolId, String),
-    /// A namespace, and the name of an image in it. Ceph has the image's ID, which a monitor cannot look up.
+    /// A namespace, and the name of an image in it, which [follows a rename](super::bindings).
     Image(PoolId, String, String),
 }
 
@@ -145,6 +145,9 @@ pub fn store(config: &mut ConfigService, task: Task, level: &Level, schedule: &S
     let value =
         (!schedule.is_empty()).then(|| serde_json::json!(schedule).to_string().into_bytes());
     config.set_key(&task.key(level), value);
+    if schedule.is_empty() && task == Task::MirrorSnapshot {
+        super::bindings::store(config, level, None);
+    }
 }
 
 pub fn is_rbd_pool(map: &OsdMap, pool: PoolId) -> bool {

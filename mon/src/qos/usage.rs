@@ -3,6 +3,7 @@
 use crate::pg_stats::totals::from_rate;
 use crate::qos_state::Figures;
 use crate::services::Services;
+use crate::viewer::Viewer;
 use messenger::messages::qos::{Tenant, is_missed};
 use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
@@ -67,9 +68,10 @@ impl Rates {
 }
 
 /// What labels name. Tenants with the same label count as one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Detail {
-    Namespaces,
+#[derive(Clone, Copy)]
+pub enum Detail<'a> {
+    /// The namespaces and images that this viewer sees, and otherwise only pools.
+    SeenBy(&'a Viewer),
     Images,
     /// Images, and the keys of other tenants.
     Keys,
@@ -96,26 +98,36 @@ impl Label<'_> {
     }
 }
 
-fn label<'a>(s: &'a Services, tenant: &'a Tenant, detail: Detail) -> Option<Label<'a>> {
+fn label<'a>(s: &'a Services, tenant: &'a Tenant, detail: Detail<'_>) -> Option<Label<'a>> {
+    let listed_in = tenant.image().map_or(tenant.pool, |(pool, _)| pool);
+    let is_hidden = matches!(detail, Detail::SeenBy(viewer) if !viewer.sees(s.osd.map(), listed_in, &tenant.namespace));
     let (pool, image, key) = match tenant.image() {
-        Some((pool, _)) if detail == Detail::Namespaces => (pool, "", ""),
+        _ if is_hidden => (listed_in, "", ""),
         Some((pool, id)) => {
             let names = s.stats.images.directory(&(pool, tenant.namespace.clone()));
             (pool, names.and_then(|names| names.get(id)).map_or(id, String::as_str), "")
         }
-        None => (tenant.pool, "", if detail == Detail::Keys { tenant.name.as_str() } else { "" }),
+        None => (
+            tenant.pool,
+            "",
+            if matches!(detail, Detail::Keys) { tenant.name.as_str() } else { "" },
+        ),
     };
     Some(Label {
         pool: s.osd.map().pool_name(pool)?,
         pool_id: pool,
-        namespace: &tenant.namespace,
+        namespace: if is_hidden { "" } else { &tenant.namespace },
         image,
         key,
     })
 }
 
 /// The tenants of one OSD or of all, the one with the most requests first.
-pub fn busiest(s: &Services, osd: Option<OsdId>, detail: Detail) -> Vec<(Label<'_>, Rates)> {
+pub fn busiest<'a>(
+    s: &'a Services,
+    osd: Option<OsdId>,
+    detail: Detail<'_>,
+) -> Vec<(Label<'a>, Rates)> {
     match osd {
         Some(osd) => sums(s, detail, s.qos.used.rows_of(osd)),
         None => sums(s, detail, s.qos.used.sums()),
@@ -132,7 +144,7 @@ pub fn with_missed_targets(s: &Services) -> Vec<(Label<'_>, Rates)> {
 
 fn sums<'a>(
     s: &'a Services,
-    detail: Detail,
+    detail: Detail<'_>,
     rows: impl Iterator<Item = (&'a Tenant, &'a Figures)>,
 ) -> Vec<(Label<'a>, Rates)> {
     let mut sums = BTreeMap::<_, Figures>::new();

@@ -107,19 +107,25 @@ fn a_key_learns_only_the_names_that_it_could_list() {
 }
 
 #[test]
-fn an_option_hides_the_names_from_the_metrics_and_the_web_page() {
-    fn shows<R: Reading>(w: &World) -> bool {
+fn the_metrics_and_the_web_page_name_only_the_images_of_chosen_pools() {
+    fn shows<R: Reading>(w: &World) -> [bool; 2] {
         let mut reading = R::default();
         while !reading.advance(w.monitor().services(), w.now.wall) {}
-        reading.into_text().contains(NAME)
+        let text = reading.into_text();
+        [text.contains(NAME), text.contains("\"b\"")]
     }
+
     let (mut w, admin) = cluster();
-    assert!(shows::<Scrape>(&w) && shows::<Snapshot>(&w));
+    assert_eq!([shows::<Scrape>(&w), shows::<Snapshot>(&w)], [[false; 2]; 2]);
     let name = "kermes_metrics_image_names";
-    run(
-        &mut w,
-        admin,
-        json!({"prefix": "config set", "who": "mon", "name": name, "value": "false"}),
-    );
-    assert!(!shows::<Scrape>(&w) && !shows::<Snapshot>(&w));
+    for (value, is_shown) in
+        [("true", true), ("other", false), ("other, rbd", true), ("false", false)]
+    {
+        run(
+            &mut w,
+            admin,
+            json!({"prefix": "config set", "who": "mon", "name": name, "value": value}),
+        );
+        assert_eq!([shows::<Scrape>(&w), shows::<Snapshot>(&w)], [[is_shown; 2]; 2], "{value}");
+    }
 }

@@ -10,6 +10,7 @@ use messenger::messages::{OsdMapUpdate, SubscribeItem};
 use messenger::mon_client::{MonClient, MonClientConfig, MonEvent, MonRequestId};
 use messenger::table::{Messenger, MessengerConfig};
 use mon::kv::KvMap;
+use mon::manager::bindings::Located;
 use mon::{AuthConfig, Config, MkfsParams, Monitor, NewOsd, mkfs};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -315,12 +316,26 @@ impl World {
     pub fn command(&mut self, peer: usize, cmd: &str) -> (i32, String) {
         let id = self.ask(peer, cmd);
         self.run();
+        self.locate_images(None);
         let at = self.position_of_answer(peer, id).expect("an answer");
         let MonEvent::Command { result, status, output, .. } = &self.heard[at].1 else {
             unreachable!()
         };
         let text = String::from_utf8_lossy(&output.to_bytes()).into_owned();
         (*result, if text.is_empty() { status.clone() } else { text })
+    }
+
+    /// Answers as the driver that the images of new schedules have this ID.
+    pub fn locate_images(&mut self, id: Option<&str>) {
+        let Some(bindings) = self.monitor.as_mut().map(Monitor::bindings) else { return };
+        let asked = bindings.asked().clone();
+        for level in &asked {
+            let located = Located { id: id.map(str::to_owned), ..Located::default() };
+            bindings.on_located(level.clone(), located);
+        }
+        if !asked.is_empty() {
+            self.after(Duration::from_secs(1));
+        }
     }
 
     /// Where in [`World::heard`] the answer to a question of this peer is.

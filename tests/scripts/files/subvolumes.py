@@ -133,14 +133,14 @@ def a_key_does_not_follow_a_reused_name():
         caps = cluster.command("auth get", entity="client.tenant")[0]["caps"]
         assert ok("subvolume getpath", reused) not in caps["mds"], caps
         assert (ok("subvolume getpath", subvolume) in caps["mds"]) == (verb == "authorize"), caps
-        assert caps["osd"] == "allow rw pool=cephfs.cephfs.data", caps
+        assert caps["osd"].startswith("allow rw pool=cephfs.cephfs.data namespace=fsvolumens_"), caps
 
 
 def isolated_subvolumes_share_no_namespace(fs):
     isolated, twin, seen = {"namespace_isolated": True}, {"sub_name": "s"}, []
     ok("subvolumegroup create", GROUP)
     for subvolume in SUB, twin:
-        ok("subvolume create", {**subvolume, **isolated})
+        ok("subvolume create", subvolume)
         seen.append(namespace_of(subvolume))
     ok("subvolume rm", SUB)
     ok("subvolumegroup rm", GROUP)

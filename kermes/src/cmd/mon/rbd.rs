@@ -2,10 +2,15 @@
 //!
 //! Each step is a process, so one that blocks or fails cannot harm the monitor.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use messenger::auth::AuthName;
+use mon::Monitor;
 use mon::services::Services;
+use runtime::tokio_driver::Handle;
+use serde_json::Value;
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
+use types::time::Now;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Program {
@@ -29,6 +34,25 @@ impl Client {
             monitors: addrs.map(|addr| format!("v2:{addr}")).collect::<Vec<_>>().join(","),
             key: s.auth.get(entity).map(|entity| entity.key.to_base64()),
         }
+    }
+
+    /// Runs a command that has to succeed, and returns its output.
+    pub fn run(&self, program: Program, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
+        let output = self.spawn(program, words, place)?.wait_with_output()?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(
+            output.status.success(),
+            "rbd {} {}: {}",
+            words.join(" "),
+            place.join(" "),
+            errors.trim()
+        );
+        Ok(output.stdout)
+    }
+
+    pub fn query(&self, program: Program, words: &[&str], place: &[String]) -> Result<Value> {
+        let output = self.run(program, &[words, &["--format=json"]].concat(), place)?;
+        Ok(serde_json::from_slice(&output)?)
     }
 
     /// Starts a command, with pipes for its output and its errors.
@@ -55,6 +79,16 @@ impl Client {
             .spawn()
             .with_context(|| format!("cannot run {what}"))
     }
+}
+
+/// Runs a function on the monitor's thread. Returns `None` once the monitor has stopped.
+pub fn ask<T: Send + 'static>(
+    monitor: &Handle<Monitor>,
+    function: impl FnOnce(&mut Monitor, Now) -> T + Send + 'static,
+) -> Option<T> {
+    let (reply, replied) = mpsc::channel();
+    monitor.call(move |monitor, now, _| drop(reply.send(function(monitor, now))));
+    replied.recv().ok()
 }
 
 /// Returns the options that select a pool and a namespace.

@@ -3,8 +3,9 @@
 //! `kermes rbd` purges the trash, and Ceph's `rbd` creates mirror snapshots. Work that is missed while no
 //! monitor leads waits for its next time, as in Ceph.
 
+use super::bindings::locate;
 use super::rbd::{self, Client, Program};
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use mon::Monitor;
 use mon::manager::schedules::{self, Due, Level, Task};
 use runtime::LogSink;
@@ -49,7 +50,7 @@ pub fn spawn(
             let Ok(work) = replied.recv() else { return };
             since = wall;
             for due in &work.due {
-                let errors = work.run(due);
+                let errors = work.run(&monitor, due);
                 for error in &errors {
                     log(clock.now(), LogLevel::Warn, &format!("scheduled {what}: {error:#}"));
                 }
@@ -60,6 +61,12 @@ pub fn spawn(
                         due.level.id()
                     );
                     log(clock.now(), LogLevel::Warn, &text);
+                } else if task == Task::MirrorSnapshot {
+                    let (level, error) =
+                        (due.level.clone(), errors.first().map(|it| format!("{it:#}")));
+                    monitor.call(move |monitor, _, _| {
+                        monitor.schedule_failures().on_run(level, error)
+                    });
                 }
             }
         }
@@ -71,7 +78,7 @@ impl Work {
         let s = monitor.services();
         Self {
             task,
-            due: if monitor.leads(now.mono) {
+            due: if monitor.may_work(now.mono) {
                 schedules::due(s.osd.map(), &s.config, task, since, now.wall)
             } else {
                 Vec::new()
@@ -81,7 +88,13 @@ impl Work {
     }
 
     /// Returns what failed. A namespace or an image that fails does not hold back the others.
-    fn run(&self, due: &Due) -> Vec<anyhow::Error> {
+    fn run(&self, monitor: &Handle<Monitor>, due: &Due) -> Vec<anyhow::Error> {
+        if let Level::Image(_, namespace, _) = &due.level {
+            let place = rbd::place(&due.pool_name, namespace);
+            let made = locate(monitor, &due.level).and_then(|it| self.create_snapshot(&place, &it));
+            return Vec::from_iter(made.err());
+        }
+
         let mut errors = Vec::new();
         for namespace in self.namespaces(due).map_err(|e| errors.push(e)).unwrap_or_default() {
             let place = rbd::place(&due.pool_name, &namespace);
@@ -91,7 +104,7 @@ impl Work {
                 }
                 Task::TrashPurge => {}
                 Task::MirrorSnapshot => {
-                    let images = self.images(due, &place).map_err(|e| errors.push(e));
+                    let images = self.images(&place).map_err(|e| errors.push(e));
                     for image in images.unwrap_or_default() {
                         if due.covers(&Level::Image(due.pool, namespace.clone(), image.clone())) {
                             errors.extend(self.create_snapshot(&place, &image).err());
@@ -113,17 +126,18 @@ impl Work {
         });
         let Ok(level) = replied.recv() else { return false };
         // A listing that fails proves nothing.
-        let is_gone = matches!(self.exists(due), Ok(false));
+        let is_gone = matches!(self.exists(monitor, due), Ok(false));
         monitor.call(move |monitor, _, _| monitor.orphans().end_check(task, level, is_gone));
         is_gone
     }
 
-    fn exists(&self, due: &Due) -> Result<bool> {
+    fn exists(&self, monitor: &Handle<Monitor>, due: &Due) -> Result<bool> {
         let Some(namespace) = due.level.namespace() else { return Ok(true) };
         if !self.namespaces_of_pool(due)?.iter().any(|name| name == namespace) {
             return Ok(false);
         }
-        let Level::Image(_, _, image) = &due.level else { return Ok(true) };
+        let Level::Image(..) = &due.level else { return Ok(true) };
+        let image = &locate(monitor, &due.level)?;
         let listed = self.query(&["ls"], &rbd::place(&due.pool_name, namespace))?;
         Ok(serde_json::from_value::<Vec<String>>(listed)?.contains(image))
     }
@@ -143,11 +157,8 @@ impl Work {
         Ok([""].into_iter().chain(names).map(str::to_owned).collect())
     }
 
-    /// The image of the level, or all of a namespace in which mirroring is enabled.
-    fn images(&self, due: &Due, place: &[String]) -> Result<Vec<String>> {
-        if let Level::Image(_, _, image) = &due.level {
-            return Ok(vec![image.clone()]);
-        }
+    /// The images of a namespace in which mirroring is enabled.
+    fn images(&self, place: &[String]) -> Result<Vec<String>> {
         if self.query(&["mirror", "pool", "info"], place)?["mode"] == "disabled" {
             return Ok(Vec::new());
         }
@@ -168,23 +179,17 @@ impl Work {
     }
 
     fn query(&self, words: &[&str], place: &[String]) -> Result<Value> {
-        Ok(serde_json::from_slice(&self.rbd(&[words, &["--format=json"]].concat(), place)?)?)
+        self.client.query(self.program(), words, place)
     }
 
     fn rbd(&self, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
-        let program = match self.task {
+        self.client.run(self.program(), words, place)
+    }
+
+    fn program(&self) -> Program {
+        match self.task {
             Task::TrashPurge => Program::Kermes,
             Task::MirrorSnapshot => Program::Ceph,
-        };
-        let output = self.client.spawn(program, words, place)?.wait_with_output()?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            output.status.success(),
-            "rbd {} {}: {}",
-            words.join(" "),
-            place.join(" "),
-            errors.trim()
-        );
-        Ok(output.stdout)
+        }
     }
 }

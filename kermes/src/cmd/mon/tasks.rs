@@ -29,7 +29,9 @@ pub fn spawn(monitor: Handle<Monitor>, logger: impl FnOnce() -> LogSink + Send +
                     log(clock.now(), LogLevel::Info, &text);
                 }
                 let result = result.map(drop);
-                worker.ask(|monitor, now| monitor.rbd_tasks().on_end(now.mono, task, result));
+                rbd::ask(&worker.monitor, |monitor, now| {
+                    monitor.rbd_tasks().on_end(now.mono, task, result)
+                });
             }
             std::thread::sleep(POLL_EVERY);
         }
@@ -41,20 +43,14 @@ struct Worker {
 }
 
 impl Worker {
-    /// Runs a function on the monitor's thread. Returns `None` once the monitor has stopped.
-    fn ask<T: Send + 'static>(
-        &self,
-        function: impl FnOnce(&mut Monitor, Now) -> T + Send + 'static,
-    ) -> Option<T> {
-        let (reply, replied) = mpsc::channel();
-        self.monitor.call(move |monitor, now, _| drop(reply.send(function(monitor, now))));
-        replied.recv().ok()
-    }
-
     fn due(&self) -> Option<Vec<Task>> {
-        self.ask(|monitor, now| {
+        rbd::ask(&self.monitor, |monitor, now| {
             let s = monitor.services();
-            if monitor.leads(now.mono) { s.rbd_tasks.due(&s.config, now.mono) } else { Vec::new() }
+            if monitor.may_work(now.mono) {
+                s.rbd_tasks.due(&s.config, now.mono)
+            } else {
+                Vec::new()
+            }
         })
     }
 
@@ -64,7 +60,7 @@ impl Worker {
         let check = move |monitor: &mut Monitor, now: Now| {
             monitor.leads(now.mono) && task.is_queued(&monitor.services().config)
         };
-        self.ask(check) == Some(true)
+        rbd::ask(&self.monitor, check) == Some(true)
     }
 
     /// Returns `Ok` if the task has ended, with the reason if there was nothing to do.
@@ -76,7 +72,7 @@ impl Worker {
             let pool = s.osd.map().pool_name(started.work.pool).map(str::to_owned);
             (Client::new(s, &rbd_tasks::entity()), pool)
         };
-        let (client, pool) = self.ask(start).context("the monitor has stopped")?;
+        let (client, pool) = rbd::ask(&self.monitor, start).context("the monitor has stopped")?;
         let Some(pool) = pool else { return Ok(Some("its pool was deleted".into())) };
         let words: Vec<&str> = work.action.name().split(' ').chain(["--no-progress"]).collect();
         let mut image = rbd::place(&pool, &work.namespace);

@@ -34,7 +34,7 @@ fn task(args: &Args) -> Task {
 }
 
 /// Parses an empty level, `POOL/`, `POOL/NAMESPACE/` or, for snapshots, `POOL/[NAMESPACE/]IMAGE`.
-fn level(map: &OsdMap, args: &Args) -> Result<Level, Failure> {
+pub fn level(map: &OsdMap, args: &Args) -> Result<Level, Failure> {
     let spec = args.text("level_spec").unwrap_or_default();
     let invalid = |why: String| Failure::invalid(format!("Invalid level spec {spec}: {why}"));
     let pool = |name: &str| match map.pool_id(name) {

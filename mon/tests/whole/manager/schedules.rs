@@ -1,6 +1,7 @@
 //! Which purges of the RBD trash and which mirror snapshots are due.
 
 use crate::world::World;
+use mon::manager::bindings::{self, Located};
 use mon::manager::schedules::{Level, Task, all, due};
 use serde_json::json;
 use std::time::Duration;
@@ -83,4 +84,42 @@ fn a_schedule_ends_with_its_image_or_pool_unless_it_is_added_again() {
         json!({"prefix": "osd pool rm", "pool": "p", "pool2": "p", "yes_i_really_really_mean_it": true}),
     );
     assert_eq!(left(&mut w), []);
+}
+
+#[test]
+fn a_schedule_follows_its_image_and_a_failed_run_raises_a_check() {
+    let mut w = World::new(1);
+    let admin = w.add_client();
+    for command in [
+        json!({"prefix": "osd pool create", "pool": "p", "pg_num": 1}),
+        json!({"prefix": "osd pool application enable", "pool": "p", "app": "rbd"}),
+    ] {
+        assert_eq!(w.command(admin, &command.to_string()).0, 0);
+    }
+    let level = |image: &str| Level::Image(PoolId(1), String::new(), image.into());
+    for (image, id, interval) in [("a", "1", "1m"), ("b", "2", "2m")] {
+        let (prefix, spec) = ("rbd mirror snapshot schedule add", format!("p/{image}"));
+        let add = json!({"prefix": prefix, "level_spec": spec, "interval": interval});
+        let asked = w.ask(admin, &add.to_string());
+        w.after(Duration::from_secs(2));
+        assert_eq!(w.position_of_answer(admin, asked), None, "the image could be renamed now");
+        w.locate_images(Some(id));
+        assert!(w.position_of_answer(admin, asked).is_some());
+    }
+
+    // The images swap their names.
+    let names = [("1", "b"), ("2", "a")].map(|(id, name)| (id.to_owned(), name.to_owned())).into();
+    let located = Located { id: Some("2".into()), names };
+    w.monitor.as_mut().unwrap().bindings().on_located(level("a"), located);
+    w.after(Duration::from_secs(1));
+    let config = &w.monitor().services().config;
+    let schedules = [(level("a"), [(2, None)].into()), (level("b"), [(1, None)].into())];
+    assert_eq!(all(config, Task::MirrorSnapshot), schedules.into());
+    assert_eq!(bindings::id_of(config, &level("b")).as_deref(), Some("1"));
+
+    for error in [Some("it is full".to_owned()), None] {
+        w.monitor.as_mut().unwrap().schedule_failures().on_run(level("b"), error.clone());
+        let health = w.command(admin, r#"{"prefix":"health","detail":"detail"}"#).1;
+        assert_eq!(health.contains("p/b: it is full"), error.is_some(), "{health}");
+    }
 }
