@@ -12,4 +12,5 @@ run("rbd", "rm", "--no-progress", "removed")
 run("rbd", "namespace", "rm", "rbd/removed")
 
 until("the schedules are removed", lambda: "/removed" not in run("ceph", "config-key", "ls"), pause=5)
-assert run("ceph", "config-key", "ls").count("/kept") == 2
+# Two schedules, and the ID of the image to which one belongs.
+assert run("ceph", "config-key", "ls").count("/kept") == 3
