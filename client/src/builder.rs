@@ -215,7 +215,7 @@ impl Builder {
         let find = || files::find_key(&conf, &entity, self.keyring.as_deref());
         let (key, remark) = key_for(&required.client, self.keyring.is_some(), find)?;
         if key.is_some() && !Required::names_client_methods(|name| conf.get(&entity, name)) {
-            // Whoever has the monitors' address could otherwise pose as the cluster.
+            // Any host at the monitors' address could otherwise impersonate the cluster.
             required.client = vec![AuthMethod::Cephx];
         }
 

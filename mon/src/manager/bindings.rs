@@ -106,7 +106,7 @@ impl Bindings {
             let target = Level::Image(*pool, namespace.clone(), new.clone());
             moved.push((target, id, schedules::latest(config, TASK, &level)));
             store(config, &level, None);
-            // An `add` under the old name has meant the image that has this name now.
+            // A pending `add` at this level is for the image that has taken the name.
             if !self.asked.contains(&level) {
                 schedules::store(config, TASK, &level, &Schedule::new());
             }

@@ -1,4 +1,4 @@
-//! Blocklist entries of single clients that do not end. Whoever has taken over such a client's lock
+//! Blocklist entries of single clients that do not end. The next owner of such a client's lock
 //! relies on the entry, and the client may only be paused. docs/security.md#the-blocklist
 
 use maps::OsdMap;
