@@ -78,7 +78,7 @@ fn main() -> ExitCode {
     match result {
         Ok(code) => code,
         Err(e) => {
-            runtime::reportln!("kermes: {e:#}");
+            runtime::reportln!("kermes: {}", types::text::escape_lines(&format!("{e:#}")));
             ExitCode::FAILURE
         }
     }

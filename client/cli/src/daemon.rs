@@ -31,7 +31,7 @@ pub fn logger(name: String, level_max: LogLevel) -> runtime::LogSink {
             LogLevel::Info => "INFO",
             LogLevel::Debug => "DEBUG",
         };
-        runtime::reportln!("{time} {level:<5} {name} {text}");
+        runtime::reportln!("{time} {level:<5} {name} {}", types::text::escape(text));
     })
 }
 

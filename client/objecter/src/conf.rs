@@ -100,7 +100,7 @@ fn section_name(name: &str) -> String {
 }
 
 impl Conf {
-    /// Parses a file's bytes, in any encoding that [`text::decode`] detects.
+    /// Parses a file's bytes, as [`text::decode`] reads them.
     pub fn read(bytes: &[u8]) -> Result<Self, ConfError> {
         Self::parse(&text::decode(bytes))
     }
@@ -335,12 +335,15 @@ two
             &utf16,
             b"[GLOBAL]\n\tMon_Host=\"10.0.0.1\"\n\tAuth Client Required='none'",
             b"# caf\xe9 \x95\x5c\n[global]\nmon host = 10.0.0.1 # \xb2\xe2\nauth client required = none",
-            b"[client.\xe9]\nmon host = x\n[global]\nfoo = \x95\x5c\nmon host = 10.0.0.1\nauth_client_required=none\n",
+            b"[client.\xe9]\nmon host = x\n[global]\nfoo = \x95\nmon host = 10.0.0.1\nauth_client_required=none\n",
         ] {
             let conf = Conf::read(bytes).unwrap();
             assert_eq!(conf.lookup(&admin, "mon host").unwrap().unwrap(), "10.0.0.1");
             assert_eq!(conf.get(&admin, "auth_client_required").unwrap(), "none");
         }
+        let ambiguous = Conf::read(b"[global]\nfoo = \x95\x5c\nmon host = 10.0.0.1\n").unwrap_err();
+        assert!(ambiguous.to_string().contains("line 2 is not in UTF-8"), "{ambiguous}");
+
         let conf = Conf::read(b"[global]\n\nkeyring = /home/caf\xe9/k\n").unwrap();
         let wrong = conf.lookup(&admin, "keyring").unwrap_err();
         assert_eq!(wrong.to_string(), "line 3: the value of 'keyring' is not in UTF-8");

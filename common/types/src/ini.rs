@@ -12,6 +12,7 @@
 //! joins two lines at the end of the first. Beyond what Ceph reads, a comment's sign means nothing
 //! within quotes, blanks may stand before a heading, and the last line needs no end.
 
+use crate::text::UNREADABLE;
 use std::fmt;
 
 /// A heading with what follows it. Settings before the first one are in `global`.
@@ -56,6 +57,8 @@ pub enum Why {
     OpenQuote,
     /// Text behind `]` or behind the quote that ends a value.
     Behind,
+    /// The backslash that joins the next line may be a part of a character that is not in UTF-8.
+    Encoding,
 }
 
 impl fmt::Display for Fault {
@@ -66,6 +69,7 @@ impl fmt::Display for Fault {
             Why::Heading => write!(f, "line {line} is no section: it must be [name]"),
             Why::OpenQuote => write!(f, "the quote in line {line} does not end"),
             Why::Behind => write!(f, "line {line} goes on behind its end"),
+            Why::Encoding => write!(f, "line {line} is not in UTF-8, and may or may not go on"),
         }
     }
 }
@@ -83,6 +87,11 @@ pub fn parse(text: &str) -> Vec<Section> {
             line.number = number;
         }
         let goes_on = line.push(part);
+        let is_ambiguous = part.strip_suffix('\\').is_some_and(|it| it.ends_with(UNREADABLE));
+        if goes_on && is_ambiguous {
+            let section = sections.last_mut().expect("there is one from the start");
+            section.faults.push(Fault { line: number, why: Why::Encoding });
+        }
         if goes_on && parts.peek().is_some() {
             continue;
         }

@@ -154,6 +154,17 @@ mod tests {
     }
 
     #[test]
+    fn no_option_takes_minutes_for_millions() {
+        for option in all().iter().filter(|it| !matches!(it.kind, Kind::Text | Kind::Size)) {
+            assert!(option.normal("30m").ok().is_none_or(|it| it == "1800"), "{option:?}");
+        }
+        for option in FOLLOWED.iter().filter(|it| it.help.ends_with("(seconds)")) {
+            assert!(option.normal("30M").is_err(), "{option:?}");
+        }
+        assert!(find("osd_max_write_size").unwrap().normal("90M").is_err());
+    }
+
+    #[test]
     fn names_have_one_form() {
         for name in
             ["mon host", "mon_host", " mon-host ", "Mon\tHost", "MON__HOST", "mon\u{a0}host"]

@@ -12,6 +12,8 @@ use std::io::{Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storetool::{Blank, Label};
+use types::table::Align::{Left, Right};
+use types::table::Table;
 use types::{Fsid, OsdId};
 
 /// How long the monitors may take before the disks are listed without them.
@@ -129,18 +131,19 @@ impl Row {
 fn print(rows: &[Row]) {
     let device =
         |row: &Row| row.device.as_ref().map_or("-".into(), |path| path.display().to_string());
-    let width = rows.iter().map(|row| device(row).len()).max().unwrap_or(0).max(6);
-    let line = |[device, osd, encrypted, size, state, detail]: [&str; 6]| {
-        let text = format!(
-            "{device:<width$}  {osd:>4}  {encrypted:<9}  {size:>10}  {state:<11}  {detail}"
-        );
-        println!("{}", text.trim_end());
-    };
-    line(["DEVICE", "OSD", "ENCRYPTED", "SIZE", "STATE", "DETAIL"]);
+    let mut table = Table::of(&[
+        ("DEVICE", Left),
+        ("OSD", Right),
+        ("ENCRYPTED", Left),
+        ("SIZE", Right),
+        ("STATE", Left),
+        ("DETAIL", Left),
+    ]);
     for row in rows {
         let osd = row.osd.map_or("-".into(), |id| id.to_string());
         let encrypted = row.osd.map_or("-", |_| if row.encrypted { "yes" } else { "no" });
         let size = row.size_bytes.map_or("-".into(), human_bytes);
-        line([&device(row), &osd, encrypted, &size, row.state, &row.detail]);
+        table.row([device(row), osd, encrypted.into(), size, row.state.into(), row.detail.clone()]);
     }
+    print!("{}", table.render_trimmed());
 }

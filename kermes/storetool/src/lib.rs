@@ -269,7 +269,7 @@ fn range_of(pg: PgId, bits: u8) -> Range {
 /// Name of an object on one line.
 fn shown(o: &HObject) -> String {
     let name = o.to_string();
-    if name.contains(char::is_control) { name.escape_debug().to_string() } else { name }
+    types::text::escape(&name).into_owned()
 }
 
 /// Where to look for the object with this name.

@@ -170,8 +170,13 @@ pub fn size(text: &str) -> Option<u64> {
     number.checked_mul(1024i128.pow(power))?.try_into().ok()
 }
 
-/// A number of things: `1K` is 1000, `1Ki` is 1024.
+/// A number of things: `1K` is 1000, `1Ki` is 1024. `1m` is refused, because many such options of
+/// Ceph count time, and it could mean a minute.
 fn count(text: &str) -> Option<i128> {
+    if text.ends_with('m') {
+        return None;
+    }
+
     let (number, power, rest) = split_unit(text)?;
     let step = match (power, rest) {
         (_, "") => 1000i128,

@@ -7,6 +7,8 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use storetool::Blank;
 use types::EntityKind;
+use types::table::Align::{Left, Right};
+use types::table::Table;
 
 #[derive(Debug, Serialize)]
 pub struct Plan {
@@ -83,13 +85,15 @@ pub fn print(plans: &[Plan], format: Format) {
     if format == Format::Json {
         return println!("{}", serde_json::json!(plans));
     }
-    let width = plans.iter().map(|plan| plan.device.as_os_str().len()).max().unwrap_or(0).max(6);
-    let row = |[device, osd, encrypted, size, class, cores, memory]: [&str; 7]| {
-        println!(
-            "{device:<width$}  {osd:>4}  {encrypted:<9}  {size:>10}  {class:<5}  {cores:>5}  {memory:>9}"
-        );
-    };
-    row(["DEVICE", "OSD", "ENCRYPTED", "SIZE", "CLASS", "CORES", "MEMORY"]);
+    let mut table = Table::of(&[
+        ("DEVICE", Left),
+        ("OSD", Right),
+        ("ENCRYPTED", Left),
+        ("SIZE", Right),
+        ("CLASS", Left),
+        ("CORES", Right),
+        ("MEMORY", Right),
+    ]);
     for plan in plans {
         let osd = plan.osd.map_or("new".into(), |id| id.to_string());
         let [size, class, cores, memory] = match &plan.resources {
@@ -102,6 +106,15 @@ pub fn print(plans: &[Plan], format: Format) {
             None => ["-"; 4].map(str::to_owned),
         };
         let encrypted = if plan.encrypted { "yes" } else { "no" };
-        row([&plan.device.to_string_lossy(), &osd, encrypted, &size, &class, &cores, &memory]);
+        table.row([
+            plan.device.display().to_string(),
+            osd,
+            encrypted.into(),
+            size,
+            class,
+            cores,
+            memory,
+        ]);
     }
+    print!("{}", table.render_trimmed());
 }

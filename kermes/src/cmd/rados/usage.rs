@@ -5,6 +5,7 @@ use anyhow::Result;
 use client::{Completion, Request};
 use std::collections::BTreeMap;
 use types::PoolId;
+use types::table::{Align, Table};
 
 async fn pools(cluster: &Cluster) -> Result<BTreeMap<PoolId, String>> {
     match cluster.request(Request::Pools).await? {
@@ -54,25 +55,24 @@ pub async fn df(cluster: &Cluster, format: Format) -> Result<()> {
         println!("{json}");
         return Ok(());
     }
-    let width = stats.keys().map(String::len).chain([4]).max().unwrap_or(4);
-    println!(
-        "{:width$}  {:>10}  {:>10}  {:>8}  {:>8}  {:>10}  {:>10}  {:>10}  {:>10}",
-        "POOL", "OBJECTS", "DATA", "DEGRADED", "UNFOUND", "READS", "READ", "WRITES", "WRITTEN"
-    );
+    let figures = ["OBJECTS", "DATA", "DEGRADED", "UNFOUND", "READS", "READ", "WRITES", "WRITTEN"];
+    let add = |table: Table, name| table.column(name, Align::Right, Align::Right);
+    let mut table = figures.into_iter().fold(Table::of(&[("POOL", Align::Left)]), add);
     for (name, stat) in &stats {
         let s = &stat.sum;
-        println!(
-            "{name:width$}  {:>10}  {:>10}  {:>8}  {:>8}  {:>10}  {:>10}  {:>10}  {:>10}",
-            s.num_objects,
+        table.row([
+            name.clone(),
+            s.num_objects.to_string(),
             human_bytes(s.num_bytes.max(0) as u64),
-            s.num_objects_degraded,
-            s.num_objects_unfound,
-            s.num_rd,
+            s.num_objects_degraded.to_string(),
+            s.num_objects_unfound.to_string(),
+            s.num_rd.to_string(),
             human_bytes(s.num_rd_kb.max(0) as u64 * 1024),
-            s.num_wr,
+            s.num_wr.to_string(),
             human_bytes(s.num_wr_kb.max(0) as u64 * 1024),
-        );
+        ]);
     }
+    print!("{}", table.render());
     println!();
     println!("objects    {}", total.num_objects);
     println!("used       {}", human_bytes(total.kb_used * 1024));

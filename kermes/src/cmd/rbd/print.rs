@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use types::UTime;
+use types::table::{Align, Table};
 pub use types::units::bytes as size;
 
 /// `Thu Dec 24 11:30:07 2026`, UTC.
@@ -19,22 +20,13 @@ pub fn time(time: UTime) -> String {
 
 /// Columns under their names, two spaces apart. Cells under names that begin with '>' lie to the right.
 pub fn table(names: &[&str], rows: &[Vec<String>]) {
-    let width = |column: usize| {
-        let cells = rows.iter().map(|row| row[column].chars().count());
-        cells.chain([names[column].trim_start_matches('>').len()]).max().unwrap_or(0)
+    let add = |table: Table, name: &&str| match name.strip_prefix('>') {
+        Some(name) => table.column(name, Align::Left, Align::Right),
+        None => table.column(name, Align::Left, Align::Left),
     };
-    let widths: Vec<usize> = (0..names.len()).map(width).collect();
-    let line = |cells: Vec<&str>, is_head: bool| {
-        let cell = |(column, text): (usize, &&str)| match names[column].starts_with('>') && !is_head
-        {
-            true => format!("{text:>width$}", width = widths[column]),
-            false => format!("{text:width$}", width = widths[column]),
-        };
-        let cells: Vec<String> = cells.iter().enumerate().map(cell).collect();
-        println!("{}", cells.join("  ").trim_end());
-    };
-    line(names.iter().map(|name| name.trim_start_matches('>')).collect(), true);
-    rows.iter().for_each(|row| line(row.iter().map(String::as_str).collect(), false));
+    let mut table = names.iter().fold(Table::default(), add);
+    rows.iter().for_each(|row| table.row(row.clone()));
+    print!("{}", table.render_trimmed());
 }
 
 /// Without the protocol where it is the old one.
