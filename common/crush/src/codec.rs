@@ -132,6 +132,10 @@ impl Decode for CrushMap {
         if !r.is_empty() {
             map.choose_args = decode_choose_args(r, &map)?;
         }
+        // Ceph 19 adds two tunables. They concern only its MSR rules, which no pool here can have.
+        if !r.is_empty() {
+            r.array::<8>("CRUSH tunables of MSR rules")?;
+        }
         map.check_shape()?;
         // Ceph counts devices anew when it reads a map, whatever the map says.
         map.recount_devices();

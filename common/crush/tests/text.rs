@@ -189,3 +189,23 @@ fn wrong_texts_are_refused() {
     let error = CrushMap::from_text("tunable nonsense 1").expect_err("is no tunable");
     assert_eq!(error.to_string(), "line 1: there is no tunable 'nonsense'");
 }
+
+/// Its rules have no sizes, and its maps end with two more tunables.
+#[test]
+fn the_forms_of_ceph_20_are_read() {
+    let text = |sizes| {
+        format!(
+            "tunable msr_descents 50\ndevice 0 osd.0\ntype 0 osd\ntype 1 root\n\
+             root top {{ id -1 alg straw2 item osd.0 weight 1.0 }}\n\
+             rule one {{ id 0 type replicated {sizes} step take top step emit }}"
+        )
+    };
+    let map = CrushMap::from_text(&text("")).unwrap();
+    assert_eq!(
+        map.to_vec(),
+        CrushMap::from_text(&text("min_size 1 max_size 100")).unwrap().to_vec()
+    );
+
+    let encoded = [map.to_vec(), (100u32, 100u32).to_vec()].concat();
+    assert_eq!(CrushMap::from_slice(&encoded).unwrap().to_vec(), map.to_vec());
+}

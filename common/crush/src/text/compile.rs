@@ -252,6 +252,8 @@ impl Compiler {
             "chooseleaf_stable" => t.chooseleaf_stable = value as u8,
             "straw_calc_version" => t.straw_calc_version = value as u8,
             "allowed_bucket_algs" => t.allowed_bucket_algs = value as u32,
+            // No rule here depends on these.
+            "msr_descents" | "msr_collision_tries" => {}
             _ => return p.error(UnknownTunable(name.to_owned())),
         }
         Ok(())
@@ -520,10 +522,9 @@ fn parse_rule(p: &mut Parser<'_>) -> Result<RuleText> {
         "erasure" => 3,
         other => return p.unexpected(other, "'replicated' or 'erasure'"),
     };
-    p.expect("min_size")?;
-    let size_min = p.positive()?;
-    p.expect("max_size")?;
-    let size_max = p.positive()?;
+    // Ceph 17 and later leave these out, and encode the same defaults.
+    let size_min = if p.accept("min_size") { p.positive()? } else { 1 };
+    let size_max = if p.accept("max_size") { p.positive()? } else { 100 };
     let mut steps = Vec::new();
     while p.accept("step") {
         steps.push(parse_step(p)?);
