@@ -64,9 +64,6 @@ fn redacted(spec: &Spec, args: &Args) -> String {
     fields.retain(|name, _| is_shown(name));
     let fields = fields.iter().map(|(name, value)| format!("\"{name}\": {value}"));
     let mut text = fields.collect::<Vec<_>>().join(", ");
-    if text.len() > COMMAND_BYTES_MAX {
-        let end = (0..=COMMAND_BYTES_MAX).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
-        text.replace_range(end.., "...");
-    }
+    types::text::shorten(&mut text, COMMAND_BYTES_MAX);
     format!("{{{text}}}")
 }

@@ -1,9 +1,13 @@
 //! Central configuration: options by target (`global`, `osd`, `osd.1`, `client.admin`), sent to
 //! whom they concern, and the few that the monitor itself obeys.
 
+mod migrate;
+mod rules;
 mod target;
+mod tenant_keys;
 
 pub use target::{KINDS, Placement, Target};
+pub use tenant_keys::TENANT_BYTES_MAX;
 
 use crate::config_log::{Change, ConfigLog, Edit};
 use crate::kv::{self, KvMap};
@@ -11,9 +15,8 @@ use crate::osd_service::liveness::LivenessConfig;
 use crush::CrushMap;
 use messenger::auth::AuthName;
 use messenger::messages::config_changes::ConfigChanges;
-use messenger::messages::qos::{RULE_PREFIX, Rule};
+use messenger::messages::qos::RULE_PREFIX;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 use types::node::KvChange;
 use types::options::{self, BadValue, By, Settings, When, normal_name};
@@ -64,7 +67,8 @@ pub struct ConfigService {
     /// Target -> option -> value.
     options: BTreeMap<Target, BTreeMap<String, String>>,
     /// The rules of `osd qos` among them.
-    rules: BTreeMap<u64, Rc<Rule>>,
+    pub rules: rules::Rules,
+    pub tenant_keys: tenant_keys::TenantKeys,
     keys: BTreeMap<String, Vec<u8>>,
     staged: Vec<KvChange>,
     pub log: ConfigLog,
@@ -88,7 +92,8 @@ impl ConfigService {
             placement: Placement::default(),
             settings: Settings::new(By::MON, file),
             options: BTreeMap::new(),
-            rules: BTreeMap::new(),
+            rules: Default::default(),
+            tenant_keys: Default::default(),
             keys: BTreeMap::new(),
             staged: Vec::new(),
             log: ConfigLog::default(),
@@ -113,20 +118,19 @@ impl ConfigService {
             match value {
                 Some(value) => {
                     let text = String::from_utf8_lossy(value).into_owned();
-                    // Earlier releases have kept texts as people wrote them.
-                    let normal = options::find(name).and_then(|option| option.normal(&text).ok());
-                    of_target.insert(name.to_owned(), normal.unwrap_or(text));
+                    of_target.insert(name.to_owned(), migrate::value(name, text));
                 }
                 None => {
                     of_target.remove(name);
                 }
             }
             self.options.retain(|_, of_target| !of_target.is_empty());
-            follow_rule(&mut self.rules, key, value);
+            self.rules.apply(key, value);
             if !name.starts_with(RULE_PREFIX) {
                 self.settings.follow(&self.own());
             }
         } else if let Some(name) = kv::name_in(key, "config-key") {
+            self.tenant_keys.on_change(name, self.keys.get(name).map(Vec::as_slice), value);
             match value {
                 Some(value) => drop(self.keys.insert(name.to_owned(), value.to_vec())),
                 None => drop(self.keys.remove(name)),
@@ -206,16 +210,9 @@ impl ConfigService {
         Ok(())
     }
 
-    /// The rules of `osd qos` by number, with the changes that wait for the log.
-    pub fn latest_rules(&self) -> BTreeMap<u64, Rc<Rule>> {
-        let mut rules = self.rules.clone();
-        for change in &self.staged {
-            match change {
-                KvChange::Put { key, value } => follow_rule(&mut rules, key, Some(value)),
-                KvChange::Delete { key } => follow_rule(&mut rules, key, None),
-            }
-        }
-        rules
+    /// The rules of `osd qos`, with the changes that wait for the log.
+    pub fn latest_rules(&self) -> rules::Latest<'_> {
+        self.rules.with(&self.staged)
     }
 
     pub fn set_key(&mut self, key: &str, value: Option<Vec<u8>>) {
@@ -403,19 +400,6 @@ impl ConfigService {
 }
 
 /// Applies a change of the store to the rules, if it is that of a rule.
-fn follow_rule(rules: &mut BTreeMap<u64, Rc<Rule>>, key: &[u8], value: Option<&[u8]>) {
-    let Some(name) = kv::name_in(key, "config").and_then(|name| name.strip_prefix("osd/")) else {
-        return;
-    };
-    let Some(number) = name.strip_prefix(RULE_PREFIX).and_then(|rest| rest.parse().ok()) else {
-        return;
-    };
-    match value.and_then(|value| Rule::of_option(name, &String::from_utf8_lossy(value))) {
-        Some((_, rule)) => rules.insert(number, Rc::new(rule)),
-        None => rules.remove(&number),
-    };
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

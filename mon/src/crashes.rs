@@ -72,6 +72,8 @@ pub struct Crashes {
     /// By id, which begins with the time.
     all: BTreeMap<String, Crash>,
     staged: Vec<KvChange>,
+    /// The new reports that wait for the log, by ID.
+    posted: BTreeMap<String, Crash>,
     /// Reports from before are not warned of.
     pub recent_since: UTime,
 }
@@ -93,9 +95,19 @@ impl Crashes {
 
     pub fn stage(&mut self, out: &mut Vec<KvChange>) {
         out.append(&mut self.staged);
+        let posted = std::mem::take(&mut self.posted);
+        if posted.is_empty() {
+            return;
+        }
+
+        let surplus = (self.all.len() + posted.len()).saturating_sub(KEPT_MAX);
+        let mut known = Vec::from_iter(self.all.values());
+        known.sort_by_key(|crash| crash.at);
+        out.extend(known.iter().take(surplus).map(|crash| kv::delete(SECTION, crash.id())));
+        out.extend(posted.values().rev().take(KEPT_MAX).map(Crash::put));
     }
     pub fn has_staged(&self) -> bool {
-        !self.staged.is_empty()
+        !self.staged.is_empty() || !self.posted.is_empty()
     }
 
     pub fn on_tick(&mut self, now: UTime, warn_for: Duration) {
@@ -119,12 +131,7 @@ impl Crashes {
             crash.report.insert("stack_sig".into(), signature.into());
             crash.report.sort_keys();
         }
-        if self.all.len() >= KEPT_MAX
-            && let Some(oldest) = self.all.values().min_by_key(|crash| crash.at)
-        {
-            self.staged.push(kv::delete(SECTION, oldest.id()));
-        }
-        self.staged.push(crash.put());
+        self.posted.insert(crash.id().to_owned(), crash);
     }
 
     /// Those are not warned of any more.
@@ -224,8 +231,11 @@ mod tests {
             let mut crash = crash(1 + number as u32 / 100);
             crash.report["crash_id"] = format!("{number:04}").into();
             crashes.add(crash);
-            commit(&mut crashes);
+            if number % 100 == 50 {
+                commit(&mut crashes);
+            }
         }
+        commit(&mut crashes);
         assert_eq!(crashes.all().count(), KEPT_MAX);
         assert_eq!(crashes.all().next().unwrap().id(), "0003");
     }

@@ -518,7 +518,7 @@ pub fn to_plain(checks: &[Check], mutes: &Mutes, detail: bool) -> String {
             let mark = if mutes.has(code) { "(MUTED) " } else { "" };
             out.push_str(&format!("\n{mark}[{severity}] {code}: {summary}"));
             for line in &check.detail {
-                out.push_str(&format!("\n    {line}"));
+                out.push_str(&format!("\n    {}", types::text::escape(line)));
             }
         }
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use types::bound::Bound;
 use types::enc::{Decode, Encode};
 use types::node::KvChange;
+use types::text::{escape, shorten};
 use types::{EntityAddrVec, EntityKind, EntityName, UTime};
 
 /// Lines that are kept of the audit channel, and of all others together: a script that runs many
@@ -16,6 +17,9 @@ const LINES_KEPT: Bound = Bound { name: "mon.cluster_log_lines", value: 1000, le
 pub const AUDIT: &str = "audit";
 /// Lines that may wait for one log entry; more are dropped.
 const STAGED_MAX: usize = 1000;
+/// What is kept of a line's text, and of its author's addresses.
+const TEXT_BYTES_MAX: usize = 4096;
+const ADDRESSES_MAX: usize = 4;
 
 /// Importance of a line.
 pub mod priority {
@@ -45,7 +49,7 @@ impl LogService {
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Some(index) = kv::name_in(key, "clog").and_then(|n| n.parse().ok()) else { return };
         match value.and_then(|v| LogEntry::from_slice(v).ok()) {
-            Some(entry) => drop(self.lines.insert(index, entry)),
+            Some(entry) => drop(self.lines.insert(index, escaped(entry))),
             None => drop(self.lines.remove(&index)),
         }
         self.next = self.next.max(index + 1);
@@ -77,8 +81,10 @@ impl LogService {
         self.staged.len() >= STAGED_MAX / 2
     }
 
-    pub fn add(&mut self, entry: LogEntry) {
+    pub fn add(&mut self, mut entry: LogEntry) {
         if self.staged.len() < STAGED_MAX {
+            texts_of(&mut entry).into_iter().for_each(|text| shorten(text, TEXT_BYTES_MAX));
+            entry.addrs.0.truncate(ADDRESSES_MAX);
             self.staged.push(entry);
         }
     }
@@ -120,6 +126,17 @@ impl LogService {
         lines.reverse();
         lines
     }
+}
+
+/// The fields that the author of a line chooses.
+fn texts_of(entry: &mut LogEntry) -> [&mut String; 3] {
+    [&mut entry.name_id, &mut entry.channel, &mut entry.text]
+}
+
+/// Subscribers print an entry as it is, so it has to be one line.
+fn escaped(mut entry: LogEntry) -> LogEntry {
+    texts_of(&mut entry).into_iter().for_each(|text| *text = escape(text).into_owned());
+    entry
 }
 
 fn new_entry(now: UTime, who: (u32, &str), rank: EntityName, level: u16, text: String) -> LogEntry {

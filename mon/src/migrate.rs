@@ -7,6 +7,7 @@
 //!
 //! | state | where |
 //! | --- | --- |
+//! | values of options that 0.6.0 has accepted | `config_service/migrate.rs` |
 //! | the namespace IDs of 0.3.0 | `nvmeof_service/migrate.rs` |
 //! | the swaps of 0.5.0 | `osd_service/migrate.rs` |
 

@@ -16,7 +16,8 @@ use types::{EntityKind, Instant, PoolId};
 /// The config-key of a task is this followed by its work, and its value is its sequence number (docs/formats.md).
 const KEY_PREFIX: &str = "mgr/rbd_support/task/";
 const LAST_SEQUENCE_KEY: &str = "mgr/rbd_support/task_sequence";
-pub const TASKS_MAX: usize = 1 << 16;
+/// The most tasks of one pool that are attempted before those of other pools are.
+const TASKS_PER_ROUND: usize = 16;
 /// The pause after a failure doubles from one second up to this.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
 
@@ -99,12 +100,13 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Returns the task for this work, which is added unless it is queued already. Returns `None` if the queue is full.
+    /// Returns the task for this work, which is added unless it is queued already. Returns `None`
+    /// if its tenant has no room.
     pub fn add(&self, config: &mut ConfigService, work: Work) -> Option<Task> {
         if let Some(sequence) = stored(config, &work).filter(|n| !self.ended.contains_key(n)) {
             return Some(Task { sequence, work });
         }
-        if entries(config).count() >= TASKS_MAX {
+        if !config.tenant_keys.has_room(work.pool, &work.namespace) {
             return None;
         }
         let last = config.latest_key(LAST_SEQUENCE_KEY).and_then(number);
@@ -127,9 +129,14 @@ impl Queue {
         self.matching(config, |_| true)
     }
 
-    /// Returns the tasks that the leader should attempt now, oldest first.
+    /// Returns the tasks that the leader should attempt next. Namespaces and pools take turns, so
+    /// that the tasks of one do not hold up the others'.
     pub fn due(&self, config: &ConfigService, now: Instant) -> Vec<Task> {
-        self.matching(config, |n| self.failures.get(&n).is_none_or(|f| f.retry_at <= now))
+        let due =
+            self.matching(config, |n| self.failures.get(&n).is_none_or(|f| f.retry_at <= now));
+        let of_namespace = |work: &Work| (work.pool, work.namespace.clone());
+        let by_namespace = in_turns(due, of_namespace, usize::MAX);
+        in_turns(by_namespace, |work| work.pool, TASKS_PER_ROUND)
     }
 
     fn matching(&self, config: &ConfigService, is_wanted: impl Fn(u64) -> bool) -> Vec<Task> {
@@ -185,6 +192,18 @@ pub fn drop_removals(config: &mut ConfigService) {
     for level in schedules::all(config, purge).into_keys() {
         schedules::store(config, purge, &level, &Default::default());
     }
+}
+
+/// Orders tasks so that their owners take turns, and keeps at most `turns` of each owner.
+fn in_turns<O: Ord>(tasks: Vec<Task>, owner_of: impl Fn(&Work) -> O, turns: usize) -> Vec<Task> {
+    let mut counts = BTreeMap::new();
+    let number = |task: Task| {
+        let turn = *counts.entry(owner_of(&task.work)).and_modify(|count| *count += 1).or_insert(0);
+        (turn < turns).then_some((turn, task))
+    };
+    let mut numbered = Vec::from_iter(tasks.into_iter().filter_map(number));
+    numbered.sort_by_key(|(turn, _)| *turn);
+    numbered.into_iter().map(|(_, task)| task).collect()
 }
 
 fn entries(config: &ConfigService) -> impl Iterator<Item = (&String, &Vec<u8>)> {

@@ -3,6 +3,7 @@
 use serde_json::Value;
 use std::time::Duration;
 use types::UTime;
+pub use types::table::{Align, Table};
 pub use types::units::{bytes, count};
 
 /// `0.25s`, `119s`, `3m`, `5h`, `3d`: one unit, rounded down; below two seconds with a fraction.
@@ -83,66 +84,6 @@ pub fn general(value: f64) -> String {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Align {
-    Left,
-    Right,
-}
-
-/// Columns two spaces apart, each as wide as its widest cell, the last one padded too.
-#[derive(Debug, Default)]
-pub struct Table {
-    columns: Vec<(String, Align, Align)>,
-    widths: Vec<usize>,
-    rows: Vec<Vec<String>>,
-}
-
-impl Table {
-    /// `head` and `cells` say how the heading and the cells are aligned.
-    pub fn column(mut self, heading: &str, head: Align, cells: Align) -> Self {
-        self.columns.push((heading.to_owned(), head, cells));
-        self.widths.push(heading.chars().count());
-        self
-    }
-
-    /// Cells beyond the number of columns are dropped, missing ones are empty.
-    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        let mut row: Vec<String> = cells.into_iter().take(self.columns.len()).collect();
-        row.resize(self.columns.len(), String::new());
-        for (width, cell) in self.widths.iter_mut().zip(&row) {
-            *width = cell.chars().count().max(*width);
-        }
-        self.rows.push(row);
-    }
-
-    /// All lines, each ended by a newline.
-    pub fn render(&self) -> String {
-        [self.heading()].into_iter().chain(self.rows.iter().map(|row| self.body(row))).collect()
-    }
-
-    /// The same, a line at a time.
-    pub fn into_lines(mut self) -> impl Iterator<Item = String> {
-        let rows = std::mem::take(&mut self.rows);
-        [self.heading()].into_iter().chain(rows.into_iter().map(move |row| self.body(&row)))
-    }
-
-    fn heading(&self) -> String {
-        self.line(self.columns.iter().map(|(heading, align, _)| (heading, *align)))
-    }
-
-    fn body(&self, row: &[String]) -> String {
-        self.line(row.iter().zip(self.columns.iter().map(|(.., align)| *align)))
-    }
-
-    fn line<'a>(&self, cells: impl Iterator<Item = (&'a String, Align)>) -> String {
-        let padded = cells.zip(&self.widths).map(|((text, align), width)| match align {
-            Align::Left => format!("{text:<width$}"),
-            Align::Right => format!("{text:>width$}"),
-        });
-        padded.collect::<Vec<_>>().join("  ") + "\n"
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -194,17 +135,5 @@ mod tests {
         assert_eq!(general(1_234_567.0), "1.23457e+06");
         assert_eq!(number(1.0).to_string(), "1");
         assert_eq!(number(0.5).to_string(), "0.5");
-    }
-
-    #[test]
-    fn columns_line_up() {
-        let mut table = Table::default().column("ID", Align::Left, Align::Right).column(
-            "N",
-            Align::Left,
-            Align::Left,
-        );
-        table.row(["10".into(), "abc".into()]);
-        table.row(["7".into()]);
-        assert_eq!(table.render(), "ID  N  \n10  abc\n 7     \n");
     }
 }

@@ -83,6 +83,13 @@ impl Args {
         Value::Object(self.values.clone()).to_string()
     }
 
+    /// All arguments. One that is no list is a list of one.
+    pub fn items(&self) -> impl Iterator<Item = (&str, &[Value])> {
+        self.values.iter().map(|(name, value)| {
+            (name.as_str(), value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
+        })
+    }
+
     pub fn has(&self, name: &str) -> bool {
         self.values.contains_key(name)
     }

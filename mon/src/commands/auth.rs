@@ -13,6 +13,8 @@ use messenger::caps::{CapsError, MgrCaps, MonCaps, OsdCaps};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+const CAPS_BYTES_MAX: usize = messenger::frame::CONTROL_BYTES_MAX - (4 << 10);
+
 pub const COMMANDS: &[Spec] = &[
     cmd("auth ls", "", "auth", "rx", "entities with their keys and capabilities", ls),
     cmd("auth list", "", "auth", "rx", "entities with their keys and capabilities", ls),
@@ -30,7 +32,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("auth print_key", "entity:String", "auth", "rx", "key of an entity", get_key),
     cmd(
         "auth add",
-        "entity:String caps:String,n=N,req=false key_type:String,req=false",
+        "entity:String caps:String,max=65536,n=N,req=false key_type:String,req=false",
         "auth",
         "rwx",
         "add an entity",
@@ -38,7 +40,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "auth get-or-create",
-        "entity:String caps:String,n=N,req=false key_type:String,req=false",
+        "entity:String caps:String,max=65536,n=N,req=false key_type:String,req=false",
         "auth",
         "rwx",
         "keyring of an entity, which is created if it does not exist",
@@ -46,7 +48,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "auth get-or-create-key",
-        "entity:String caps:String,n=N,req=false key_type:String,req=false",
+        "entity:String caps:String,max=65536,n=N,req=false key_type:String,req=false",
         "auth",
         "rwx",
         "key of an entity, which is created if it does not exist",
@@ -54,7 +56,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "auth caps",
-        "entity:String caps:String,n=N",
+        "entity:String caps:String,max=65536,n=N",
         "auth",
         "rwx",
         "set the capabilities of an entity",
@@ -164,7 +166,22 @@ fn parse_caps(args: &Args) -> Result<BTreeMap<String, String>, Failure> {
         check_cap(&pair[0], &pair[1])?;
         caps.insert(pair[0].clone(), pair[1].clone());
     }
-    Ok(caps)
+    check_size(&caps).map(|()| caps)
+}
+
+/// Refuses capabilities whose tickets would not fit into the one frame that brings them all.
+fn check_size(caps: &BTreeMap<String, String>) -> Result<(), Failure> {
+    // Those for monitors are in two tickets.
+    let bytes: usize = caps.values().chain(caps.get("mon")).map(String::len).sum();
+    if bytes > CAPS_BYTES_MAX {
+        return Err(Failure::new(
+            types::errno::E2BIG,
+            format!(
+                "the capabilities count as {bytes} bytes, and a key may have at most {CAPS_BYTES_MAX}"
+            ),
+        ));
+    }
+    Ok(())
 }
 
 fn check_cap(service: &str, text: &str) -> Result<(), Failure> {
@@ -188,6 +205,7 @@ fn check_cap(service: &str, text: &str) -> Result<(), Failure> {
 
 /// As in Ceph, a keyring may hold an empty capability, which grants nothing. A command's arguments may not.
 fn check_keyring_caps(entry: &KeyringEntry) -> Result<(), Failure> {
+    check_size(&entry.caps)?;
     let mut given = entry.caps.iter().filter(|(_, text)| !text.is_empty());
     given.try_for_each(|(service, text)| check_cap(service, text))
 }
@@ -202,9 +220,8 @@ fn wanted(
     if cx.input.is_empty() {
         return Ok((None, caps));
     }
-    let text =
-        std::str::from_utf8(&cx.input).map_err(|_| Failure::invalid("error decoding keyring"))?;
-    let ring = Keyring::parse(text).map_err(|_| Failure::invalid("error decoding keyring"))?;
+    let ring = Keyring::parse(&types::text::decode(&cx.input))
+        .map_err(|_| Failure::invalid("error decoding keyring"))?;
     let entry = ring.entries.get(name);
     let entry = entry
         .ok_or_else(|| Failure::invalid(format!("key for {name} not found in provided keyring")))?;
@@ -225,6 +242,7 @@ fn make(
     key: Option<CryptoKey>,
     caps: BTreeMap<String, String>,
 ) -> Result<EntityAuth, Failure> {
+    check_size(&caps)?;
     let key = match key {
         Some(key) => check_key_type(cx, name, key.cipher()).map(|()| key)?,
         None => new_key(cx, args, name)?,
@@ -293,7 +311,7 @@ fn caps(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn import(cx: &mut Cx<'_>, _: &Args) -> Outcome {
-    let text = String::from_utf8_lossy(&cx.input).into_owned();
+    let text = types::text::decode(&cx.input);
     if text.is_empty() {
         return Err(Failure::invalid("auth import: no data supplied"));
     }

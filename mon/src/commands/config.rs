@@ -14,7 +14,7 @@ use types::{EntityKind, OsdId};
 pub const COMMANDS: &[Spec] = &[
     cmd(
         "config set",
-        "who:String name:String value:String force:Bool,req=false",
+        "who:String name:String value:String,max=65536 force:Bool,req=false",
         "config",
         "rw",
         "set an option",
@@ -76,7 +76,7 @@ pub const COMMANDS: &[Spec] = &[
     cmd("config-key get", "key:String", "config-key", "r", "value of a key", key_get),
     cmd(
         "config-key set",
-        "key:String val:String,req=false",
+        "key:String val:String,req=false,max=131072",
         "config-key",
         "rw",
         "set a key",
@@ -84,7 +84,7 @@ pub const COMMANDS: &[Spec] = &[
     ),
     cmd(
         "config-key put",
-        "key:String val:String,req=false",
+        "key:String val:String,req=false,max=131072",
         "config-key",
         "rw",
         "set a key",
@@ -207,8 +207,14 @@ fn reset(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn assimilate(cx: &mut Cx<'_>, _: &Args) -> Outcome {
     let text = types::text::decode(&cx.input);
+    let sections = types::ini::parse(&text);
+    // The output replaces the file, and would lack such a line.
+    if let Some(fault) = sections.iter().flat_map(|section| &section.faults).next() {
+        return Err(Failure::invalid(format!("{fault}; nothing was imported")));
+    }
+
     let (mut left, mut remarks) = (String::new(), Vec::new());
-    for section in types::ini::parse(&text) {
+    for section in sections {
         let who = &section.name;
         let mut heading = format!("\n[{who}]\n");
         for setting in &section.settings {

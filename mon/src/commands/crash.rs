@@ -7,6 +7,7 @@ use maps::json::pretty;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::UTime;
+use types::table::{Align, Table};
 
 pub const COMMANDS: &[Spec] = &[
     cmd("crash ls", "", "mgr", "r", "all crashes", ls),
@@ -56,12 +57,10 @@ fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             if crash.is_archived() { "   " } else { " * " }.into(),
         ]
     };
-    let heading = ["ID", "ENTITY", "NEW"].map(str::to_owned);
-    let rows: Vec<[String; 3]> = [heading].into_iter().chain(crashes.iter().map(row)).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-    let (id, who) = (width(0), width(1));
-    let line = |row: &[String; 3]| format!("{:id$}  {:who$}  {}  ", row[0], row[1], row[2]);
-    answer_text(rows.iter().map(line).collect::<Vec<_>>().join("\n"))
+    // The empty column gives each line the two blanks with which it ends in Ceph.
+    let mut table = Table::of(&["ID", "ENTITY", "NEW", ""].map(|name| (name, Align::Left)));
+    crashes.iter().for_each(|crash| table.row(row(crash)));
+    answer_text(table.render())
 }
 
 fn days_before(now: UTime, days: u32) -> UTime {

@@ -185,7 +185,7 @@ pub const COMMANDS: &[Spec] = &[
         "class:String",
         "osd",
         "rw",
-        "remove a device class that no rule uses",
+        "remove a device class that no rule or profile uses",
         remove_class,
     ),
     cmd(
@@ -627,9 +627,26 @@ fn create_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 
 fn remove_class(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let class = args.need("class")?;
-    if cx.services.osd.crush_view().class_id(&class).is_none() {
+    let (crush, map) = (cx.services.osd.crush_view(), cx.services.osd.view());
+    let Some(id) = crush.class_id(&class) else {
         return Ok(Reply::status(format!("class '{class}' does not exist")));
+    };
+
+    let rules =
+        crush.rules_of_class(id).into_iter().filter_map(|it| crush.rule_names.get(&(it as i32)));
+    let profiles = map
+        .erasure_code_profiles
+        .iter()
+        .filter(|(_, it)| it.get("crush-device-class") == Some(&class));
+    let rules = rules.map(|name| format!("crush_rule '{name}'"));
+    let users = Vec::from_iter(
+        rules.chain(profiles.map(|(name, _)| format!("erasure_code_profile '{name}'"))),
+    );
+    if !users.is_empty() {
+        let text = format!("class '{class}' is still referenced by {}", users.join(", "));
+        return Err(Failure::new(errno::EBUSY, text));
     }
+
     with_copy(cx, |map| map.remove_class(&class))?;
     Ok(Reply::status(format!("removed class {class} from crush map")))
 }

@@ -161,3 +161,12 @@ fn count(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let value = said(cx.services)[&property].as_str().unwrap_or("unknown").to_owned();
     answer_json(args, json!({value: 1}))
 }
+
+/// The refusal of a tenant that has filled its share of the monitors' store.
+fn no_room() -> Failure {
+    let most = crate::text::bytes(crate::config_service::TENANT_BYTES_MAX as u64);
+    let text = format!(
+        "the tasks and schedules of this namespace have used up its share of at most {most}"
+    );
+    Failure::new(types::errno::EAGAIN, text)
+}

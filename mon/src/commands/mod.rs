@@ -22,6 +22,7 @@ pub(crate) mod fs;
 mod image_stats;
 mod iostat;
 mod key_rotation;
+pub mod limits;
 mod listing;
 pub mod local;
 mod logs;
@@ -124,7 +125,7 @@ pub fn answer(
 ) -> Outcome {
     Ok(Reply::data(match args.format() {
         Format::Plain => {
-            let mut text = plain();
+            let mut text = types::text::escape_lines(&plain()).into_owned();
             if !text.is_empty() && !text.ends_with('\n') {
                 text.push('\n');
             }

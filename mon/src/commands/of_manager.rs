@@ -59,8 +59,15 @@ pub fn service_and_module(spec: &Spec) -> Option<(&'static str, &'static str)> {
 
 /// The pool and namespace that a command about images works on; both are empty for all pools.
 pub fn rbd_target(args: &Args) -> Option<BTreeMap<String, String>> {
+    let is_listing =
+        |words: &str| words.ends_with(" schedule list") || words.ends_with(" schedule status");
     // The argument is chosen by the command, so that a second one cannot stand in for it.
     let place = match args.prefix() {
+        // These show only what their caller may see.
+        "rbd task list" => return None,
+        words if is_listing(words) && args.text("level_spec").unwrap_or_default().is_empty() => {
+            return None;
+        }
         words if words.starts_with("rbd perf") => args.text("pool_spec").unwrap_or_default(),
         words if words.starts_with("rbd") && words.contains(" schedule ") => {
             // What follows the last slash is an image.
@@ -72,7 +79,7 @@ pub fn rbd_target(args: &Args) -> Option<BTreeMap<String, String>> {
             let [pool, namespace, _] = super::mgr::task::target(args).ok()?;
             format!("{pool}/{namespace}")
         }
-        // A task is listed and canceled by its ID, and may be of any pool.
+        // A task is canceled by its ID, and may be of any pool.
         words if words.starts_with("rbd task") => String::new(),
         _ => return None,
     };

@@ -321,7 +321,8 @@ fn ls(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let names = || map.pools.iter().map(|(id, p)| (id, map.pool_name(*id).unwrap_or_default(), p));
     if !args.has("detail") {
-        let plain = || names().map(|(_, name, _)| format!("{name}\n")).collect();
+        let plain =
+            || names().map(|(_, name, _)| format!("{}\n", types::text::escape(name))).collect();
         return answer(args, || names().map(|(_, n, _)| Value::from(n)).collect(), plain);
     }
     let json = || {
@@ -348,7 +349,10 @@ fn lspools(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         map.pool_names.iter().map(|(id, name)| json!({"poolnum": id.0, "poolname": name})).collect()
     };
     answer(args, json, || {
-        map.pool_names.iter().map(|(id, name)| format!("{id} {name}\n")).collect()
+        map.pool_names
+            .iter()
+            .map(|(id, name)| format!("{id} {}\n", types::text::escape(name)))
+            .collect()
     })
 }
 

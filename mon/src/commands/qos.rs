@@ -8,9 +8,7 @@ use crate::qos::{rules, usage};
 use crate::text::{self, Align, Table};
 use messenger::messages::qos::{NAME_BYTES_MAX, Rule, Setting};
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 use types::OsdId;
 use types::options::{self, Kind};
 
@@ -27,8 +25,6 @@ pub const COMMANDS: &[Spec] = &[
 
 /// Every OSD gets all rules in one message when it connects.
 const RULES_MAX: usize = 16_384;
-/// The time to look at a rule.
-const PER_RULE: Duration = Duration::from_nanos(100);
 const TOP_DEFAULT: i64 = 20;
 
 /// An empty rule for what the command names.
@@ -59,16 +55,6 @@ fn subject(cx: &Cx<'_>, args: &Args) -> Result<Rule, Failure> {
     Ok(Rule::new(id, namespace.map(str::to_owned), image.map(str::to_owned)))
 }
 
-fn all_rules(cx: &Cx<'_>) -> BTreeMap<u64, Rc<Rule>> {
-    let all = rules::all(&cx.services.config);
-    cx.services.budget.charge(PER_RULE, all.len());
-    all
-}
-
-fn has_subject(rule: &Rule, subject: &Rule) -> bool {
-    (rule.pool, &rule.namespace, &rule.image) == (subject.pool, &subject.namespace, &subject.image)
-}
-
 /// Reads `NAME=VALUE`.
 fn setting(word: &str) -> Result<(Setting, Option<u64>), Failure> {
     let (name, text) = word.split_once('=').unwrap_or((word, ""));
@@ -97,22 +83,21 @@ fn setting(word: &str) -> Result<(Setting, Option<u64>), Failure> {
 }
 
 fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (subject, all) = (subject(cx, args)?, all_rules(cx));
+    let (subject, all) = (subject(cx, args)?, cx.services.config.latest_rules());
     let settings = args.list("settings");
     let settings = settings.iter().map(|word| setting(word)).collect::<Result<Vec<_>, _>>()?;
     if settings.is_empty() {
         return Err(Failure::invalid("missing required parameter settings"));
     }
-    // A renamed image can have two.
-    let mut own = all.iter().filter(|(_, rule)| has_subject(rule, &subject));
+    let mut own = all.like(&subject).into_iter();
     let (number, mut rule) = match own.next() {
-        Some((number, rule)) => (*number, Rule::clone(rule)),
-        None if all.len() >= RULES_MAX => {
+        Some((number, rule)) => (number, Rule::clone(&rule)),
+        None if all.count() >= RULES_MAX => {
             return Err(Failure::invalid(format!("there are {RULES_MAX} rules already")));
         }
-        None => ((1..).find(|number| !all.contains_key(number)).unwrap_or(0), subject.clone()),
+        None => (all.free_number(), subject.clone()),
     };
-    own.for_each(|(number, _)| rules::store(&mut cx.services.config, *number, None));
+    own.for_each(|(number, _)| rules::store(&mut cx.services.config, number, None));
     settings.into_iter().for_each(|(setting, value)| rule.set(setting, value));
     let rule = rules::rebound(&rule, &cx.services.stats.images).unwrap_or(rule);
     rules::store(&mut cx.services.config, number, Some(&rule).filter(|rule| !rule.is_empty()));
@@ -125,8 +110,7 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 }
 
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let (subject, mut own) = (subject(cx, args)?, all_rules(cx));
-    own.retain(|_, rule| has_subject(rule, &subject));
+    let own = cx.services.config.latest_rules().like(&subject(cx, args)?);
     own.keys().for_each(|number| rules::store(&mut cx.services.config, *number, None));
     Ok(Reply::default())
 }
@@ -201,7 +185,7 @@ fn top(cx: &mut Cx<'_>, args: &Args) -> Outcome {
             ];
             let mut table = table(&["TENANT", "KEY"], &figures);
             for (label, rates) in &tenants {
-                let names = [label.path(), label.key.replace(char::is_control, "?")];
+                let names = [label.path(), label.key.to_owned()];
                 let counts =
                     [rates.reads, rates.writes].map(|rate| text::count(rate.ceil() as u64));
                 let bytes = [rates.read_bytes, rates.write_bytes]

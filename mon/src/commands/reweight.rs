@@ -88,11 +88,12 @@ fn by_pg(map: &OsdMap, pools: &[PoolId], counts: &BTreeMap<OsdId, u64>) -> Loads
     Loads { by_osd, average: if weight > 0.0 { pgs / weight } else { 0.0 } }
 }
 
-/// OSDs with new weights, those with the most first: before and after.
+/// OSDs with their old and new weights, the furthest from the average first.
 fn new_weights(map: &OsdMap, loads: &Loads, limits: &Limits) -> Vec<(OsdId, f64, f64)> {
     let mut order: Vec<(OsdId, f64)> =
         loads.by_osd.iter().map(|(osd, load)| (*osd, *load)).collect();
-    order.sort_by(|a, b| b.1.total_cmp(&a.1));
+    let distance = |(_, load): &(OsdId, f64)| (load - loads.average).abs();
+    order.sort_by(|a, b| distance(b).total_cmp(&distance(a)));
     let overload = loads.average * limits.overload as f64 / 100.0;
     let change = |(osd, load): (OsdId, f64)| {
         let weight = map.weight_of(osd) as f64 / 65536.0;

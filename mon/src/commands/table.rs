@@ -5,9 +5,9 @@
 use super::{
     Args, Cx, Handler, Outcome, Reply, absent, auth, autoscale, balancer, blocklist, ciphers,
     config, cores, crash, crush, crush_edit, crush_show, devices, force, fs, image_stats, iostat,
-    key_rotation, logs, mgr, mon, mute, nvmeof, of_manager, osd, osd_create, osd_flags, osd_groups,
-    osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_erasure, pool_snaps, pool_vars, report,
-    reweight, scrub, status, telemetry, xml,
+    key_rotation, limits, logs, mgr, mon, mute, nvmeof, of_manager, osd, osd_create, osd_flags,
+    osd_groups, osd_guards, osd_show, pg, pg_ls, pool, pool_app, pool_erasure, pool_snaps,
+    pool_vars, report, reweight, scrub, status, telemetry, xml,
 };
 use serde_json::{Map, Value, json};
 
@@ -194,7 +194,8 @@ pub(super) fn describe(arg: &str) -> Value {
     let (name, kind) = head.split_once(':').unwrap_or((head, "String"));
     let mut pairs = vec![("name", name.to_owned()), ("type", format!("Ceph{kind}"))];
     for part in parts {
-        if let Some((key, value)) = part.split_once('=') {
+        // Clients do not know this key.
+        if let Some((key, value)) = part.split_once('=').filter(|it| it.0 != limits::MAX_KEY) {
             pairs.push((key, value.to_owned()));
         }
     }

@@ -17,6 +17,8 @@ const KEY_PREFIX: &str = "mgr/rbd_support/mirror_snapshot_image/";
 pub struct Located {
     /// The ID of the image that has the level's name.
     pub id: Option<String>,
+    /// The pool has answered that no image has that name.
+    pub is_absent: bool,
     /// The names of the namespace's images by their IDs, if the level is bound to another ID.
     pub names: BTreeMap<String, String>,
 }
@@ -62,7 +64,7 @@ impl Bindings {
 
     /// Runs at the leader while the log is idle.
     pub fn review(&mut self, config: &mut ConfigService, images: &Images) {
-        for (level, Located { id, names }) in std::mem::take(&mut self.located) {
+        for (level, Located { id, is_absent, names }) in std::mem::take(&mut self.located) {
             if !names.is_empty() {
                 let is_beside = |other: &Level| {
                     (other.pool(), other.namespace()) == (level.pool(), level.namespace())
@@ -71,6 +73,8 @@ impl Bindings {
             }
             if id.is_some() && !schedules::latest(config, TASK, &level).is_empty() {
                 store(config, &level, id);
+            } else if is_absent && self.asked.contains(&level) && id_of(config, &level).is_none() {
+                schedules::store(config, TASK, &level, &Schedule::new());
             }
             self.asked.remove(&level);
         }

@@ -27,7 +27,7 @@ impl Failures {
         let scheduled = schedules::effective(map, config, Task::MirrorSnapshot);
         let line = |(level, error): (&Level, &String)| {
             let spec = level.spec(map).filter(|_| scheduled.contains_key(level))?;
-            Some(format!("{spec}: {error}").replace(char::is_control, " "))
+            Some(format!("{spec}: {error}"))
         };
         let detail = Vec::from_iter(self.0.iter().filter_map(line));
         let (code, count) = ("RBD_MIRROR_SCHEDULE_FAILED", detail.len() as u64);

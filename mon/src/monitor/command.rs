@@ -10,7 +10,7 @@ use super::{files, stale_store};
 use crate::audit;
 use crate::budget::Job;
 use crate::commands::table::Spec;
-use crate::commands::{self, Args, Cx, Failure, Outcome, Reply, errno};
+use crate::commands::{self, Args, Cx, Failure, Outcome, Reply, errno, limits};
 use crate::service_map::REPORT_PERIOD_SEC;
 use crate::service_map::messages::{NO_COUNTERS, OPEN, Open, REPORT, Report, configure};
 use crate::services::Conclusion;
@@ -33,7 +33,7 @@ pub fn args_of(cx: &Context, conn: ConnId, msg: &Message) -> Option<Args> {
         }
         _ => return None,
     };
-    Args::parse(&cmd)
+    limits::parse(&cmd).ok()
 }
 
 pub fn on_mon_command(
@@ -86,10 +86,10 @@ pub fn pong(cx: &mut Context, tid: u64) -> Message {
 /// The reply to `ceph tell mon.a`, which has the commands of the admin socket.
 pub fn tell(cx: &mut Context, conn: ConnId, msg: &Message) -> Result<Message, DecodeError> {
     let command = messages::Command::from_message(msg)?;
-    let outcome = match Args::parse(&command.cmd).map(|args| cx.sessions[&conn].may_tell(&args)) {
-        None => Err(Failure::invalid("command not understood")),
-        Some(false) => Err(Failure::new(errno::EACCES, "insufficient caps")),
-        Some(true) => run_local(cx, &command.cmd.concat()),
+    let outcome = match limits::parse(&command.cmd).map(|args| cx.sessions[&conn].may_tell(&args)) {
+        Err(refusal) => Err(refusal),
+        Ok(false) => Err(Failure::new(errno::EACCES, "insufficient caps")),
+        Ok(true) => run_local(cx, &command.cmd.concat()),
     };
     Ok(reply(outcome, msg.tid))
 }
@@ -113,8 +113,7 @@ pub fn run_local(cx: &mut Context, text: &str) -> Outcome {
 }
 
 fn parse_and_run(cx: &mut Context, conn: ConnId, cmd: &[String], input: Bytes) -> Outcome {
-    let args = Args::parse(cmd).ok_or_else(|| Failure::invalid("command not understood"))?;
-    run(cx, conn, &args, input)
+    run(cx, conn, &limits::parse(cmd)?, input)
 }
 
 /// Runs a command of the monitor's table in this turn.

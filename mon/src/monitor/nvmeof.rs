@@ -11,7 +11,6 @@ use super::context::Context;
 use super::volumes::Finished;
 use crate::commands::nvmeof::waits_for_gateways;
 use crate::commands::{self, Args, Failure, Outcome, Reply, errno};
-use crate::log_service::priority;
 use crate::nvmeof_service::{Ended, NvmeofService};
 use bytes::Bytes;
 use messenger::messages::{MonCommand, TypedMessage};
@@ -130,7 +129,8 @@ impl Dispatcher {
         }
         for ended in cx.services.nvmeof.on_beacon(cx.now.mono, beacon) {
             if let (id, Err(failure)) = &ended {
-                cx.note(priority::INFO, format!("NVMe-oF {id}: {}", failure.status));
+                // The reason may name an image, and of this channel tenants see only commands.
+                cx.audit(vec![format!("NVMe-oF {id}: {}", failure.status)]);
             }
             self.waiters.iter_mut().for_each(|waiter| waiter.on_ended(&ended));
         }

@@ -5,9 +5,9 @@ use super::callers::Request;
 use super::command::{self, args_of};
 use super::context::Context;
 use super::volumes::Finished;
-use crate::commands::Outcome;
 use crate::commands::mgr::schedule;
-use crate::manager::schedules::Level;
+use crate::commands::{Failure, Outcome};
+use crate::manager::schedules::{self, Level, Task};
 use std::time::Duration;
 use types::Instant;
 
@@ -57,6 +57,13 @@ impl Additions {
         let is_over = |held: &mut Held| {
             cx.now.mono >= held.until || !s.bindings.asked().contains(&held.level)
         };
-        self.held.extract_if(.., is_over).map(|held| (held.request, held.outcome)).collect()
+        let end = |Held { request, outcome, level, .. }| {
+            if schedules::latest(&s.config, Task::MirrorSnapshot, &level).is_empty() {
+                let image = level.spec(s.osd.view()).unwrap_or_default();
+                return (request, Err(Failure::not_found(format!("image {image} does not exist"))));
+            }
+            (request, outcome)
+        };
+        self.held.extract_if(.., is_over).map(end).collect()
     }
 }

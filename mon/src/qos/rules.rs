@@ -17,7 +17,7 @@ const CHANGES_PER_TICK: usize = 500;
 
 /// The rules by number, with the changes that wait for the log.
 pub fn all(config: &ConfigService) -> BTreeMap<u64, Rc<Rule>> {
-    config.latest_rules()
+    config.latest_rules().all()
 }
 
 /// Stages a rule, or with `None` its removal.
@@ -57,16 +57,28 @@ pub fn rebound(rule: &Rule, images: &Images) -> Option<Rule> {
 /// Keeps the rules with their images, and removes those of deleted pools.
 pub fn follow_images(s: &mut Services) {
     let pools = s.osd.view().pools.keys().copied().collect();
-    let inputs = Some((s.config.version, s.stats.images.names_version, pools));
-    if s.qos.rules_fitted_to == inputs {
-        return;
+    let inputs = Some((s.stats.images.names_version, pools));
+    if s.qos.rules_fitted_to != inputs {
+        s.qos.rules_fitted_to = inputs;
+        s.config.rules.check_all_again();
     }
-    s.qos.rules_fitted_to = inputs;
-    let change = |(number, rule): (u64, Rc<Rule>)| match s.osd.view().pool(rule.pool) {
-        Some(_) => Some((number, Some(rebound(&rule, &s.stats.images)?))),
-        None => Some((number, None)),
-    };
-    for (number, rule) in all(&s.config).into_iter().filter_map(change).take(CHANGES_PER_TICK) {
+
+    let mut changes = Vec::new();
+    while changes.len() < CHANGES_PER_TICK {
+        let numbers = s.config.rules.take_unchecked(CHANGES_PER_TICK - changes.len());
+        if numbers.is_empty() {
+            break;
+        }
+        let latest = s.config.latest_rules();
+        changes.extend(numbers.into_iter().filter_map(|number| {
+            let rule = latest.get(number)?;
+            match s.osd.view().pool(rule.pool) {
+                Some(_) => Some((number, Some(rebound(&rule, &s.stats.images)?))),
+                None => Some((number, None)),
+            }
+        }));
+    }
+    for (number, rule) in changes {
         store(&mut s.config, number, rule.as_ref());
     }
 }

@@ -94,7 +94,7 @@ impl Label<'_> {
     pub fn path(&self) -> String {
         let parts = [self.pool, self.namespace, self.image].into_iter();
         let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
-        parts.join("/").replace(char::is_control, "?")
+        parts.join("/")
     }
 }
 

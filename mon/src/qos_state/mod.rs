@@ -14,8 +14,8 @@ pub type Figures = [u64; 11];
 pub struct Qos {
     pub buckets: buckets::Buckets,
     pub used: Totals<Tenant, 11>,
-    /// The versions of the configuration and of the images' names to which the rules were last fitted, and the pools then.
-    pub rules_fitted_to: Option<(u64, u64, Vec<PoolId>)>,
+    /// The version of the images' names to which the rules were last fitted, and the pools then.
+    pub rules_fitted_to: Option<(u64, Vec<PoolId>)>,
 }
 
 impl Qos {

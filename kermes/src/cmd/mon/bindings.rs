@@ -60,12 +60,19 @@ fn look_up(
 ) -> Result<Located> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let image = [place, &[format!("--image={name}")]].concat();
-    let id = client.query(Program::Kermes, &["info"], &image).ok().and_then(|it| text(&it["id"]));
+    let info = client.query(Program::Kermes, &["info"], &image);
+    let is_absent = rbd::has_failed_with(&info, types::errno::ENOENT)
+        && matches!(client.lists(&["ls"], place, name), Ok(false));
+    let id = info.ok().and_then(|it| text(&it["id"]));
     if bound.is_none() || bound == id.as_ref() {
-        return Ok(Located { id, names: BTreeMap::new() });
+        return Ok(Located { id, is_absent, names: BTreeMap::new() });
     }
 
     let listed = client.query(Program::Kermes, &["ls", "--long"], place)?;
     let entry = |row: &Value| Some((text(&row["id"])?, text(&row["image"])?));
-    Ok(Located { id, names: listed.as_array().into_iter().flatten().filter_map(entry).collect() })
+    Ok(Located {
+        id,
+        is_absent,
+        names: listed.as_array().into_iter().flatten().filter_map(entry).collect(),
+    })
 }

@@ -2,7 +2,7 @@
 //!
 //! Each step is a process, so one that blocks or fails cannot harm the monitor.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail};
 use messenger::auth::AuthName;
 use mon::Monitor;
 use mon::services::Services;
@@ -16,6 +16,26 @@ use types::time::Now;
 pub enum Program {
     Kermes,
     Ceph,
+}
+
+/// A command that has ended with an error.
+#[derive(Debug)]
+struct Failed {
+    /// `None` after a signal.
+    errno: Option<i32>,
+    text: String,
+}
+
+impl std::fmt::Display for Failed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// Whether a command of [`Client::run`] has ended with this errno.
+pub fn has_failed_with<T>(result: &Result<T>, errno: i32) -> bool {
+    let failed = result.as_ref().err().and_then(|error| error.downcast_ref::<Failed>());
+    failed.is_some_and(|failed| failed.errno == Some(errno))
 }
 
 /// How to reach the cluster as one entity.
@@ -39,20 +59,28 @@ impl Client {
     /// Runs a command that has to succeed, and returns its output.
     pub fn run(&self, program: Program, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
         let output = self.spawn(program, words, place)?.wait_with_output()?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            output.status.success(),
-            "rbd {} {}: {}",
-            words.join(" "),
-            place.join(" "),
-            errors.trim()
-        );
+        if !output.status.success() {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let text = format!("rbd {} {}: {}", words.join(" "), place.join(" "), errors.trim());
+            bail!(Failed { errno: output.status.code().map(|code| -code), text });
+        }
         Ok(output.stdout)
     }
 
     pub fn query(&self, program: Program, words: &[&str], place: &[String]) -> Result<Value> {
         let output = self.run(program, &[words, &["--format=json"]].concat(), place)?;
         Ok(serde_json::from_slice(&output)?)
+    }
+
+    /// Whether a listing has an image of this name or ID. A namespace that does not exist has none.
+    pub fn lists(&self, words: &[&str], place: &[String], image: &str) -> Result<bool> {
+        let listed = self.query(Program::Kermes, words, place);
+        if has_failed_with(&listed, types::errno::ENOENT) {
+            return Ok(false);
+        }
+
+        let is_it = |row: &Value| row.get("id").unwrap_or(row) == image;
+        Ok(listed?.as_array().into_iter().flatten().any(is_it))
     }
 
     /// Starts a command, with pipes for its output and its errors.

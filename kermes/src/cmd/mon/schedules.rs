@@ -100,7 +100,7 @@ impl Work {
             let place = rbd::place(&due.pool_name, &namespace);
             match self.task {
                 Task::TrashPurge if due.covers(&Level::Namespace(due.pool, namespace.clone())) => {
-                    errors.extend(self.rbd(&["trash", "purge", "--no-progress"], &place).err());
+                    errors.extend(self.purge(&place).err());
                 }
                 Task::TrashPurge => {}
                 Task::MirrorSnapshot => {
@@ -114,6 +114,17 @@ impl Work {
             }
         }
         errors
+    }
+
+    fn purge(&self, place: &[String]) -> Result<Vec<u8>> {
+        let run = |program| self.client.run(program, &["trash", "purge", "--no-progress"], place);
+        let purged = run(Program::Kermes);
+        // Only librbd can remove an image that has a journal.
+        if rbd::has_failed_with(&purged, types::errno::EOPNOTSUPP) {
+            run(Program::Ceph)
+        } else {
+            purged
+        }
     }
 
     /// Reports to the monitor whether the namespace or the image of a schedule is gone, and returns that.

@@ -3,7 +3,7 @@
 use super::rbd::{self, Client, Program};
 use anyhow::{Context, Result, bail};
 use mon::Monitor;
-use mon::rbd_tasks::{self, Action, Task};
+use mon::rbd_tasks::{self, Action, Task, Work};
 use runtime::LogSink;
 use runtime::clock::Clock;
 use runtime::tokio_driver::Handle;
@@ -22,6 +22,9 @@ pub fn spawn(monitor: Handle<Monitor>, logger: impl FnOnce() -> LogSink + Send +
     std::thread::spawn(move || {
         let (clock, mut log, worker) = (Clock::new(), logger(), Worker { monitor });
         while let Some(due) = worker.due() {
+            if due.is_empty() {
+                std::thread::sleep(POLL_EVERY);
+            }
             for task in due.into_iter().filter(|task| worker.is_current(task)) {
                 let result = worker.attempt(&task).map_err(|error| format!("{error:#}"));
                 if let Ok(Some(why)) = &result {
@@ -33,7 +36,6 @@ pub fn spawn(monitor: Handle<Monitor>, logger: impl FnOnce() -> LogSink + Send +
                     monitor.rbd_tasks().on_end(now.mono, task, result)
                 });
             }
-            std::thread::sleep(POLL_EVERY);
         }
     });
 }
@@ -75,8 +77,8 @@ impl Worker {
         let (client, pool) = rbd::ask(&self.monitor, start).context("the monitor has stopped")?;
         let Some(pool) = pool else { return Ok(Some("its pool was deleted".into())) };
         let words: Vec<&str> = work.action.name().split(' ').chain(["--no-progress"]).collect();
-        let mut image = rbd::place(&pool, &work.namespace);
-        image.extend(["--".into(), work.image.clone()]);
+        let place = rbd::place(&pool, &work.namespace);
+        let image = [&place[..], &["--".into(), work.image.clone()]].concat();
         let run = |program| self.wait(task, client.spawn(program, &words, &image)?);
         let (errno, message) = match run(Program::Kermes)? {
             // Only librbd can change an image that has a journal or is mirrored.
@@ -85,8 +87,10 @@ impl Worker {
         };
         match (errno, work.action) {
             (0, _) => Ok(None),
-            // The image is gone, or has no parent.
-            (ENOENT, _) | (EINVAL, Action::Flatten) => Ok(Some(message)),
+            // What is missing may also be a pool to which the image refers.
+            (ENOENT, _) if !is_listed(&client, &place, work)? => Ok(Some(message)),
+            // It has no parent.
+            (EINVAL, Action::Flatten) => Ok(Some(message)),
             _ => bail!(message),
         }
     }
@@ -107,5 +111,13 @@ impl Worker {
         let status = child.wait()?;
         let code = status.code().with_context(|| format!("rbd ended with {status}"))?;
         Ok((-code, errors.trim().lines().last().unwrap_or_default().to_owned()))
+    }
+}
+
+/// Whether the image of a task is still there.
+fn is_listed(client: &Client, place: &[String], work: &Work) -> Result<bool> {
+    match work.action {
+        Action::Flatten => client.lists(&["ls"], place, &work.image),
+        Action::TrashRemove => client.lists(&["trash", "ls", "--all"], place, &work.image),
     }
 }

@@ -39,7 +39,7 @@ pub const COMMANDS: &[Spec] = &[
         "rename a failed file system that refuses clients, and its pools", rename_volume),
     cmd("fs volume rm", "vol_name:String yes-i-really-mean-it:String,req=false", "mgr", "rw",
         "delete a file system and its pools", remove_volume),
-    cmd("fs authorize", "filesystem:String entity:String caps:String,n=N key_type:String,req=false", "auth", "rwx",
+    cmd("fs authorize", "filesystem:String entity:String caps:String,max=65536,n=N key_type:String,req=false", "auth", "rwx",
         "create a client key from pairs of a path and r or rw[p][s], each optionally with root_squash", authorize),
 ];
 

@@ -52,7 +52,7 @@ pub const COMMANDS: &[Spec] = &[
     relayed("fs subvolume metadata rm", "rw", "remove a key of a subvolume",
         "vol_name:String sub_name:String key_name:String group_name:String,req=false force:Bool,req=false"),
     relayed("fs subvolume metadata set", "rw", "set a key of a subvolume",
-        "vol_name:String sub_name:String key_name:String value:String group_name:String,req=false"),
+        "vol_name:String sub_name:String key_name:String value:String,max=65536 group_name:String,req=false"),
     relayed("fs subvolume pin", "rw", "pin a subvolume to ranks",
         "vol_name:String sub_name:String pin_type:Choices,strings=export|distributed|random pin_setting:String \
          group_name:String,req=false"),
@@ -80,7 +80,7 @@ pub const COMMANDS: &[Spec] = &[
         "vol_name:String sub_name:String snap_name:String key_name:String group_name:String,req=false \
          force:Bool,req=false"),
     relayed("fs subvolume snapshot metadata set", "rw", "set a key of a snapshot",
-        "vol_name:String sub_name:String snap_name:String key_name:String value:String group_name:String,req=false"),
+        "vol_name:String sub_name:String snap_name:String key_name:String value:String,max=65536 group_name:String,req=false"),
     relayed("fs subvolume snapshot protect", "rw", "does nothing: clones protect their snapshot",
         "vol_name:String sub_name:String snap_name:String group_name:String,req=false"),
     relayed("fs subvolume snapshot rm", "rw", "remove a snapshot",

@@ -2,7 +2,7 @@
 //! ([`crate::manager::schedules`]).
 
 use crate::commands::table::{Spec, cmd};
-use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text};
+use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
 use crate::manager::schedules::{self, Level, Schedule, Task};
 use maps::OsdMap;
 use maps::json::pretty;
@@ -25,6 +25,8 @@ pub const COMMANDS: &[Spec] = &[
     cmd("rbd mirror snapshot schedule status", LEVEL, "mgr", "r", "list the next snapshots", status),
 ];
 
+/// One for each minute of a day.
+const INTERVALS_MAX: usize = DAY_MINUTES as usize;
 const DAY_MINUTES: u32 = 24 * 60;
 /// Units of an interval in minutes, the largest first.
 const UNITS: [(char, u32); 3] = [('d', DAY_MINUTES), ('h', 60), ('m', 1)];
@@ -98,7 +100,18 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &mut *cx.services;
     let level = level(s.osd.view(), args)?;
     let mut schedule = schedules::latest(&s.config, task(args), &level);
-    schedule.insert(entry(args)?);
+    let has_room =
+        |pool| s.config.tenant_keys.has_room(pool, level.namespace().unwrap_or_default());
+    if schedule.insert(entry(args)?) && !level.pool().is_none_or(has_room) {
+        return Err(super::no_room());
+    }
+    if schedule.len() > INTERVALS_MAX {
+        return Err(Failure::new(
+            errno::E2BIG,
+            format!("a schedule may have at most {INTERVALS_MAX} intervals"),
+        ));
+    }
+
     super::create_rbd_key(cx, args, task(args).entity())?;
     schedules::store(&mut cx.services.config, task(args), &level, &schedule);
     cx.services.orphans.on_added(task(args), level);
@@ -117,10 +130,15 @@ fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     Ok(Reply::default())
 }
 
-fn visible(cx: &Cx<'_>, mut all: BTreeMap<Level, Schedule>) -> BTreeMap<Level, Schedule> {
+fn visible(
+    cx: &Cx<'_>,
+    asked: &Level,
+    mut all: BTreeMap<Level, Schedule>,
+) -> BTreeMap<Level, Schedule> {
     let sees = |pool, namespace: &str| cx.viewer.sees(cx.services.osd.map(), pool, namespace);
     all.retain(|level, _| match level {
-        Level::Cluster | Level::Pool(_) => true,
+        Level::Cluster => true,
+        Level::Pool(pool) => asked.pool() == Some(*pool) || sees(*pool, ""),
         Level::Namespace(pool, namespace) | Level::Image(pool, namespace, _) => {
             sees(*pool, namespace)
         }
@@ -132,7 +150,7 @@ fn visible(cx: &Cx<'_>, mut all: BTreeMap<Level, Schedule>) -> BTreeMap<Level, S
 fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let asked = level(map, args)?;
-    let all = visible(cx, schedules::all(&cx.services.config, task(args)));
+    let all = visible(cx, &asked, schedules::all(&cx.services.config, task(args)));
     let inherited = all.keys().rfind(|level| level.contains(&asked));
     let entry = |(interval, start): &(u32, Option<u32>)| {
         let (unit, minutes) =
@@ -154,7 +172,7 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
 fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let map = cx.services.osd.map();
     let asked = level(map, args)?;
-    let effective = visible(cx, schedules::effective(map, &cx.services.config, task(args)));
+    let effective = visible(cx, &asked, schedules::effective(map, &cx.services.config, task(args)));
     let inherited = effective.keys().rfind(|level| level.contains(&asked));
     let next = |(level, schedule): (&Level, &Schedule)| {
         let pool = level.pool().filter(|_| asked.contains(level) || inherited == Some(level))?;

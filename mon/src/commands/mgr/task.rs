@@ -1,9 +1,9 @@
 //! `rbd task ...`: the commands of the queue in [`crate::rbd_tasks`], with the JSON of Ceph's manager.
 
-use super::create_rbd_key;
+use super::{create_rbd_key, no_room};
 use crate::commands::table::{Spec, cmd};
-use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
-use crate::rbd_tasks::{self, Action, TASKS_MAX, Task, Work};
+use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text};
+use crate::rbd_tasks::{self, Action, Task, Work};
 use maps::json::pretty;
 use serde_json::{Value, json};
 
@@ -51,8 +51,7 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &mut *cx.services;
     let task =
         s.rbd_tasks.add(&mut s.config, Work { action: action(args), pool, namespace, image });
-    let full = || Failure::new(errno::EAGAIN, format!("{TASKS_MAX} tasks are queued already"));
-    answer_text(describe(cx, &task.ok_or_else(full)?).to_string())
+    answer_text(describe(cx, &task.ok_or_else(no_room)?).to_string())
 }
 
 fn cancel(cx: &mut Cx<'_>, args: &Args) -> Outcome {

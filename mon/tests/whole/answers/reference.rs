@@ -252,7 +252,7 @@ fn every_option_has_a_description_and_every_number_a_unit() {
          The later source wins: default, `ceph config set`, ceph.conf, `ceph tell DAEMON config set`. Within\n\
          `ceph config set` the more specific section wins: `global`, `client`, `client.rgw`, `client.rgw.host1`. Within a\n\
          section, a mask for a nearer bucket wins (`osd/host:a` over `osd/rack:r1`), then one for a class (`osd/class:ssd`).\n\n\
-         Sizes take binary units (`64K` is 65536), other integers decimal ones (`64K` is 64000).\n\n\
+         Sizes take binary units (`64K` is 65536), other integers decimal ones (`64K` is 64000). Times of the type `secs` take units such as `30m`. Any other number refuses `m`.\n\n\
          ## Monitors and OSDs\n\n\
          An option that cannot change at run time is read at the start, from ceph.conf or the command line only.\n\n\
          | option | default | unit | allowed | changes at run time | read by | description |\n\

@@ -109,7 +109,7 @@ fn a_schedule_follows_its_image_and_a_failed_run_raises_a_check() {
 
     // The images swap their names.
     let names = [("1", "b"), ("2", "a")].map(|(id, name)| (id.to_owned(), name.to_owned())).into();
-    let located = Located { id: Some("2".into()), names };
+    let located = Located { id: Some("2".into()), is_absent: false, names };
     w.monitor.as_mut().unwrap().bindings().on_located(level("a"), located);
     w.after(Duration::from_secs(1));
     let config = &w.monitor().services().config;

@@ -99,3 +99,23 @@ fn a_task_names_one_image_of_a_pool_that_exists() {
     assert_eq!(run(&mut w, admin, &removal("none/a")), Err(-2));
     assert_eq!(due(&w), []);
 }
+
+#[test]
+fn the_tasks_of_one_tenant_neither_delay_nor_crowd_out_those_of_another() {
+    let (mut w, admin) = world();
+    for spec in ["p/a/1", "p/a/2", "p/a/3", "p/b/1"] {
+        run(&mut w, admin, &removal(spec)).unwrap();
+    }
+    assert_eq!(Vec::from_iter(due(&w).iter().map(|task| task.sequence)), [1, 4, 2, 3]);
+
+    // Each of these counts for its tenant, as a task does.
+    let pool = due(&w)[0].work.pool;
+    for number in 0..256 {
+        let key = format!("mgr/rbd_support/filler/{pool}/a/{number}");
+        let set = json!({"prefix": "config-key set", "key": key, "val": "x".repeat(65_536)});
+        run(&mut w, admin, &set).unwrap();
+    }
+    assert_eq!(run(&mut w, admin, &removal("p/a/4")), Err(types::errno::EAGAIN));
+    (2..20).for_each(|number| _ = run(&mut w, admin, &removal(&format!("p/b/{number}"))).unwrap());
+    assert_eq!(due(&w).len(), 16);
+}
