@@ -17,12 +17,16 @@ use messenger::messages::WatchNotify;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use types::enc::put_blob;
-use types::errno::ETIMEDOUT;
+use types::errno::{EAGAIN, EMSGSIZE, ETIMEDOUT};
 use types::node::{ConnId, CoreId};
+use types::shared_budget::SharedBudget;
 use types::{EVersion, Encode, EntityAddr, EntityName, HObject, Instant, PgId};
 
-/// Payloads and answers of notifications that a shard keeps, bytes. Above it clients have to try again.
+/// The bytes of notifications that a shard keeps for one namespace. Beyond them its clients have to
+/// try again.
 const NOTIFIED_BYTES_MAX: usize = 64 << 20;
+/// What a notification counts beside its payload, and an answer that is always kept.
+const NOTIFICATION_BYTES: usize = 256;
 /// The timers that one turn handles. Each may cause a write.
 const TIMERS_PER_TURN: usize = 64;
 
@@ -82,7 +86,7 @@ struct Watched {
 pub struct Watches {
     objects: BTreeMap<Rc<ObjectId>, Watched>,
     index: Index,
-    notified_bytes: usize,
+    notified: SharedBudget,
     /// Number of the next notification.
     next_notification: u64,
 }
@@ -90,7 +94,12 @@ pub struct Watches {
 impl Default for Watches {
     fn default() -> Self {
         let (objects, index) = Default::default();
-        Self { objects, index, notified_bytes: 0, next_notification: 0 }
+        Self {
+            objects,
+            index,
+            notified: SharedBudget::new(NOTIFIED_BYTES_MAX),
+            next_notification: 0,
+        }
     }
 }
 
@@ -135,7 +144,8 @@ impl Notification {
     }
 
     fn bytes(&self) -> usize {
-        self.payload.len() + self.answers.iter().map(|(_, answer)| answer.len()).sum::<usize>()
+        let answers: usize = self.answers.iter().map(|(_, answer)| answer.len()).sum();
+        NOTIFICATION_BYTES + self.payload.len() + answers
     }
 }
 
@@ -190,9 +200,20 @@ impl Watched {
 }
 
 impl Watches {
-    /// Another notification would be too much to keep.
-    pub fn is_full(&self) -> bool {
-        self.notified_bytes >= NOTIFIED_BYTES_MAX
+    /// Fails with an errno unless `count` more notifications with `bytes` of payload can be kept.
+    pub fn check_room(
+        &self,
+        pg: PgId,
+        object: &HObject,
+        count: usize,
+        bytes: usize,
+    ) -> Result<(), i32> {
+        match count * NOTIFICATION_BYTES + bytes {
+            bytes if bytes > NOTIFIED_BYTES_MAX => Err(EMSGSIZE),
+            bytes => {
+                self.notified.has_room(pg.pool, &object.nspace, bytes).then_some(()).ok_or(EAGAIN)
+            }
+        }
     }
     /// The first of `count` IDs for notifications that no others of this shard have. They begin
     /// anew in each epoch, so that a late answer to another primary's notification finds none.
@@ -280,7 +301,8 @@ impl Watches {
                     let message = notification.message(id, &listener.watcher);
                     out.extend(listener.link.map(|to| WatchMessage { to, message }));
                 }
-                self.notified_bytes += notification.bytes();
+                let (pg, object) = &*watched.object;
+                self.notified.add(pg.pool, &object.nspace, notification.bytes());
                 self.index.add_notification(&watched.object, id, notification.ends_at);
                 watched.notifications.insert(id, notification);
                 if watched.listeners.is_empty() {
@@ -289,10 +311,14 @@ impl Watches {
             }
             WatchEvent::Answered { id, cookie, reply } => {
                 let watcher = (sender.client, cookie);
-                if let Some(notification) = watched.notifications.get_mut(&id)
+                // A watcher whose answer is too much to keep counts as silent.
+                let (pg, object) = &*watched.object;
+                let fits = reply.len() <= NOTIFICATION_BYTES
+                    || self.check_room(*pg, object, 0, reply.len()).is_ok();
+                if let Some(notification) = watched.notifications.get_mut(&id).filter(|_| fits)
                     && notification.silent.remove(&watcher)
                 {
-                    self.notified_bytes += reply.len();
+                    self.notified.add(pg.pool, &object.nspace, reply.len());
                     notification.answers.push((watcher, reply));
                     if notification.silent.is_empty() {
                         self.finish(watched, id, out);
@@ -315,7 +341,8 @@ impl Watches {
     fn finish(&mut self, watched: &mut Watched, id: u64, out: &mut Vec<WatchMessage>) {
         let Some(notification) = watched.notifications.remove(&id) else { return };
         self.index.remove_notification(&watched.object, id, notification.ends_at);
-        self.notified_bytes -= notification.bytes();
+        let (pg, object) = &*watched.object;
+        self.notified.remove(pg.pool, &object.nspace, notification.bytes());
         out.push(notification.result(id));
     }
 
@@ -417,8 +444,8 @@ impl Watches {
     /// Another OSD is the PG's primary now; clients go there.
     pub fn forget(&mut self, pg: PgId) {
         for watched in self.take(pg, |_| true) {
-            self.notified_bytes -=
-                watched.notifications.values().map(Notification::bytes).sum::<usize>();
+            let bytes = watched.notifications.values().map(Notification::bytes).sum();
+            self.notified.remove(pg.pool, &watched.object.1.nspace, bytes);
         }
     }
 }

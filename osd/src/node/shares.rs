@@ -16,6 +16,9 @@ use types::Instant;
 pub(super) const REQUEST_MEMORY_MIN: usize = 16 << 10;
 /// The most that a request counts as reading or writing.
 const BYTES_MAX: u64 = 128 << 20;
+/// A larger request to lock or to notify counts like any other. Those of librbd have 200 bytes.
+const EXEMPT_BYTES_MAX: usize = 512;
+const EXEMPT_OPS_MAX: usize = 8;
 
 /// What waits in the scheduler, with the index of its shard.
 #[derive(Debug)]
@@ -112,9 +115,12 @@ pub(super) fn request_of(op: &ClientOp) -> Request {
 /// Whether a request is never throttled: it only watches, notifies or locks, or it deletes in a full pool.
 #[inline]
 pub(super) fn is_exempt(view: &View, op: &ClientOp) -> bool {
+    let is_small =
+        || op.request.ops.len() <= EXEMPT_OPS_MAX && op.input_bytes() <= EXEMPT_BYTES_MAX as _;
     op.request.ops.iter().all(|part| match part.code {
-        OpCode::WATCH | OpCode::NOTIFY | OpCode::NOTIFY_ACK | OpCode::LIST_WATCHERS => true,
-        OpCode::CALL => part.args[0] == 4 && part.input.starts_with(b"lock"),
+        OpCode::WATCH | OpCode::LIST_WATCHERS => true,
+        OpCode::NOTIFY | OpCode::NOTIFY_ACK => is_small(),
+        OpCode::CALL => part.args[0] == 4 && part.input.starts_with(b"lock") && is_small(),
         OpCode::DELETE => view.map.is_pool_full(op.pg.pool),
         _ => false,
     })

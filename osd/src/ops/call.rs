@@ -7,6 +7,9 @@ use bytes::Bytes;
 use classes::{Class, Edit, Method, Pairs, Request, Stat};
 use std::cell::Cell;
 
+/// The reads of data by the methods of one request. Each may cost another run of it.
+const READS_MAX: usize = 1024;
+
 /// The method that a call names, with its class.
 ///
 /// # Errors
@@ -111,6 +114,9 @@ impl classes::Object for Target<'_, '_> {
             return Ok(Bytes::new());
         }
         let range = self.context.stored(offset, len);
+        self.context.method_reads.update(|count| count + 1);
+        let is_too_many = self.context.method_reads.get() > READS_MAX;
+        let range = if is_too_many { Err(Fail::Refuse(errno::EMSGSIZE)) } else { range };
         range.and_then(|range| self.context.bytes(range)).map_err(|fail| self.failure(fail))
     }
 

@@ -106,6 +106,72 @@ fn nonsense_is_answered_without_panic_and_in_bounds() {
     }
 }
 
+/// The input with the text whose length stands at `at` made `factor` times as long. The lengths
+/// around it grow too. Returns `None` if no length stands there.
+fn with_longer_text(input: &[u8], at: usize, factor: usize) -> Option<Vec<u8>> {
+    let span = |at: usize| {
+        let len = u32::from_le_bytes(*input.get(at..)?.first_chunk()?) as usize;
+        Some(at + 4..at + 4 + len).filter(|span| len > 0 && span.end <= input.len())
+    };
+    let text = span(at).filter(|text| input[text.clone()].iter().all(u8::is_ascii_graphic))?;
+    let mut longer =
+        [&input[..text.start], &input[text.clone()].repeat(factor), &input[text.end..]].concat();
+    for outer in
+        (0..=at).filter_map(span).filter(|outer| outer.end >= text.end && outer.start <= text.start)
+    {
+        let len = (outer.len() + text.len() * (factor - 1)) as u32;
+        longer[outer.start - 4..outer.start].copy_from_slice(&len.to_le_bytes());
+    }
+    Some(longer)
+}
+
+/// The first call of each method is made with each text longer, and more often in one request.
+#[test]
+fn what_a_method_stores_and_returns_grows_no_faster_than_its_input() {
+    use crate::ops::{Disposition, engine::change_bytes};
+    let (mut objects, mut called) = (BTreeMap::<String, Object>::new(), BTreeSet::new());
+    for RecordedCall { object, class, method, input } in
+        recorded_calls().chain(gateway_tests::calls()).chain(own_calls())
+    {
+        let object = objects.entry(object).or_insert_with(Object::new);
+        let call = |input: &[u8]| Op::call(&class, &method, input);
+        let before = object.memory.object.clone();
+        let mut bytes_of = |ops: Vec<Op>| {
+            let done = object.run(ops);
+            object.memory.object.clone_from(&before);
+            let stored = match &done.disposition {
+                Disposition::Write(mutation) => mutation.changes().iter().map(change_bytes).sum(),
+                _ => 0,
+            };
+            stored + done.ops.iter().map(|op| op.output_len()).sum::<u64>()
+        };
+        let check = |[ten, hundred]: [u64; 2]| {
+            assert!(hundred <= 20 * ten + 65_536, "{class}.{method}: {ten}, {hundred}")
+        };
+
+        if called.insert((class.clone(), method.clone())) {
+            check([10, 100].map(|count| bytes_of(vec![call(&input); count])));
+            for at in 0..input.len().min(256) {
+                if let [Some(ten), Some(hundred)] =
+                    [10, 100].map(|factor| with_longer_text(&input, at, factor))
+                {
+                    check([ten, hundred].map(|input| bytes_of(vec![call(&input)])));
+                }
+            }
+        }
+        object.run(vec![call(&input)]);
+    }
+}
+
+#[test]
+fn the_methods_of_one_request_read_only_so_often() {
+    let mut object = Object::new();
+    object.run(vec![Op::call("rbd", "object_map_resize", &empty_map(9))]);
+    let mut result_of =
+        |count| object.run(vec![Op::call("rbd", "object_map_load", &[]); count]).result;
+    assert_eq!([result_of(256), result_of(1025)], [0, errno::EMSGSIZE]);
+}
+
 /// The input that marks the objects from `first` to the one before `end` as existing.
 fn existing(first: u64, end: u64) -> Vec<u8> {
     [&first.to_le_bytes()[..], &end.to_le_bytes(), &[1]].concat()

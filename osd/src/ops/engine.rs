@@ -10,6 +10,10 @@ use super::*;
 use maps::snaps::SnapSet;
 use messenger::messages::op::{OpCode, OpRequest as Args, op_flag};
 use messenger::messages::osd_op::flag::{ORDERSNAP, PARALLELEXEC};
+use std::cell::Cell;
+
+/// A request may examine this many times the data of the largest reply, because it holds its core.
+const EXAMINED_REPLIES_MAX: u64 = 8;
 
 /// Why an op did not succeed.
 #[derive(Debug)]
@@ -99,6 +103,10 @@ pub(crate) struct Context<'a> {
     pub unshared_bytes: u64,
     /// How many unique names the message's class methods have made.
     pub names_made: u32,
+    /// The data that the operations have compared, summed or given to methods.
+    examined_bytes: Cell<u64>,
+    /// How often class methods have read data.
+    pub method_reads: Cell<usize>,
 }
 
 impl Context<'_> {
@@ -127,10 +135,20 @@ impl Context<'_> {
         if range.len == 0 {
             return Ok(Bytes::new());
         }
-        if range.len > self.limits.read_bytes_max {
+        self.examined_bytes.update(|bytes| bytes.saturating_add(range.len));
+        let most = self.limits.read_bytes_max;
+        if range.len > most || self.examined_bytes.get() > EXAMINED_REPLIES_MAX * most {
             return Err(Fail::Refuse(errno::EMSGSIZE));
         }
-        self.object.data(range).map_err(|need| Fail::Need(Need::Data(need)))
+        self.object.data(range).map_err(|need| {
+            let size = self.before.as_ref().map_or(0, |info| info.size);
+            Fail::Need(Need::Data(read_ahead::widen(
+                need,
+                self.request,
+                (self.object, size),
+                self.limits,
+            )))
+        })
     }
 
     /// Ceph refuses what starts at or ends after the largest object.
@@ -403,6 +421,8 @@ pub(super) fn run(
         rolled_back: SnapSet::default(),
         unshared_bytes: 0,
         names_made: 0,
+        examined_bytes: Cell::new(0),
+        method_reads: Cell::new(0),
     };
     let mut ops = vec![OpOutcome::default(); request.ops.len()];
     let valid = match &request.snap_context {

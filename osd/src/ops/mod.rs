@@ -28,6 +28,7 @@ pub mod own_xattrs;
 pub mod paging;
 pub mod perm;
 pub mod pgls;
+mod read_ahead;
 #[cfg(test)]
 mod replay;
 pub mod snaps;

@@ -134,9 +134,8 @@ impl ObjectReader for StoreReader<'_> {
 /// The bytes of `range` if one of the pieces at hand holds all of it.
 fn bytes_of(pieces: &BTreeMap<DataRange, Bytes>, range: DataRange) -> Option<Bytes> {
     let end = range.offset + range.len;
-    let (piece, bytes) = pieces
-        .iter()
-        .find(|(piece, _)| piece.offset <= range.offset && piece.offset + piece.len >= end)?;
+    let mut before = pieces.range(..=DataRange { offset: range.offset, len: u64::MAX });
+    let (piece, bytes) = before.rfind(|(piece, _)| piece.offset + piece.len >= end)?;
     // The store may answer less than was asked for; what is missing reads as zeros.
     let at = |offset: u64| ((offset - piece.offset) as usize).min(bytes.len());
     let found = bytes.slice(at(range.offset)..at(end));

@@ -219,6 +219,11 @@ fn data_that_is_not_at_hand_is_asked_for_and_nothing_changes() {
     let need = run(vec![Op::append("g".into()), Op::cmpext(2, "cd".into())]).unwrap_err();
     let ranges = vec![DataRange { offset: 2, len: 2 }];
     assert_eq!(need, Need::Data(NeedData { ranges }));
+    // All comparisons get their bytes at once, each byte once, and no others.
+    let compares =
+        [(4, "efgh"), (0, "ab"), (1, "bc"), (9, "x")].map(|(at, it)| Op::cmpext(at, it.into()));
+    let ranges = vec![DataRange { offset: 0, len: 3 }, DataRange { offset: 4, len: 2 }];
+    assert_eq!(run(compares.into()).unwrap_err(), Need::Data(NeedData { ranges }));
     // A read alone does not need its bytes: the caller reads them into the reply.
     assert!(run(vec![Op::read(0, 0)]).is_ok());
 }

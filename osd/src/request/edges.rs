@@ -110,10 +110,12 @@ pub fn check(
     wait_for(unread, progress)
 }
 
-/// Whether one of `changes` replaces all of the last block of an object of this size, as in a `write_full`.
+/// Whether one of `changes` replaces all of the last block of an object of this size, as in a
+/// `write_full`. The search ends at the next truncation, so that all searches take one pass.
 fn rewrites_end(changes: &[Change], size: u64) -> bool {
     let last_block = size - size % BLOCK;
-    changes.iter().any(|change| match change {
+    let mut own = changes.iter().take_while(|change| !matches!(change, Change::Truncate { .. }));
+    own.any(|change| match change {
         Change::Write { offset, data } => {
             *offset <= last_block && offset.saturating_add(data.len() as u64) >= size
         }

@@ -122,8 +122,8 @@ impl Requests {
     ) -> Option<Box<ClientOp>> {
         let mut op = self.pass_earlier_requests(cx, op)?;
         op.request.now = cx.now.wall;
-        if !self.watchers.number_notifications(cx, &mut op) {
-            cx.reply(op, errno::EAGAIN);
+        if let Err(errno) = self.watchers.number_notifications(cx, &mut op) {
+            cx.reply(op, errno);
             return None;
         }
         op = self.pass(Detour::of_copy, cx, backend, op)?;

@@ -25,13 +25,19 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    /// Numbers the notifications that `op` makes. Returns false if too many are in flight.
-    pub fn number_notifications(&mut self, cx: &PgContext<'_>, op: &mut ClientOp) -> bool {
-        let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count() as u64;
-        if count > 0 {
-            op.request.notify_id = self.watches.take_ids(cx.view.map.epoch, count);
+    /// Numbers the notifications that `op` makes. Fails with an errno if they cannot be kept.
+    pub fn number_notifications(
+        &mut self,
+        cx: &PgContext<'_>,
+        op: &mut ClientOp,
+    ) -> Result<(), i32> {
+        let count = op.request.ops.iter().filter(|op| op.code == OpCode::NOTIFY).count();
+        if count == 0 {
+            return Ok(());
         }
-        count == 0 || !self.watches.is_full()
+
+        op.request.notify_id = self.watches.take_ids(cx.view.map.epoch, count as u64);
+        self.watches.check_room(op.pg, &op.request.object, count, op.input_bytes() as _)
     }
 
     /// Executes any request on the primary.

@@ -67,6 +67,10 @@ const NOTIFY: u8 = WatchNotify::NOTIFY;
 const COMPLETE: u8 = WatchNotify::COMPLETE;
 const DISCONNECT: u8 = WatchNotify::DISCONNECT;
 
+fn keeps_no_bytes(watches: &Watches) -> bool {
+    watches.notified.has_room(PG.pool, "", NOTIFIED_BYTES_MAX)
+}
+
 #[test]
 fn a_notification_ends_when_all_have_answered() {
     let mut w = World::new();
@@ -91,7 +95,7 @@ fn a_notification_ends_when_all_have_answered() {
     }
     0u32.encode(&mut expected);
     assert_eq!(data, expected);
-    assert_eq!(w.watches.notified_bytes, 0);
+    assert!(keeps_no_bytes(&w.watches));
 }
 
 #[test]
@@ -204,11 +208,11 @@ fn what_another_primary_has_is_forgotten() {
     let mut w = World::new();
     w.send(1, connected(1));
     w.send(9, notify(1));
-    assert_ne!(w.watches.notified_bytes, 0);
+    assert!(!keeps_no_bytes(&w.watches));
     w.watches.forget(PgId { seed: 1, ..PG });
     assert_eq!(w.watches.objects.len(), 1);
     w.watches.forget(PG);
-    assert!(w.watches.objects.is_empty() && w.watches.notified_bytes == 0);
+    assert!(w.watches.objects.is_empty() && keeps_no_bytes(&w.watches));
     assert!(w.watches.index.is_empty());
 }
 
