@@ -95,6 +95,11 @@ impl<C: Cluster> Disk<C> {
         compiled::attend(&self.open).await;
     }
 
+    /// Renews the timestamps of a disk without a watch. [`Disk::attend`] does so for others.
+    pub async fn keep_times(&self) -> Infallible {
+        self.open.keep_times().await
+    }
+
     /// Releases the lock after the changes in flight. The disk cannot be used afterwards.
     pub async fn close(&self) {
         compiled::close(&self.open).await;

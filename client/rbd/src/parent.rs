@@ -134,8 +134,7 @@ pub async fn inherited_metadata<C: Cluster>(
 
 /// The clones of a snapshot in all pools, in order of pool.
 pub async fn children<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Vec<Child>, Failure> {
-    let listed = image.pool.ask(&image.header(), calls::list_children(id)).await;
-    let mut children = found(listed)?.unwrap_or_default();
+    let mut children = crate::operations::clones::Children::of(image, id).await?.alive;
     children.extend(old_children(image, id).await?.found);
     Ok(children.into_iter().collect())
 }

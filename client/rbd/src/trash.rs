@@ -8,7 +8,7 @@ use crate::erased::AnyCluster;
 use crate::error::means;
 use crate::header::{image::find, support};
 use crate::operations::directory::{check_name, get_trash, listed_name, open_if_present};
-use crate::operations::removal::{check_removable, check_unused};
+use crate::operations::removal::{check_not_in_group, check_removable, check_unused};
 use crate::{Cluster, Error, IoError, OpenError, Pool, Progress, compiled, found};
 use messenger::messages::Op;
 use objecter::Failure;
@@ -30,6 +30,7 @@ pub async fn move_image<C: Cluster>(
     if let Some(image) = open_if_present(pool, &id).await? {
         support::check_header_change(&image).await?;
         support::check_not_mirrored(&image).await?;
+        check_not_in_group(&image)?;
     }
     check_unused(pool, &id).await?;
     move_id(pool, name, &id, Source::User, keep).await

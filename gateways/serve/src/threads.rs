@@ -89,6 +89,7 @@ impl Threads {
             pool: (pool.id, pool.namespace.clone()),
             id: self.image.id.clone(),
             snapshot: self.image.at,
+            is_read_only: description.is_read_only,
         };
         let owner = self.owner.get_or_init(|| Owner::start(&self.disk)).clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -117,6 +118,7 @@ struct Source {
     pool: (PoolId, String),
     id: String,
     snapshot: SnapId,
+    is_read_only: bool,
 }
 
 impl Source {
@@ -130,7 +132,12 @@ impl Source {
             }
             tokio::time::sleep(RETRY).await;
         };
-        borrower.attach(disk, self.address.is_some()).await;
+        let keep_times = async {
+            if !self.is_read_only {
+                disk.keep_times().await;
+            }
+        };
+        tokio::join!(borrower.attach(disk.clone(), self.address.is_some()), keep_times);
     }
 
     async fn open(&self) -> Result<Disk<LocalCluster>> {

@@ -164,7 +164,7 @@ pub fn run(args: RbdArgs) -> Result<ExitCode> {
     match block_on(run_command(args)) {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(e) => {
-            runtime::reportln!("kermes: {e:#}");
+            runtime::reportln!("kermes: {}", types::text::escape_lines(&format!("{e:#}")));
             Ok(ExitCode::from(exit_code(&e)))
         }
     }
@@ -242,6 +242,16 @@ impl Session {
     async fn pool(&self, name: &str, namespace: &str) -> Result<Pool<Cluster>> {
         let id = pool_id(&self.cluster, name).await?;
         Ok(Pool::new(self.cluster.clone(), id, namespace))
+    }
+    /// A pool whose images are listed. A namespace that does not exist would seem to be empty.
+    async fn listed_pool(&self, name: &str, namespace: &str) -> Result<Pool<Cluster>> {
+        let pool = self.pool(name, namespace).await?;
+        if !namespace.is_empty() && !rbd::pools::has_namespace(&pool, namespace).await? {
+            let absent = client::Failure::Errno(types::errno::ENOENT);
+            return Err(absent)
+                .with_context(|| format!("there is no namespace {name}/{namespace}"));
+        }
+        Ok(pool)
     }
     async fn pool_of(&self, name: &Name) -> Result<Pool<Cluster>> {
         self.pool(&name.pool, &name.namespace).await

@@ -25,7 +25,7 @@ macro_rules! with_names { ($to:ident) => { $to! {
     rbd_create2 rbd_create3 rbd_create4 rbd_image_options_clear rbd_image_options_create rbd_image_options_destroy
     rbd_image_options_get_string rbd_image_options_get_uint64 rbd_image_options_is_empty rbd_image_options_is_set
     rbd_image_options_set_string rbd_image_options_set_uint64 rbd_image_options_unset rbd_remove_with_progress
-    rbd_snap_create2
+    rbd_snap_create2 rbd_snap_get_namespace_type rbd_snap_get_trash_namespace
 }}}
 pub(super) use with_names;
 

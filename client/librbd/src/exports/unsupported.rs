@@ -81,7 +81,7 @@ refuse! {
     rbd_pool_stats_option_add_uint64 rbd_quiesce_unwatch rbd_quiesce_watch rbd_read_iterate rbd_read_iterate2
     rbd_rebuild_object_map rbd_rename rbd_resize_with_progress rbd_snap_exists
     rbd_snap_get_group_namespace rbd_snap_get_id rbd_snap_get_limit rbd_snap_get_mirror_namespace rbd_snap_get_name
-    rbd_snap_get_namespace_type rbd_snap_get_timestamp rbd_snap_get_trash_namespace rbd_snap_get_trash_namespace2
+    rbd_snap_get_timestamp rbd_snap_get_trash_namespace2
     rbd_snap_group_namespace_cleanup rbd_snap_is_protected rbd_snap_mirror_namespace_cleanup rbd_snap_protect
     rbd_snap_remove2 rbd_snap_remove_by_id rbd_snap_rename rbd_snap_rollback_with_progress rbd_snap_set
     rbd_snap_set_by_id rbd_snap_set_limit rbd_snap_trash_namespace_cleanup rbd_snap_unprotect rbd_sparsify

@@ -136,6 +136,39 @@ pub extern "C" fn rbd_snap_list(
     }) as c_int
 }
 
+fn kind_of_snapshot(image: &Image, id: u64) -> Result<snapshots::Kind, Errno> {
+    image.with_header(async move |header| {
+        Ok(header.snapshot(types::SnapId(id)).ok_or(Errno::NOT_FOUND)?.info.kind.clone())
+    })
+}
+
+pub extern "C" fn rbd_snap_get_namespace_type(image: &Image, id: u64, out: &mut u32) -> c_int {
+    status(|| {
+        *out = match kind_of_snapshot(image, id)? {
+            snapshots::Kind::User => 0,
+            snapshots::Kind::Group { .. } => 1,
+            snapshots::Kind::Trash { .. } => 2,
+            snapshots::Kind::Other(number) => number,
+        };
+        Ok(())
+    })
+}
+
+/// Returns the name that a snapshot had before it was removed.
+pub extern "C" fn rbd_snap_get_trash_namespace(
+    image: &Image,
+    id: u64,
+    out: Address,
+    len: usize,
+) -> c_int {
+    status(|| match kind_of_snapshot(image, id)? {
+        snapshots::Kind::Trash { name, .. } => {
+            out.with_len(len).fill_text(&rbd::name::to_bytes(&name))
+        }
+        _ => Err(Errno(libc::EINVAL)),
+    })
+}
+
 pub extern "C" fn rbd_snap_list_end(mut entry: *mut SnapshotInfo) {
     // SAFETY: `rbd_snap_list` has filled the list: its names come from `CString::into_raw`, up to a null one.
     unsafe {

@@ -44,7 +44,11 @@ impl WriteOp {
 }
 
 fn data(start: Address, len: usize) -> Result<Bytes> {
-    if len > WRITE_BYTES_MAX { Err(Errno(libc::E2BIG)) } else { Ok(start.with_len(len).to_bytes()) }
+    if len > WRITE_BYTES_MAX {
+        Err(Errno(libc::EMSGSIZE))
+    } else {
+        Ok(start.with_len(len).to_bytes())
+    }
 }
 
 fn write_spec(io: &IoCtx, name: Text, ops: Vec<Op>) -> Result<OpSpec> {
@@ -54,7 +58,7 @@ fn write_spec(io: &IoCtx, name: Text, ops: Vec<Op>) -> Result<OpSpec> {
     }
     let bytes: usize = spec.ops.iter().map(|op| op.input.len()).sum();
     if bytes > WRITE_BYTES_MAX || spec.ops.len() > u16::MAX.into() {
-        return Err(Errno(libc::E2BIG));
+        return Err(Errno(libc::EMSGSIZE));
     }
     spec.flags |= flag::WRITE;
     Ok(spec)

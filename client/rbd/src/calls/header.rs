@@ -62,12 +62,12 @@ pub fn get_modified() -> Call<UTime> {
     read("get_modify_timestamp", input![])
 }
 
-/// Sets the access timestamp to the current time. Reads of data do not update it.
+/// Sets the access timestamp to the current time.
 pub fn set_accessed() -> Op {
     change("set_access_timestamp", input![])
 }
 
-/// Sets the modification timestamp to the current time. Writes of data do not update it.
+/// Sets the modification timestamp to the current time.
 pub fn set_modified() -> Op {
     change("set_modify_timestamp", input![])
 }

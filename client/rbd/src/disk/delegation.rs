@@ -74,6 +74,7 @@ impl<C: Cluster> Borrowed<C> {
         let Some(extent) = extent.filter(|extent| self.is_written(extent.object)) else {
             return Ok(false);
         };
+        self.disk.0.times.on_use(crate::header::limits::Direction::Write);
         let ops = write_ops(image, extent, data);
         submit(&layers, (extent.object, &image.context), ops, None).await?;
         Ok(true)

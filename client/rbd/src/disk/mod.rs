@@ -16,6 +16,7 @@ mod inherited;
 pub mod read;
 #[cfg(test)]
 mod tests;
+mod times;
 pub(crate) mod upkeep;
 pub mod write;
 
@@ -39,6 +40,9 @@ use types::errno::{EACCES, EPERM};
 
 /// The delay before a header that could not be read is read again.
 const RETRY: Duration = Duration::from_secs(1);
+/// How often an open image looks at its client's options, and at whether it was used. Both are in
+/// memory, so that costs no request.
+const POLL_EVERY: Duration = Duration::from_millis(1500);
 
 /// What a [`Disk`](crate::io::Disk) has inside, which documents the methods that both have.
 pub struct OpenDisk<C>(pub(crate) Rc<Parts<C>>, Option<Rc<dyn Permit>>);
@@ -54,6 +58,7 @@ pub(crate) struct Parts<C> {
     pub map: Rc<ObjectMap>,
     claims: Claims,
     copy_ups: CopyUps,
+    times: times::Times,
     pub lock: Rc<ExclusiveLock<C>>,
     pub lease: Lease<C>,
     pub forwarder: Forwarder<C>,
@@ -117,6 +122,7 @@ impl<C: Cluster> OpenDisk<C> {
                 map,
                 claims,
                 copy_ups: CopyUps::new(),
+                times: Default::default(),
                 lock,
                 lease,
                 forwarder,
@@ -137,6 +143,10 @@ impl<C: Cluster> OpenDisk<C> {
             }
             self.0.header.changed(&layers).await;
         }
+    }
+
+    pub async fn keep_times(&self) -> Infallible {
+        self.0.times.keep(&self.0.header).await
     }
 
     pub async fn follow_header(&self, on_change: impl Fn()) -> Infallible {
@@ -163,6 +173,9 @@ impl<C: Cluster> OpenDisk<C> {
 
     pub async fn close(&self) {
         self.0.lease.drain().await;
+        if self.0.lock.is_watching() {
+            self.0.times.finish(&self.0.header).await;
+        }
         self.0.lock.close().await;
     }
 }

@@ -28,6 +28,7 @@ impl<C: Cluster> OpenDisk<C> {
     pub async fn read_into(&self, offset: u64, len: u64, buffer: Buffer) -> Result<Bytes, IoError> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
+        self.0.times.on_use(Direction::Read);
         self.0.header.throttle(Direction::Read, len).await;
         let image = &layers[0];
         Ok(match (image.layout().single_extent(offset, len), &image.parent) {
@@ -48,6 +49,7 @@ impl<C: Cluster> OpenDisk<C> {
             return self.read_into(offset, len, None).await.map(|data| take(0, data));
         }
         check_range(&layers, offset, len)?;
+        self.0.times.on_use(Direction::Read);
         self.0.header.throttle(Direction::Read, len).await;
         let read = async |extent: Extent| {
             let buffer = buffer_for(extent.offset..extent.offset + extent.len);

@@ -326,6 +326,7 @@ impl Store {
                 }
                 Vec::new()
             }
+            "rbd.get_access_timestamp" | "rbd.get_modify_timestamp" => UTime::default().to_vec(),
             _ if method.starts_with("rbd.object_map_") => self.call_map(name, method, input),
             _ if method.starts_with("lock.") => self.call_lock(name, method, input)?,
             other => panic!("{other} of {name}"),
@@ -432,6 +433,8 @@ impl<T: 'static> World<T> {
     fn answer(&self, question: &Question) -> Option<Answer> {
         let mut store = self.store.borrow_mut();
         let request = match question {
+            // These sleeps follow each other without end.
+            Question::Sleep(super::POLL_EVERY) => return None,
             Question::Sleep(time) => {
                 store.log.push(format!("sleep {} ms", time.as_millis()));
                 return Some(Answer::Woken);

@@ -1,13 +1,14 @@
-//! The background work that makes the stored object map exact again, after a burst of first writes or a crash in one.
+//! The background work of an open image. It makes the stored object map exact again, after a burst
+//! of first writes or a crash in one, and follows the central configuration.
 
-use super::Parts;
 use super::write::exists;
+use super::{POLL_EVERY, Parts};
 use crate::Cluster;
 use crate::calls::features::flag;
 use crate::calls::object_map::State;
 use crate::object_map::{BURST_PERIOD, LoadId};
 use crate::shared::OnDrop;
-use futures_util::future::join;
+use futures_util::future::join4;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use objecter::Failure;
 use std::convert::Infallible;
@@ -22,7 +23,22 @@ pub(crate) struct Upkeep<'a, C>(pub &'a Parts<C>);
 
 impl<C: Cluster> Upkeep<'_, C> {
     pub async fn run(self) -> Infallible {
-        join(self.flush_after_bursts(), self.look_up_after_loads()).await.0
+        let times = self.0.times.keep(&self.0.header);
+        join4(self.flush_after_bursts(), self.look_up_after_loads(), self.follow_options(), times)
+            .await
+            .0
+    }
+
+    /// `rbd config pool set` notifies no image, and changes a central option instead.
+    async fn follow_options(&self) -> Infallible {
+        let header = &self.0.header;
+        let cluster = header.cached()[0].pool.cluster.clone();
+        loop {
+            cluster.sleep(POLL_EVERY).await;
+            if cluster.options().await.is_ok_and(|now| !header.settings().were_read_with(&now)) {
+                header.expire();
+            }
+        }
     }
 
     async fn flush_after_bursts(&self) -> Infallible {

@@ -122,6 +122,7 @@ impl<C: Cluster> OpenDisk<C> {
         let lock = &self.0.lock;
         let work = pin!(async {
             let bytes = if matches!(change, Change::Discard | Change::Trim) { 0 } else { len };
+            self.0.times.on_use(Direction::Write);
             self.0.header.throttle(Direction::Write, bytes).await;
             if let Some(permit) = &self.1 {
                 return Box::pin(self.change_fenced(&**permit, (offset, len), change)).await;

@@ -48,7 +48,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// The burst is at least one second's worth. As in librbd, an invalid value is ignored.
+    /// A burst is a higher rate that may last for `burst_seconds`. As in librbd, an invalid value
+    /// is ignored.
     pub fn read(settings: &Settings) -> Self {
         let mut buckets = Vec::new();
         for (direction, name) in
@@ -60,8 +61,14 @@ impl Limits {
                     value.ok().flatten().unwrap_or(0)
                 };
                 if let rate @ 1.. = get("limit") {
-                    let burst = get("burst").max(rate);
-                    buckets.push((direction, unit, Bucket { rate, burst, debt: 0.0 }));
+                    let mut add = |rate, burst| {
+                        buckets.push((direction, unit, Bucket { rate, burst, debt: 0.0 }))
+                    };
+                    let (peak, seconds) = (get("burst"), get("burst_seconds").max(1));
+                    add(rate, peak.saturating_mul(seconds).max(rate));
+                    if peak > 0 && seconds > 1 {
+                        add(peak.max(rate), peak.max(rate));
+                    }
                 }
             }
         }
@@ -125,6 +132,17 @@ mod tests {
         assert_eq!(waits(&mut limits, Direction::Write, 1, 101), [500]);
         // A clock that goes back takes nothing away.
         assert_eq!(waits(&mut limits, Direction::Write, 1, 50), [1000]);
+    }
+
+    #[test]
+    fn a_burst_has_its_rate_for_its_seconds() {
+        let mut limits =
+            limits(&[("iops_limit", "1"), ("iops_burst", "2"), ("iops_burst_seconds", "3")]);
+        assert_eq!(
+            waits(&mut limits, Direction::Read, 10, 100),
+            [0, 0, 0, 500, 1000, 1500, 2000, 2500, 3000, 3500]
+        );
+        assert_eq!(waits(&mut limits, Direction::Read, 4, 100)[3], 7000);
     }
 
     #[test]

@@ -31,7 +31,11 @@ pub enum Format {
 
 /// The values of options by name. Its methods parse them, and supply librbd's defaults.
 #[derive(Debug, Clone)]
-pub struct Settings(BTreeMap<String, String>);
+pub struct Settings {
+    of_client: BTreeMap<String, String>,
+    /// Those of the pool and the image.
+    overrides: BTreeMap<String, String>,
+}
 
 /// A setting whose value cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -48,12 +52,12 @@ type Result<T, E = InvalidSetting> = std::result::Result<T, E>;
 impl Settings {
     /// The options of a client by name, without those of any pool.
     pub fn new(options: BTreeMap<String, String>) -> Self {
-        Self(options)
+        Self { of_client: options, overrides: BTreeMap::new() }
     }
 
     /// The settings that apply to all pools of this client.
     pub async fn of_client<C: Cluster>(cluster: &C) -> Result<Self, Failure> {
-        cluster.options().await.map(Self)
+        cluster.options().await.map(Self::new)
     }
 
     /// These settings, overridden by those of `rbd config pool set`.
@@ -91,12 +95,21 @@ impl Settings {
 
     fn overridden_by(mut self, metadata: Vec<(String, String)>) -> Self {
         let setting = |(key, value): (String, _)| Some((key.strip_prefix(PREFIX)?.into(), value));
-        self.0.extend(metadata.into_iter().filter_map(setting));
+        self.overrides.extend(metadata.into_iter().filter_map(setting));
         self
     }
 
+    /// Whether the client had these options when the settings were read.
+    pub(crate) fn were_read_with(&self, options: &BTreeMap<String, String>) -> bool {
+        self.of_client == *options
+    }
+
     fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+        self.overrides
+            .get(name)
+            .or_else(|| self.of_client.get(name))
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
     }
 
     /// A value that cannot be parsed is an error, because ignoring it would put data where the user does not want it.
@@ -115,7 +128,13 @@ impl Settings {
 
     /// A number of things, in which `1K` is 1000.
     pub fn count(&self, name: &str) -> Result<Option<u64>> {
-        self.get(name, |text| Kind::Uint.normal(text).ok()?.parse().ok())
+        // Release 0.6.0 has stored `100m` with images, for millions.
+        self.get(name, |text| Kind::Uint.normal(&text.replace('m', "M")).ok()?.parse().ok())
+    }
+
+    /// A time, in which `1m` is 60.
+    pub fn seconds(&self, name: &str) -> Result<Option<u32>> {
+        self.get(name, |text| Kind::Secs.normal(text).ok()?.parse().ok())
     }
 
     /// The pool of images whose names have none: `rbd_default_pool`.
@@ -165,7 +184,7 @@ impl Settings {
             return Ok(None);
         }
         let name = "rbd_move_to_trash_on_remove_expire_seconds";
-        let seconds: Option<u32> = self.get(name, |text| text.parse().ok())?;
+        let seconds = self.seconds(name)?;
         Ok(Some(Duration::from_secs(seconds.unwrap_or(0).into())))
     }
 

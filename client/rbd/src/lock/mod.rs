@@ -313,6 +313,11 @@ impl<C: Cluster> ExclusiveLock<C> {
         }
     }
 
+    /// Whether the image has a watch, and is neither closed nor lost.
+    pub fn is_watching(&self) -> bool {
+        self.notifier.watch_id().is_some() && self.check().is_ok()
+    }
+
     /// Counts a request that the object map would have spared. Attempts to get the lock for that back off exponentially.
     pub fn on_read_missed(&self) {
         self.misses.update(|count| count + 1);

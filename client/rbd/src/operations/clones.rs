@@ -11,9 +11,9 @@ use crate::{Cluster, Error, Image, Pool, Progress, found};
 use bytes::Bytes;
 use messenger::messages::Op;
 use objecter::{Completion, Failure, Request};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::errno::{EACCES, EPERM};
-use types::{Decode, Encode, SnapId};
+use types::{Decode, Encode, PoolId, SnapId};
 
 pub fn as_parent<C>(image: &Image<C>, snapshot: SnapId) -> ParentImage {
     let Pool { id, namespace, .. } = &image.pool;
@@ -28,19 +28,59 @@ pub struct OldChildren {
     pub denial: Option<Failure>,
 }
 
+/// The pools of the newest map. This client's map may be older than a clone's pool.
+async fn existing_pools<C: Cluster>(cluster: &C) -> Result<BTreeSet<PoolId>, Failure> {
+    cluster.request(Request::NewestMap).await?;
+    match cluster.request(Request::Pools).await? {
+        Completion::Pools(pools) => Ok(pools.into_keys().collect()),
+        _ => Err(Failure::BadReply),
+    }
+}
+
+/// The clones in format 2 that a snapshot lists.
+#[derive(Default)]
+pub struct Children {
+    pub alive: BTreeSet<Child>,
+    /// Those whose pools were deleted.
+    gone: BTreeSet<Child>,
+}
+
+impl Children {
+    pub async fn of<C: Cluster>(image: &Image<C>, id: SnapId) -> Result<Self, Failure> {
+        let listed = image.pool.ask(&image.header(), calls::list_children(id)).await;
+        let Some(listed) = found(listed)? else { return Ok(Self::default()) };
+
+        // The map is read later than the list, so it has every pool that still exists.
+        let pools = existing_pools(&image.pool.cluster).await?;
+        let (alive, gone) = listed.into_iter().partition(|child| pools.contains(&child.pool));
+        Ok(Self { alive, gone })
+    }
+}
+
+/// Takes the clones in deleted pools off a snapshot's list. Returns whether others are left.
+pub async fn forget_gone_children<C: Cluster>(
+    image: &Image<C>,
+    id: SnapId,
+) -> Result<bool, Failure> {
+    let Children { alive, gone } = Children::of(image, id).await?;
+    for child in gone {
+        found(
+            image
+                .pool
+                .write_when_full(&image.header(), vec![calls::detach_child(id, &child)])
+                .await,
+        )?;
+    }
+    Ok(!alive.is_empty())
+}
+
 pub async fn old_children<C: Cluster>(
     image: &Image<C>,
     id: SnapId,
 ) -> Result<OldChildren, Failure> {
     let mut children = OldChildren::default();
-    // This client's map may be older than a clone's pool.
-    image.pool.cluster.request(Request::NewestMap).await?;
-    let pools = match image.pool.cluster.request(Request::Pools).await? {
-        Completion::Pools(pools) => pools,
-        _ => return Err(Failure::BadReply),
-    };
     let parent = as_parent(image, id);
-    for pool in pools.into_keys() {
+    for pool in existing_pools(&image.pool.cluster).await? {
         let place = Pool { id: pool, ..image.pool.clone() };
         let ids = match place.ask(CHILDREN, calls::list_old_children(&parent)).await {
             Err(denial @ Failure::Errno(EPERM | EACCES)) => {

@@ -23,6 +23,7 @@ use crate::lock::watcher;
 use crate::notify::{self, messages::Operation};
 use crate::{Cluster, Error, Image, IoError, OpenError, Pool, Progress, found};
 use futures_util::future::{Either, select};
+use objecter::Failure;
 use std::pin::{Pin, pin};
 use types::SnapId;
 use types::errno::{EACCES, EPERM};
@@ -39,7 +40,37 @@ pub async fn perform<C: Cluster>(
     }
 
     let work = async |disk: &OpenDisk<C>| disk.perform(&operation, progress).await;
-    for_one_operation(image, work).await
+    match (for_one_operation(image, work).await, &operation) {
+        (Err(error), Operation::RemoveSnapshot { name, kind }) if lacks_pool(&error) => {
+            remove_snapshot_of_orphan(image, name, kind).await.map(|()| None)
+        }
+        (outcome, _) => outcome,
+    }
+}
+
+fn lacks_pool(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Cluster(Failure::NoSuchPool)
+            | Error::Open(OpenError::Cluster(Failure::NoSuchPool))
+            | Error::Io(
+                IoError::Cluster(Failure::NoSuchPool)
+                    | IoError::Open(OpenError::Cluster(Failure::NoSuchPool))
+            )
+    )
+}
+
+/// Removes a snapshot of a clone whose ancestor's pool was deleted. No client can open that clone
+/// any more, so one that nobody has open needs no lock.
+async fn remove_snapshot_of_orphan<C: Cluster>(
+    image: &Image<C>,
+    name: &str,
+    kind: &Kind,
+) -> Result<(), Error> {
+    removal::check_unused(&image.pool, &image.id).await?;
+    let mut image = image.clone();
+    image.refresh().await?;
+    snapshots::remove(&image, name, kind, detach_child).await
 }
 
 /// Opens an image for `work`, which ends with its only maintenance operation.
@@ -78,7 +109,15 @@ pub async fn purge<C: Cluster>(
     all: &[Info],
     progress: Progress<'_>,
 ) -> Result<(), Error> {
-    let disk = OpenDisk::open_known(image.clone()).await?;
+    let disk = match OpenDisk::open_known(image.clone()).await.map_err(Error::from) {
+        Err(error) if lacks_pool(&error) => {
+            for snapshot in all {
+                remove_snapshot_of_orphan(image, &snapshot.name, &Kind::User).await?;
+            }
+            return Ok(());
+        }
+        opened => opened?,
+    };
     let remove_all = async {
         for (done, snapshot) in (1..).zip(all) {
             if done == all.len() as u64 {

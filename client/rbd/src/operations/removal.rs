@@ -1,11 +1,13 @@
 //! The permanent removal of an image that is in the trash.
 
+use super::clones::Children;
 use super::directory::{get_trash, open_if_present};
 use super::trim;
 use crate::calls::clones::{self, ParentImage};
 use crate::calls::directory::{self, Source, TRASH, trash_state};
 use crate::calls::features::{self, operation};
 use crate::calls::object_map;
+use crate::calls::snapshots::Kind;
 use crate::error::means;
 use crate::header::{image::Snapshot, support};
 use crate::{Cluster, Error, Image, Pool, Progress, found, lock, notify};
@@ -77,15 +79,20 @@ pub async fn remove<C: Cluster>(
     Ok(())
 }
 
+pub fn check_not_in_group<C>(image: &Image<C>) -> Result<(), Error> {
+    if image.operations & operation::GROUP == 0 { Ok(()) } else { Err(Error::InGroup) }
+}
+
 pub async fn check_removable<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
     support::check_maintenance(image)?;
     support::check_not_mirrored(image).await?;
-    if !image.snapshots.iter().all(|snapshot| snapshot.info.is_left_over()) {
-        return Err(Error::HasSnapshots(image.snapshots.len()));
+    for Snapshot { info, .. } in image.snapshots.iter().filter(|it| !it.info.is_left_over()) {
+        let is_hidden = matches!(info.kind, Kind::Trash { .. });
+        if !is_hidden || !Children::of(image, info.id).await?.alive.is_empty() {
+            return Err(Error::HasSnapshots(image.snapshots.len()));
+        }
     }
-    if image.operations & operation::GROUP != 0 {
-        return Err(Error::InGroup);
-    }
+    check_not_in_group(image)?;
     check_unused(&image.pool, &image.id).await?;
     if image.has(features::EXCLUSIVE_LOCK) {
         // This fails if a user has locked the image with `rbd lock add`.

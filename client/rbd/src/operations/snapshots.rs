@@ -80,7 +80,9 @@ pub async fn remove<C: Cluster>(
         let moved = image.pool.write_when_full(&header, vec![calls::move_to_trash(id)]).await;
         means(moved, &[(16, Error::Protected)])?;
     }
-    if image.pool.ask(&header, calls::get(id)).await?.child_count > 0 {
+    if image.pool.ask(&header, calls::get(id)).await?.child_count > 0
+        && clones::forget_gone_children(image, id).await?
+    {
         return Ok(());
     }
     if let Some(parent) = clones::parent_only_of(image, snapshot).await? {
@@ -90,7 +92,11 @@ pub async fn remove<C: Cluster>(
         remove_map(image, snapshot).await?;
     }
     let request = Request::RemoveSnapId { pool: image.data.id, snap: id };
-    image.pool.cluster.request(request).await?;
+    match image.pool.cluster.request(request).await {
+        // The data pool was deleted, and its snapshots with it.
+        Ok(_) | Err(Failure::NoSuchPool | Failure::Errno(ENOENT)) => {}
+        Err(failure) => return Err(failure.into()),
+    }
     let removed = image.pool.write_when_full(&header, vec![calls::remove(id)]).await;
     means(removed, &[(16, Error::HasClones)])
 }

@@ -162,8 +162,6 @@ async fn fit_default_profile(cluster: &Cluster, osds: u64) -> anyhow::Result<()>
 
 async fn make_pool(cluster: &Cluster, pool: &PoolSpec) -> anyhow::Result<()> {
     let PoolSpec { name, size, parity, pgs } = pool;
-    // `rbd pool init` takes no pool of another application, and wants this one unless it is told another.
-    let application = if name == "rbd" { "rbd" } else { "rados" };
     let set = |var: &str, val: String| json!({"prefix": "osd pool set", "pool": name, "var": var, "val": val});
     let mut commands = match parity {
         None => vec![
@@ -184,8 +182,8 @@ async fn make_pool(cluster: &Cluster, pool: &PoolSpec) -> anyhow::Result<()> {
             ]
         }
     };
-    commands
-        .push(json!({"prefix": "osd pool application enable", "pool": name, "app": application}));
+    // Without an application health warns, and with another `rbd pool init` refuses the pool.
+    commands.push(json!({"prefix": "osd pool application enable", "pool": name, "app": "rbd"}));
     for request in commands {
         command(cluster, &request.to_string()).await.with_context(|| format!("pool \"{name}\""))?;
     }

@@ -23,7 +23,14 @@ fn flags(bits: u64) -> Vec<&'static str> {
 /// The parent's snapshot in words, and whether the parent is in the trash.
 async fn parent_name(s: &Session, parent: &ParentImage) -> Result<(Name, bool)> {
     let pool = Pool::new(s.cluster.clone(), parent.pool, &parent.namespace);
-    let (image, is_in_trash) = parent::name_of(&pool, &parent.id).await?;
+    let (image, is_in_trash) = match parent::name_of(&pool, &parent.id).await {
+        Err(client::Failure::NoSuchPool) => {
+            let (pool, namespace) =
+                (format!("(deleted pool {})", parent.pool), parent.namespace.clone());
+            return Ok((Name { pool, namespace, image: parent.id.clone(), snapshot: None }, false));
+        }
+        named => named?,
+    };
     let at = At::SnapshotId(parent.snapshot);
     let opened = rbd::open(&pool, ImageRef::Id(&parent.id), at).await?;
     let snapshot = opened.snapshot(parent.snapshot).map(|snapshot| snapshot.info.name.clone());
@@ -111,7 +118,7 @@ fn print_info(name: &Name, facts: &Map<String, Value>) {
         let items = facts[key].as_array().into_iter().flatten().filter_map(Value::as_str);
         items.collect::<Vec<_>>().join(", ")
     };
-    println!("rbd image '{}':", name.image);
+    println!("rbd image '{}':", types::text::escape(&name.image));
     println!("\tsize {} in {} objects", print::size(number("size")), number("objects"));
     println!("\torder {} ({} objects)", number("order"), print::size(number("object_size")));
     println!("\tsnapshot_count: {}", number("snapshot_count"));
@@ -154,13 +161,13 @@ fn print_info(name: &Name, facts: &Map<String, Value>) {
 
 pub async fn list(s: &Session, pool: Option<&str>, long: bool) -> Result<()> {
     let (pool_name, namespace) = s.place.pool_and_namespace(pool)?;
-    let pool = s.pool(&pool_name, &namespace).await?;
+    let pool = s.listed_pool(&pool_name, &namespace).await?;
     let images = pools::images(&pool).await.with_context(|| format!("ls {pool_name}"))?;
     if !long {
         let names: Vec<String> = images.into_iter().map(|(name, _)| name).collect();
         match s.is_json() {
             true => print::json(&json!(names)),
-            false => names.iter().for_each(|name| println!("{name}")),
+            false => names.iter().for_each(|name| println!("{}", types::text::escape(name))),
         }
         return Ok(());
     }

@@ -47,12 +47,14 @@ pub struct Name {
 
 impl std::fmt::Display for Name {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/", self.pool)?;
+        use types::text::escape;
+
+        write!(f, "{}/", escape(&self.pool))?;
         if !self.namespace.is_empty() {
-            write!(f, "{}/", self.namespace)?;
+            write!(f, "{}/", escape(&self.namespace))?;
         }
-        f.write_str(&self.image)?;
-        self.snapshot.iter().try_for_each(|snapshot| write!(f, "@{snapshot}"))
+        f.write_str(&escape(&self.image))?;
+        self.snapshot.iter().try_for_each(|snapshot| write!(f, "@{}", escape(snapshot)))
     }
 }
 

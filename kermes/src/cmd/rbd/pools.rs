@@ -78,6 +78,7 @@ pub async fn pool(s: &Session, PoolCommand::Init { pool, force }: PoolCommand) -
     }
     let (result, status, _) = ask_monitor(&s.cluster, command.to_string()).await?;
     if result < 0 {
+        let status = status.replace("--yes-i-really-mean-it", "--force");
         return Err(Failure::Errno(result)).with_context(|| format!("pool init {name}: {status}"));
     }
     pools::prepare(&pool).await.with_context(|| format!("pool init {name}"))

@@ -90,7 +90,7 @@ async fn list_locks(s: &Session, image: Option<&str>) -> Result<()> {
         count => println!("There are {count} {kind} locks on this image."),
     }
     if lock.kind == Kind::Shared {
-        println!("Lock tag: {}", lock.tag);
+        println!("Lock tag: {}", types::text::escape(&lock.tag));
     }
     print::table(&["Locker", "ID", "Address"], &rows);
     Ok(())
@@ -150,9 +150,24 @@ pub enum MetaCommand {
     },
 }
 
+/// What to store for a key. Clients ignore a setting that they cannot read, so that is refused.
+fn checked(key: &str, value: &str) -> Result<String> {
+    let Some(name) = key.strip_prefix(CONFIG).filter(|name| name.starts_with("rbd_")) else {
+        return Ok(value.to_owned());
+    };
+    let Some(option) = types::options::find(name) else {
+        return usage(format!("'{name}' is not a setting of rbd"));
+    };
+    let alone = rbd::settings::Settings::new([(name.to_owned(), value.to_owned())].into());
+    if let Err(invalid) = alone.features() {
+        return usage(invalid.to_string());
+    }
+    option.normal(value).or_else(|why| usage(format!("{name}: {why}")))
+}
+
 async fn set(image: &Opened, key: &str, value: &str) -> Result<()> {
     support::check_header_change(image).await.map_err(rbd::Error::from)?;
-    let values = [(key.to_owned(), value.to_owned())].into();
+    let values = [(key.to_owned(), checked(key, value)?)].into();
     image.pool.write(&image.header(), vec![header::set_metadata(&values)]).await?;
     Ok(guard::changed(image).await?)
 }

@@ -81,7 +81,7 @@ pub async fn run(s: &Session, command: TrashCommand) -> Result<()> {
 
 async fn purge(s: &Session, pool: Option<&str>) -> Result<()> {
     let (pool, namespace) = s.place.pool_and_namespace(pool)?;
-    let pool = s.pool(&pool, &namespace).await?;
+    let pool = s.listed_pool(&pool, &namespace).await?;
     let now = rbd::Cluster::now(&s.cluster);
     let progress = s.progress("removing images");
     let mut due = trash::list(&pool).await?;
@@ -99,8 +99,15 @@ async fn purge(s: &Session, pool: Option<&str>) -> Result<()> {
                     progress(done, total);
                 }
                 Err(error) => {
-                    errors.push(
-                        explain(error).context(format!("trash purge: {id}, {}", removed.name)),
+                    // The first is the exit code, by which a schedule knows to try Ceph's rbd.
+                    let at =
+                        if -error.errno() == types::errno::EOPNOTSUPP { 0 } else { errors.len() };
+                    errors.insert(
+                        at,
+                        explain(error).context(format!(
+                            "trash purge: {id}, {}",
+                            types::text::escape(&removed.name)
+                        )),
                     );
                     refused.push((id, removed));
                 }
@@ -147,7 +154,7 @@ fn source(source: Source) -> &'static str {
 
 async fn list(s: &Session, pool: Option<&str>, all: bool, long: bool) -> Result<()> {
     let (pool, namespace) = s.place.pool_and_namespace(pool)?;
-    let mut images = trash::list(&s.pool(&pool, &namespace).await?).await?;
+    let mut images = trash::list(&s.listed_pool(&pool, &namespace).await?).await?;
     images.retain(|(_, removed)| all || is_users(removed));
     let now = rbd::Cluster::now(&s.cluster);
     let status = |removed: &Removed| match removed.until > now {
@@ -168,7 +175,9 @@ async fn list(s: &Session, pool: Option<&str>, all: bool, long: bool) -> Result<
         return Ok(());
     }
     if !long {
-        images.iter().for_each(|(id, removed)| println!("{id} {}", removed.name));
+        images
+            .iter()
+            .for_each(|(id, removed)| println!("{id} {}", types::text::escape(&removed.name)));
         return Ok(());
     }
     let row = |(id, removed): &(String, Removed)| {

@@ -51,7 +51,7 @@ pub async fn usage_of(s: &Session, args: UsageArgs) -> Result<()> {
         Some(name) => (name.pool.clone(), name.namespace.clone()),
         None => s.place.pool_and_namespace(None)?,
     };
-    let pool = s.pool(&pool, &namespace).await?;
+    let pool = s.listed_pool(&pool, &namespace).await?;
     let mut report = Report::default();
     if let Some(name) = &name {
         let image = s.open_head(name).await?;

@@ -55,7 +55,7 @@ fn a_handle_breaks_the_lock_of_a_lost_one_of_its_client() {
     });
     world.holds = |question| matches!(question, Question::Sleep(_));
     world.run().hear(Heard::Lost { errno: types::errno::EBLOCKLISTED });
-    let sleeper = world.open.iter().position(|(_, question)| (world.holds)(question));
+    let sleeper = world.open.iter().position(|(_, it)| matches!(it, Question::Sleep(RETRY)));
     let (asked, _) = world.open.remove(sleeper.unwrap());
     world.store.borrow_mut().watch = WatchId(2);
     world.procedure.step(UTime::default(), [(asked, Answer::Woken)], &mut world.open);
