@@ -348,3 +348,25 @@ pub fn message(bytes: &[u8]) {
         internal::PgTemp,
     );
 }
+
+/// What people write: configurations, values of options, capabilities, addresses and CRUSH maps.
+pub fn text(bytes: &[u8]) {
+    let text = types::text::decode(bytes);
+    assert!(!types::text::escape(&text).contains(char::is_control));
+    _ = crush::CrushMap::from_text(&text);
+    _ = Keyring::parse(&text);
+    _ = types::ini::parse(&text);
+
+    for line in text.lines() {
+        use types::options::Kind::*;
+        for kind in [Bool, Int, Uint, Size, Secs, Millisecs, Uuid, Level] {
+            if let Ok(normal) = kind.normal(line) {
+                assert_eq!(kind.normal(&normal), Ok(normal));
+            }
+        }
+        _ = types::options::injected(line);
+        _ = (MonCaps::parse(line), OsdCaps::parse(line), messenger::caps::MgrCaps::parse(line));
+        _ = (AuthName::parse(line), EntityAddrVec::parse(line), Cipher::parse_list(line));
+        _ = messages::qos::Rule::of_option(&format!("{}1", messages::qos::RULE_PREFIX), line);
+    }
+}

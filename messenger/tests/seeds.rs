@@ -157,6 +157,11 @@ fn frames() {
 }
 
 #[test]
+fn texts() {
+    run(harness::text, &seeds("text"), 4000);
+}
+
+#[test]
 fn cephx() {
     run(harness::cephx, &seeds("cephx"), 4000);
 }
