@@ -7,7 +7,7 @@ from harness import until
 from _fs import FileSystem, read, write
 
 cluster = FileSystem("coded", "--port", os.environ["PORT"], "--osds", 4, "--osd-size", "1GiB", "--pool", "bulk:2+2:4")
-cluster.command("osd pool application disable", pool="bulk", app="rados", yes_i_really_mean_it=True)
+cluster.command("osd pool application disable", pool="bulk", app="rbd", yes_i_really_mean_it=True)
 cluster.command("fs add_data_pool", fs_name="cephfs", pool="bulk")
 key = cluster.authorize("user", "/", "rwps")
 first = os.urandom(9 << 20)
