@@ -8,6 +8,7 @@ pub mod directory;
 pub(crate) mod features;
 pub mod header;
 pub mod lock;
+pub(crate) mod migration;
 pub mod object_map;
 pub mod snapshots;
 

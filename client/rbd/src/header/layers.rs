@@ -5,13 +5,14 @@
 //!
 //! Any snapshot may be removed while it is open, so [`Layers::confirm`] follows each request for its objects.
 
-use super::image::{self, At, Image, ImageRef, Parent};
+use super::image::{Image, Parent};
+use super::migration::open_ancestor;
 use super::object_ids::ObjectIds;
 use super::presence::Presence;
 use super::stripe::Run;
 use super::support;
 use crate::calls::object_map::{Map, State};
-use crate::{Cluster, IoError, Pool};
+use crate::{Cluster, IoError};
 use objecter::ObjectId;
 use std::ops::{Deref, Range};
 use std::rc::Rc;
@@ -50,9 +51,8 @@ impl<C: Cluster> Layers<C> {
             return Ok(layers);
         }
         while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
-            let pool = Pool::new(cluster.clone(), image.pool, &image.namespace);
-            let (at, epoch) = (At::SnapshotId(image.snapshot), cluster.reply_epoch());
-            let parent = image::open(&pool, ImageRef::Id(&image.id), at).await?;
+            let epoch = cluster.reply_epoch();
+            let parent = open_ancestor(&cluster, &image).await?;
             if parent.snapshot(parent.at).is_some_and(|it| it.info.is_left_over()) {
                 // A flatten has released it, and so has copied all objects, perhaps after the last map was loaded.
                 let last = layers.len() - 1;
@@ -131,11 +131,13 @@ impl<C: Cluster> Layers<C> {
     /// The parent, if its map shows an `object` with exactly the bytes that the image inherits for its own.
     ///
     /// An OSD's copy cannot be confirmed before it is stored. So its source is never a further ancestor, whose snapshot this
-    /// image does not keep.
+    /// image does not keep, nor the source of a migration.
     pub fn source_of(&self, object: u64) -> Option<&Image<C>> {
         let (layout, parent) = (self[0].layout(), self.get(1)?);
         let end = layout.bytes_around(object..object + 1).end;
         let lines_up = parent.layout() == layout && end <= self.overlap(0);
-        (lines_up && !self.map(1)?.lacks(object..object + 1)).then_some(&**parent)
+        let kept = &self[0].parent.as_ref()?.image;
+        let is_kept = (kept.pool, &kept.id) == (parent.pool.id, &parent.id);
+        (is_kept && lines_up && !self.map(1)?.lacks(object..object + 1)).then_some(&**parent)
     }
 }

@@ -5,6 +5,7 @@
 pub mod image;
 mod layers;
 pub mod limits;
+mod migration;
 mod object_ids;
 mod presence;
 pub mod settings;

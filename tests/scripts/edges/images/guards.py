@@ -80,15 +80,15 @@ def a_migration_is_left_alone():
     RBD.migration_prepare(io, "old", io, "new")
     kermes("trash", "purge")
     for words in (["trash", "rm", "--force", source], ["trash", "restore", source], ["rm", "new"], ["trash", "mv", "new"],
-                  ["mv", "new", "other"], ["snap", "create", "new@s"], ["resize", "-s", "1M", "new"], ["flatten", "child"]):
+                  ["mv", "new", "other"], ["snap", "create", "new@s"], ["resize", "-s", "1M", "new"]):
         assert "being migrated" in refused(16, kermes, *words)
-    # The child's data are still in the source, so its parent's objects would read as zeros.
-    for words in (["export", "child", "-"], ["cp", "child", "copy"], ["du", "new"]):
-        refused(95, kermes, *words)
-    refused(95, Nbd, "child")
+    refused(95, kermes, "du", "new")
+    # The child's data are still in the source, although it names the target as its parent.
+    assert kermes("export", "child", "-") == DATA
+    kermes("flatten", "child")
     RBD.migration_execute(io, "new")
     RBD.migration_commit(io, "new")
-    assert kermes("export", "child", "-") == DATA and "copy" not in RBD.list(io)
+    assert kermes("export", "child", "-") == DATA
 
 
 @check
