@@ -120,6 +120,7 @@ pub enum RbdCommand {
     ExportDiff(diff::ExportDiffArgs),
     Import(transfer::ImportArgs),
     ImportDiff(diff::ImportDiffArgs),
+    CheckDiff(diff::check::CheckDiffArgs),
     #[command(visible_alias = "copy")]
     Cp(transfer::CopyArgs),
     /// Copy an image with its snapshots
@@ -194,6 +195,9 @@ async fn run_command(args: RbdArgs) -> Result<()> {
     if let RbdCommand::Serve(serve) = args.command {
         return serve::serve(&args.connect, args.place, serve).await;
     }
+    if let RbdCommand::CheckDiff(check) = &args.command {
+        return diff::check::run(check, args.format.format);
+    }
     let cluster = args.connect.connect().await?;
     let defaults = Settings::of_client(&cluster).await?;
     let pool = args.place.pool.or_else(|| defaults.pool().map(Into::into));
@@ -233,7 +237,9 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::ImageMeta(command) => settings::metadata(s, command).await,
         RbdCommand::Config(command) => settings::config(s, command).await,
         RbdCommand::Namespace(command) => pools::namespace(s, command).await,
-        RbdCommand::Serve(_) => unreachable!("it has a client of its own"),
+        RbdCommand::Serve(_) | RbdCommand::CheckDiff(_) => {
+            unreachable!("it has a client of its own")
+        }
         RbdCommand::Pool(command) => pools::pool(s, command).await,
     }
 }

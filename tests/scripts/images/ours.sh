@@ -329,8 +329,8 @@ for kind in plain mapless wide clone; do
     r export-diff --no-progress $whole --from-snap one source@two theirs
     k export-diff $whole --from-snap one source@two ours
     [ $kind = wide ] || {
-        cmp ours theirs
-        verdict $? "$kind: both write the same file"
+        head -c -24 ours | cmp - theirs
+        verdict $? "$kind: both write the same file, but for the checksum"
     }
     [ $kind = clone ] || {
         rm -f ours theirs
@@ -348,6 +348,14 @@ fails 2 export-diff --from-snap none source new
 fails 22 export-diff --from-snap two source@one new
 k export-diff source@one - 2> /dev/null | head -c 100000 > cut
 fails 74 import-diff cut copy
+k export-diff source@one damaged
+check 'kermes: check-diff' k check-diff damaged theirs
+fails 22 check-diff theirs damaged
+printf 'corrupt!' | dd of=damaged bs=1 seek=1000 conv=notrunc status=none
+fails 74 check-diff damaged
+fails 74 import-diff damaged copy
+[ -z "$(r snap ls copy)" ]
+verdict $? 'a damaged file makes no snapshot'
 # The file of a whole image has changes in version 2.
 r export --no-progress --export-format 2 source whole
 tail -c +$(($(grep -abom1 'rbd diff v2' whole | head -1 | cut -d: -f1) + 1)) whole > second

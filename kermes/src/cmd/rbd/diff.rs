@@ -1,5 +1,6 @@
 //! `kermes rbd export-diff` and `import-diff`: what has changed in an image, in a file.
 
+pub mod check;
 mod format;
 
 use super::Session;
@@ -9,7 +10,7 @@ use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
-use format::{Record, Records};
+use format::{Record, Records, Writer};
 use rbd::diff::{Change, Diff};
 use rbd::io::{Disk, with_disk};
 use rbd::{Error, ImageRef, OpenError, resize, snapshot};
@@ -77,21 +78,20 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
     head.reverse();
     let progress = s.progress("exporting");
     let write = async |out: &mut dyn Write| -> Result<()> {
-        format::put_banner(out)?;
-        head.iter().try_for_each(|record| format::put(out, record))?;
+        let mut out = Writer::begin(out)?;
+        head.iter().try_for_each(|record| out.record(record))?;
         diff.read(&progress, |change: Change, data: Option<Bytes>| -> Result<()> {
             let Change { offset, len, .. } = change;
             if let Some(data) = data {
-                format::put(out, &Record::Data { offset, len })?;
-                out.write_all(&data)?;
+                out.record(&Record::Data { offset, len })?;
+                out.data(&data)?;
             } else {
-                format::put(out, &Record::Zeros { offset, len })?;
+                out.record(&Record::Zeros { offset, len })?;
             }
             Ok(())
         })
         .await?;
-        format::put(out, &Record::End)?;
-        Ok(out.flush()?)
+        Ok(out.finish()?)
     };
     if file == "-" {
         return write(&mut std::io::stdout().lock()).await.with_context(|| name.to_string());
@@ -110,7 +110,8 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
 
 /// Apply a file of export-diff to an image
 ///
-/// The image must be unchanged since the diff's start snapshot. The end snapshot is then created.
+/// The image must be unchanged since the diff's start snapshot. The end snapshot is then created,
+/// unless the file is damaged. `check-diff` finds that before the image is changed.
 /// After a failure, run `snap rollback` to the start snapshot, and import again.
 #[derive(Debug, Args)]
 pub struct ImportDiffArgs {
@@ -196,6 +197,10 @@ async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Re
         }
         let finished = window.finish().await;
         result.and(finished)?;
+        records
+            .finish()
+            .context("the file is damaged, and the image has its wrong bytes until a rollback")?;
+
         let Some(to) = &head.to else { return anyhow::Ok(()) };
         snapshot::create_on(disk, to).await?;
         if head.is_protected {

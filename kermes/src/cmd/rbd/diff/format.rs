@@ -1,10 +1,15 @@
 //! Files of `export-diff`: docs/formats.md#diffs-of-images
 
+use std::hash::Hasher;
 use std::io::{Error, ErrorKind, Read, Result, Write};
+use twox_hash::XxHash64;
 use types::errno::{EBADMSG, EINVAL};
 
 const BANNER: &[u8; 12] = b"rbd diff v1\n";
 const BANNER_V2: &[u8; 12] = b"rbd diff v2\n";
+/// The checksum follows the last record, where Ceph's programs have stopped reading.
+const SUM_MAGIC: &[u8; 16] = b"kermes xxh64 v1 ";
+const TRAILER_BYTES: usize = SUM_MAGIC.len() + size_of::<u64>();
 /// Of the name of a snapshot, bytes.
 const NAME_MAX: u32 = 4096;
 
@@ -30,12 +35,57 @@ pub enum Record {
     End,
 }
 
-pub fn put_banner(out: &mut dyn Write) -> Result<()> {
-    out.write_all(BANNER)
+/// A stream, and the checksum of the bytes that have passed.
+struct Summed<S> {
+    stream: S,
+    sum: XxHash64,
 }
 
-/// Appends a record of version 1.
-pub fn put(out: &mut dyn Write, record: &Record) -> Result<()> {
+impl<S> Summed<S> {
+    fn new(stream: S) -> Self {
+        Self { stream, sum: XxHash64::with_seed(0) }
+    }
+
+    fn trailer(&self) -> Vec<u8> {
+        [&SUM_MAGIC[..], &self.sum.finish().to_le_bytes()].concat()
+    }
+}
+
+impl<S: Read> Read for Summed<S> {
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize> {
+        self.stream.read(buffer).inspect(|len| self.sum.write(&buffer[..*len]))
+    }
+}
+
+/// Writes a file of version 1.
+pub struct Writer<W>(Summed<W>);
+
+impl<W: Write> Writer<W> {
+    pub fn begin(out: W) -> Result<Self> {
+        let mut writer = Self(Summed::new(out));
+        writer.data(BANNER).map(|()| writer)
+    }
+
+    pub fn record(&mut self, record: &Record) -> Result<()> {
+        self.data(&encode(record)?)
+    }
+
+    pub fn data(&mut self, data: &[u8]) -> Result<()> {
+        self.0.sum.write(data);
+        self.0.stream.write_all(data)
+    }
+
+    /// The end and the checksum are one write, because a reader may close its pipe between them.
+    pub fn finish(mut self) -> Result<()> {
+        let end = encode(&Record::End)?;
+        self.0.sum.write(&end);
+        self.0.stream.flush()?;
+        self.0.stream.write_all(&[end, self.0.trailer()].concat())?;
+        self.0.stream.flush()
+    }
+}
+
+fn encode(record: &Record) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let name = |bytes: &mut Vec<u8>, tag, name: &str| {
         let name = rbd::name::to_bytes(name);
@@ -60,18 +110,28 @@ pub fn put(out: &mut dyn Write, record: &Record) -> Result<()> {
         Record::Zeros { offset, len } => extent(&mut bytes, b'z', *offset, *len),
         Record::End => bytes.push(b'e'),
     }
-    out.write_all(&bytes)
+    Ok(bytes)
+}
+
+/// What is known of a file that was read to its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proof {
+    /// Its checksum is right.
+    Checksum,
+    /// It has none, as a file of Ceph or of release 0.6.0.
+    None,
 }
 
 /// Reads records of either version.
 pub struct Records<R> {
-    source: R,
+    source: Summed<R>,
     is_v2: bool,
 }
 
 impl<R: Read> Records<R> {
     /// EINVAL: it is something else.
-    pub fn open(mut source: R) -> Result<Self> {
+    pub fn open(source: R) -> Result<Self> {
+        let mut source = Summed::new(source);
         let banner = exactly(&mut source)?;
         match &banner {
             BANNER | BANNER_V2 => Ok(Self { source, is_v2: &banner == BANNER_V2 }),
@@ -94,12 +154,32 @@ impl<R: Read> Records<R> {
                 b'e' => Record::End,
                 // What later programs may add.
                 _ if self.is_v2 => {
-                    std::io::copy(&mut (&mut self.source).take(len), &mut std::io::sink())?;
+                    self.skip(len)?;
                     continue;
                 }
                 _ => return Err(Error::from_raw_os_error(-EBADMSG)),
             });
         }
+    }
+
+    /// Checks the file after [`Record::End`]. EBADMSG: it is damaged.
+    pub fn finish(mut self) -> Result<Proof> {
+        let (expected, mut trailer) = (self.source.trailer(), Vec::new());
+        (&mut self.source).take(TRAILER_BYTES as u64).read_to_end(&mut trailer)?;
+
+        // Padding or the next diff may follow. Anything else shows a damaged tag or length.
+        let is_next = [BANNER, BANNER_V2].iter().any(|banner| trailer.starts_with(*banner));
+        match trailer == expected {
+            true => Ok(Proof::Checksum),
+            false if is_next || types::is_zero(&trailer) => Ok(Proof::None),
+            false => Err(Error::from_raw_os_error(-EBADMSG)),
+        }
+    }
+
+    /// Passes over a record's data.
+    pub fn skip(&mut self, len: u64) -> Result<()> {
+        let skipped = std::io::copy(&mut (&mut self.source).take(len), &mut std::io::sink())?;
+        if skipped == len { Ok(()) } else { Err(Error::from_raw_os_error(-EBADMSG)) }
     }
 
     /// The next bytes of a record's data.
@@ -144,7 +224,7 @@ mod tests {
             }
             all.push(record);
         }
-        Ok(all)
+        records.finish().map(|_| all)
     }
 
     #[test]
@@ -158,16 +238,27 @@ mod tests {
             Record::End,
         ];
         let mut file = Vec::new();
-        put_banner(&mut file).unwrap();
-        for record in &records {
-            put(&mut file, record).unwrap();
+        let mut writer = Writer::begin(&mut file).unwrap();
+        for record in &records[..records.len() - 1] {
+            writer.record(record).unwrap();
             if matches!(record, Record::Data { .. }) {
-                file.extend(b"abc");
+                writer.data(b"abc").unwrap();
             }
         }
+        writer.finish().unwrap();
         assert_eq!(read(&file).unwrap(), records);
-        for len in 0..file.len() {
+
+        let of_ceph = &file[..file.len() - TRAILER_BYTES];
+        for behind in [&[][..], &[0; 512], BANNER_V2] {
+            assert_eq!(read(&[of_ceph, behind].concat()).unwrap(), records);
+        }
+        for len in (0..file.len()).filter(|len| *len != of_ceph.len()) {
             assert_eq!(read(&file[..len]).unwrap_err().raw_os_error(), Some(74), "{len} bytes");
+        }
+        for (at, byte) in (0..file.len()).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
+            let mut damaged = file.clone();
+            damaged[at] = byte;
+            assert_eq!(read(&damaged).is_ok(), damaged == file, "{byte} at {at}");
         }
         assert_eq!(read(b"something else").unwrap_err().raw_os_error(), Some(22));
         assert_eq!(read(b"rbd diff v1\nx").unwrap_err().raw_os_error(), Some(74));
