@@ -327,10 +327,10 @@ for kind in plain mapless wide clone; do
     # With object maps, of whole objects; without them, of bytes. Otherwise the records differ, but not what they say.
     case $kind in plain | clone) whole=--whole-object ;; *) whole= ;; esac
     r export-diff --no-progress $whole --from-snap one source@two theirs
-    k export-diff $whole --from-snap one source@two ours
+    k export-diff --no-checksum $whole --from-snap one source@two ours
     [ $kind = wide ] || {
-        head -c -24 ours | cmp - theirs
-        verdict $? "$kind: both write the same file, but for the checksum"
+        cmp ours theirs
+        verdict $? "$kind: both write the same file"
     }
     [ $kind = clone ] || {
         rm -f ours theirs
@@ -351,6 +351,8 @@ fails 74 import-diff cut copy
 k export-diff source@one damaged
 check 'kermes: check-diff' k check-diff damaged theirs
 fails 22 check-diff theirs damaged
+cat damaged theirs > both
+fails 22 check-diff both
 printf 'corrupt!' | dd of=damaged bs=1 seek=1000 conv=notrunc status=none
 fails 74 check-diff damaged
 fails 74 import-diff damaged copy

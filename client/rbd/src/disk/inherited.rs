@@ -14,7 +14,7 @@ use crate::{Cluster, IoError, found};
 use messenger::messages::fence::REFUSED;
 use messenger::messages::{Op, OpCode};
 use objecter::Failure;
-use types::errno::{EACCES, EEXIST, EINVAL, ENOENT, EOPNOTSUPP, EPERM};
+use types::errno::{EACCES, EEXIST, EINVAL, ENOENT, EOPNOTSUPP, EPERM, ESTALE};
 use types::{ObjectLocator, SnapContext};
 
 /// What a change does if its object does not exist.
@@ -131,8 +131,8 @@ impl<C: Cluster> Inherited<'_, C> {
                 Err(IoError::Cluster(Failure::Errno(EINVAL | EOPNOTSUPP | EPERM | EACCES))) => {
                     copy_ups.is_fetch_refused.set(true)
                 }
-                // The source's map is outdated.
-                Err(IoError::Cluster(Failure::Errno(ENOENT))) => {}
+                // The source's map is outdated, or a migration has removed its snapshot.
+                Err(IoError::Cluster(Failure::Errno(ENOENT | ESTALE))) => {}
                 result => return result.map(|()| true),
             }
         }

@@ -10,13 +10,14 @@ use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
-use format::{Record, Records, Writer};
+use format::{Proof, Record, Records, Writer};
 use rbd::diff::{Change, Diff};
 use rbd::io::{Disk, with_disk};
 use rbd::{Error, ImageRef, OpenError, resize, snapshot};
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::ops::Range;
+use std::os::fd::AsFd;
 use types::is_zero;
 
 /// Write an image's changes since a snapshot, or all its data, to a file for import-diff
@@ -34,6 +35,9 @@ pub struct ExportDiffArgs {
     /// Export changed objects in full
     #[arg(long)]
     whole_object: bool,
+    /// Write exactly what Ceph's rbd writes, for a stream of several diffs that it is to read
+    #[arg(long)]
+    no_checksum: bool,
 }
 
 /// The image and the file, each as an argument or as an option.
@@ -77,8 +81,9 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
     head.extend(args.from_snap.map(Record::From));
     head.reverse();
     let progress = s.progress("exporting");
+    let proof = if args.no_checksum { Proof::None } else { Proof::Checksum };
     let write = async |out: &mut dyn Write| -> Result<()> {
-        let mut out = Writer::begin(out)?;
+        let mut out = Writer::begin(out, proof)?;
         head.iter().try_for_each(|record| out.record(record))?;
         diff.read(&progress, |change: Change, data: Option<Bytes>| -> Result<()> {
             let Change { offset, len, .. } = change;
@@ -94,7 +99,9 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
         Ok(out.finish()?)
     };
     if file == "-" {
-        return write(&mut std::io::stdout().lock()).await.with_context(|| name.to_string());
+        // The standard one would divide its writes at newlines.
+        let stdout = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
+        return write(&mut BufWriter::new(stdout)).await.with_context(|| name.to_string());
     }
     let mut out = BufWriter::new(File::create_new(&file).with_context(|| file.clone())?);
     let written = match write(&mut out).await {
@@ -131,11 +138,11 @@ pub async fn import(s: &Session, args: ImportDiffArgs) -> Result<()> {
     if name.snapshot.is_some() || args.sparse_size == 0 {
         return usage("changes are made to an image, and --sparse-size is at least 1");
     }
-    let source: Box<dyn Read> = match &file[..] {
-        "-" => Box::new(std::io::stdin()),
-        path => Box::new(File::open(path).with_context(|| file.clone())?),
+    let source = match &file[..] {
+        "-" => File::from(std::io::stdin().as_fd().try_clone_to_owned()?),
+        path => File::open(path).with_context(|| file.clone())?,
     };
-    let imported = apply(s, &name, BufReader::new(source), args.sparse_size as usize).await;
+    let imported = apply(s, &name, source, args.sparse_size as usize).await;
     imported.with_context(|| format!("import-diff {file} {name}"))
 }
 
@@ -164,8 +171,11 @@ impl Head {
     }
 }
 
-async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Result<()> {
-    let mut records = Records::open(source).context("the input is not a file of `export-diff`")?;
+async fn apply(s: &Session, name: &Name, source: File, sparse: usize) -> Result<()> {
+    // The writer of a pipe may keep it open until the import has ended.
+    let has_end = source.metadata()?.is_file();
+    let mut records = Records::open(BufReader::new(source))
+        .context("the input is not a file of `export-diff`")?;
     let (head, mut next) = Head::read(&mut records)?;
     let image = s.open(name).await?;
     let has = |snapshot: &String| image.snapshot_named(snapshot).is_some();
@@ -197,8 +207,8 @@ async fn apply(s: &Session, name: &Name, source: impl Read, sparse: usize) -> Re
         }
         let finished = window.finish().await;
         result.and(finished)?;
-        records
-            .finish()
+        let checked = records.finish().and_then(|_| has_end.then(|| records.rest()).transpose());
+        checked
             .context("the file is damaged, and the image has its wrong bytes until a rollback")?;
 
         let Some(to) = &head.to else { return anyhow::Ok(()) };

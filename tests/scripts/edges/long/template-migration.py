@@ -1,6 +1,7 @@
 """A guest on a clone goes on while Ceph's rbd migrates one of its ancestors, and each export is right."""
 
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import rbd
 from harness import Cluster, run
 
 sys.path.append(str(Path(__file__).parent.parent / "images"))
-from _clients import Nbd, kermes
+from _clients import WRITE, Nbd, kermes
 
 OBJECT, OBJECTS = 1 << 20, 16
 cluster = Cluster()
@@ -57,3 +58,19 @@ check("flattened", 2, 1, ["--flatten"], COMMIT)
 check("grandparent", 2, 0, [], COMMIT)
 check("aborted", 2, 1, [], ["abort"])
 check("undone", 2, 1, [], ["execute", "abort"])
+
+# A guest that hears of none of the steps still names the source when it writes.
+expected = create_chain("stalled", 2)
+with Nbd("stalled2") as guest:
+    guest.write(bytes(1), 15 * OBJECT)
+    guest.process.send_signal(signal.SIGSTOP)
+    for offset in range(100, 14 * OBJECT, OBJECT):
+        guest.send(WRITE, offset, 5, b"guest")
+        expected[offset : offset + 5] = b"guest"
+    run("rbd", "migration", "prepare", "stalled1", "fast/stalled")
+    for step in COMMIT:
+        run("rbd", "migration", *step.split(), "--no-progress", "fast/stalled")
+    guest.process.send_signal(signal.SIGCONT)
+    for _ in range(14):
+        guest.reply()
+    assert guest.read(0, len(expected)) == expected

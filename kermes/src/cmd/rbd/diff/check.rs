@@ -1,7 +1,7 @@
 //! `kermes rbd check-diff`: whether files of `export-diff` are intact, and form a chain.
 
 use super::Head;
-use super::format::{Proof, Record, Records};
+use super::format::{Proof, Record, Records, Rest};
 use crate::cmd::rbd::names::usage;
 use crate::cmd::rbd::{Format, print};
 use anyhow::{Context, Result};
@@ -60,19 +60,26 @@ fn shown(snapshot: &Option<String>, otherwise: &str) -> String {
 
 fn read(path: &Path) -> Result<(Head, Proof)> {
     let source = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
-    let mut records = Records::open(source).context("it is not a file of `export-diff`")?;
+    let damaged = || Error::from_raw_os_error(-EBADMSG);
+    let opened = Records::open(source).map_err(|_| damaged());
+    let mut records = opened.context("it does not begin as a file of `export-diff` does")?;
     let mut read_all = || {
         let (head, mut next) = Head::read(&mut records)?;
+        let fits =
+            |offset: u64, len| offset.checked_add(len).is_some_and(|end| Some(end) <= head.size);
         loop {
             match next {
-                Record::Data { len, .. } => records.skip(len)?,
-                Record::Zeros { .. } => {}
-                Record::End => return anyhow::Ok(head),
-                _ => return Err(Error::from_raw_os_error(-EBADMSG).into()),
+                Record::Data { offset, len } if fits(offset, len) => records.skip(len)?,
+                Record::Zeros { offset, len } if fits(offset, len) => {}
+                Record::End => return anyhow::Ok((head, records.finish()?)),
+                _ => return Err(damaged().into()),
             }
             next = records.record()?;
         }
     };
-    let head = read_all().context("it is cut off or damaged")?;
-    Ok((head, records.finish().context("it is damaged")?))
+    let found = read_all().context("it is cut off or damaged")?;
+    match records.rest().context("it goes on behind its end")? {
+        Rest::Nothing => Ok(found),
+        Rest::Diff => usage("it has more than one diff; give each in a file of its own"),
+    }
 }

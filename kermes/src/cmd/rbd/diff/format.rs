@@ -58,30 +58,38 @@ impl<S: Read> Read for Summed<S> {
 }
 
 /// Writes a file of version 1.
-pub struct Writer<W>(Summed<W>);
+pub struct Writer<W> {
+    out: Summed<W>,
+    proof: Proof,
+}
 
 impl<W: Write> Writer<W> {
-    pub fn begin(out: W) -> Result<Self> {
-        let mut writer = Self(Summed::new(out));
+    pub fn begin(out: W, proof: Proof) -> Result<Self> {
+        let mut writer = Self { out: Summed::new(out), proof };
         writer.data(BANNER).map(|()| writer)
     }
 
+    /// A second record of the size announces the checksum. A reader could not wait for one that may
+    /// not come, and would not notice that it is cut off.
     pub fn record(&mut self, record: &Record) -> Result<()> {
-        self.data(&encode(record)?)
+        let announces = matches!(record, Record::Size(_)) && self.proof == Proof::Checksum;
+        self.data(&encode(record)?.repeat(1 + usize::from(announces)))
     }
 
     pub fn data(&mut self, data: &[u8]) -> Result<()> {
-        self.0.sum.write(data);
-        self.0.stream.write_all(data)
+        self.out.sum.write(data);
+        self.out.stream.write_all(data)
     }
 
     /// The end and the checksum are one write, because a reader may close its pipe between them.
     pub fn finish(mut self) -> Result<()> {
-        let end = encode(&Record::End)?;
-        self.0.sum.write(&end);
-        self.0.stream.flush()?;
-        self.0.stream.write_all(&[end, self.0.trailer()].concat())?;
-        self.0.stream.flush()
+        let mut end = encode(&Record::End)?;
+        self.out.sum.write(&end);
+        if self.proof == Proof::Checksum {
+            end.extend(self.out.trailer());
+        }
+        self.out.stream.write_all(&end)?;
+        self.out.stream.flush()
     }
 }
 
@@ -113,19 +121,28 @@ fn encode(record: &Record) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// What is known of a file that was read to its end.
+/// What shows that a file is intact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
-    /// Its checksum is right.
     Checksum,
-    /// It has none, as a file of Ceph or of release 0.6.0.
+    /// Only its structure, as in a file of Ceph or of release 0.6.0.
     None,
+}
+
+/// What follows a diff in its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rest {
+    /// At most zeros.
+    Nothing,
+    Diff,
 }
 
 /// Reads records of either version.
 pub struct Records<R> {
     source: Summed<R>,
     is_v2: bool,
+    /// The records of the size so far.
+    sizes: usize,
 }
 
 impl<R: Read> Records<R> {
@@ -134,7 +151,7 @@ impl<R: Read> Records<R> {
         let mut source = Summed::new(source);
         let banner = exactly(&mut source)?;
         match &banner {
-            BANNER | BANNER_V2 => Ok(Self { source, is_v2: &banner == BANNER_V2 }),
+            BANNER | BANNER_V2 => Ok(Self { source, is_v2: &banner == BANNER_V2, sizes: 0 }),
             _ => Err(Error::from_raw_os_error(-EINVAL)),
         }
     }
@@ -148,7 +165,10 @@ impl<R: Read> Records<R> {
                 b'f' => Record::From(self.name()?),
                 b't' => Record::To(self.name()?),
                 b'p' if self.is_v2 => Record::Protection(exactly(&mut self.source)? != [0]),
-                b's' => Record::Size(self.number()?),
+                b's' => {
+                    self.sizes += 1;
+                    Record::Size(self.number()?)
+                }
                 b'w' => Record::Data { offset: self.number()?, len: self.number()? },
                 b'z' => Record::Zeros { offset: self.number()?, len: self.number()? },
                 b'e' => Record::End,
@@ -162,18 +182,34 @@ impl<R: Read> Records<R> {
         }
     }
 
-    /// Checks the file after [`Record::End`]. EBADMSG: it is damaged.
-    pub fn finish(mut self) -> Result<Proof> {
-        let (expected, mut trailer) = (self.source.trailer(), Vec::new());
-        (&mut self.source).take(TRAILER_BYTES as u64).read_to_end(&mut trailer)?;
+    /// Checks the checksum after [`Record::End`], if there is one. EBADMSG: the diff is damaged.
+    pub fn finish(&mut self) -> Result<Proof> {
+        if self.sizes < 2 {
+            return Ok(Proof::None);
+        }
 
-        // Padding or the next diff may follow. Anything else shows a damaged tag or length.
-        let is_next = [BANNER, BANNER_V2].iter().any(|banner| trailer.starts_with(*banner));
-        match trailer == expected {
+        let expected = self.source.trailer();
+        match expected == exactly::<TRAILER_BYTES>(&mut self.source)? {
             true => Ok(Proof::Checksum),
-            false if is_next || types::is_zero(&trailer) => Ok(Proof::None),
             false => Err(Error::from_raw_os_error(-EBADMSG)),
         }
+    }
+
+    /// Reads on after [`Records::finish`]. Anything but a [`Rest`] shows that the end was false.
+    pub fn rest(mut self) -> Result<Rest> {
+        let mut next = |len| {
+            let mut bytes = Vec::new();
+            (&mut self.source).take(len).read_to_end(&mut bytes).map(|_| bytes)
+        };
+        let mut bytes = next(BANNER.len() as u64)?;
+        if bytes == BANNER || bytes == BANNER_V2 {
+            return Ok(Rest::Diff);
+        }
+
+        while !bytes.is_empty() && types::is_zero(&bytes) {
+            bytes = next(1 << 20)?;
+        }
+        bytes.is_empty().then_some(Rest::Nothing).ok_or(Error::from_raw_os_error(-EBADMSG))
     }
 
     /// Passes over a record's data.
@@ -224,7 +260,9 @@ mod tests {
             }
             all.push(record);
         }
-        records.finish().map(|_| all)
+        all.dedup();
+        records.finish()?;
+        records.rest().map(|_| all)
     }
 
     #[test]
@@ -238,7 +276,7 @@ mod tests {
             Record::End,
         ];
         let mut file = Vec::new();
-        let mut writer = Writer::begin(&mut file).unwrap();
+        let mut writer = Writer::begin(&mut file, Proof::Checksum).unwrap();
         for record in &records[..records.len() - 1] {
             writer.record(record).unwrap();
             if matches!(record, Record::Data { .. }) {
@@ -248,11 +286,11 @@ mod tests {
         writer.finish().unwrap();
         assert_eq!(read(&file).unwrap(), records);
 
-        let of_ceph = &file[..file.len() - TRAILER_BYTES];
-        for behind in [&[][..], &[0; 512], BANNER_V2] {
-            assert_eq!(read(&[of_ceph, behind].concat()).unwrap(), records);
+        for behind in [&[0; 512][..], BANNER_V2] {
+            assert_eq!(read(&[&file, behind].concat()).unwrap(), records);
         }
-        for len in (0..file.len()).filter(|len| *len != of_ceph.len()) {
+        assert!(read(&[&file[..], &[0; 512], &[1]].concat()).is_err());
+        for len in 0..file.len() {
             assert_eq!(read(&file[..len]).unwrap_err().raw_os_error(), Some(74), "{len} bytes");
         }
         for (at, byte) in (0..file.len()).flat_map(|at| (0..=255).map(move |byte| (at, byte))) {
