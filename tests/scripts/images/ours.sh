@@ -348,14 +348,21 @@ fails 2 export-diff --from-snap none source new
 fails 22 export-diff --from-snap two source@one new
 k export-diff source@one - 2> /dev/null | head -c 100000 > cut
 fails 74 import-diff cut copy
+# Ceph's rbd knows neither the checksum nor check-diff.
+we_fail() {
+    local code=0
+    k "${@:2}" > /dev/null 2>&1 || code=$?
+    [ "$code" = "$1" ]
+    verdict $? "kermes: ${*:2} is refused with $1 ($code)"
+}
 k export-diff source@one damaged
 check 'kermes: check-diff' k check-diff damaged theirs
-fails 22 check-diff theirs damaged
+we_fail 22 check-diff theirs damaged
 cat damaged theirs > both
-fails 22 check-diff both
+we_fail 22 check-diff both
 printf 'corrupt!' | dd of=damaged bs=1 seek=1000 conv=notrunc status=none
-fails 74 check-diff damaged
-fails 74 import-diff damaged copy
+we_fail 74 check-diff damaged
+we_fail 74 import-diff damaged copy
 [ -z "$(r snap ls copy)" ]
 verdict $? 'a damaged file makes no snapshot'
 # The file of a whole image has changes in version 2.
