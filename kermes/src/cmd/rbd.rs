@@ -238,7 +238,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::Config(command) => settings::config(s, command).await,
         RbdCommand::Namespace(command) => pools::namespace(s, command).await,
         RbdCommand::Serve(_) | RbdCommand::CheckDiff(_) => {
-            unreachable!("it has a client of its own")
+            unreachable!("it needs no session")
         }
         RbdCommand::Pool(command) => pools::pool(s, command).await,
     }

@@ -1,15 +1,16 @@
 //! Finds the data of an ancestor that librbd migrates.
 //!
 //! `rbd migration prepare` attaches an image's clones to the target, which is still empty. The
-//! source no longer changes, and keeps its snapshots until the commit. So it stands in for the
-//! target until all is copied.
+//! source is read-only, and keeps its snapshots until the commit. So it stands in for the target
+//! until all is copied.
 
 use super::image::{self, At, Image, ImageRef};
 use crate::calls::clones::ParentImage;
 use crate::calls::features::MIGRATING;
-use crate::calls::migration::{self, End};
+use crate::calls::migration;
 use crate::{Cluster, IoError, OpenError, Pool};
 use objecter::Failure;
+use rbd_format::migration::end;
 use types::errno::{EINVAL, ENOENT};
 
 /// A migration may be executed, and then committed, between two requests.
@@ -44,10 +45,10 @@ async fn holder_of<C: Cluster>(mut named: Image<C>) -> Result<Option<Image<C>>, 
         Err(Failure::Errno(EINVAL | ENOENT)) => return Ok(None),
         migration => migration?,
     };
-    if migration.end == End::Source {
+    if migration.end == end::SOURCE {
         return Ok(Some(named));
     }
-    if migration.is_executed {
+    if migration.is_executed() {
         // The header may be from before that.
         named.refresh().await?;
         return Ok(Some(named));

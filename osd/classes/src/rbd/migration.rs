@@ -3,11 +3,11 @@
 
 use super::features::{self, FEATURES};
 use crate::call::{DONE, answer, found};
-use crate::record::{Body, Newer};
+use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use std::collections::BTreeMap;
-use types::{Decode, Encode, Reader, enc};
+use rbd_format::migration::end;
+use types::Reader;
 
 const MIGRATION: &str = "migration";
 
@@ -15,72 +15,7 @@ const MIGRATION: &str = "migration";
 const IMAGE: &[u8; 34] = b"<<< Rados Block Device Image >>>\n\0";
 const MIGRATING_IMAGE: &[u8; 34] = b"<<< Migrating RBD Image      >>>\n\0";
 
-mod end {
-    pub const SOURCE: u8 = 1;
-    pub const TARGET: u8 = 2;
-}
-
-/// `MigrationSpec`.
-struct Migration {
-    /// Which end of it this image is; the next fields name the other one.
-    end: u8,
-    pool: i64,
-    namespace: Bytes,
-    name: Bytes,
-    id: Bytes,
-    snapshots: BTreeMap<u64, u64>,
-    overlap: u64,
-    flatten: bool,
-    mirroring: bool,
-    state: u8,
-    description: Bytes,
-    mirror_mode: u8,
-    /// Where the data come from if not from an image of this cluster.
-    source: Bytes,
-    newer: Newer,
-}
-
-impl Encode for Migration {
-    fn encode(&self, out: &mut Vec<u8>) {
-        let compat = if self.source.is_empty() { 1 } else { 3 };
-        self.newer.encode(out, 3, compat, |out| {
-            self.end.encode(out);
-            self.pool.encode(out);
-            self.namespace.encode(out);
-            self.name.encode(out);
-            self.id.encode(out);
-            self.snapshots.encode(out);
-            self.overlap.encode(out);
-            self.flatten.encode(out);
-            self.mirroring.encode(out);
-            self.state.encode(out);
-            self.description.encode(out);
-            self.mirror_mode.encode(out);
-            self.source.encode(out);
-        });
-    }
-}
-impl Decode for Migration {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let mut r = Body::open(r, "MigrationSpec", 3)?;
-        Ok(Self {
-            end: r.u8()?,
-            pool: r.i64()?,
-            namespace: r.get()?,
-            name: r.get()?,
-            id: r.get()?,
-            snapshots: r.get()?,
-            overlap: r.u64()?,
-            flatten: r.bool()?,
-            mirroring: r.bool()?,
-            state: r.u8()?,
-            description: r.get()?,
-            mirror_mode: if r.version < 2 { 0 } else { r.u8()? },
-            source: if r.version < 3 { Bytes::new() } else { r.get()? },
-            newer: r.into_newer(),
-        })
-    }
-}
+type Migration = Extended<rbd_format::migration::Migration<Bytes>>;
 
 /// Whether an image in format 1 says that it migrates.
 fn old_image_migrates(object: &Call<'_>) -> Result<bool, Fail> {
@@ -115,11 +50,11 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     }
     match found(object.get::<u64>(FEATURES))? {
         None if old_image_migrates(object)? => return Err(errno::EEXIST.into()),
-        None if migration.end != end::SOURCE => return Err(errno::EINVAL.into()),
+        None if migration.known.end != end::SOURCE => return Err(errno::EINVAL.into()),
         None => write_text(object, MIGRATING_IMAGE)?,
         // The target is made with the feature.
         Some(features) if features & features::MIGRATING != 0 => {
-            if migration.end != end::TARGET {
+            if migration.known.end != end::TARGET {
                 return Err(errno::EEXIST.into());
             }
         }
@@ -131,8 +66,10 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (state, description) = input.get()?;
-    let migration = read(object)?;
-    object.set(MIGRATION, &Migration { state, description, ..migration })?;
+    let mut migration = read(object)?;
+    migration.known.state = state;
+    migration.known.description = description;
+    object.set(MIGRATION, &migration)?;
     DONE
 }
 

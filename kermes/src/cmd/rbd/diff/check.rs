@@ -1,16 +1,15 @@
 //! `kermes rbd check-diff`: whether files of `export-diff` are intact, and form a chain.
 
 use super::Head;
-use super::format::{Proof, Record, Records, Rest};
+use super::format::{Proof, Record, Records, Rest, damaged};
 use crate::cmd::rbd::names::usage;
 use crate::cmd::rbd::{Format, print};
 use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 use std::fs::File;
-use std::io::{BufReader, Error};
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use types::errno::EBADMSG;
 use types::text::escape;
 
 const BUFFER_BYTES: usize = 1 << 20;
@@ -60,7 +59,6 @@ fn shown(snapshot: &Option<String>, otherwise: &str) -> String {
 
 fn read(path: &Path) -> Result<(Head, Proof)> {
     let source = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
-    let damaged = || Error::from_raw_os_error(-EBADMSG);
     let opened = Records::open(source).map_err(|_| damaged());
     let mut records = opened.context("it does not begin as a file of `export-diff` does")?;
     let mut read_all = || {

@@ -177,7 +177,7 @@ impl<R: Read> Records<R> {
                     self.skip(len)?;
                     continue;
                 }
-                _ => return Err(Error::from_raw_os_error(-EBADMSG)),
+                _ => return Err(damaged()),
             });
         }
     }
@@ -191,7 +191,7 @@ impl<R: Read> Records<R> {
         let expected = self.source.trailer();
         match expected == exactly::<TRAILER_BYTES>(&mut self.source)? {
             true => Ok(Proof::Checksum),
-            false => Err(Error::from_raw_os_error(-EBADMSG)),
+            false => Err(damaged()),
         }
     }
 
@@ -209,20 +209,20 @@ impl<R: Read> Records<R> {
         while !bytes.is_empty() && types::is_zero(&bytes) {
             bytes = next(1 << 20)?;
         }
-        bytes.is_empty().then_some(Rest::Nothing).ok_or(Error::from_raw_os_error(-EBADMSG))
+        bytes.is_empty().then_some(Rest::Nothing).ok_or_else(damaged)
     }
 
     /// Passes over a record's data.
     pub fn skip(&mut self, len: u64) -> Result<()> {
         let skipped = std::io::copy(&mut (&mut self.source).take(len), &mut std::io::sink())?;
-        if skipped == len { Ok(()) } else { Err(Error::from_raw_os_error(-EBADMSG)) }
+        if skipped == len { Ok(()) } else { Err(damaged()) }
     }
 
     /// The next bytes of a record's data.
     pub fn data(&mut self, len: u64) -> Result<Vec<u8>> {
         let mut data = Vec::new();
         (&mut self.source).take(len).read_to_end(&mut data)?;
-        if data.len() as u64 == len { Ok(data) } else { Err(Error::from_raw_os_error(-EBADMSG)) }
+        if data.len() as u64 == len { Ok(data) } else { Err(damaged()) }
     }
 
     fn number(&mut self) -> Result<u64> {
@@ -232,16 +232,21 @@ impl<R: Read> Records<R> {
     fn name(&mut self) -> Result<String> {
         let len = u32::from_le_bytes(exactly(&mut self.source)?);
         if len > NAME_MAX {
-            return Err(Error::from_raw_os_error(-EBADMSG));
+            return Err(damaged());
         }
         Ok(rbd::name::from_bytes(&self.data(len.into())?))
     }
 }
 
+/// The error for a file that is cut off or damaged.
+pub fn damaged() -> Error {
+    Error::from_raw_os_error(-EBADMSG)
+}
+
 fn exactly<const N: usize>(source: &mut impl Read) -> Result<[u8; N]> {
     let mut bytes = [0; N];
     source.read_exact(&mut bytes).map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => Error::from_raw_os_error(-EBADMSG),
+        ErrorKind::UnexpectedEof => damaged(),
         _ => error,
     })?;
     Ok(bytes)

@@ -1,0 +1,95 @@
+//! The record of `rbd migration`, which the headers of both its images have.
+
+use crate::Text;
+use crate::clones::ParentImage;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use types::enc::{self, versioned};
+use types::{Decode, Encode, PoolId, Reader, SnapId};
+
+/// Which image of a migration has the record.
+pub mod end {
+    pub const SOURCE: u8 = 1;
+    pub const TARGET: u8 = 2;
+}
+
+/// The state in which the target has all data.
+const EXECUTED: u8 = 4;
+
+/// `MigrationSpec`.
+#[derive(Debug, Clone)]
+pub struct Migration<T> {
+    pub end: u8,
+    /// The other image. The ID is empty if that is in format 1, or not of this cluster.
+    pool: PoolId,
+    namespace: T,
+    name: Bytes,
+    id: T,
+    /// The ID of each of the source's snapshots in the target.
+    snapshots: BTreeMap<u64, u64>,
+    overlap: u64,
+    flatten: bool,
+    mirroring: bool,
+    pub state: u8,
+    pub description: Bytes,
+    mirror_mode: u8,
+    /// Where the data come from if not from an image of this cluster.
+    source: Bytes,
+}
+
+impl<T: Text> Migration<T> {
+    /// Whether the target has all data.
+    pub fn is_executed(&self) -> bool {
+        self.state == EXECUTED
+    }
+
+    /// The source's snapshot of which the target's `snapshot` is a copy.
+    pub fn source_of(self, snapshot: SnapId) -> Option<ParentImage<T>> {
+        let Self { pool, namespace, id, snapshots, .. } = self;
+        let (original, _) = snapshots.into_iter().find(|(_, copy)| *copy == snapshot.0)?;
+        let snapshot = SnapId(original);
+        (id != T::default()).then_some(ParentImage { pool, namespace, id, snapshot })
+    }
+}
+
+impl<T: Text> Encode for Migration<T> {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let compat = if self.source.is_empty() { 1 } else { 3 };
+        versioned(out, 3, compat, |out| {
+            self.end.encode(out);
+            self.pool.encode(out);
+            self.namespace.encode(out);
+            self.name.encode(out);
+            self.id.encode(out);
+            self.snapshots.encode(out);
+            self.overlap.encode(out);
+            self.flatten.encode(out);
+            self.mirroring.encode(out);
+            self.state.encode(out);
+            self.description.encode(out);
+            self.mirror_mode.encode(out);
+            self.source.encode(out);
+        });
+    }
+}
+
+impl<T: Text> Decode for Migration<T> {
+    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
+        let (version, mut r) = r.versioned("MigrationSpec", 3)?;
+        Ok(Self {
+            end: r.u8()?,
+            pool: r.get()?,
+            namespace: r.get()?,
+            name: r.get()?,
+            id: r.get()?,
+            snapshots: r.get()?,
+            overlap: r.u64()?,
+            flatten: r.bool()?,
+            mirroring: r.bool()?,
+            state: r.u8()?,
+            description: r.get()?,
+            mirror_mode: if version < 2 { 0 } else { r.u8()? },
+            source: if version < 3 { Bytes::new() } else { r.get()? },
+        })
+    }
+}
