@@ -39,6 +39,12 @@ fn read(object: &Call<'_>) -> Result<Migration, Fail> {
     if migrates { object.get(MIGRATION) } else { Err(errno::EINVAL.into()) }
 }
 
+/// Whether the image is a target that still lacks data of its source.
+pub fn is_incomplete(object: &Call<'_>) -> Result<bool, Fail> {
+    let migration = found(object.get::<Migration>(MIGRATION))?;
+    Ok(migration.is_some_and(|it| it.known.end == end::TARGET && !it.known.is_executed()))
+}
+
 pub fn get(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
     answer(&read(object)?)
 }

@@ -138,6 +138,11 @@ fn unset(object: &mut Call<'_>, without_namespace: bool) -> Answer {
     if parent.overlap.is_none() {
         return Err(errno::ENOENT.into());
     }
+    // librbd's flatten of such an image copies the source's own data, but not what that inherits.
+    if super::migration::is_incomplete(object)? {
+        return Err(errno::EBUSY.into());
+    }
+
     let mut showing = Snapshot::all(object)?;
     showing.retain(|snapshot| snapshot.parent_overlap.is_some());
     if features::of(object)? & features::DEEP_FLATTEN != 0 {

@@ -92,6 +92,25 @@ def a_migration_is_left_alone():
 
 
 @check
+def librbd_flattens_a_target_only_after_the_copy():
+    create("stem")
+    clone("stem", "moving")
+    RBD.migration_prepare(io, "moving", io, "moved")
+    with rbd.Image(io, "moved") as image:
+        try:
+            image.flatten()
+        except rbd.ImageBusy:
+            pass
+        else:
+            raise AssertionError("the target has lost its parent")
+    RBD.migration_execute(io, "moved")
+    with rbd.Image(io, "moved") as image:
+        image.flatten()
+    RBD.migration_commit(io, "moved")
+    assert kermes("export", "moved", "-") == DATA
+
+
+@check
 def a_mirrored_image_stays():
     create("mirrored")
     RBD.mirror_mode_set(io, rbd.RBD_MIRROR_MODE_IMAGE)
