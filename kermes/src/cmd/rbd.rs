@@ -196,7 +196,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         return serve::serve(&args.connect, args.place, serve).await;
     }
     if let RbdCommand::CheckDiff(check) = &args.command {
-        return diff::check::run(check, args.format.format);
+        return diff::check::run(check, args.format.format, args.no_progress);
     }
     let cluster = args.connect.connect().await?;
     let defaults = Settings::of_client(&cluster).await?;
@@ -305,11 +305,16 @@ impl Session {
 
     /// To be told how much is done of how many objects.
     fn progress(&self, what: &str) -> impl Fn(u64, u64) + use<> {
-        let progress = (!self.no_progress).then(|| RefCell::new(Progress::new(what)));
-        move |done, all| {
-            if let Some(progress) = &progress {
-                progress.borrow_mut().bar("", done, all);
-            }
+        progress(what, self.no_progress)
+    }
+}
+
+/// A function that shows how much of all is done.
+fn progress(what: &str, no_progress: bool) -> impl Fn(u64, u64) + use<> {
+    let progress = (!no_progress).then(|| RefCell::new(Progress::new(what)));
+    move |done, all| {
+        if let Some(progress) = &progress {
+            progress.borrow_mut().bar("", done, all);
         }
     }
 }

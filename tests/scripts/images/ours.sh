@@ -363,6 +363,11 @@ we_fail 22 check-diff both
 printf 'corrupt!' | dd of=damaged bs=1 seek=1000 conv=notrunc status=none
 we_fail 74 check-diff damaged
 we_fail 74 import-diff damaged copy
+we_fail 74 import-diff - copy < <(cat damaged)
+# The record that announces the checksum turns into the end.
+printf e | dd of=damaged bs=1 seek=29 conv=notrunc status=none
+we_fail 74 import-diff - copy < <(cat damaged)
+we_fail 21 check-diff .
 [ -z "$(r snap ls copy)" ]
 verdict $? 'a damaged file makes no snapshot'
 # The file of a whole image has changes in version 2.
@@ -387,7 +392,9 @@ words() { sed 's/[0-9.]\+ [KMG]\?i\?B/N/g; s/[0-9.]\+/N/g'; }
 check 'kermes: create' k create --size 20M speed
 for type in write read rw; do
     run=(bench --io-type $type --io-size 16K --io-total 1M --io-pattern rand speed)
-    diff <(r "${run[@]}" 2>&1 | words) <(k "${run[@]}" 2>&1 | words)
+    # In turn: waiting for the other's lock can last a second, which adds a line of progress.
+    said=$(r "${run[@]}" 2>&1 | words)
+    k "${run[@]}" 2>&1 | words | diff <(echo "$said") -
     verdict $? "bench --io-type $type"
 done
 k bench --io-type write --io-total 1M --io-threads 4 --format json speed | grep -q '"ops":256,.*"p99":'

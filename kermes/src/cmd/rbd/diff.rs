@@ -10,7 +10,7 @@ use crate::cmd::connect::Cluster;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::Args;
-use format::{Proof, Record, Records, Writer};
+use format::{Proof, Record, Records, Rest, Writer};
 use rbd::diff::{Change, Diff};
 use rbd::io::{Disk, with_disk};
 use rbd::{Error, ImageRef, OpenError, resize, snapshot};
@@ -172,7 +172,6 @@ impl Head {
 }
 
 async fn apply(s: &Session, name: &Name, source: File, sparse: usize) -> Result<()> {
-    // The writer of a pipe may keep it open until the import has ended.
     let has_end = source.metadata()?.is_file();
     let mut records = Records::open(BufReader::new(source))
         .context("the input is not a file of `export-diff`")?;
@@ -207,7 +206,11 @@ async fn apply(s: &Session, name: &Name, source: File, sparse: usize) -> Result<
         }
         let finished = window.finish().await;
         result.and(finished)?;
-        let checked = records.finish().and_then(|_| has_end.then(|| records.rest()).transpose());
+        let checked = records.finish().and_then(|_| match has_end {
+            true => Rest::read(records.into_source()),
+            // The writer of a pipe may keep it open until the import has ended.
+            false => Rest::read(records.into_source().buffer()),
+        });
         checked
             .context("the file is damaged, and the image has its wrong bytes until a rollback")?;
 

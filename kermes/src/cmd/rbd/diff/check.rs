@@ -3,12 +3,12 @@
 use super::Head;
 use super::format::{Proof, Record, Records, Rest, damaged};
 use crate::cmd::rbd::names::usage;
-use crate::cmd::rbd::{Format, print};
+use crate::cmd::rbd::{Format, print, progress};
 use anyhow::{Context, Result};
 use clap::Args;
 use serde_json::json;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 use types::text::escape;
 
@@ -25,11 +25,12 @@ pub struct CheckDiffArgs {
     files: Vec<PathBuf>,
 }
 
-pub fn run(args: &CheckDiffArgs, format: Format) -> Result<()> {
+pub fn run(args: &CheckDiffArgs, format: Format, no_progress: bool) -> Result<()> {
     let (mut rows, mut last) = (Vec::new(), None::<Head>);
     for path in &args.files {
         let file = path.display().to_string();
-        let (head, proof) = read(path).with_context(|| format!("check-diff {file}"))?;
+        let (head, proof) = read(path, progress("checking", no_progress))
+            .with_context(|| format!("check-diff {file}"))?;
         let (from, to) = (shown(&head.from, "an empty image"), shown(&head.to, "no snapshot"));
         if let Some(last) = last.filter(|last| last.to.is_none() || last.to != head.from) {
             let end = shown(&last.to, "no snapshot");
@@ -57,9 +58,10 @@ fn shown(snapshot: &Option<String>, otherwise: &str) -> String {
     snapshot.as_ref().map_or(otherwise.to_owned(), |name| format!("@{}", escape(name)))
 }
 
-fn read(path: &Path) -> Result<(Head, Proof)> {
+fn read(path: &Path, progress: impl Fn(u64, u64)) -> Result<(Head, Proof)> {
     let source = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
-    let opened = Records::open(source).map_err(|_| damaged());
+    let opened = Records::open(source)
+        .map_err(|error| if error.kind() == ErrorKind::InvalidInput { damaged() } else { error });
     let mut records = opened.context("it does not begin as a file of `export-diff` does")?;
     let mut read_all = || {
         let (head, mut next) = Head::read(&mut records)?;
@@ -67,7 +69,10 @@ fn read(path: &Path) -> Result<(Head, Proof)> {
             |offset: u64, len| offset.checked_add(len).is_some_and(|end| Some(end) <= head.size);
         loop {
             match next {
-                Record::Data { offset, len } if fits(offset, len) => records.skip(len)?,
+                Record::Data { offset, len } if fits(offset, len) => {
+                    progress(offset, head.size.unwrap_or(0));
+                    records.skip(len)?;
+                }
                 Record::Zeros { offset, len } if fits(offset, len) => {}
                 Record::End => return anyhow::Ok((head, records.finish()?)),
                 _ => return Err(damaged().into()),
@@ -76,7 +81,7 @@ fn read(path: &Path) -> Result<(Head, Proof)> {
         }
     };
     let found = read_all().context("it is cut off or damaged")?;
-    match records.rest().context("it goes on behind its end")? {
+    match Rest::read(records.into_source()).context("it goes on behind its end")? {
         Rest::Nothing => Ok(found),
         Rest::Diff => usage("it has more than one diff; give each in a file of its own"),
     }

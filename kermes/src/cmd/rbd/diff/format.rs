@@ -137,6 +137,26 @@ pub enum Rest {
     Diff,
 }
 
+impl Rest {
+    /// EBADMSG: something else follows, which shows that the end was false.
+    pub fn read(mut source: impl Read) -> Result<Self> {
+        let mut next = |len| {
+            let mut bytes = Vec::new();
+            (&mut source).take(len).read_to_end(&mut bytes).map(|_| bytes)
+        };
+        let mut bytes = next(BANNER.len() as u64)?;
+        // Only a part of the next banner may have arrived.
+        if !bytes.is_empty() && (BANNER.starts_with(&bytes) || BANNER_V2.starts_with(&bytes)) {
+            return Ok(Self::Diff);
+        }
+
+        while !bytes.is_empty() && types::is_zero(&bytes) {
+            bytes = next(1 << 20)?;
+        }
+        bytes.is_empty().then_some(Self::Nothing).ok_or_else(damaged)
+    }
+}
+
 /// Reads records of either version.
 pub struct Records<R> {
     source: Summed<R>,
@@ -195,21 +215,9 @@ impl<R: Read> Records<R> {
         }
     }
 
-    /// Reads on after [`Records::finish`]. Anything but a [`Rest`] shows that the end was false.
-    pub fn rest(mut self) -> Result<Rest> {
-        let mut next = |len| {
-            let mut bytes = Vec::new();
-            (&mut self.source).take(len).read_to_end(&mut bytes).map(|_| bytes)
-        };
-        let mut bytes = next(BANNER.len() as u64)?;
-        if bytes == BANNER || bytes == BANNER_V2 {
-            return Ok(Rest::Diff);
-        }
-
-        while !bytes.is_empty() && types::is_zero(&bytes) {
-            bytes = next(1 << 20)?;
-        }
-        bytes.is_empty().then_some(Rest::Nothing).ok_or_else(damaged)
+    /// The source, for [`Rest::read`] after [`Records::finish`].
+    pub fn into_source(self) -> R {
+        self.source.stream
     }
 
     /// Passes over a record's data.
@@ -267,7 +275,7 @@ mod tests {
         }
         all.dedup();
         records.finish()?;
-        records.rest().map(|_| all)
+        Rest::read(records.into_source()).map(|_| all)
     }
 
     #[test]
@@ -291,7 +299,7 @@ mod tests {
         writer.finish().unwrap();
         assert_eq!(read(&file).unwrap(), records);
 
-        for behind in [&[0; 512][..], BANNER_V2] {
+        for behind in [&[0; 512][..], BANNER_V2, &BANNER[..3]] {
             assert_eq!(read(&[&file, behind].concat()).unwrap(), records);
         }
         assert!(read(&[&file[..], &[0; 512], &[1]].concat()).is_err());
