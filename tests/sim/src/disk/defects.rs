@@ -114,6 +114,8 @@ pub struct Defects {
     hit_copies: BTreeSet<Bytes>,
     /// The entries of `unreadable` that a read has met where the journal would continue.
     at_journal_end: BTreeSet<(u64, Instant)>,
+    /// The records whose headers have got wrong bytes while a later one confirmed them.
+    destroyed: Vec<Record>,
     harms: Vec<Harm>,
     /// Describes the defects that have hit one copy and left the other, so that they must do no harm.
     harmless: Vec<String>,
@@ -318,6 +320,7 @@ impl Disk {
         }
 
         for (offset, wrong) in changes {
+            self.defects.destroyed.extend(Record::at(offset, &self.stable_block(offset)));
             self.note_harm(offset, Instant::NEVER, defect);
             self.stable.insert(offset, wrong);
         }
@@ -347,6 +350,17 @@ impl Disk {
         let records = self.journal_end().into_iter();
         let mut bad = records.flat_map(|record| self.defects.unreadable.range(record));
         bad.any(|(_, until)| *until == Instant::NEVER)
+    }
+
+    /// Whether a destroyed record is confirmed only by unreadable headers. It then looks like a torn write.
+    pub fn hides_destroyed_record(&self, now: Instant) -> bool {
+        let is_readable =
+            |offset: &u64| self.defects.unreadable.get(offset).is_none_or(|until| *until <= now);
+        self.defects.destroyed.iter().any(|destroyed| {
+            let readable = self.stable.iter().filter(|(offset, _)| is_readable(offset));
+            let mut records = readable.filter_map(|(offset, block)| Record::at(*offset, block));
+            !records.any(|record| record.is_witness_of(destroyed))
+        })
     }
 
     fn note_harm(&mut self, offset: u64, until: Instant, defect: Defect) {

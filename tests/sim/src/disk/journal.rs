@@ -60,6 +60,7 @@ impl Disk {
 }
 
 /// The header of a record of the journal.
+#[derive(Debug, Clone)]
 pub(super) struct Record {
     shard: u64,
     sequence: u64,
@@ -98,6 +99,10 @@ impl Record {
             fills_holes: flags & Self::FILLS_HOLES != 0,
             next_segment: field(80, 4),
         })
+    }
+
+    pub fn is_witness_of(&self, earlier: &Self) -> bool {
+        self.shard == earlier.shard && self.confirms >= earlier.sequence
     }
 
     fn may_be_followed_at(&self, offset: u64, superblock: &Superblock) -> bool {
@@ -147,9 +152,8 @@ mod tests {
         disk
     }
 
-    /// Whether a read of a bad copy of a page at `bad` is a harm. The journal has three records of
-    /// one block, of which the last is at `last`, and each names segment 5 as the next.
-    fn is_harm(last: u64, bad: u64) -> bool {
+    /// Three records of one block, of which the last is at `last`. Each names segment 5 as the next.
+    fn with_journal(last: u64) -> Disk {
         let mut disk = formatted();
         for (sequence, offset) in [(1u64, at(7, 254)), (2, last - BLOCK), (3, last)] {
             let mut header = vec![0; BLOCK_SIZE];
@@ -161,6 +165,25 @@ mod tests {
             }
             disk.write_now(offset, &header);
         }
+        disk
+    }
+
+    #[test]
+    fn a_destroyed_record_is_hidden_while_no_readable_header_confirms_it() {
+        let (now, chance) = (Instant::ZERO, &mut Chance::new(1));
+        let mut disk = with_journal(at(2, 10));
+        assert!(disk.damage(now, at(2, 9), Defect::LostWrite, chance));
+        assert!(!disk.hides_destroyed_record(now));
+
+        let a_while = std::time::Duration::from_secs(1);
+        assert!(disk.damage(now, at(2, 10), Defect::UnreadableFor(a_while), chance));
+        assert!(disk.hides_destroyed_record(now));
+        assert!(!disk.hides_destroyed_record(now + a_while));
+    }
+
+    /// Whether a read of a bad copy of a page at `bad` is a harm.
+    fn is_harm(last: u64, bad: u64) -> bool {
+        let mut disk = with_journal(last);
         disk.write_now(bad, &b"KSpg".repeat(BLOCK_SIZE / 4));
 
         let chance = &mut Chance::new(1);

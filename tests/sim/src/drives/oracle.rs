@@ -92,9 +92,13 @@ impl Oracle {
             for description in cluster.world.host(osd.host).disk.take_harmless() {
                 cluster.world.note(osd.host, LogLevel::Info, &description);
             }
-            for harm in cluster.world.host(osd.host).disk.take_harms() {
+            let harms = cluster.world.host(osd.host).disk.take_harms();
+            for harm in &harms {
                 cluster.world.note(osd.host, LogLevel::Info, &harm.description);
-                self.ledger.on_harm(now, osd.id, &harm);
+                self.ledger.on_harm(now, osd.id, harm);
+            }
+            if !harms.is_empty() && cluster.world.host(osd.host).disk.hides_destroyed_record(now) {
+                self.on_writes_given_up(now, osd.id);
             }
         }
         self.watch_starts(cluster);
