@@ -5,6 +5,7 @@
 
 pub mod clones;
 pub mod features;
+pub mod groups;
 pub mod migration;
 pub mod object_map;
 pub mod snapshots;

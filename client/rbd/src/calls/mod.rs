@@ -6,6 +6,7 @@
 pub mod clones;
 pub mod directory;
 pub(crate) mod features;
+pub mod groups;
 pub mod header;
 pub mod lock;
 pub(crate) mod migration;

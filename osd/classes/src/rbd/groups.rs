@@ -4,10 +4,11 @@
 
 use super::features::{self, operation};
 use crate::call::{DONE, answer, found, stored};
-use crate::record::record;
+use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::Reader;
+use rbd_format::groups::{self, snapshot_state};
+use types::{PoolId, Reader};
 
 const IMAGE: &str = "image_";
 const SNAPSHOT: &[u8] = b"snapshot_";
@@ -15,86 +16,51 @@ const GROUP: &str = "rbd_group_ref";
 /// Snapshot IDs are random. These keys number the snapshots in the order of their creation.
 const ORDER: &[u8] = b"snap_order_";
 const LAST_ORDER: &str = "snap_max_order";
-const NO_POOL: i64 = -1;
-const UNFINISHED: u8 = 0;
 
-record! {
-    /// `GroupImageSpec`.
-    struct Image(1, 1) {
-        id: Bytes,
-        pool: i64,
-    }
+type Image = groups::Image<Bytes>;
+type Member = groups::Member<Bytes>;
+type Group = Extended<groups::Group<Bytes>>;
+type Snapshot = Extended<groups::Snapshot<Bytes, Extended<groups::ImageSnapshot<Bytes>>>>;
 
-    /// `GroupImageStatus`.
-    struct Member(1, 1) {
-        image: Image,
-        /// Zero once the image's header names the group too.
-        state: u8,
-    }
-
-    /// `GroupSpec`, as an image's header holds it.
-    struct Group(1, 1) + newer {
-        pool: i64,
-        id: Bytes,
-    }
-
-    /// `GroupSnapshot`.
-    struct Snapshot(1, 1) + newer {
-        id: Bytes,
-        name: Bytes,
-        /// [`UNFINISHED`] until all images have theirs.
-        state: u8,
-        images: Vec<ImageSnapshot>,
-    }
-
-    /// `ImageSnapshotSpec`.
-    struct ImageSnapshot(1, 1) + newer {
-        pool: i64,
-        image: Bytes,
-        id: u64,
+/// The empty key, which is before all others, stands for no image.
+fn image_key(image: &Image) -> Vec<u8> {
+    match image.exists() {
+        true => [format!("{IMAGE}{:016x}_", image.pool.0).as_bytes(), &image.id].concat(),
+        false => Vec::new(),
     }
 }
 
-impl Image {
-    /// The empty key, which is before all others, stands for no image.
-    fn key(&self) -> Vec<u8> {
-        match self.pool {
-            NO_POOL => Vec::new(),
-            pool => [format!("{IMAGE}{pool:016x}_").as_bytes(), &self.id].concat(),
-        }
-    }
-    /// EIO for a key that is none of an image.
-    fn from_key(key: &Bytes) -> Result<Self, Fail> {
-        let at = key.iter().skip(IMAGE.len()).position(|byte| *byte == b'_').ok_or(errno::EIO)?;
-        let pool = std::str::from_utf8(&key[IMAGE.len()..IMAGE.len() + at]).unwrap_or_default();
-        let pool = u64::from_str_radix(pool, 16).map_err(|_| errno::EIO)?;
-        Ok(Self { id: key.slice(IMAGE.len() + at + 1..), pool: pool as i64 })
-    }
+/// EIO for a key that is none of an image.
+fn image_of_key(key: &Bytes) -> Result<Image, Fail> {
+    let at = key.iter().skip(IMAGE.len()).position(|byte| *byte == b'_').ok_or(errno::EIO)?;
+    let pool = std::str::from_utf8(&key[IMAGE.len()..IMAGE.len() + at]).unwrap_or_default();
+    let pool = u64::from_str_radix(pool, 16).map_err(|_| errno::EIO)?;
+    Ok(Image { id: key.slice(IMAGE.len() + at + 1..), pool: PoolId(pool as i64) })
 }
 
 pub fn set_image(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let Member { image, state } = input.get()?;
-    object.set(image.key(), &state)?;
+    object.set(image_key(&image), &state)?;
     DONE
 }
 
 pub fn remove_image(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    object.remove_value(input.get::<Image>()?.key())?;
+    object.remove_value(image_key(&input.get()?))?;
     DONE
 }
 
 pub fn list_images(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (after, max): (Image, u64) = input.get()?;
     let member = |(key, state): &(Bytes, Bytes)| {
-        Ok(Member { image: Image::from_key(key)?, state: stored(state)? })
+        Ok(Member { image: image_of_key(key)?, state: stored(state)? })
     };
-    let images = object.pairs(&after.key(), IMAGE.as_bytes(), max)?;
+    let images = object.pairs(&image_key(&after), IMAGE.as_bytes(), max)?;
     answer(&images.iter().map(member).collect::<Result<Vec<_>, Fail>>()?)
 }
 
 /// Output: the image's group; an image without one has that of pool -1.
 pub fn get(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
-    answer(&found(object.get(GROUP))?.unwrap_or(Group { pool: NO_POOL, ..Group::default() }))
+    answer(&found(object.get::<Group>(GROUP))?.unwrap_or_default())
 }
 
 pub fn join(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
@@ -130,22 +96,23 @@ fn snapshots(object: &Call<'_>, after: &[u8], max: u64) -> Result<Vec<Snapshot>,
 
 pub fn set_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let snapshot: Snapshot = input.get()?;
-    if snapshot.name.is_empty() || snapshot.id.is_empty() {
+    let groups::Snapshot { id, name, state, .. } = &snapshot.known;
+    if name.is_empty() || id.is_empty() {
         return Err(errno::EINVAL.into());
     }
-    let has_name = |other: &Snapshot| other.name == snapshot.name && other.id != snapshot.id;
-    let is_new = snapshot.state == UNFINISHED;
+    let has_name = |other: &Snapshot| other.known.name == *name && other.known.id != *id;
+    let is_new = *state == snapshot_state::INCOMPLETE;
     if snapshots(object, b"", u64::MAX)?.iter().any(has_name)
-        || is_new && object.has(snapshot_key(&snapshot.id))?
+        || is_new && object.has(snapshot_key(id))?
     {
         return Err(errno::EEXIST.into());
     }
     if is_new {
         let order = found(object.get::<u64>(LAST_ORDER))?.unwrap_or(0).saturating_add(1);
         object.set(LAST_ORDER, &order)?;
-        object.set([ORDER, &snapshot.id].concat(), &order)?;
+        object.set([ORDER, id].concat(), &order)?;
     }
-    object.set(snapshot_key(&snapshot.id), &snapshot)?;
+    object.set(snapshot_key(id), &snapshot)?;
     DONE
 }
 
@@ -162,7 +129,7 @@ pub fn get_snapshot(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
 
 pub fn list_snapshots(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (after, max): (Snapshot, u64) = input.get()?;
-    answer(&snapshots(object, &after.id, max)?)
+    answer(&snapshots(object, &after.known.id, max)?)
 }
 
 /// Output: snapshot IDs with their numbers. A snapshot that an older release created has none.
