@@ -30,7 +30,7 @@ pub const TRANSIT: Duration = Duration::from_millis(1500);
 /// The delay before a renewal is repeated that has found no watch.
 const RETRY: Duration = Duration::from_millis(100);
 /// A pause ends this long after its last request, in case the snapshot's creator has died. librbd waits as long.
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+pub const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 pub struct Lease<C> {
     lock: Rc<ExclusiveLock<C>>,

@@ -49,7 +49,7 @@ pub enum Operation {
     CreateSnapshot {
         name: String,
     },
-    /// Removes a user's snapshot, or one that was kept only for its clones.
+    /// Removes a user's or a group's snapshot, or one that was kept only for its clones.
     RemoveSnapshot {
         name: String,
         kind: Kind,
@@ -187,7 +187,8 @@ fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
     }
 }
 
-/// Requests for snapshots of groups and of mirroring, and for features that only librbd has, are [`Message::Other`].
+/// Requests to create a group's snapshot, for snapshots of mirroring, and for features that only
+/// librbd has, are [`Message::Other`].
 fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
     let (id, operation) = match op {
         op::FLATTEN => (r.get()?, Operation::Flatten),
@@ -204,7 +205,7 @@ fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
         }
         op::SNAP_REMOVE => {
             let ((Name(name), kind), id) = r.get()?;
-            if !matches!(kind, Kind::User | Kind::Trash { .. }) {
+            if !matches!(kind, Kind::User | Kind::Group { .. } | Kind::Trash { .. }) {
                 return Ok(Message::Other);
             }
             (id, Operation::RemoveSnapshot { name, kind })
