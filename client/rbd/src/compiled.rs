@@ -4,6 +4,7 @@
 //! public functions erase the client's type, and call these, which are neither.
 
 use crate::calls::clones::ParentImage;
+use crate::calls::groups::GroupSnapshot;
 use crate::calls::snapshots::Info;
 use crate::disk::read::Buffer;
 use crate::disk::{self, delegation};
@@ -84,6 +85,14 @@ boxed! {
         = operations::roll_back(image, id, progress);
     fn roll_back_on(disk: &'a OpenDisk, id: SnapId) -> Result<(), Error>
         = disk.roll_back(id, &|_, _| ());
+    fn snapshot_group(
+        pool: &'a Pool,
+        group: &'a str,
+        record: &'a GroupSnapshot,
+        images: &'a [Image]
+    ) -> Result<(), Error> = operations::groups::snapshot(pool, group, record, images);
+    fn roll_back_group(states: &'a [Image], progress: Progress<'a>) -> Result<(), Error>
+        = operations::groups::roll_back(states, progress);
     fn detach_child(image: &'a Image, parent: &'a ParentImage) -> Result<(), Error>
         = operations::detach_child(image, parent);
     fn remove_from_trash(pool: &'a Pool, id: &'a str, force: bool, progress: Progress<'a>)

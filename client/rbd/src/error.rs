@@ -186,8 +186,40 @@ pub enum Error {
     #[error("the image is served over NVMe-oF; run `ceph nvmeof namespace del` first")]
     Served,
     /// The image cannot be removed, because it is a member of a group.
-    #[error("the image belongs to a group; remove it with Ceph's `rbd group image rm` first")]
+    #[error("the image belongs to a group; remove it with `group image rm` first")]
     InGroup,
+    /// The namespace has no group with this name.
+    #[error("there is no such group")]
+    NoSuchGroup,
+    /// The name is taken by another group.
+    #[error("a group with this name already exists")]
+    GroupExists,
+    /// The group has no snapshot with this name.
+    #[error("the group has no such snapshot")]
+    NoSuchGroupSnapshot,
+    /// An image can be in only one group.
+    #[error("the image belongs to another group")]
+    InOtherGroup,
+    /// The image is not a member of this group.
+    #[error("the image does not belong to this group")]
+    NotInGroup,
+    /// A group's images may be in other pools, but only in the namespace of the same name.
+    #[error("a group and its images must have the same namespace")]
+    OtherNamespace,
+    /// The group lists the image with this ID, which does not confirm that.
+    #[error(
+        "the image with the ID {0} is only partly in the group; repeat its `group image add` or `rm`"
+    )]
+    UnfinishedMember(String),
+    /// The creation or the removal of the group's snapshot was interrupted.
+    #[error("the group's snapshot is incomplete, and can only be removed")]
+    IncompleteSnapshot,
+    /// A rollback would leave the group's images at different moments.
+    #[error("the group has other images than its snapshot; add or remove them first")]
+    OtherMembers,
+    /// The writers of an image without the exclusive lock may have resumed before the snapshot.
+    #[error("the snapshot took longer than writers pause; try again, or enable exclusive-lock")]
+    PauseExpired,
     /// Another client holds a lock on the image, and does not release it.
     #[error("another client has locked the image")]
     Locked,
@@ -271,6 +303,11 @@ impl Error {
             Self::FeatureNeeds { .. } | Self::FeatureNeeded { .. } | Self::Features(_) => 22,
             Self::AlreadySo(_) | Self::Shrinks { .. } | Self::NotProtected | Self::NoParent => 22,
             Self::InGroup => 31,
+            Self::NoSuchGroup | Self::NoSuchGroupSnapshot | Self::NotInGroup => 2,
+            Self::GroupExists | Self::InOtherGroup => 17,
+            Self::OtherNamespace | Self::IncompleteSnapshot | Self::OtherMembers => 22,
+            Self::UnfinishedMember(_) => 16,
+            Self::PauseExpired => 110,
             Self::HasSnapshots(_) => 39,
             Self::ShowsParent => 95,
             Self::ChangedMeanwhile => 116,

@@ -9,7 +9,7 @@ use types::errno::ENOENT;
 use types::{Decode, PoolId, SnapContext};
 
 /// The number of entries in one request of a listing.
-const PAGE: u64 = 1024;
+pub const PAGE: u64 = 1024;
 
 /// A namespace of a pool, and the client through which its objects are reached.
 #[derive(Debug, Clone)]

@@ -144,3 +144,12 @@ pub async fn rollback_on<C: Cluster>(disk: &Disk<C>, name: &str) -> Result<(), E
     let id = named(&*disk.image().await?, name)?.info.id;
     compiled::roll_back_on(&disk.open, id).await
 }
+
+/// Removes a snapshot of any kind. Another client may have removed it already.
+pub(crate) async fn remove_any<C: Cluster>(image: &Image<C>, info: &Info) -> Result<(), Error> {
+    let removal = Operation::RemoveSnapshot { name: info.name.clone(), kind: info.kind.clone() };
+    match compiled::perform(&AnyCluster::image(image), removal, &|_, _| ()).await {
+        Ok(_) | Err(Error::Open(OpenError::NoSuchSnapshot)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}

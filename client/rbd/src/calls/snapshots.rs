@@ -154,8 +154,13 @@ pub fn set_protection(id: SnapId, protection: Protection) -> Op {
 /// Records a user's snapshot under a newly allocated `id`. Fails with ESTALE if the header has a
 /// newer one.
 pub fn add(name: &str, id: SnapId) -> Op {
+    add_of_kind(name, id, &Kind::User)
+}
+
+/// As [`add`], for a user's or a group's snapshot.
+pub fn add_of_kind(name: &str, id: SnapId, kind: &Kind) -> Op {
     let mut input = input![Name::of(name), id];
-    Kind::User.put(&mut input);
+    kind.put(&mut input);
     change("snapshot_add", input)
 }
 

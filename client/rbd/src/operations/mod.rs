@@ -6,6 +6,7 @@
 pub mod clones;
 pub mod directory;
 pub mod features;
+pub mod groups;
 mod rebuild;
 pub mod removal;
 pub mod resize;

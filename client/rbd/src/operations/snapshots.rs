@@ -22,21 +22,30 @@ pub async fn create<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, 
     if image.snapshot_named(name).is_some() {
         return Err(Error::SnapshotExists);
     }
-    let id = add(image, name).await?;
+    create_of_kind(image, name, &Kind::User).await
+}
+
+pub async fn create_of_kind<C: Cluster>(
+    image: &Image<C>,
+    name: &str,
+    kind: &Kind,
+) -> Result<SnapId, Error> {
+    let id = add(image, name, kind).await?;
     if image.has(features::OBJECT_MAP) {
         copy_map(image, id).await?;
     }
     Ok(id)
 }
 
-async fn add<C: Cluster>(image: &Image<C>, name: &str) -> Result<SnapId, Error> {
+async fn add<C: Cluster>(image: &Image<C>, name: &str, kind: &Kind) -> Result<SnapId, Error> {
     let (pool, cluster) = (image.data.id, &image.pool.cluster);
     loop {
         let id = match cluster.request(Request::CreateSnapId { pool }).await? {
             Completion::SnapId(id) => id,
             _ => return Err(Failure::BadReply.into()),
         };
-        let added = image.pool.write(&image.header(), vec![calls::add(name, id)]).await;
+        let added =
+            image.pool.write(&image.header(), vec![calls::add_of_kind(name, id, kind)]).await;
         if added.is_ok() {
             return Ok(id);
         }
