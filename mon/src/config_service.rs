@@ -237,6 +237,9 @@ impl ConfigService {
     pub fn keys(&self) -> impl Iterator<Item = (&String, &Vec<u8>)> {
         self.keys.iter()
     }
+    pub fn keys_with(&self, prefix: &str) -> impl Iterator<Item = (&String, &Vec<u8>)> {
+        self.keys.range(prefix.to_owned()..).take_while(move |(key, _)| key.starts_with(prefix))
+    }
 
     /// All settings, general targets first: `(target, option, value)`.
     pub fn dump(&self) -> Vec<(&Target, &str, &str)> {

@@ -48,6 +48,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     crate::fs_service::health::checks(&s.fs, &mut out);
     crate::nvmeof_service::health::checks(&s.nvmeof.gateways, &mut out);
     out.extend(s.schedule_failures.check(map, &s.config));
+    out.extend(s.rounds.check());
     out.extend(s.crashes.check());
     out.extend(crate::qos::check_targets(s));
     out.extend(s.catch_up.check(map));

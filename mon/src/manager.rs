@@ -4,6 +4,7 @@
 pub mod bindings;
 pub mod failures;
 pub mod orphans;
+pub mod rounds;
 pub mod schedules;
 
 use crate::mon_service::MonService;

@@ -221,6 +221,18 @@ impl Monitor {
         &mut self.cx.services.bindings
     }
 
+    /// The scheduled snapshots that the driver is to take and remove now.
+    pub fn begin_round(&mut self, now: Now) -> Option<crate::manager::rounds::Round> {
+        let may_work = self.may_work(now.mono);
+        let s = &mut self.cx.services;
+        may_work.then(|| s.rounds.begin(now, s.osd.map(), &s.config))?
+    }
+
+    /// Where the driver reports the end of a round.
+    pub fn rounds(&mut self) -> &mut crate::manager::rounds::Rounds {
+        &mut self.cx.services.rounds
+    }
+
     /// Where the driver reports the runs of schedules.
     pub fn schedule_failures(&mut self) -> &mut crate::manager::failures::Failures {
         &mut self.cx.services.schedule_failures
@@ -847,6 +859,7 @@ fn tick_services(cx: &mut Context) {
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     s.orphans.on_tick(s.osd.map(), &mut s.config);
+    s.rounds.on_tick(now, s.mon.term.number, s.osd.map(), &s.config);
     let mut lines = compat::mark_old_osds_down(now, &mut s.osd);
     migrate::osd_features(&mut s.osd);
     compat::complete_upgrade(&mut s.osd, &s.mon);

@@ -61,6 +61,7 @@ pub struct Services {
     pub rbd_tasks: rbd_tasks::Queue,
     pub orphans: Orphans,
     pub bindings: crate::manager::bindings::Bindings,
+    pub rounds: crate::manager::rounds::Rounds,
     pub schedule_failures: crate::manager::failures::Failures,
     pub balancer: Balancer,
     pub autoscaler: Autoscaler,

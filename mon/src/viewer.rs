@@ -13,8 +13,12 @@ use std::net::IpAddr;
 use types::PoolId;
 
 /// The health checks whose details name images.
-const NAMING_CHECKS: [&str; 3] =
-    ["NVMEOF_IMAGE_UNUSABLE", "OSD_LATENCY_TARGET_MISSED", "RBD_MIRROR_SCHEDULE_FAILED"];
+const NAMING_CHECKS: [&str; 4] = [
+    "NVMEOF_IMAGE_UNUSABLE",
+    "OSD_LATENCY_TARGET_MISSED",
+    "RBD_MIRROR_SCHEDULE_FAILED",
+    "RBD_SNAPSHOT_SCHEDULE_LATE",
+];
 /// The beginnings of the commands whose arguments may name an image, a subvolume or an object.
 const NAMING_COMMANDS: [&str; 8] =
     ["config-key", "fs clone", "fs quiesce", "fs subvolume", "nvmeof", "osd map", "osd qos", "rbd"];
@@ -23,6 +27,7 @@ const NAMING_COMMANDS: [&str; 8] =
 #[derive(Default)]
 pub struct Viewer {
     sees_all: bool,
+    changes_all: bool,
     /// The pools in which it sees all names without any capability.
     pools: BTreeSet<String>,
     osd: OsdCaps,
@@ -32,7 +37,7 @@ pub struct Viewer {
 
 impl Viewer {
     pub fn of_all() -> Self {
-        Self { sees_all: true, ..Self::default() }
+        Self { sees_all: true, changes_all: true, ..Self::default() }
     }
 
     pub fn of_pools(pools: BTreeSet<String>) -> Self {
@@ -44,13 +49,16 @@ impl Viewer {
         let text = |service| caps.get(service).map_or("", String::as_str);
         let mut viewer = Self {
             sees_all: false,
+            changes_all: false,
             pools: BTreeSet::new(),
             osd: OsdCaps::parse(text("osd")).unwrap_or_default(),
             mgr: MgrCaps::parse(text("mgr")).unwrap_or_default(),
             addr: Some(addr),
         };
         // Only a grant without conditions covers a target without a pool and a namespace.
-        viewer.sees_all = viewer.osd.is_allow_all() || viewer.manager_lists(&BTreeMap::new());
+        viewer.sees_all = viewer.osd.is_allow_all() || viewer.manager_allows(&BTreeMap::new(), "r");
+        viewer.changes_all =
+            viewer.osd.is_allow_all() || viewer.manager_allows(&BTreeMap::new(), "w");
         viewer
     }
 
@@ -59,9 +67,21 @@ impl Viewer {
     }
 
     pub fn sees(&self, map: &OsdMap, pool: PoolId, namespace: &str) -> bool {
-        if self.sees_all {
-            return true;
-        }
+        self.sees_all
+            || map.pool_name(pool).is_some_and(|name| self.pools.contains(name))
+            || self.reaches(map, pool, namespace, false)
+    }
+
+    pub fn changes_all(&self) -> bool {
+        self.changes_all
+    }
+
+    /// Whether it may change the images of a namespace, itself or through the manager.
+    pub fn changes(&self, map: &OsdMap, pool: PoolId, namespace: &str) -> bool {
+        self.changes_all || self.reaches(map, pool, namespace, true)
+    }
+
+    fn reaches(&self, map: &OsdMap, pool: PoolId, namespace: &str, write: bool) -> bool {
         let (Some(name), Some(pool)) = (map.pool_name(pool), map.pool(pool)) else { return false };
         let directory = ObjectAccess {
             pool: name,
@@ -69,24 +89,23 @@ impl Viewer {
             applications: &pool.applications,
             object: "rbd_directory",
             read: true,
-            write: false,
+            write,
             classes: &[],
             addr: self.addr,
         };
         let target = || [("pool".into(), name.into()), ("namespace".into(), namespace.into())];
-        self.pools.contains(name)
-            || self.osd.allows(&directory)
-            || self.manager_lists(&target().into())
+        self.osd.allows(&directory)
+            || self.manager_allows(&target().into(), if write { "w" } else { "r" })
     }
 
-    fn manager_lists(&self, target: &BTreeMap<String, String>) -> bool {
+    fn manager_allows(&self, target: &BTreeMap<String, String>, perm: &str) -> bool {
         self.mgr.allows(&MgrAccess {
             service: "py",
             module: "rbd_support",
             command: "",
             args: &BTreeMap::new(),
             target: Some(target),
-            perm: "r",
+            perm,
             addr: self.addr,
         })
     }

@@ -5,6 +5,7 @@ mod bindings;
 mod legacy_port;
 mod rbd;
 mod rebuild;
+mod rounds;
 mod schedules;
 mod snapshot;
 mod store;
@@ -339,6 +340,8 @@ fn spawn_image_workers(args: &RunArgs, handle: &tokio_driver::Handle<mon::Monito
         schedules::spawn(handle.clone(), task, move || daemon::logger(name, level));
     }
     bindings::spawn(handle.clone());
+    let own_name = name.clone();
+    rounds::spawn(handle.clone(), move || daemon::logger(own_name, level));
     tasks::spawn(handle.clone(), move || daemon::logger(name, level));
 }
 

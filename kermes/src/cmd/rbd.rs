@@ -2,11 +2,14 @@
 
 mod bench;
 mod diff;
+mod groups;
 mod images;
 mod info;
 mod names;
 mod pools;
 mod print;
+mod round;
+mod schedules;
 mod serve;
 mod settings;
 mod snapshots;
@@ -105,6 +108,9 @@ pub enum RbdCommand {
     #[command(subcommand, visible_alias = "snapshot")]
     Snap(snapshots::SnapCommand),
     Clone(images::CloneArgs),
+    /// Manage groups of images, such as the disks of one guest, which get snapshots at one moment
+    #[command(subcommand)]
+    Group(groups::GroupCommand),
     /// List the clones of a snapshot, or of all snapshots of an image
     Children {
         image: Option<String>,
@@ -221,6 +227,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         }
         RbdCommand::Snap(command) => snapshots::run(s, command).await,
         RbdCommand::Clone(args) => images::clone(s, args).await,
+        RbdCommand::Group(command) => groups::run(s, command).await,
         RbdCommand::Children { image } => info::children(s, image.as_deref()).await,
         RbdCommand::Flatten { image } => images::flatten(s, image.as_deref()).await,
         RbdCommand::Du(args) => usage::usage_of(s, args).await,

@@ -1,6 +1,7 @@
 //! `mgr ...`: the manager, which is this monitor ([`crate::manager`]).
 
 pub mod schedule;
+pub mod snap_schedule;
 pub mod task;
 
 use super::table::{Spec, cmd};

@@ -100,6 +100,7 @@ const TABLES: &[&[Spec]] = &[
     super::stretch::COMMANDS,
     mgr::COMMANDS,
     mgr::schedule::COMMANDS,
+    mgr::snap_schedule::COMMANDS,
     mgr::task::COMMANDS,
     autoscale::COMMANDS,
     balancer::COMMANDS,

@@ -215,6 +215,8 @@ pub const KNOWN: &[Known] = &[
         "A pool has more PGs than its data needs. `ceph osd pool autoscale-status` shows the `pg_num` to set."),
     known("RBD_MIRROR_SCHEDULE_FAILED", Warn,
         "The last run of a schedule of mirror snapshots has failed, so the other site gets no newer data. `ceph health detail` has the error. Ceph has no such check."),
+    known("RBD_SNAPSHOT_SCHEDULE_LATE", Warn,
+        "A schedule has not taken or removed its snapshots for one interval, or for 15 minutes. `ceph health detail` has the reason. Ceph has no such check."),
     known("RECENT_CRASH", Warn,
         "A daemon has crashed recently. Read the report with `ceph crash info ID`, then run `ceph crash archive ID`."),
     known("RECOVERING_STRETCH_MODE", Warn,

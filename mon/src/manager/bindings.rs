@@ -1,19 +1,16 @@
-//! Keeps the [schedule](super::schedules) of an image with that image when it is renamed.
+//! Keeps the [schedule](super::schedules) of an image or a group with it when it is renamed.
 //!
-//! Commands name an image, and only the driver can look up its ID. It does so before `add` is
-//! answered, and again before each run. The directories that OSDs report show a rename sooner.
+//! Commands name an image, and only the driver can look up its ID. It does so before each run,
+//! and for mirroring before `add` is answered. The directories that OSDs report show a rename sooner.
 
-use super::schedules::{self, Level, Schedule, Task};
+use super::schedules::{self, CHANGES_PER_TURN, Level, Schedule, Task};
 use crate::config_service::ConfigService;
 use crate::pg_stats::images::Images;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-const TASK: Task = Task::MirrorSnapshot;
-/// The config-key of an image's ID is this followed by [`Level::id`] (docs/formats.md).
-const KEY_PREFIX: &str = "mgr/rbd_support/mirror_snapshot_image/";
-
 /// What the driver has found for a level.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Located {
     /// The ID of the image that has the level's name.
     pub id: Option<String>,
@@ -24,8 +21,9 @@ pub struct Located {
 }
 
 /// Soft state of the leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Bindings {
+    task: Task,
     asked: BTreeSet<Level>,
     located: Vec<(Level, Located)>,
     /// The version of the reported directories that the schedules follow.
@@ -33,22 +31,28 @@ pub struct Bindings {
 }
 
 /// The ID of the image to which a level's schedule belongs, if that is known.
-pub fn id_of(config: &ConfigService, level: &Level) -> Option<String> {
-    let stored = config.latest_key(&key(level))?;
+pub fn id_of(config: &ConfigService, task: Task, level: &Level) -> Option<String> {
+    let stored = config.latest_key(&key(task, level))?;
     Some(String::from_utf8_lossy(stored).into_owned())
 }
 
-pub(super) fn store(config: &mut ConfigService, level: &Level, id: Option<String>) {
-    if id != id_of(config, level) {
-        config.set_key(&key(level), id.map(String::into_bytes));
+pub(super) fn store(config: &mut ConfigService, task: Task, level: &Level, id: Option<String>) {
+    if id != id_of(config, task, level) {
+        config.set_key(&key(task, level), id.map(String::into_bytes));
     }
 }
 
-fn key(level: &Level) -> String {
-    format!("{KEY_PREFIX}{}", level.id())
+/// The config-key of the ID (docs/formats.md).
+fn key(task: Task, level: &Level) -> String {
+    let kind = if task == Task::Snapshot { "snapshot_image" } else { "mirror_snapshot_image" };
+    format!("mgr/rbd_support/{kind}/{}", level.id())
 }
 
 impl Bindings {
+    pub fn new(task: Task) -> Self {
+        Self { task, asked: BTreeSet::new(), located: Vec::new(), names_version: None }
+    }
+
     pub fn ask(&mut self, level: Level) {
         self.asked.extend(matches!(level, Level::Image(..)).then_some(level));
     }
@@ -62,31 +66,44 @@ impl Bindings {
         self.located.push((level, located));
     }
 
+    /// Whether it has stored all that the driver has found.
+    pub(super) fn is_idle(&self) -> bool {
+        self.located.is_empty()
+    }
+
     /// Runs at the leader while the log is idle.
     pub fn review(&mut self, config: &mut ConfigService, images: &Images) {
-        for (level, Located { id, is_absent, names }) in std::mem::take(&mut self.located) {
-            if !names.is_empty() {
-                let is_beside = |other: &Level| {
-                    (other.pool(), other.namespace()) == (level.pool(), level.namespace())
-                };
-                self.follow(config, |other| is_beside(other).then_some(&names));
+        let (task, count) = (self.task, self.located.len().min(CHANGES_PER_TURN));
+        for (level, located) in Vec::from_iter(self.located.drain(..count)) {
+            let Located { id, is_absent, names } = located;
+            if let (Some(pool), Some(namespace)) = (level.pool(), level.namespace())
+                && !names.is_empty()
+            {
+                let is_beside = |other: &Level| other.renamed("") == level.renamed("");
+                let place = format!("{}/", Level::Namespace(pool, namespace.into()).id());
+                self.follow(config, &place, |other| is_beside(other).then_some(&names));
             }
-            if id.is_some() && !schedules::latest(config, TASK, &level).is_empty() {
-                store(config, &level, id);
-            } else if is_absent && self.asked.contains(&level) && id_of(config, &level).is_none() {
-                schedules::store(config, TASK, &level, &Schedule::new());
+            if id.is_some() && !schedules::latest(config, task, &level).is_empty() {
+                store(config, task, &level, id);
+            } else if is_absent
+                && self.asked.contains(&level)
+                && id_of(config, task, &level).is_none()
+            {
+                schedules::store(config, task, &level, &Schedule::new());
             }
             self.asked.remove(&level);
         }
 
         let followed = self.names_version.replace(images.names_version);
-        if followed.is_none() {
-            let all = schedules::all(config, TASK).into_keys();
-            all.filter(|level| id_of(config, level).is_none()).for_each(|level| self.ask(level));
+        if followed.is_none() && task == Task::MirrorSnapshot {
+            let all = schedules::all(config, task).into_keys();
+            all.filter(|level| id_of(config, task, level).is_none())
+                .for_each(|level| self.ask(level));
         }
         if followed != self.names_version {
-            self.follow(config, |level| {
-                images.directory(&(level.pool()?, level.namespace()?.to_owned()))
+            self.follow(config, "", |level| {
+                let Level::Image(pool, namespace, _) = level else { return None };
+                images.directory(&(*pool, namespace.clone()))
             });
         }
     }
@@ -96,30 +113,29 @@ impl Bindings {
     fn follow<'a>(
         &self,
         config: &mut ConfigService,
+        id_prefix: &str,
         names_beside: impl Fn(&Level) -> Option<&'a BTreeMap<String, String>>,
     ) {
-        let mut moved = Vec::new();
-        for level in schedules::all(config, TASK).into_keys() {
-            let (Level::Image(pool, namespace, old), Some(id)) = (&level, id_of(config, &level))
-            else {
-                continue;
-            };
-            let new = names_beside(&level).and_then(|names| names.get(&id));
+        let (task, mut moved) = (self.task, Vec::new());
+        for level in schedules::with_id_prefix(config, task, id_prefix).into_keys() {
+            let (Some(old), Some(names)) = (level.name(), names_beside(&level)) else { continue };
+            let Some(id) = id_of(config, task, &level) else { continue };
+            let new = names.get(&id);
             let Some(new) = new.filter(|new| *new != old) else { continue };
 
-            let target = Level::Image(*pool, namespace.clone(), new.clone());
-            moved.push((target, id, schedules::latest(config, TASK, &level)));
-            store(config, &level, None);
+            let target = level.renamed(new);
+            moved.push((target, id, schedules::latest(config, task, &level)));
+            store(config, task, &level, None);
             // A pending `add` at this level is for the image that has taken the name.
             if !self.asked.contains(&level) {
-                schedules::store(config, TASK, &level, &Schedule::new());
+                schedules::store(config, task, &level, &Schedule::new());
             }
         }
 
         for (level, id, mut schedule) in moved {
-            schedule.extend(schedules::latest(config, TASK, &level));
-            schedules::store(config, TASK, &level, &schedule);
-            store(config, &level, Some(id));
+            schedule.extend(schedules::latest(config, task, &level));
+            schedules::store(config, task, &level, &schedule);
+            store(config, task, &level, Some(id));
         }
     }
 }

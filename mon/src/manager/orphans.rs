@@ -3,7 +3,7 @@
 //! Only the driver can see that a namespace or an image is gone. Meanwhile a client may create it again and add its schedule,
 //! so the driver announces each check, and an `add` voids the result.
 
-use super::schedules::{self, Level, Schedule, Task};
+use super::schedules::{self, CHANGES_PER_TURN, Level, Schedule, Task};
 use crate::config_service::ConfigService;
 use maps::OsdMap;
 use std::collections::BTreeSet;
@@ -40,12 +40,12 @@ impl Orphans {
             self.pools = pools;
             let lacks_pool =
                 |level: &Level| level.pool().is_some_and(|pool| map.pool(pool).is_none());
-            for task in [Task::TrashPurge, Task::MirrorSnapshot] {
+            for task in [Task::TrashPurge, Task::MirrorSnapshot, Task::Snapshot] {
                 let orphans = schedules::all(config, task).into_keys().filter(lacks_pool);
                 self.gone.extend(orphans.map(|level| (task, level)));
             }
         }
-        for (task, level) in std::mem::take(&mut self.gone) {
+        for (task, level) in std::iter::from_fn(|| self.gone.pop_first()).take(CHANGES_PER_TURN) {
             schedules::store(config, task, &level, &Schedule::new());
         }
     }

@@ -53,6 +53,7 @@ impl Additions {
     pub fn run(&mut self, cx: &mut Context) -> Finished {
         let s = &mut cx.services;
         s.bindings.review(&mut s.config, &s.stats.images);
+        s.rounds.bindings.review(&mut s.config, &s.stats.images);
 
         let is_over = |held: &mut Held| {
             cx.now.mono >= held.until || !s.bindings.asked().contains(&held.level)

@@ -11,6 +11,7 @@ use crate::health_log::HealthLog;
 use crate::health_mutes::Mutes;
 use crate::kv::KvMap;
 use crate::log_service::LogService;
+use crate::manager::{bindings::Bindings, schedules::Task};
 use crate::mon_service::MonService;
 use crate::nvmeof_service::NvmeofService;
 use crate::osd_service::{OsdService, OsdStoreError};
@@ -105,7 +106,8 @@ pub fn load_services(
         scrub_orders: Default::default(),
         rbd_tasks: Default::default(),
         orphans: Default::default(),
-        bindings: Default::default(),
+        bindings: Bindings::new(Task::MirrorSnapshot),
+        rounds: Default::default(),
         schedule_failures: Default::default(),
         listing: Default::default(),
         orders: Vec::new(),

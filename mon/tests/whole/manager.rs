@@ -1,5 +1,6 @@
 //! What the monitor does as the manager: it says everywhere that it is one, and keeps what it is told.
 
+mod rounds;
 mod schedules;
 mod tasks;
 

@@ -39,7 +39,11 @@ pub fn locate(monitor: &Handle<Monitor>, level: &Level) -> Result<String> {
     let prepare = move |monitor: &mut Monitor, _| {
         let s = monitor.services();
         let client = Client::new(s, &Task::MirrorSnapshot.entity());
-        (client, s.osd.map().pool_name(pool).map(str::to_owned), bindings::id_of(&s.config, &own))
+        (
+            client,
+            s.osd.map().pool_name(pool).map(str::to_owned),
+            bindings::id_of(&s.config, Task::MirrorSnapshot, &own),
+        )
     };
     let (client, pool, bound) = rbd::ask(monitor, prepare).context("the monitor has stopped")?;
 

@@ -8,6 +8,7 @@ use mon::Monitor;
 use mon::services::Services;
 use runtime::tokio_driver::Handle;
 use serde_json::Value;
+use std::io::Write;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use types::time::Now;
@@ -58,13 +59,15 @@ impl Client {
 
     /// Runs a command that has to succeed, and returns its output.
     pub fn run(&self, program: Program, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
-        let output = self.spawn(program, words, place)?.wait_with_output()?;
-        if !output.status.success() {
-            let errors = String::from_utf8_lossy(&output.stderr);
-            let text = format!("rbd {} {}: {}", words.join(" "), place.join(" "), errors.trim());
-            bail!(Failed { errno: output.status.code().map(|code| -code), text });
-        }
-        Ok(output.stdout)
+        output_of(self.spawn(program, words, place)?, words, place)
+    }
+
+    /// As [`Client::run`], for a command of `kermes rbd` that reads all of `input` before it prints.
+    pub fn feed(&self, words: &[&str], input: &[u8]) -> Result<Vec<u8>> {
+        let mut child = self.spawn_with(Program::Kermes, words, &[], Stdio::piped())?;
+        // A command that has not read it all has failed, and says why.
+        let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input));
+        output_of(child, words, &[])
     }
 
     pub fn query(&self, program: Program, words: &[&str], place: &[String]) -> Result<Value> {
@@ -85,6 +88,16 @@ impl Client {
 
     /// Starts a command, with pipes for its output and its errors.
     pub fn spawn(&self, program: Program, words: &[&str], place: &[String]) -> Result<Child> {
+        self.spawn_with(program, words, place, Stdio::null())
+    }
+
+    fn spawn_with(
+        &self,
+        program: Program,
+        words: &[&str],
+        place: &[String],
+        stdin: Stdio,
+    ) -> Result<Child> {
         let no_key = || format!("{} has no key; add a schedule or a task again", self.name);
         let key = self.key.as_ref().with_context(no_key)?;
         let (path, subcommand, what) = match program {
@@ -101,12 +114,22 @@ impl Client {
             .env_clear()
             .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
             .env("CEPH_ARGS", format!("--key={key}"))
-            .stdin(Stdio::null())
+            .stdin(stdin)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .with_context(|| format!("cannot run {what}"))
     }
+}
+
+fn output_of(child: Child, words: &[&str], place: &[String]) -> Result<Vec<u8>> {
+    let output = child.wait_with_output()?;
+    if !output.status.success() {
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let text = format!("rbd {} {}: {}", words.join(" "), place.join(" "), errors.trim());
+        bail!(Failed { errno: output.status.code().map(|code| -code), text });
+    }
+    Ok(output.stdout)
 }
 
 /// Runs a function on the monitor's thread. Returns `None` once the monitor has stopped.

@@ -39,6 +39,7 @@ pub fn spawn(
         let what = match task {
             Task::TrashPurge => "trash purge",
             Task::MirrorSnapshot => "mirror snapshot",
+            Task::Snapshot => unreachable!("`rounds` has its thread"),
         };
         let mut since = clock.now().wall;
         loop {
@@ -99,14 +100,16 @@ impl Work {
         for namespace in self.namespaces(due).map_err(|e| errors.push(e)).unwrap_or_default() {
             let place = rbd::place(&due.pool_name, &namespace);
             match self.task {
-                Task::TrashPurge if due.covers(&Level::Namespace(due.pool, namespace.clone())) => {
+                Task::TrashPurge
+                    if due.covers(&Level::Namespace(due.pool(), namespace.clone())) =>
+                {
                     errors.extend(self.purge(&place).err());
                 }
-                Task::TrashPurge => {}
+                Task::TrashPurge | Task::Snapshot => {}
                 Task::MirrorSnapshot => {
                     let images = self.images(&place).map_err(|e| errors.push(e));
                     for image in images.unwrap_or_default() {
-                        if due.covers(&Level::Image(due.pool, namespace.clone(), image.clone())) {
+                        if due.covers(&Level::Image(due.pool(), namespace.clone(), image.clone())) {
                             errors.extend(self.create_snapshot(&place, &image).err());
                         }
                     }
@@ -199,7 +202,7 @@ impl Work {
 
     fn program(&self) -> Program {
         match self.task {
-            Task::TrashPurge => Program::Kermes,
+            Task::TrashPurge | Task::Snapshot => Program::Kermes,
             Task::MirrorSnapshot => Program::Ceph,
         }
     }

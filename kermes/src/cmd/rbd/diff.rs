@@ -76,12 +76,23 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
         },
     };
     let diff = Diff { image: &image, from, whole_objects: args.whole_object };
-    let mut head = vec![Record::Size(image.size)];
+    export_to(s, diff, (args.from_snap, &name), &file, !args.no_checksum).await
+}
+
+/// Writes a diff to a new file, which names the snapshots `from` and that of `name` as its ends.
+pub async fn export_to(
+    s: &Session,
+    diff: Diff<'_, Cluster>,
+    (from, name): (Option<String>, &Name),
+    file: &str,
+    has_checksum: bool,
+) -> Result<()> {
+    let mut head = vec![Record::Size(diff.image.size)];
     head.extend(name.snapshot.clone().map(Record::To));
-    head.extend(args.from_snap.map(Record::From));
+    head.extend(from.map(Record::From));
     head.reverse();
     let progress = s.progress("exporting");
-    let proof = if args.no_checksum { Proof::None } else { Proof::Checksum };
+    let proof = if has_checksum { Proof::Checksum } else { Proof::None };
     let write = async |out: &mut dyn Write| -> Result<()> {
         let mut out = Writer::begin(out, proof)?;
         head.iter().try_for_each(|record| out.record(record))?;
@@ -103,14 +114,14 @@ pub async fn export(s: &Session, args: ExportDiffArgs) -> Result<()> {
         let stdout = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
         return write(&mut BufWriter::new(stdout)).await.with_context(|| name.to_string());
     }
-    let mut out = BufWriter::new(File::create_new(&file).with_context(|| file.clone())?);
+    let mut out = BufWriter::new(File::create_new(file).with_context(|| file.to_owned())?);
     let written = match write(&mut out).await {
         Ok(()) => out.get_ref().sync_all().map_err(Into::into),
         error => error,
     };
     if written.is_err() {
         // A part of the changes is of no use.
-        let _ = std::fs::remove_file(&file);
+        let _ = std::fs::remove_file(file);
     }
     written.with_context(|| format!("export-diff {name} {file}"))
 }

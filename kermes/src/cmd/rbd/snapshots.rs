@@ -1,6 +1,7 @@
 //! `kermes rbd snap`.
 
 use super::names::usage;
+use super::schedules::{self, ScheduleCommand};
 use super::{Session, print};
 use anyhow::{Context, Result};
 use clap::Subcommand;
@@ -46,6 +47,9 @@ pub enum SnapCommand {
     /// Limit the number of an image's snapshots
     #[command(subcommand)]
     Limit(LimitCommand),
+    /// Take and remove snapshots periodically, for an image, a namespace or a pool
+    #[command(subcommand)]
+    Schedule(ScheduleCommand),
 }
 
 #[derive(Debug, Subcommand)]
@@ -61,7 +65,11 @@ pub enum LimitCommand {
 }
 
 pub async fn run(s: &Session, command: SnapCommand) -> Result<()> {
+    if let SnapCommand::Schedule(command) = command {
+        return schedules::run(s, command, false).await;
+    }
     let (what, argument) = match &command {
+        SnapCommand::Schedule(_) => unreachable!("it was handled above"),
         SnapCommand::Ls { image, all } => return list(s, image.as_deref(), *all).await,
         SnapCommand::Purge { image } => return purge(s, image.as_deref()).await,
         SnapCommand::Rename { from, to } => return rename(s, from, to).await,

@@ -135,7 +135,13 @@ pub async fn export(s: &Session, args: ExportArgs) -> Result<()> {
     let name = s.place.parse(&args.source)?;
     let image = s.open(&name).await?;
     let file = args.file.unwrap_or_else(|| name.image.clone());
-    let mut source = Source::open(&image).await.with_context(|| name.to_string())?;
+    export_to(s, &image, &name, &file).await
+}
+
+/// Writes the state at which `image` is open to a new file.
+pub async fn export_to(s: &Session, image: &Opened, name: &Name, file: &str) -> Result<()> {
+    let file = file.to_owned();
+    let mut source = Source::open(image).await.with_context(|| name.to_string())?;
     let progress = s.progress("exporting");
     let mut done = 0;
     if file == "-" {

@@ -3,7 +3,7 @@
 
 use crate::commands::table::{Spec, cmd};
 use crate::commands::{Args, Cx, Failure, Outcome, Reply, answer_text, errno};
-use crate::manager::schedules::{self, Level, Schedule, Task};
+use crate::manager::schedules::{self, Entry, Level, Schedule, Task};
 use maps::OsdMap;
 use maps::json::pretty;
 use serde_json::{Map, Value, json};
@@ -32,7 +32,11 @@ const DAY_MINUTES: u32 = 24 * 60;
 const UNITS: [(char, u32); 3] = [('d', DAY_MINUTES), ('h', 60), ('m', 1)];
 
 fn task(args: &Args) -> Task {
-    if args.prefix().starts_with("rbd mirror") { Task::MirrorSnapshot } else { Task::TrashPurge }
+    match args.prefix().split(' ').nth(1) {
+        Some("trash") => Task::TrashPurge,
+        Some("mirror") => Task::MirrorSnapshot,
+        _ => Task::Snapshot,
+    }
 }
 
 /// Parses an empty level, `POOL/`, `POOL/NAMESPACE/` or, for snapshots, `POOL/[NAMESPACE/]IMAGE`.
@@ -84,7 +88,17 @@ fn start_time(text: &str) -> Option<u32> {
     Some(utc % DAY_MINUTES)
 }
 
-fn entry(args: &Args) -> Result<(u32, Option<u32>), Failure> {
+pub(super) fn interval_text(interval: u32) -> String {
+    let fits = |(_, minutes): &&(char, u32)| interval.is_multiple_of(*minutes);
+    let (unit, minutes) = UNITS.iter().find(fits).unwrap_or(&UNITS[2]);
+    format!("{}{unit}", interval / minutes)
+}
+
+pub(super) fn start_text(start: u32) -> String {
+    format!("{:02}:{:02}:00", start / 60, start % 60)
+}
+
+pub(super) fn entry(args: &Args) -> Result<Entry, Failure> {
     let text = args.need("interval")?;
     let interval =
         interval(&text).ok_or_else(|| Failure::invalid(format!("Invalid interval ({text})")))?;
@@ -93,18 +107,14 @@ fn entry(args: &Args) -> Result<(u32, Option<u32>), Failure> {
             || Failure::invalid(format!("Invalid start time {text}: expected HH:MM[+HH:MM]"));
         start_time(&text).ok_or_else(wrong)
     });
-    Ok((interval, start.transpose()?))
+    Ok(Entry { interval, start: start.transpose()?, ..Entry::default() })
 }
 
 fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let s = &mut *cx.services;
     let level = level(s.osd.view(), args)?;
     let mut schedule = schedules::latest(&s.config, task(args), &level);
-    let has_room =
-        |pool| s.config.tenant_keys.has_room(pool, level.namespace().unwrap_or_default());
-    if schedule.insert(entry(args)?) && !level.pool().is_none_or(has_room) {
-        return Err(super::no_room());
-    }
+    schedule.insert(entry(args)?);
     if schedule.len() > INTERVALS_MAX {
         return Err(Failure::new(
             errno::E2BIG,
@@ -112,25 +122,48 @@ fn add(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         ));
     }
 
+    store_added(cx, args, level, &schedule).map(|()| Reply::default())
+}
+
+/// Stores a schedule that has gained an interval, or had it already.
+pub(super) fn store_added(
+    cx: &mut Cx<'_>,
+    args: &Args,
+    level: Level,
+    schedule: &Schedule,
+) -> Result<(), Failure> {
+    let config = &cx.services.config;
+    let has_room = |pool| config.tenant_keys.has_room(pool, level.namespace().unwrap_or_default());
+    if schedule.len() > schedules::latest(config, task(args), &level).len()
+        && !level.pool().is_none_or(has_room)
+    {
+        return Err(super::no_room());
+    }
+
     super::create_rbd_key(cx, args, task(args).entity())?;
-    schedules::store(&mut cx.services.config, task(args), &level, &schedule);
+    schedules::store(&mut cx.services.config, task(args), &level, schedule);
     cx.services.orphans.on_added(task(args), level);
-    Ok(Reply::default())
+    Ok(())
 }
 
 fn remove(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let level = level(cx.services.osd.view(), args)?;
+    remove_at(cx, args, &level)
+}
+
+pub(super) fn remove_at(cx: &mut Cx<'_>, args: &Args, level: &Level) -> Outcome {
     let s = &mut *cx.services;
-    let level = level(s.osd.view(), args)?;
     let mut schedule = Schedule::new();
     if args.text("interval").is_some_and(|text| !text.is_empty()) {
-        schedule = schedules::latest(&s.config, task(args), &level);
-        schedule.remove(&entry(args)?);
+        schedule = schedules::latest(&s.config, task(args), level);
+        let removed = entry(args)?;
+        schedule.retain(|entry| !entry.has_times_of(&removed));
     }
-    schedules::store(&mut s.config, task(args), &level, &schedule);
+    schedules::store(&mut s.config, task(args), level, &schedule);
     Ok(Reply::default())
 }
 
-fn visible(
+pub(super) fn visible(
     cx: &Cx<'_>,
     asked: &Level,
     mut all: BTreeMap<Level, Schedule>,
@@ -139,9 +172,9 @@ fn visible(
     all.retain(|level, _| match level {
         Level::Cluster => true,
         Level::Pool(pool) => asked.pool() == Some(*pool) || sees(*pool, ""),
-        Level::Namespace(pool, namespace) | Level::Image(pool, namespace, _) => {
-            sees(*pool, namespace)
-        }
+        Level::Namespace(pool, namespace)
+        | Level::Image(pool, namespace, _)
+        | Level::Group(pool, namespace, _) => sees(*pool, namespace),
     });
     all
 }
@@ -152,12 +185,7 @@ fn list(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let asked = level(map, args)?;
     let all = visible(cx, &asked, schedules::all(&cx.services.config, task(args)));
     let inherited = all.keys().rfind(|level| level.contains(&asked));
-    let entry = |(interval, start): &(u32, Option<u32>)| {
-        let (unit, minutes) =
-            UNITS.iter().find(|(_, minutes)| interval % minutes == 0).unwrap_or(&UNITS[2]);
-        let start = start.map(|start| format!("{:02}:{:02}:00", start / 60, start % 60));
-        json!({"interval": format!("{}{unit}", interval / minutes), "start_time": start})
-    };
+    let entry = |Entry { interval, start, .. }: &Entry| json!({"interval": interval_text(*interval), "start_time": start.map(start_text)});
     let mut out = Map::new();
     for (level, schedule) in &all {
         let name = level.spec(map);
@@ -184,7 +212,7 @@ fn status(cx: &mut Cx<'_>, args: &Args) -> Outcome {
                 "pool_name": map.pool_name(pool), "schedule_time": time,
             }),
             // A monitor does not know the images of a pool, so one line stands for all of them.
-            Task::MirrorSnapshot => json!({"image": level.spec(map), "schedule_time": time}),
+            _ => json!({"image": level.spec(map), "schedule_time": time}),
         })
     };
     let scheduled: Vec<Value> = effective.iter().filter_map(next).collect();

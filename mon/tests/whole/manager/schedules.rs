@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use mon::manager::bindings::{self, Located};
-use mon::manager::schedules::{Level, Task, all, due};
+use mon::manager::schedules::{Entry, Level, Task, all, due};
 use serde_json::json;
 use std::time::Duration;
 use types::{PoolId, UTime};
@@ -113,9 +113,10 @@ fn a_schedule_follows_its_image_and_a_failed_run_raises_a_check() {
     w.monitor.as_mut().unwrap().bindings().on_located(level("a"), located);
     w.after(Duration::from_secs(1));
     let config = &w.monitor().services().config;
-    let schedules = [(level("a"), [(2, None)].into()), (level("b"), [(1, None)].into())];
+    let every = |interval| [Entry { interval, ..Entry::default() }].into();
+    let schedules = [(level("a"), every(2)), (level("b"), every(1))];
     assert_eq!(all(config, Task::MirrorSnapshot), schedules.into());
-    assert_eq!(bindings::id_of(config, &level("b")).as_deref(), Some("1"));
+    assert_eq!(bindings::id_of(config, Task::MirrorSnapshot, &level("b")).as_deref(), Some("1"));
 
     for error in [Some("it is full".to_owned()), None] {
         w.monitor.as_mut().unwrap().schedule_failures().on_run(level("b"), error.clone());
