@@ -148,10 +148,9 @@ impl Args {
             && (!self.drives || plan.drives.is_some())
             && (!self.rot || plan.faults.contains(&Fault::Rot))
             && (!self.backups
-                || plan
-                    .programs
-                    .iter()
-                    .any(|it| matches!(it, Program::Backups | Program::Mirroring)))
+                || plan.programs.iter().any(|it| {
+                    matches!(it, Program::Backups | Program::Mirroring | Program::Schedules)
+                }))
     }
 }
 

@@ -64,3 +64,19 @@ fn backups_restore_exactly() {
     let failures: Vec<String> = seeds.flat_map(run).collect();
     assert!(failures.is_empty(), "{failures:#?}");
 }
+
+/// `SCHEDULE_SEEDS=N` runs N worlds. A killed client's locks last 30 s, so they are long and calm.
+#[test]
+fn a_schedule_survives_the_death_of_its_client() {
+    for seed in 0..std::env::var("SCHEDULE_SEEDS").map_or(1, |text| text.parse().unwrap()) {
+        let outcome =
+            sim::scenario::run_plan(seed, LogLevel::Error, Duration::from_mins(3), |plan| {
+                focus(plan);
+                plan.programs = vec![Program::Schedules];
+                plan.faults.clear();
+                plan.weather = Weather::calm();
+                plan.splits = false;
+            });
+        assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
+    }
+}

@@ -19,6 +19,7 @@ pub enum Program {
     ImageOperations,
     Backups,
     Mirroring,
+    Schedules,
 }
 
 impl Program {
@@ -57,12 +58,12 @@ impl Program {
         drawn.into_iter().filter(|(_, is_drawn)| *is_drawn).map(|(program, _)| program).collect()
     }
 
-    /// Returns the programs that share an image with librbd.
+    /// Returns the programs that take snapshots of images with the exclusive lock.
     pub(super) fn draw_backups(seed: u64, plan: &Plan) -> Vec<Self> {
         let mut chance = Chance::new(seed ^ 0x0062_6163_6b75_7073);
         // Under a new global ID, a client would blocklist itself for the lock that an interrupted write has left.
         let suits = suits_images(plan) && !plan.habits.full && plan.short_ticket_ttl().is_none();
-        [Self::Backups, Self::Mirroring]
+        [Self::Backups, Self::Mirroring, Self::Schedules]
             .into_iter()
             .filter(|_| chance.once_in(2) && suits)
             .collect()

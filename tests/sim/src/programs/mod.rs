@@ -28,6 +28,7 @@ mod listings;
 mod mirroring;
 mod notifications;
 mod pool_moves;
+mod schedules;
 mod snapshots;
 mod versions;
 
@@ -66,6 +67,7 @@ pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, until: Instant, history:
             Program::ImageOperations => launcher.spawn("image operations", image_operations::run),
             Program::Backups => launcher.spawn("backups", backups::run),
             Program::Mirroring => launcher.spawn("mirroring", mirroring::run),
+            Program::Schedules => launcher.spawn("schedules", schedules::run),
         }
     }
 }
