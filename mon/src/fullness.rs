@@ -8,6 +8,7 @@ use crate::{placement, text};
 use maps::fullness::{FullRatios, free_at};
 use maps::{OsdMap, PgPool, osd_state, pool_flags};
 use messenger::messages::ObjectStatSum;
+use messenger::messages::namespace_usage::Used;
 use std::collections::BTreeMap;
 use types::{OsdId, PoolId};
 
@@ -132,7 +133,7 @@ pub fn set_full_states(s: &mut Services) -> Vec<(u16, String)> {
         let has_quota = pool.quota_max_bytes > 0 || pool.quota_max_objects > 0;
         let had_reached = pool.has_flag(pool_flags::FULL_QUOTA);
         let sum = has_quota.then(|| s.stats.sum(&map, Some(*id)).counts);
-        let reached = sum.and_then(|sum| reached_quota(pool, &sum));
+        let reached = sum.and_then(|sum| Quota::of(pool).reached_by(used_of(&sum)));
         // A monitor that has just become the leader knows too little to lift a quota.
         if reached.is_none() && has_quota && had_reached && !s.stats.has_sums() {
             continue;
@@ -187,14 +188,37 @@ pub fn stored_bytes(sum: &ObjectStatSum) -> u64 {
     sum.num_bytes.max(0) as u64 + sum.num_omap_bytes.max(0) as u64
 }
 
-/// Returns the quota that the pool has reached, for example `max_objects: 10`.
-fn reached_quota(pool: &PgPool, has: &ObjectStatSum) -> Option<String> {
-    let over = |limit: u64, used: u64| limit > 0 && used >= limit;
-    if over(pool.quota_max_bytes, stored_bytes(has)) {
-        return Some(format!("max_bytes: {}", text::bytes(pool.quota_max_bytes)));
+/// What counts against a pool's quota.
+pub fn used_of(sum: &ObjectStatSum) -> Used {
+    Used { bytes: stored_bytes(sum), objects: sum.num_objects.max(0) as u64 }
+}
+
+/// The limits of a pool or a namespace. 0 means none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Quota {
+    pub max_bytes: u64,
+    pub max_objects: u64,
+}
+
+impl Quota {
+    pub fn of(pool: &PgPool) -> Self {
+        Self { max_bytes: pool.quota_max_bytes, max_objects: pool.quota_max_objects }
     }
-    let objects = pool.quota_max_objects;
-    over(objects, has.num_objects.max(0) as u64).then(|| format!("max_objects: {objects}"))
+
+    /// Returns the limit that is reached, for example `max_objects: 10`.
+    pub fn reached_by(self, used: Used) -> Option<String> {
+        let over = |limit: u64, used: u64| limit > 0 && used >= limit;
+        if over(self.max_bytes, used.bytes) {
+            return Some(format!("max_bytes: {}", text::bytes(self.max_bytes)));
+        }
+        over(self.max_objects, used.objects).then(|| format!("max_objects: {}", self.max_objects))
+    }
+
+    /// Whether a limit of `old` is raised or removed.
+    pub fn allows_more_than(self, old: Self) -> bool {
+        let is_raised = |new: u64, old: u64| old > 0 && (new == 0 || new > old);
+        is_raised(self.max_bytes, old.max_bytes) || is_raised(self.max_objects, old.max_objects)
+    }
 }
 
 /// MAX AVAIL: bytes that clients can still store in a pool before one of its OSDs is full.

@@ -36,6 +36,7 @@ pub fn checks(s: &Services) -> Vec<Check> {
     metadata::check(s, &mut out);
     crate::sick::health::checks(&s.sick, map, &mut out);
     crate::fullness::checks(map, &mut out);
+    crate::namespace_quotas::check(s, map, &mut out);
     pgs(s, map, &mut out);
     lost_pgs(s, map, &mut out);
     let patience = s.config.scrub_patience();

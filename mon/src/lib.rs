@@ -39,6 +39,7 @@ mod migrate;
 pub mod mkfs;
 pub mod mon_service;
 pub mod monitor;
+pub mod namespace_quotas;
 pub mod nvmeof_service;
 pub mod osd_service;
 mod pg_count;

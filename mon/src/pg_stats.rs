@@ -6,6 +6,7 @@ pub mod history;
 pub mod images;
 pub mod index;
 pub mod kept;
+pub mod namespaces;
 pub mod progress;
 pub mod rates;
 pub mod shares;
@@ -119,6 +120,7 @@ pub struct PgStats {
     sums: BTreeMap<PoolId, PoolSum>,
     /// How many of each [`BLOCK`] are in `pgs`.
     reported: BTreeMap<(PoolId, u32), u32>,
+    pub namespaces: namespaces::NamespaceSums,
     pub index: index::Index,
     pub shares: shares::Shares,
     /// Objects to copy, of PGs that do it.
@@ -202,6 +204,7 @@ impl PgStats {
 
     /// Returns what clients have done since the last report.
     fn on_pg(&mut self, osd: OsdId, mut stat: PgStat) -> ClientIo {
+        self.namespaces.on_report(stat.pgid, std::mem::take(&mut stat.namespaces));
         let counter = ClientIo::of(&stat.sum);
         let gained = match self.counters.insert(stat.pgid, (osd, counter)) {
             Some((by, before)) if by == osd => counter.since(before),
@@ -312,6 +315,7 @@ impl PgStats {
 
     /// Forgets PGs and OSDs that the map does not have.
     pub fn on_map(&mut self, map: &OsdMap) {
+        self.namespaces.on_map(map);
         let extent = Extent::of(map);
         // Most maps have what the last one had, and there may be a million PGs.
         if self.of_map.as_ref() == Some(&extent) {
@@ -591,6 +595,7 @@ pub(crate) mod tests {
             stored_bytes: 0,
             blocked_by: Vec::new(),
             uncounted: false,
+            namespaces: Default::default(),
             scrubbed: Default::default(),
             purged: Default::default(),
         }

@@ -48,6 +48,7 @@ pub struct Services {
     pub log: LogService,
     pub health_log: HealthLog,
     pub mutes: Mutes,
+    pub namespace_quotas: crate::namespace_quotas::NamespaceQuotas,
     pub crashes: Crashes,
     pub sick: SickOsds,
     pub clock: ClockJumps,
@@ -94,6 +95,7 @@ impl Services {
             || self.log.has_staged()
             || self.health_log.has_staged()
             || self.mutes.has_staged()
+            || self.namespace_quotas.has_staged()
             || self.crashes.has_staged()
             || self.sick.has_staged()
             || self.stats.has_staged()
@@ -130,6 +132,7 @@ impl Services {
         self.log.stage(&mut changes);
         self.health_log.stage(&mut changes);
         self.mutes.stage(&mut changes);
+        self.namespace_quotas.stage(&mut changes);
         self.crashes.stage(&mut changes);
         self.sick.stage(&mut changes);
         self.stats.stage(&mut changes);
@@ -201,6 +204,7 @@ impl Services {
             self.config.apply(key, value);
             self.log.apply(key, value);
             self.mutes.apply(key, value);
+            self.namespace_quotas.apply(key, value);
             self.crashes.apply(key, value);
             self.sick.apply(key, value);
             self.autoscaler.apply(key, value);

@@ -12,16 +12,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::PoolId;
 
-/// The health checks whose details name images.
-const NAMING_CHECKS: [&str; 4] = [
+/// The health checks whose details name images or namespaces.
+const NAMING_CHECKS: [&str; 5] = [
     "NVMEOF_IMAGE_UNUSABLE",
     "OSD_LATENCY_TARGET_MISSED",
+    "POOL_NAMESPACE_FULL",
     "RBD_MIRROR_SCHEDULE_FAILED",
     "RBD_SNAPSHOT_SCHEDULE_LATE",
 ];
 /// The beginnings of the commands whose arguments may name an image, a subvolume or an object.
-const NAMING_COMMANDS: [&str; 8] =
-    ["config-key", "fs clone", "fs quiesce", "fs subvolume", "nvmeof", "osd map", "osd qos", "rbd"];
+const NAMING_COMMANDS: [&str; 9] = [
+    "config-key",
+    "fs clone",
+    "fs quiesce",
+    "fs subvolume",
+    "nvmeof",
+    "osd map",
+    "osd pool namespace",
+    "osd qos",
+    "rbd",
+];
 
 /// The default sees no names.
 #[derive(Default)]

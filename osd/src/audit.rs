@@ -2,6 +2,7 @@
 //!
 //! Both are missing in a store of an earlier release, and after a split or a merge. An *audit* then reads the PG's objects
 //! once, in the background. It also follows each scrub, and corrects what it finds wrong.
+//! The first quota of a namespace in a pool needs one too.
 
 use crate::context::task::{Answer, Io, Pending};
 use crate::context::{OBJECT_BYTES, PgContext};
@@ -33,7 +34,11 @@ enum Progress {
 /// Starts an audit of the PG if it needs one.
 pub fn start_if_needed(cx: &mut PgContext<'_>) {
     let inventory = &cx.pg.inventory;
-    let needs_count = || cx.pg.is_primary() && cx.pg.known_usage().is_none();
+    let lacks_namespaces = || inventory.namespaces.as_ref().is_some_and(|all| !all.is_counted());
+    let needs_count = || {
+        cx.pg.is_primary() && cx.pg.known_usage().is_none()
+            || cx.pg.is_active() && lacks_namespaces()
+    };
     let is_needed = inventory.is_audit_due || !inventory.is_indexed || needs_count();
     if is_needed && !cx.pg.chores().is_auditing && is_auditable(cx) {
         cx.pg.chores_mut().is_auditing = true;
@@ -81,7 +86,11 @@ fn step(cx: &mut PgContext<'_>, has_failed: bool) -> Result<Progress, Miss> {
     let (pg, pg_num) = (cx.pg.id(), cx.pg.mapping().pg_num);
     let inventory = &mut cx.pg.inventory;
     inventory.is_audit_due &= inventory.tally.is_some();
-    let tally = inventory.tally.get_or_insert_with(|| Box::new(Tally::new(pg, pg_num)));
+    let tally = inventory.tally.get_or_insert_with(|| {
+        let mut tally = Box::new(Tally::new(pg, pg_num));
+        tally.namespaces = inventory.namespaces.as_ref().map(|all| all.empty_table());
+        tally
+    });
     let has_ended = tally.step(cx.store)?;
     let missing = std::mem::take(&mut tally.missing);
     if let Some(change) = cx.index(missing.into_iter()) {
@@ -122,12 +131,12 @@ fn finish(cx: &mut PgContext<'_>, mut tally: Tally, has_failed: bool) -> Progres
         drop(cx.tasks.submit(cx, vec![change].into()));
     }
     if cx.pg.is_primary() {
-        publish_usage(cx, &tally);
+        publish_usage(cx, tally);
     }
     if has_failed { Progress::NoSpace } else { Progress::Ended }
 }
 
-fn publish_usage(cx: &mut PgContext<'_>, tally: &Tally) {
+fn publish_usage(cx: &mut PgContext<'_>, tally: Tally) {
     let (pg, objects) = (cx.pg.id(), tally.usage.objects);
     // The bytes of objects that an earlier release wrote are estimates, which differ between copies.
     if let Some(carried) = cx.pg.inventory.exact().filter(|carried| carried.objects != objects) {
@@ -137,13 +146,19 @@ fn publish_usage(cx: &mut PgContext<'_>, tally: &Tally) {
         ));
     }
     cx.pg.inventory.start_from(Some(tally.usage));
+    let has_new_table = (tally.namespaces.as_ref())
+        .is_some_and(|table| cx.pg.logged_namespaces().is_none_or(|(old, _)| old != *table));
+    if let Some(namespaces) = &mut cx.pg.inventory.namespaces {
+        namespaces.start_from(tally.namespaces, None);
+    }
     cx.report_soon();
     // A PG that one step counts can wait for its next write to record the usage.
     let is_worth_logging = match cx.pg.logged_usage() {
         Some(logged) => logged != tally.usage,
         None => objects >= STEP_LOOKUPS.get() as u64,
     };
-    if is_worth_logging && cx.pg.is_active() && cx.pg.mapping().shortfall() == 0 {
+    if (is_worth_logging || has_new_table) && cx.pg.is_active() && cx.pg.mapping().shortfall() == 0
+    {
         let versions = (EVersion::default(), cx.pg.next_version());
         cx.submit(NewWrite::internal(EntryKind::Failed, HObject::min(), versions, Vec::new()));
     }

@@ -22,6 +22,7 @@ pub mod pool;
 mod pool_codec;
 mod pool_dump;
 pub mod pool_options;
+pub mod quotas;
 pub mod release;
 pub mod replication;
 pub mod served;

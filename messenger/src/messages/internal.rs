@@ -7,6 +7,7 @@
 
 use super::TypedMessage;
 use super::image_stats::ImageStats;
+use super::namespace_usage::{self, NamespaceRows};
 use super::op_totals::{OpTotals, OpsDone};
 use super::pool::ObjectStatSum;
 use crate::message::{Data, Message, priority};
@@ -510,6 +511,7 @@ pub struct PgStat {
     pub stored_bytes: u64,
     /// The primary has yet to count objects and bytes: what was known of them holds.
     pub uncounted: bool,
+    pub namespaces: NamespaceRows,
     pub scrubbed: ScrubTimes,
     /// Snapshots in the map's queue of removed ones whose objects are gone from every member.
     pub purged: SnapSet,
@@ -628,6 +630,7 @@ fn pg_stat_from_table(t: schema::PgStat) -> PgStat {
         },
         stored_bytes: t.stored_bytes,
         uncounted: t.uncounted,
+        namespaces: NamespaceRows::default(),
         scrubbed: ScrubTimes {
             light: (
                 version(t.scrubbed_epoch, t.scrubbed_version),
@@ -669,8 +672,13 @@ impl TypedMessage for OsdStats {
         };
         build(&table, out);
     }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
+    fn take_data(&mut self) -> Data {
+        namespace_usage::encode(&self.pgs)
+    }
+    fn decode_front(r: &mut Reader<'_>, _: &Message, data: Data) -> Result<Self> {
         let t: schema::OsdStats = flat::<schema::OsdStatsRef<'_>, _>(r.rest(), "OSD stats")?;
+        let mut pgs = Vec::from_iter(t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table));
+        namespace_usage::decode(data, &mut pgs)?;
         Ok(Self {
             osd: OsdId(t.osd),
             epoch: Epoch(t.epoch),
@@ -679,7 +687,7 @@ impl TypedMessage for OsdStats {
             space: Space { total: t.total_bytes, used: t.used_bytes, available: t.available_bytes },
             commit_latency_us: t.commit_latency_us,
             apply_latency_us: t.apply_latency_us,
-            pgs: t.pgs.unwrap_or_default().into_iter().map(pg_stat_from_table).collect(),
+            pgs,
             fallbacks: types::node::Fallbacks(t.rdma_fallbacks),
             lost_metadata: t.lost_metadata,
             uncopied_bytes: t.uncopied_bytes,

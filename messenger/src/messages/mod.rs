@@ -13,6 +13,7 @@ pub mod image_stats;
 pub mod internal;
 pub mod mds;
 pub mod mon;
+pub mod namespace_usage;
 pub mod op;
 pub mod op_totals;
 pub mod osd_map;

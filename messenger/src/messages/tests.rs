@@ -443,6 +443,13 @@ fn our_own_messages_round_trip() {
         stored_bytes: 4096,
         blocked_by: Vec::new(),
         uncounted: true,
+        namespaces: namespace_usage::NamespaceRows {
+            bits: 3,
+            rows: vec![(
+                maps::quotas::NamespaceId(9),
+                namespace_usage::Used { bytes: 2, objects: 1 },
+            )],
+        },
         scrubbed: internal::ScrubTimes {
             light: (EVersion { epoch: 1, version: 2 }, UTime { sec: 3, nsec: 7 }),
             deep: (EVersion { epoch: 4, version: 5 }, UTime { sec: 6, nsec: 8 }),

@@ -29,6 +29,7 @@ mod logs;
 pub(crate) mod mgr;
 pub(crate) mod mon;
 mod mute;
+mod namespace_quotas;
 pub(crate) mod nvmeof;
 pub(crate) mod of_manager;
 mod osd;

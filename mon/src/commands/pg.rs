@@ -135,6 +135,7 @@ fn unknown(pgid: PgId) -> PgStat {
         stored_bytes: 0,
         blocked_by: Vec::new(),
         uncounted: false,
+        namespaces: Default::default(),
         scrubbed: Default::default(),
         purged: Default::default(),
     }

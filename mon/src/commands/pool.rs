@@ -7,11 +7,13 @@ use super::stretch::check_pool;
 use super::table::{Spec, cmd};
 use super::{Args, Cx, Failure, Outcome, Reply, answer, errno};
 use crate::config_service::ConfigService;
+use crate::fullness::{Quota, used_of};
 use crate::pg_count::check_pg_count;
 use crate::services::Services;
 use crate::stretch;
 use maps::{PgPool, pool_flags};
 use messenger::messages::PoolOp;
+use messenger::messages::namespace_usage::Used;
 use messenger::messages::pool::pool_op as code;
 use serde_json::{Value, json};
 use types::PoolId;
@@ -403,9 +405,8 @@ fn stats(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     answer(args, json, plain)
 }
 
-fn set_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
-    let name = args.need("pool")?;
-    let id = find(cx, &name)?;
+/// Sets the limit that a command names. Returns it as `max_objects = 10`.
+pub(super) fn edit_quota(args: &Args, quota: &mut Quota) -> Result<String, Failure> {
     let (field, text) = (args.need("field")?, args.need("val")?);
     // A size has binary units, and a number of objects decimal ones.
     let kind = if field == "max_objects" { Kind::Uint } else { Kind::Size };
@@ -413,19 +414,42 @@ fn set_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         kind.normal(&text).ok().and_then(|normal| normal.parse::<u64>().ok()).ok_or_else(|| {
             Failure::invalid(format!("error parsing value '{text}': not a number"))
         })?;
-    let next = cx.services.osd.next_epoch();
-    let pool = cx.services.osd.edit().pools.get_mut(&id).expect("found above");
     match field.as_str() {
-        "max_objects" => pool.quota_max_objects = value,
-        "max_bytes" => pool.quota_max_bytes = value,
+        "max_objects" => quota.max_objects = value,
+        "max_bytes" => quota.max_bytes = value,
         _ => {
             return Err(Failure::invalid(format!(
                 "unrecognized option '{field}', should be 'max_bytes' or 'max_objects'"
             )));
         }
     }
+    Ok(format!("{field} = {value}"))
+}
+
+fn set_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
+    let name = args.need("pool")?;
+    let id = find(cx, &name)?;
+    let mut quota = Quota::of(&cx.services.osd.view().pools[&id]);
+    let setting = edit_quota(args, &mut quota)?;
+    let next = cx.services.osd.next_epoch();
+    let pool = cx.services.osd.edit().pools.get_mut(&id).expect("found above");
+    (pool.quota_max_bytes, pool.quota_max_objects) = (quota.max_bytes, quota.max_objects);
     pool.last_change = next;
-    Ok(Reply::status(format!("set-quota {field} = {value} for pool {name}")))
+    Ok(Reply::status(format!("set-quota {setting} for pool {name}")))
+}
+
+/// The limits and the usage, as `get-quota` prints them.
+pub(super) fn quota_lines(quota: Quota, Used { bytes, objects }: Used) -> String {
+    use crate::text;
+    let max_objects = match quota.max_objects {
+        0 => "N/A".to_owned(),
+        n => format!("{} objects  (current num objects: {objects} objects)", text::count(n)),
+    };
+    let max_bytes = match quota.max_bytes {
+        0 => "N/A".to_owned(),
+        n => format!("{}  (current num bytes: {bytes} bytes)", text::bytes(n)),
+    };
+    format!("  max objects: {max_objects}\n  max bytes  : {max_bytes}")
 }
 
 fn get_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
@@ -433,29 +457,15 @@ fn get_quota(cx: &mut Cx<'_>, args: &Args) -> Outcome {
     let id = find(cx, &name)?;
     let map = cx.services.osd.map().clone();
     let Some(pool) = map.pool(id) else { return Err(Failure::new(errno::EAGAIN, "pool is new")) };
-    let sum = cx.services.stats.sum(&map, Some(id)).counts;
-    let (objects, bytes) = (sum.num_objects.max(0) as u64, crate::fullness::stored_bytes(&sum));
+    let used = used_of(&cx.services.stats.sum(&map, Some(id)).counts);
     let json = || {
         json!({
             "pool_name": name, "pool_id": id.0, "quota_max_objects": pool.quota_max_objects,
-            "current_num_objects": objects, "quota_max_bytes": pool.quota_max_bytes,
-            "current_num_bytes": bytes,
+            "current_num_objects": used.objects, "quota_max_bytes": pool.quota_max_bytes,
+            "current_num_bytes": used.bytes,
         })
     };
-    let plain = || {
-        use crate::text;
-        let max_objects = match pool.quota_max_objects {
-            0 => "N/A".to_owned(),
-            n => format!("{} objects  (current num objects: {objects} objects)", text::count(n)),
-        };
-        let max_bytes = match pool.quota_max_bytes {
-            0 => "N/A".to_owned(),
-            n => format!("{}  (current num bytes: {bytes} bytes)", text::bytes(n)),
-        };
-        format!(
-            "quotas for pool '{name}':\n  max objects: {max_objects}\n  max bytes  : {max_bytes}"
-        )
-    };
+    let plain = || format!("quotas for pool '{name}':\n{}", quota_lines(Quota::of(pool), used));
     answer(args, json, plain)
 }
 

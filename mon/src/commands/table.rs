@@ -121,6 +121,7 @@ const TABLES: &[&[Spec]] = &[
     super::qos::COMMANDS,
     reweight::COMMANDS,
     pool::COMMANDS,
+    super::namespace_quotas::COMMANDS,
     pool_vars::COMMANDS,
     pool_app::COMMANDS,
     pool_erasure::COMMANDS,

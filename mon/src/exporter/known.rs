@@ -197,6 +197,8 @@ pub const KNOWN: &[Known] = &[
         "A pool has reached its quota, or one of its OSDs is full. Raise the quota with `ceph osd pool set-quota`, delete data or add OSDs."),
     known("POOL_HAS_TARGET_SIZE_BYTES_AND_RATIO", Warn,
         "A pool has both size hints, and the autoscaler uses only the ratio. Set one of them to 0."),
+    known("POOL_NAMESPACE_FULL", Warn,
+        "A namespace has reached its quota, and its writes wait. Raise the quota with `ceph osd pool namespace set-quota`, or delete data."),
     known("POOL_NEARFULL", Warn,
         "An OSD of this pool is above the nearfull ratio. Add OSDs or delete data before writes stop."),
     known("POOL_NOT_STRETCHED", Warn,

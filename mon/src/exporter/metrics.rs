@@ -67,6 +67,7 @@ impl Reading for Scrape {
             }
             Step::Services => {
                 super::tenants::metrics(s, out);
+                super::quotas::metrics(s, out);
                 super::files::metrics(&s.fs, out);
                 super::nvmeof::metrics(&s.nvmeof, out);
                 super::sick::metrics(&s.sick, out);

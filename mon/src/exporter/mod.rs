@@ -5,6 +5,7 @@ mod files;
 pub mod known;
 mod metrics;
 mod nvmeof;
+mod quotas;
 mod sick;
 mod snapshot;
 mod tenants;

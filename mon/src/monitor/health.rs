@@ -31,6 +31,7 @@ impl HealthReporter {
         for (level, text) in crate::health::set_full_states(&mut cx.services) {
             cx.note(level, text);
         }
+        crate::namespace_quotas::review(&mut cx.services);
         let (now, s) = (cx.now, &mut cx.services);
         let age = now.mono.since(self.started_at);
         let is_informed = age >= DELAY_MAX || age >= DELAY_MIN && s.stats.is_complete(s.osd.map());

@@ -13,6 +13,8 @@ use types::{Instant, PgId};
 
 /// The time that is budgeted for each PG, about ten times what the leader needs.
 const PER_PG: Duration = Duration::from_micros(25);
+/// The same for each namespace with a quota in a PG.
+const PER_ROW: Duration = Duration::from_nanos(250);
 /// The same for the rest of a report.
 const PER_REPORT: Duration = Duration::from_micros(100);
 
@@ -98,7 +100,8 @@ impl Reports {
                 Some(unsent) => unsent.iter().map(|pg| report.pgs[pg].clone()).collect(),
                 None => report.pgs.values().cloned().collect(),
             };
-            self.due.pay(now, PER_REPORT + PER_PG * pgs.len() as u32);
+            let rows: usize = pgs.iter().map(|pg| pg.namespaces.rows.len()).sum();
+            self.due.pay(now, PER_REPORT + PER_PG * pgs.len() as u32 + PER_ROW * rows as u32);
             let images = report.images.pop();
             if !report.images.is_empty() {
                 self.due.add(conn);

@@ -94,6 +94,7 @@ pub fn load_services(
         log: LogService::load(store),
         health_log: HealthLog::load(store),
         mutes: Mutes::load(store),
+        namespace_quotas: crate::namespace_quotas::NamespaceQuotas::load(store),
         crashes: Crashes::load(store),
         sick: crate::sick::SickOsds::load(store),
         stats: PgStats::load(store),
@@ -112,6 +113,7 @@ pub fn load_services(
         listing: Default::default(),
         orders: Vec::new(),
     };
+    services.stats.namespaces.on_map(services.osd.map());
     services.obey_configuration();
     Ok(services)
 }

@@ -65,6 +65,7 @@ impl Cluster {
             stored_bytes: 0,
             blocked_by: Vec::new(),
             uncounted: false,
+            namespaces: Default::default(),
             scrubbed: Default::default(),
             purged: Default::default(),
         };

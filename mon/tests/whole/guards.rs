@@ -94,6 +94,7 @@ pub fn report(w: &mut World, peers: &[usize], adjust: impl FnOnce(&mut PgStat)) 
         stored_bytes: 0,
         blocked_by: Vec::new(),
         uncounted: false,
+        namespaces: Default::default(),
         scrubbed: Default::default(),
         purged: Default::default(),
     };

@@ -149,7 +149,7 @@ fn hierarchy(osds: u32) -> crush::CrushMap {
     crush::CrushMap::from_text(&text.join("\n")).unwrap()
 }
 
-fn clean(pgid: PgId, osds: &[i32], epoch: Epoch) -> PgStat {
+pub fn clean(pgid: PgId, osds: &[i32], epoch: Epoch) -> PgStat {
     let osds: Vec<OsdId> = osds.iter().map(|osd| OsdId(*osd as u32)).collect();
     PgStat {
         pgid,
@@ -169,6 +169,7 @@ fn clean(pgid: PgId, osds: &[i32], epoch: Epoch) -> PgStat {
         stored_bytes: 0,
         blocked_by: Vec::new(),
         uncounted: false,
+        namespaces: Default::default(),
         scrubbed: Default::default(),
         purged: Default::default(),
     }

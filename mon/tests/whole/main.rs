@@ -16,6 +16,7 @@ mod keys;
 mod large_maps;
 mod manager;
 mod names;
+mod namespace_quotas;
 mod nvmeof;
 mod pg_num;
 mod qos;

@@ -81,6 +81,7 @@ pub fn report_state(
         stored_bytes: 0,
         blocked_by: Vec::new(),
         uncounted: false,
+        namespaces: Default::default(),
         scrubbed: Default::default(),
         purged: SnapSet::from_iter(trimmed.iter().copied()),
     };

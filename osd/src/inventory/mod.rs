@@ -4,10 +4,15 @@
 
 pub mod check;
 pub mod clone_index;
+pub mod namespaces;
 pub mod tally;
 
 use crate::ops::usage::{Usage, UsageChange};
+use crate::pg::totals::Totals;
+use maps::PgPool;
+use maps::quotas::{NamespaceId, Quotas};
 use maps::snaps::SnapSet;
+use namespaces::Namespaces;
 use tally::Tally;
 use types::HObject;
 
@@ -17,6 +22,8 @@ pub struct Inventory {
     exact: Option<Usage>,
     /// The usage that was last reported, which may be outdated.
     reported: Usage,
+    /// Only a primary has this, and only while namespaces of its pool have quotas.
+    pub namespaces: Option<Box<Namespaces>>,
     /// The clone index covers all objects.
     pub is_indexed: bool,
     /// The snapshots whose keys are to be removed from the index.
@@ -47,6 +54,36 @@ impl Inventory {
     pub fn start_from(&mut self, known: Option<Usage>) {
         self.is_audit_due |= self.tally.take().is_some();
         self.exact = known;
+        if let Some(namespaces) = &mut self.namespaces {
+            namespaces.start_from(None, None);
+        }
+    }
+
+    /// What the log entry with this version records, in a PG that fixes `bits` bits of the hash.
+    #[inline]
+    pub fn take_totals(&mut self, bits: u8, version: u64) -> Option<Totals> {
+        let usage = self.exact?;
+        let namespaces = self.namespaces.as_mut().and_then(|all| all.take_checkpoint(version));
+        Some(Totals { namespaces, ..usage.to_totals(bits) })
+    }
+
+    /// Takes the quotas of `pool`, which only a primary passes. Returns whether a report is due.
+    pub fn follow_quotas(&mut self, pool: Option<&PgPool>) -> bool {
+        let Some(pool) = pool.filter(|pool| Quotas::exist_in(pool)) else {
+            self.namespaces = None;
+            return false;
+        };
+        self.namespaces.get_or_insert_default().follow(pool)
+    }
+
+    /// Whether the namespace of `object` has reached its quota.
+    #[inline]
+    pub fn is_over_quota(&self, object: &HObject) -> bool {
+        self.namespaces.as_ref().is_some_and(|all| all.quotas().full.contains_name(&object.nspace))
+    }
+
+    pub fn is_full(&self, namespace: NamespaceId) -> bool {
+        self.namespaces.as_ref().is_some_and(|all| all.quotas().full.contains(namespace))
     }
 
     /// Objects change in a way that is not counted.
@@ -64,6 +101,9 @@ impl Inventory {
     pub fn note(&mut self, object: &HObject, change: UsageChange) {
         if let Some(usage) = &mut self.exact {
             *usage = usage.plus(change.after).minus(change.before);
+        }
+        if let Some(namespaces) = &mut self.namespaces {
+            namespaces.note(object, change);
         }
         if let Some(tally) = &mut self.tally {
             tally.note(object, change);

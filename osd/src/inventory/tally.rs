@@ -4,6 +4,7 @@
 //! `fsck` runs it on a store that is not in use.
 
 use super::clone_index::{self, IndexKey};
+use super::namespaces::Table;
 use crate::ops::usage::{self, Usage, UsageChange};
 use crate::pg::{meta_object, range_of};
 use maps::snaps::SnapSet;
@@ -24,6 +25,8 @@ pub struct Tally {
     /// The keys of this object, which follows `upto`, have been checked for the snapshots below this one.
     checked: Option<(ObjectName, u64)>,
     pub usage: Usage,
+    /// The usage of each namespace, if the caller has set an empty table before the first step.
+    pub namespaces: Option<Table>,
     /// The snapshots under which no object has to be indexed.
     pub unused: SnapSet,
     /// The keys that the index lacks. The caller may take them after each step.
@@ -42,6 +45,7 @@ impl Tally {
             end,
             checked: None,
             usage: Usage::default(),
+            namespaces: None,
             unused: SnapSet::from_iter([(0, SnapId::HEAD.0)]),
             missing: Vec::new(),
             missing_of_heads: 0,
@@ -51,7 +55,14 @@ impl Tally {
     /// Adjusts the count for a write, unless the pass has yet to reach its object.
     pub fn note(&mut self, object: &HObject, change: UsageChange) {
         if *object <= *self.upto {
-            self.usage = self.usage.plus(change.after).minus(change.before);
+            self.count(object, change);
+        }
+    }
+
+    fn count(&mut self, object: &HObject, change: UsageChange) {
+        self.usage = self.usage.plus(change.after).minus(change.before);
+        if let Some(table) = &mut self.namespaces {
+            table.note(object, change);
         }
     }
 
@@ -67,7 +78,8 @@ impl Tally {
                 return Ok(false);
             }
             lookups += 1 + self.check_keys(store, &object)?;
-            self.usage = self.usage.plus(usage::of_stored(store, &object)?);
+            let after = usage::of_stored(store, &object)?;
+            self.count(&object, UsageChange { before: Usage::default(), after });
             self.upto = object;
         }
         Ok(is_last_page)

@@ -95,6 +95,7 @@ impl Usage {
                 self.encoded_bytes,
                 self.dead_bytes,
             ],
+            namespaces: None,
         }
     }
     pub fn from_totals(totals: &Totals) -> Self {

@@ -1,10 +1,13 @@
-//! Admission of writes by free space: a write runs, waits, or is refused. The limits are in [`crate::space`].
+//! Admission of writes by free space and quotas: a write runs, waits, or is refused.
+//! The limits of space are in [`crate::space`].
 
 use super::full_waits::{FullWaits, Line};
+use super::note_waiting;
+use super::quota_waits::{QuotaWaits, exceeds_quota};
 use super::refused::RefusedWrites;
 use super::write::Writes;
 use crate::client_op::{ClientOp, INTERNAL};
-use crate::context::{Context, PgContext, PgSlot, acting_without};
+use crate::context::{Context, Out, PgContext, PgSlot, acting_without};
 use crate::ops::usage::Usage;
 use crate::ops::{Change, Disposition, Execution};
 use crate::space::{Claim, Shortage};
@@ -25,13 +28,27 @@ const FREE_REWRITE_BYTES_MAX: u64 = 2 << 20;
 #[derive(Debug, Default)]
 pub struct Admission {
     full_waits: FullWaits,
+    pub quota_waits: QuotaWaits,
     pub refused: RefusedWrites,
 }
 
 impl Admission {
     /// Returns `op` unless it has to stay behind a write of its client to the same object that waits for space.
-    pub fn pass(&mut self, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+    #[inline]
+    pub fn pass(&mut self, cx: &mut PgContext<'_>, op: Box<ClientOp>) -> Option<Box<ClientOp>> {
+        if !self.quota_waits.is_empty() && self.quota_waits.precede(&op) {
+            self.await_quota(cx, &op);
+            return None;
+        }
         self.full_waits.pass(op)
+    }
+
+    /// Drops a request, which its client resends when its namespace is below its quota.
+    #[cold]
+    fn await_quota(&mut self, cx: &mut PgContext<'_>, op: &ClientOp) {
+        note_waiting(cx.pg, op);
+        self.quota_waits.add(op);
+        cx.out.push(Out::Dropped { origin: op.origin });
     }
 
     /// Returns `op` if all replicas have space for its changes. Otherwise it waits or is refused.
@@ -63,7 +80,15 @@ impl Admission {
         // A clone shares its data with the head, but its omap is a copy.
         let copied: u64 = execution.clones.iter().map(|change| change.usage.after.omap_bytes).sum();
         let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied + removed;
-        let claim = claim_of(&op, bytes, clones, clones || execution.usage.grows());
+        let grows = execution.usage.grows();
+        let claim = claim_of(&op, bytes, clones, clones || grows);
+        if cx.pg.inventory.is_over_quota(&op.request.object) && exceeds_quota(&op, claim, grows) {
+            match is_refused(&op, Shortage::NoSpace) {
+                true => cx.refuse_write(op, EDQUOT),
+                false => self.await_quota(cx, &op),
+            }
+            return None;
+        }
         self.admit_claim(cx, writes, op, claim, bytes)
     }
 

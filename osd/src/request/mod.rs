@@ -12,6 +12,7 @@ pub mod edges;
 mod fence;
 mod full_waits;
 mod listing;
+pub mod quota_waits;
 mod read;
 mod refused;
 mod repair;
@@ -154,7 +155,7 @@ impl Requests {
             cx.pg.queues().put_first(op.hash, op);
             return None;
         }
-        self.admission.pass(op)
+        self.admission.pass(cx, op)
     }
 
     /// Returns the write `op` unless it has been executed before, or has become obsolete.
@@ -513,6 +514,14 @@ impl Requests {
         self.admission.run_waiting(cx, &self.writes);
     }
 
+    /// Takes the quotas of a new map, and has the writes resent that need not wait for one any more.
+    pub fn follow_quotas(&mut self, cx: &mut Context<'_>) {
+        cx.pgs.values_mut().for_each(|slot| slot.follow_quotas(&cx.view.map));
+        let has_room = |pg, id| cx.pgs.get(&pg).is_none_or(|slot| !slot.inventory.is_full(id));
+        let released = self.admission.quota_waits.take(has_room);
+        cx.drop_all(released);
+    }
+
     pub fn on_tick(&mut self, cx: &mut Context<'_>) {
         for (op, _) in self.waiting() {
             cx.with_pg(op.pg, |cx| note_waiting(cx.pg, op));
@@ -520,6 +529,7 @@ impl Requests {
         self.copies.on_tick(cx);
         self.shed_blocked(cx);
         self.admission.on_tick(cx.now.mono);
+        self.admission.quota_waits.retain(|origin| cx.gate.connections.serves(origin));
     }
 
     /// Forgets the requests of a PG whose interval has ended, and adds their origins to `origins`.
@@ -528,6 +538,7 @@ impl Requests {
         origins.extend(busy.filter(|op| op.pg == pg).map(|op| op.origin));
         self.store_busy.retain(|write| write.op.pg != pg);
         origins.extend(self.admission.take_all(pg).map(|op| op.origin));
+        origins.extend(self.admission.quota_waits.take(|of, _| of == pg));
         backend.end_interval(pg, origins);
         self.writes.end_interval(pg, origins);
         self.reads.end_interval(pg, origins);

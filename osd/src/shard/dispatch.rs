@@ -186,6 +186,7 @@ impl Parts {
             }
             PgEffect::Active => {
                 cx.out.push(Out::StateChanged);
+                cx.pg.follow_quotas(&cx.view.map);
                 cx.pg.adopt_logged_usage();
                 records::offer_to_replicas(cx);
                 self.backends.of_mut(cx.pg).on_active(cx);

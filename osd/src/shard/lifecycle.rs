@@ -41,6 +41,7 @@ impl Parts {
             reshape::create_pg(cx, id, creation);
             self.settle(cx);
         }
+        self.requests.follow_quotas(cx);
         self.requests.copies.resend(cx);
         self.requests.watchers.expire(cx);
         self.backends.handle(cx, Event::Map);

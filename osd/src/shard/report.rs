@@ -14,6 +14,7 @@ use crate::pg::{Pg, PgState};
 use messenger::messages::ObjectStatSum;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, SlowOps, pg_state};
+use messenger::messages::namespace_usage::NamespaceRows;
 use messenger::messages::op_totals::{OpTotals, OpsDone};
 use types::time::Now;
 use types::{Instant, OsdId, PgId};
@@ -191,6 +192,9 @@ impl Parts {
     fn pg_stat(&self, slot: &PgSlot, usage: Usage, now: Now, view: &View) -> PgStat {
         let mut stat = pg_stat(slot, usage, slot.scrubs.state_bits(), now, view);
         stat.purged = slot.chores().purged.clone();
+        if let Some(namespaces) = &slot.inventory.namespaces {
+            stat.namespaces = NamespaceRows { bits: slot.bits(), rows: namespaces.rows() };
+        }
         self.backends.of(slot).complete_stat(slot, view, usage, &mut stat);
         stat
     }
@@ -300,6 +304,7 @@ fn pg_stat(pg: &PgSlot, usage: Usage, scrubbing: u64, now: Now, view: &View) -> 
         stored_bytes: 0,
         blocked_by: pg.progress(view).blocked_by,
         uncounted: pg.known_usage().is_none(),
+        namespaces: Default::default(),
         scrubbed: record.times(),
         purged: Default::default(),
     }

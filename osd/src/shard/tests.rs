@@ -11,6 +11,7 @@ mod inventory;
 mod lost_pages;
 mod mend;
 mod miss;
+mod quotas;
 mod receipts;
 mod receiving;
 mod repair;

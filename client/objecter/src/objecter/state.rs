@@ -94,7 +94,13 @@ impl OpState {
     }
 
     pub fn is_paused(&self) -> bool {
-        self.target.as_ref().is_some_and(|target| target.pauses(self.flags))
+        self.target.as_ref().is_some_and(|target| target.pauses(self.flags)) || self.awaits_quota()
+    }
+
+    #[inline]
+    fn awaits_quota(&self) -> bool {
+        let namespace = &self.spec.object.locator().nspace;
+        self.target.as_ref().is_some_and(|target| target.awaits_quota(self.flags, namespace))
     }
 
     /// Whether it is the ping or reconnect of a watch. These need no room, because the watch could
@@ -171,6 +177,8 @@ impl OpState {
         let earlier = std::mem::replace(&mut self.target, target);
         let (Some(earlier), Some(target)) = (earlier, &self.target) else { return true };
         // An OSD drops what comes while the map pauses it.
-        !target.continues(&earlier) || (was_paused && !self.is_paused())
+        let has_resumed = was_paused && !self.is_paused();
+        // The writes of a full namespace leave their room in flight to other tenants.
+        !target.continues(&earlier) || has_resumed || self.awaits_quota()
     }
 }

@@ -4,6 +4,7 @@
 //! until the next map. Objects find theirs by their hash, which costs no more than a lookup by name would.
 
 use super::sessions::Route;
+use maps::quotas::NamespaceSet;
 use maps::replication::Scheme;
 use maps::{Mapping, OsdMap, PgPool, map_flags, pool_flags};
 use messenger::messages::osd_op::flag;
@@ -29,6 +30,7 @@ pub(super) struct Target {
     pauses_reads: bool,
     pauses_writes: bool,
     is_full: bool,
+    full_namespaces: NamespaceSet,
 }
 
 /// A route is only a hint, and is replaced whole, so a panic cannot leave it broken.
@@ -68,6 +70,7 @@ impl Target {
             pauses_reads: map.has_flag(map_flags::PAUSERD),
             pauses_writes: map.has_flag(map_flags::PAUSEWR),
             is_full: map.has_flag(map_flags::FULL) || pool.has_flag(pool_flags::FULL),
+            full_namespaces: NamespaceSet::full_in(pool),
         }
     }
 
@@ -77,16 +80,27 @@ impl Target {
 
     /// Whether an operation with these flags has to wait for a later map.
     pub fn pauses(&self, flags: u32) -> bool {
-        let heeds_full = flags & (flag::FULL_TRY | flag::FULL_FORCE) == 0;
-        let pauses_writes = self.pauses_writes || (self.is_full && heeds_full);
+        let pauses_writes = self.pauses_writes || (self.is_full && heeds_full(flags));
         (flags & flag::READ != 0 && self.pauses_reads)
             || (flags & flag::WRITE != 0 && pauses_writes)
+    }
+
+    /// Whether it has to wait because its namespace has reached its quota.
+    #[inline]
+    pub fn awaits_quota(&self, flags: u32, namespace: &str) -> bool {
+        self.full_namespaces.contains_name(namespace)
+            && flags & flag::WRITE != 0
+            && heeds_full(flags)
     }
 
     /// Whether the OSDs of an `earlier` target still hold what they were sent.
     pub fn continues(&self, earlier: &Target) -> bool {
         self.pg() == earlier.pg() && self.mapping == earlier.mapping && self.pool == earlier.pool
     }
+}
+
+fn heeds_full(flags: u32) -> bool {
+    flags & (flag::FULL_TRY | flag::FULL_FORCE) == 0
 }
 
 /// The targets that operations have needed in one epoch: at most one for each PG.

@@ -441,6 +441,31 @@ fn a_write_that_is_paused_while_it_waits_for_room_stops_no_other_operation() {
 }
 
 #[test]
+fn the_writes_of_a_full_namespace_leave_their_room_to_others() {
+    use maps::quotas::{NamespaceId, NamespaceSet, Quotas};
+    let mut w = World::with_map();
+    w.o.set_limits(&[("objecter_inflight_ops".into(), "2".into())].into(), &mut w.m);
+    let set_full = |w: &mut World, full: &[&str]| {
+        let (id, map) = (w.pool, w.o.map().unwrap());
+        let (mut pool, epoch) = (map.pools[&id].clone(), map.epoch.next());
+        let full: NamespaceSet = full.iter().map(|name| NamespaceId::of(name)).collect();
+        Quotas { since: epoch, limited: full.clone(), full }.set(&mut pool, epoch);
+        w.incremental(|inc| drop(inc.new_pools.insert(id, pool)));
+    };
+    let [first, second, third] = [0; 3].map(|_| w.write());
+
+    set_full(&mut w, &[""]);
+    let spec = OpSpec::new(w.pool, "other", "object", vec![Op::write_full(vec![1].into())]);
+    let other = w.o.submit(w.now, spec, &mut w.m, &mut w.out, &mut w.fx);
+    let delete = w.submit(w.pool, Op::delete());
+    assert_eq!([first, second, third, other, delete].map(|tid| w.sent(tid).1), [1, 1, 0, 1, 1]);
+
+    [other, delete].into_iter().for_each(|tid| w.reply(w.sent(tid).0.unwrap(), tid, 0));
+    set_full(&mut w, &[]);
+    assert_eq!([first, second].map(|tid| w.sent(tid).1), [2, 2]);
+}
+
+#[test]
 fn all_the_room_of_an_operation_is_used_however_it_ends() {
     let ends: [fn(&mut World, Tid); 3] = [
         |w, tid| w.reply(w.sent(tid).0.unwrap(), tid, 0),

@@ -346,6 +346,9 @@ fn every_metric_is_listed() {
     let with_gateways = crate::nvmeof::metrics();
     let nvmeof = with_gateways.split("# HELP ").filter(|text| text.starts_with("kermes_nvmeof"));
     let nvmeof: String = nvmeof.map(|metric| format!("# HELP {metric}")).collect();
+    let with_quotas = crate::namespace_quotas::metrics();
+    let quotas = with_quotas.split("# HELP ").filter(|it| it.starts_with("kermes_namespace_quota"));
+    let quotas: String = quotas.map(|metric| format!("# HELP {metric}")).collect();
     let osd = std::fs::read_to_string(in_crate("../osd/testdata/metrics.txt"))
         .expect("the OSD's metrics");
     let page = format!(
@@ -353,10 +356,12 @@ fn every_metric_is_listed() {
          types and labels of Ceph's exporter.\n\n## From the leading monitor\n\n{}\n\
          With a [file system](../files.md) it adds these, and the metadata servers' own counters as `ceph_mds_*`:\n\n{}\n\
          With [NVMe-oF gateways](../nvmeof.md) it adds these:\n\n{}\n\
+         With [quotas of namespaces](../full.md#quotas) it adds these:\n\n{}\n\
          ## From each OSD\n\n{}\nAn OSD that uses RDMA adds [`kermes_rdma_*`](../rdma.md#metrics).\n",
         metrics_table(&monitor),
         metrics_table(&files),
         metrics_table(&nvmeof),
+        metrics_table(&quotas),
         metrics_table(&osd),
     );
     check_page("metrics.md", &page);

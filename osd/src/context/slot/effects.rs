@@ -105,7 +105,8 @@ impl PgContext<'_> {
         if matches!(write.changes.last(), Some(Change::Remove)) {
             self.pg.end_replacing(&write.object);
         }
-        write.totals = self.pg.inventory.exact().map(|usage| usage.to_totals(self.pg.bits()));
+        let bits = self.pg.bits();
+        write.totals = self.pg.inventory.take_totals(bits, write.version.version);
         let (mut fx, write_id) = (std::mem::take(&mut self.pending.pg_effects), write.write_id);
         self.pg.interval.timed_write.on_sent(self.now.mono, write.version.version);
         self.pg.submit(write, &mut fx);

@@ -12,6 +12,7 @@ pub mod transfers;
 
 use crate::client_op::{ClientOp, Locked, Origin};
 use crate::inventory::Inventory;
+use crate::inventory::namespaces::Table;
 use crate::ops::usage::Usage;
 use crate::pg::fence::RecentWrites;
 use crate::pg::queue::{ObjectLock, ObjectQueues};
@@ -20,6 +21,7 @@ use crate::pg::{Pg, PgState, meta_object};
 use crate::space::ROOM_CAP;
 pub use blocked::Blocked;
 use bytes::Bytes;
+use maps::OsdMap;
 use maps::pool::split_bits;
 use maps::snaps::SnapSet;
 use messenger::messages::internal::pg_state::{ACTIVE, CLEAN};
@@ -279,6 +281,21 @@ impl PgSlot {
     pub fn adopt_logged_usage(&mut self) {
         let logged = self.logged_usage();
         self.inventory.start_from(logged);
+        let (table, checkpoint) = self.logged_namespaces().unzip();
+        if let Some(namespaces) = &mut self.inventory.namespaces {
+            namespaces.start_from(table, checkpoint);
+        }
+    }
+    /// In a pool with quotas, [`Table::of_log`].
+    pub fn logged_namespaces(&self) -> Option<(Table, u64)> {
+        self.inventory.namespaces.as_ref().and_then(|_| Table::of_log(self.log(), self.bits()))
+    }
+    /// Takes the quotas that the namespaces of the PG's pool have in this map.
+    pub fn follow_quotas(&mut self, map: &OsdMap) {
+        let pool = map.pool(self.id().pool).filter(|_| self.is_primary());
+        if self.inventory.follow_quotas(pool) {
+            self.mark_changed();
+        }
     }
     pub fn counters(&self) -> &Counters {
         &self.counters

@@ -8,11 +8,11 @@ use maps::PgPool;
 
 impl World {
     /// The next map: the pool has `pg_num` PGs.
-    fn grow(&mut self, pg_num: u32) {
+    pub(super) fn grow(&mut self, pg_num: u32) {
         self.change_pool(|pool, _| pool.grow(pg_num, 1));
     }
     /// Two maps: the pool has `pg_num` PGs, at least half as many.
-    fn shrink(&mut self, pg_num: u32) {
+    pub(super) fn shrink(&mut self, pg_num: u32) {
         self.change_pool(|pool, epoch| pool.seal(PG.pool, pg_num, epoch));
         self.change_pool(PgPool::merge);
     }
@@ -22,7 +22,7 @@ impl World {
         w.check(15);
         w
     }
-    fn change_pool(&mut self, change: impl Fn(&mut PgPool, Epoch)) {
+    pub(super) fn change_pool(&mut self, change: impl Fn(&mut PgPool, Epoch)) {
         let mut map = (*self.view.map).clone();
         map.epoch = map.epoch.next();
         change(map.pools.get_mut(&PG.pool).unwrap(), map.epoch);

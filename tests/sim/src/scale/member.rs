@@ -291,6 +291,7 @@ impl Member {
             stored_bytes: 1 << 32,
             blocked_by: Vec::new(),
             uncounted: false,
+            namespaces: Default::default(),
             scrubbed: Default::default(),
             purged: Default::default(),
         }
