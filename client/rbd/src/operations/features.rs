@@ -98,7 +98,12 @@ pub async fn disable<C: Cluster>(image: &Image<C>, bits: u64) -> Result<(), Erro
     check_unmapped(image, removed).await?;
     let flags = invalid_flags(removed);
     let mut ops = vec![header::set_features(0, removed)];
-    ops.extend(sizes(image).filter(|_| flags != 0).map(|(at, _)| header::set_flags(at, 0, flags)));
+    // The class does not see that the same message clears the flags of the snapshots.
+    let clear = |(at, _)| match at {
+        SnapId::HEAD if removed & OBJECT_MAP != 0 => header::set_flags_beside_safe_maps(0, flags),
+        _ => header::set_flags(at, 0, flags),
+    };
+    ops.extend(sizes(image).filter(|_| flags != 0).map(clear));
     image.pool.write(&image.header(), ops).await?;
     if removed & OBJECT_MAP != 0 { remove_maps(image).await } else { Ok(()) }
 }
