@@ -1,10 +1,10 @@
-//! The queue of `ceph rbd task`: removals and flattens of RBD images that the cluster does in the background.
+//! The queue of `ceph rbd task`: removals, flattens and migrations of RBD images that the cluster does in the background.
 //!
 //! ceph-csi depends on it. It deletes a volume by moving the image to the trash and adding a task, also if the image still
 //! has clones, and expects the task to be repeated until the last clone is gone.
 //!
 //! Tasks are config-keys, so they survive a change of leader. Their attempts are the leader's soft state. A monitor does
-//! no client I/O, so its driver does the work, as [`entity`]. Both kinds of work are safe to repeat.
+//! no client I/O, so its driver does the work, as [`entity`]. All kinds of work are safe to repeat.
 
 use crate::config_service::ConfigService;
 use crate::manager::schedules;
@@ -30,14 +30,32 @@ pub fn entity() -> AuthName {
 pub enum Action {
     Flatten,
     TrashRemove,
+    MigrationExecute,
+    MigrationCommit,
+    MigrationAbort,
 }
 
 impl Action {
+    const ALL: [Self; 5] = [
+        Self::Flatten,
+        Self::TrashRemove,
+        Self::MigrationExecute,
+        Self::MigrationCommit,
+        Self::MigrationAbort,
+    ];
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|action| action.name() == name)
+    }
+
     /// Returns the words that follow both `ceph rbd task add` and `rbd`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Flatten => "flatten",
             Self::TrashRemove => "trash remove",
+            Self::MigrationExecute => "migration execute",
+            Self::MigrationCommit => "migration commit",
+            Self::MigrationAbort => "migration abort",
         }
     }
 }
@@ -48,7 +66,7 @@ pub struct Work {
     pub action: Action,
     pub pool: PoolId,
     pub namespace: String,
-    /// The name of the image that is flattened, or the ID of the one that is removed.
+    /// The name of the image, or its ID if it is removed from the trash.
     pub image: String,
 }
 
@@ -61,8 +79,7 @@ impl Work {
     fn from_key(key: &str) -> Option<Self> {
         let parts: Vec<&str> = key.strip_prefix(KEY_PREFIX)?.split('/').collect();
         let [action, pool, namespace, image] = parts[..] else { return None };
-        let action =
-            [Action::Flatten, Action::TrashRemove].into_iter().find(|a| a.name() == action)?;
+        let action = Action::named(action)?;
         let pool = PoolId(pool.parse().ok()?);
         Some(Self { action, pool, namespace: namespace.into(), image: image.into() })
     }
@@ -183,8 +200,9 @@ impl Queue {
 
 /// Drops the tasks and the schedules that remove images.
 pub fn drop_removals(config: &mut ConfigService) {
+    let removes = |work: &Work| !matches!(work.action, Action::Flatten | Action::MigrationExecute);
     let works = entries(config).filter_map(|(key, _)| Work::from_key(key));
-    for work in Vec::from_iter(works.filter(|work| work.action == Action::TrashRemove)) {
+    for work in Vec::from_iter(works.filter(removes)) {
         config.set_key(&work.key(), None);
     }
 

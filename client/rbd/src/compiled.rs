@@ -12,7 +12,7 @@ use crate::erased::AnyCluster;
 use crate::error::CompareError;
 use crate::lock::forward::Outcome;
 use crate::notify::messages::Operation;
-use crate::{At, Error, ImageRef, IoError, Progress, header, operations};
+use crate::{At, Error, ImageRef, IoError, Progress, header, migration, operations};
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ pub type OpenDisk = disk::OpenDisk<AnyCluster>;
 pub type Image = crate::Image<AnyCluster>;
 pub type Loan = delegation::Loan<AnyCluster>;
 pub type Borrowed = delegation::Borrowed<AnyCluster>;
-type Pool = crate::Pool<AnyCluster>;
+pub type Pool = crate::Pool<AnyCluster>;
 type Layers = Rc<header::Layers<AnyCluster>>;
 type Io<T> = Result<T, IoError>;
 
@@ -39,8 +39,8 @@ macro_rules! boxed {
 
 boxed! {
     fn open(pool: &'a Pool, image: ImageRef<'a>) -> Io<OpenDisk> = OpenDisk::open(pool, image);
-    fn open_snapshot(pool: &'a Pool, image: ImageRef<'a>, snapshot: &'a str) -> Io<OpenDisk>
-        = OpenDisk::open_snapshot(pool, image, snapshot);
+    fn open_watched(pool: &'a Pool, image: ImageRef<'a>, at: At<'a>) -> Io<OpenDisk>
+        = OpenDisk::open_watched(pool, image, at);
     fn open_read_only(pool: &'a Pool, image: ImageRef<'a>, at: At<'a>) -> Io<OpenDisk>
         = OpenDisk::open_read_only(pool, image, at);
     fn attend(disk: &'a OpenDisk) -> () = disk.attend();
@@ -95,6 +95,12 @@ boxed! {
         = operations::groups::roll_back(states, progress);
     fn detach_child(image: &'a Image, parent: &'a ParentImage) -> Result<(), Error>
         = operations::detach_child(image, parent);
+    fn prepare_migration(source: &'a Pool, name: &'a str, target: migration::Target<'a, AnyCluster>)
+        -> Result<(), Error> = migration::prepare::run(source, name, target);
+    fn migration_ends(pool: &'a Pool, name: &'a str)
+        -> Result<Option<migration::Ends>, Error> = migration::pair::ends(pool, name);
+    fn continue_migration(pool: &'a Pool, name: &'a str, step: migration::Step, progress: Progress<'a>)
+        -> Result<(), Error> = migration::steps::run(pool, name, step, progress);
     fn remove_from_trash(pool: &'a Pool, id: &'a str, force: bool, progress: Progress<'a>)
         -> Result<(), Error> = operations::remove_from_trash(pool, id, force, progress);
 }

@@ -66,7 +66,7 @@ async fn advance<C: Cluster>(
     let state = &*source.image().await?;
     let diff = Diff { image: state, from: before.map(|image| image.at), whole_objects: false };
     // A clone's objects do not tell where it has ceased to show its parent: all of it is compared.
-    let compares = before.is_some_and(|image| image.parent.is_some());
+    let compares = before.is_some_and(|image| image.below().is_some());
     let changes = match compares {
         true => {
             stream::iter([Ok(vec![Change { offset: 0, len: state.size, kind: Kind::Written }])])

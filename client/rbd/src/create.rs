@@ -83,19 +83,9 @@ pub async fn create<C: Cluster>(
     name: &str,
     options: &Options,
 ) -> Result<String, Error> {
-    check_name(name)?;
-    let data_pool = options.data_pool.filter(|data_pool| *data_pool != pool.id);
-    let options = Options { data_pool, ..options.clone() }.checked()?;
-    pools::prepare(pool).await?;
-    let data_pool = options.data_pool.unwrap_or(pool.id);
-    pools::prepare(&Pool { id: data_pool, ..pool.clone() }).await?;
-    if found(pool.read(&directory::id_object(name), vec![Op::stat()]).await)?.is_some()
-        || found(pool.read(&format!("{name}.rbd"), vec![Op::stat()]).await)?.is_some()
-    {
-        return Err(Error::ImageExists);
-    }
-    // librbd takes ids of up to 14 characters.
-    let id = format!("{:014x}", pool.cluster.random() >> 8);
+    let options = prepare(pool, name, options).await?;
+    check_free(pool, name).await?;
+    let id = new_id(pool);
     let mut ops = vec![directory::add(name, &id)];
     if !pool.namespace.is_empty() {
         ops.insert(0, directory::assert_state(directory::State::Ready));
@@ -107,6 +97,35 @@ pub async fn create<C: Cluster>(
         let _ = pool.write(directory::DIRECTORY, vec![directory::remove(name, &id)]).await;
     }
     made.map(|()| id)
+}
+
+/// Validates a new image's name and options, and prepares its pools.
+pub(crate) async fn prepare<C: Cluster>(
+    pool: &Pool<C>,
+    name: &str,
+    options: &Options,
+) -> Result<Options, Error> {
+    check_name(name)?;
+    let data_pool = options.data_pool.filter(|data_pool| *data_pool != pool.id);
+    let options = Options { data_pool, ..options.clone() }.checked()?;
+    pools::prepare(pool).await?;
+    let data_pool = options.data_pool.unwrap_or(pool.id);
+    pools::prepare(&Pool { id: data_pool, ..pool.clone() }).await?;
+    Ok(options)
+}
+
+pub(crate) async fn check_free<C: Cluster>(pool: &Pool<C>, name: &str) -> Result<(), Error> {
+    if found(pool.read(&directory::id_object(name), vec![Op::stat()]).await)?.is_some()
+        || found(pool.read(&format!("{name}.rbd"), vec![Op::stat()]).await)?.is_some()
+    {
+        return Err(Error::ImageExists);
+    }
+    Ok(())
+}
+
+/// librbd takes IDs of up to 14 characters.
+pub(crate) fn new_id<C: Cluster>(pool: &Pool<C>) -> String {
+    format!("{:014x}", pool.cluster.random() >> 8)
 }
 
 async fn create_named<C: Cluster>(
@@ -127,7 +146,7 @@ async fn create_named<C: Cluster>(
     made
 }
 
-async fn create_header<C: Cluster>(
+pub(crate) async fn create_header<C: Cluster>(
     pool: &Pool<C>,
     id: &str,
     options: &Options,

@@ -1,6 +1,7 @@
 //! The errors of this crate: [`OpenError`] of opening an image, [`IoError`] of its I/O, and [`Error`] of all else.
 
 use crate::calls::features;
+pub use crate::migration::MigrationError;
 use objecter::Failure;
 use std::time::Duration;
 
@@ -91,7 +92,7 @@ impl IoError {
 /// The message of [`IoError::Features`].
 fn describe(refused: u64) -> String {
     if refused & features::MIGRATING != 0 {
-        let advice = "commit or abort that with Ceph's `rbd migration`";
+        let advice = "finish that with `rbd migration execute` and `commit`, or `abort` it";
         return format!("the image or its parent is being migrated; {advice}");
     }
     if refused == MIRRORED {
@@ -267,6 +268,9 @@ pub enum Error {
     /// The image cannot be flattened, because it is not a clone.
     #[error("the image has no parent")]
     NoParent,
+    /// A step of a migration is refused.
+    #[error(transparent)]
+    Migration(#[from] MigrationError),
     /// Reading or changing the image has failed.
     #[error(transparent)]
     Io(IoError),
@@ -314,6 +318,7 @@ impl Error {
             Self::SnapshotLimit => 122,
             Self::Io(IoError::Features(refused)) if refused & features::MIGRATING != 0 => 16,
             Self::Io(error) => error.errno(),
+            Self::Migration(error) => error.errno(),
             Self::Cluster(failure) => failure.errno(),
         }
     }

@@ -59,10 +59,16 @@ impl<C: Cluster> Disk<C> {
         image: ImageRef<'_>,
         snapshot: &str,
     ) -> Result<Self, IoError> {
-        Ok(Self::new(
-            pool,
-            compiled::open_snapshot(&AnyCluster::pool(pool), image, snapshot).await?,
-        ))
+        Self::open_watched(pool, image, At::Snapshot(snapshot)).await
+    }
+
+    /// As [`Disk::open_snapshot`], also for reading the image itself. Such a disk follows a migration.
+    pub async fn open_watched(
+        pool: &Pool<C>,
+        image: ImageRef<'_>,
+        at: At<'_>,
+    ) -> Result<Self, IoError> {
+        Ok(Self::new(pool, compiled::open_watched(&AnyCluster::pool(pool), image, at).await?))
     }
 
     /// Opens an image or a snapshot for reading. The disk takes no lock, and is not notified of
@@ -121,6 +127,11 @@ impl<C: Cluster> Disk<C> {
     /// A copy of the current header.
     pub async fn image(&self) -> Result<Rc<Image<C>>, IoError> {
         self.with_header(|image| Rc::new(self.with_own_client(image))).await
+    }
+
+    /// A copy of the header as it was last read.
+    pub fn last_image(&self) -> Image<C> {
+        self.with_own_client(&self.open.0.header.cached()[0])
     }
 
     /// Refuses a clone that librbd encrypts with a key of its own. A copy of its bytes would mix

@@ -44,6 +44,7 @@ pub mod guard;
 mod header;
 pub mod io;
 mod lock;
+pub mod migration;
 pub mod name;
 mod notify;
 mod object_map;

@@ -14,6 +14,7 @@ pub use states::BURST_PERIOD;
 
 use crate::calls::lock::{self, Kind, NAME};
 use crate::calls::object_map::{self as calls, Map, State};
+use crate::calls::snapshots::Info;
 use crate::calls::{features, header};
 use crate::header::image::Snapshot;
 use crate::shared::{Shared, Waiters};
@@ -215,16 +216,37 @@ impl ObjectMap {
                 });
                 let changes = changes.collect();
                 older_count = older_count.max(count);
-                async move {
-                    match found(self.send(image, info.id, &changes).await) {
-                        Ok(_) => Ok(()),
-                        Err(_) => invalidate(image, info.id, info.size).await,
-                    }
-                }
+                async move { self.update_snapshot(image, info, &changes).await }
             });
             Ok(join_all(updates).await.into_iter().collect::<Result<(), Failure>>()?)
         };
         self.snapshot_updates.submit(object, state, update).await
+    }
+
+    /// Marks `object` in the map of one snapshot, if that has it.
+    pub async fn mark_in_snapshot<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        snapshot: &Info,
+        object: u64,
+        state: State,
+    ) -> Result<(), Failure> {
+        if object >= image.object_count(snapshot.size) {
+            return Ok(());
+        }
+        self.update_snapshot(image, snapshot, &[(object, state)].into()).await
+    }
+
+    async fn update_snapshot<C: Cluster>(
+        &self,
+        image: &Image<C>,
+        snapshot: &Info,
+        changes: &Changes,
+    ) -> Result<(), Failure> {
+        match found(self.send(image, snapshot.id, changes).await) {
+            Ok(_) => Ok(()),
+            Err(_) => invalidate(image, snapshot.id, snapshot.size).await,
+        }
     }
 
     async fn update<C: Cluster>(&self, image: &Image<C>, batch: &Changes) -> Result<(), IoError> {

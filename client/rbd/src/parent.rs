@@ -125,11 +125,16 @@ pub async fn metadata<C: Cluster>(image: &Image<C>) -> Result<Vec<(String, Strin
     image.metadata_after("").await
 }
 
-/// The metadata that a clone or a copy gets. Keys that begin with `.rbd` are librbd's state of that one image.
+/// Keys that begin with `.rbd` are the state of one image.
+pub(crate) fn is_inherited(key: &str) -> bool {
+    !key.starts_with(".rbd")
+}
+
+/// The metadata that a clone or a copy gets.
 pub async fn inherited_metadata<C: Cluster>(
     image: &Image<C>,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    Ok(metadata(image).await?.into_iter().filter(|(key, _)| !key.starts_with(".rbd")).collect())
+    Ok(metadata(image).await?.into_iter().filter(|(key, _)| is_inherited(key)).collect())
 }
 
 /// The clones of a snapshot in all pools, in order of pool.

@@ -80,6 +80,17 @@ impl<C: Cluster> Pool<C> {
         found(self.write_when_full(object, vec![Op::delete()]).await).map(drop)
     }
 
+    /// Fails if the client's key may not read, or write, the objects that begin with `prefix`. It
+    /// asks for one that does not exist, because an OSD checks the capabilities first.
+    pub async fn check_access(&self, prefix: &str, is_written: bool) -> Result<(), Failure> {
+        let object = format!("{prefix}.probe");
+        let result = match is_written {
+            true => self.write_when_full(&object, vec![Op::stat(), Op::delete()]).await,
+            false => self.read(&object, vec![Op::stat()]).await.map(drop),
+        };
+        found(result).map(drop)
+    }
+
     pub(crate) fn spec_when_full(&self, object: &str, ops: Vec<Op>) -> OpSpec {
         OpSpec { flags: flag::WRITE | flag::FULL_TRY, ..self.spec(object, ops) }
     }

@@ -28,6 +28,7 @@ pub async fn move_image<C: Cluster>(
         return resume(pool, name, is_moving).await.map(drop);
     };
     if let Some(image) = open_if_present(pool, &id).await? {
+        support::check_not_migrating(&image)?;
         support::check_header_change(&image).await?;
         support::check_not_mirrored(&image).await?;
         check_not_in_group(&image)?;
@@ -71,7 +72,7 @@ async fn resume<C: Cluster>(
     Ok(id)
 }
 
-async fn move_id<C: Cluster>(
+pub(crate) async fn move_id<C: Cluster>(
     pool: &Pool<C>,
     name: &str,
     id: &str,
@@ -125,23 +126,38 @@ pub async fn restore<C: Cluster>(
     }
     let begin = directory::set_trash_state(id, trash_state::RESTORING, trash_state::NORMAL);
     means(pool.write(TRASH, vec![begin]).await, &[(116, Error::ChangedMeanwhile)])?;
-    let object = directory::id_object(name);
-    let ops = vec![Op::create(true), directory::set_id(id)];
-    match pool.write(&object, ops).await {
-        Err(Failure::Errno(-17)) if find(pool, name).await? == id => {}
-        Err(failure) => {
-            let op = directory::set_trash_state(id, trash_state::NORMAL, trash_state::RESTORING);
-            let _ = pool.write(TRASH, vec![op]).await;
-            return means(Err(failure), &[(17, Error::ImageExists)]);
-        }
-        Ok(()) => {}
+    if let Err(error) = take_name(pool, name, id).await {
+        let op = directory::set_trash_state(id, trash_state::NORMAL, trash_state::RESTORING);
+        let _ = pool.write(TRASH, vec![op]).await;
+        return Err(error);
     }
-    match pool.write(DIRECTORY, vec![directory::add(name, id)]).await {
-        // An interrupted restore has added the entry already.
-        Err(Failure::Errno(-17 | -9)) => {}
-        other => other?,
-    }
+    add_entry(pool, name, id).await?;
     Ok(found(pool.write(TRASH, vec![directory::remove_trash(id)]).await).map(drop)?)
+}
+
+/// Makes `name` lead to an image, unless it does already.
+pub(crate) async fn take_name<C: Cluster>(
+    pool: &Pool<C>,
+    name: &str,
+    id: &str,
+) -> Result<(), Error> {
+    let ops = vec![Op::create(true), directory::set_id(id)];
+    match pool.write(&directory::id_object(name), ops).await {
+        Err(Failure::Errno(EEXIST)) if find(pool, name).await? == id => Ok(()),
+        taken => means(taken, &[(17, Error::ImageExists)]),
+    }
+}
+
+/// Lists an image in the directory, unless an interrupted command has.
+pub(crate) async fn add_entry<C: Cluster>(
+    pool: &Pool<C>,
+    name: &str,
+    id: &str,
+) -> Result<(), Failure> {
+    match pool.write(DIRECTORY, vec![directory::add(name, id)]).await {
+        Err(Failure::Errno(-17 | -9)) => Ok(()),
+        added => added,
+    }
 }
 
 /// Permanently removes an image that is in the trash. With `force`, it does so before the image has

@@ -1,7 +1,6 @@
 //! The record of `rbd migration`, which the headers of both its images have.
 
 use crate::Text;
-use crate::clones::ParentImage;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::enc::{self, versioned};
@@ -13,42 +12,59 @@ pub mod end {
     pub const TARGET: u8 = 2;
 }
 
-/// The state in which the target has all data.
-const EXECUTED: u8 = 4;
+/// How far a migration is. The source's record changes first.
+pub mod state {
+    pub const PREPARING: u8 = 1;
+    pub const PREPARED: u8 = 2;
+    pub const EXECUTING: u8 = 3;
+    /// The target has all data.
+    pub const EXECUTED: u8 = 4;
+    pub const ABORTING: u8 = 5;
+
+    /// The word that `rbd status` prints.
+    pub fn name(state: u8) -> &'static str {
+        let names = ["error", "preparing", "prepared", "executing", "executed", "aborting"];
+        names.get(usize::from(state)).unwrap_or(&"unknown")
+    }
+}
 
 /// `MigrationSpec`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration<T> {
     pub end: u8,
     /// The other image. The ID is empty if that is in format 1, or not of this cluster.
-    pool: PoolId,
-    namespace: T,
-    name: Bytes,
-    id: T,
+    pub pool: PoolId,
+    pub namespace: T,
+    pub name: T,
+    pub id: T,
     /// The ID of each of the source's snapshots in the target.
-    snapshots: BTreeMap<u64, u64>,
-    overlap: u64,
-    flatten: bool,
-    mirroring: bool,
+    pub snapshots: BTreeMap<u64, u64>,
+    /// The size of the source, in bytes.
+    pub overlap: u64,
+    /// The target gets the data of the source's parent, and no parent.
+    pub flatten: bool,
+    pub mirroring: bool,
     pub state: u8,
     pub description: Bytes,
-    mirror_mode: u8,
+    pub mirror_mode: u8,
     /// Where the data come from if not from an image of this cluster.
-    source: Bytes,
+    pub source: Bytes,
 }
 
 impl<T: Text> Migration<T> {
     /// Whether the target has all data.
     pub fn is_executed(&self) -> bool {
-        self.state == EXECUTED
+        self.state == state::EXECUTED
     }
 
     /// The source's snapshot of which the target's `snapshot` is a copy.
-    pub fn source_of(self, snapshot: SnapId) -> Option<ParentImage<T>> {
-        let Self { pool, namespace, id, snapshots, .. } = self;
-        let (original, _) = snapshots.into_iter().find(|(_, copy)| *copy == snapshot.0)?;
-        let snapshot = SnapId(original);
-        (id != T::default()).then_some(ParentImage { pool, namespace, id, snapshot })
+    pub fn original_of(&self, snapshot: SnapId) -> Option<SnapId> {
+        self.snapshots.iter().find(|(_, copy)| **copy == snapshot.0).map(|(id, _)| SnapId(*id))
+    }
+
+    /// The target's copy of the source's `snapshot`.
+    pub fn copy_of(&self, snapshot: SnapId) -> Option<SnapId> {
+        self.snapshots.get(&snapshot.0).copied().map(SnapId)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::owner::{Owner, Share};
 use bytes::Bytes;
 use client::LocalCluster;
 use rbd::io::{Borrowed, Disk, IoError};
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -22,7 +22,7 @@ struct Loan {
 pub struct Borrower {
     owner: Owner,
     /// The image, open for reading, once this thread's client has connected.
-    disk: OnceCell<Disk<LocalCluster>>,
+    disk: RefCell<Option<Disk<LocalCluster>>>,
     /// The value of [`Owner::header_changes`] that `disk` has been told of.
     header_changes: Cell<Option<u64>>,
     /// Each write in flight here has a reference too.
@@ -33,7 +33,7 @@ impl Borrower {
     pub fn new(owner: Owner) -> Self {
         Self {
             owner,
-            disk: OnceCell::new(),
+            disk: RefCell::new(None),
             header_changes: Cell::new(None),
             loan: RefCell::new(None),
         }
@@ -41,13 +41,21 @@ impl Borrower {
 
     /// Reads from `disk` from now on. If its client has the owner's address, this also takes each loan and returns it.
     pub async fn attach(&self, disk: Disk<LocalCluster>, has_owners_address: bool) {
-        let (disk, mut loans) = (self.disk.get_or_init(|| disk), self.owner.loans());
+        self.disk.replace(Some(disk.clone()));
+        self.header_changes.set(None);
+        let (disk, mut loans) = (&disk, self.owner.loans());
         loans.mark_changed();
         while has_owners_address && loans.changed().await.is_ok() {
             let share = loans.borrow_and_update().clone();
             self.loan
                 .replace(share.map(|_share| Rc::new(Loan { image: Borrowed::new(disk), _share })));
         }
+    }
+
+    /// Passes all requests to the first thread until the next [`Borrower::attach`].
+    pub fn detach(&self) {
+        self.disk.replace(None);
+        self.loan.replace(None);
     }
 
     pub async fn run(&self, command: Command) -> Result<Bytes, IoError> {
@@ -77,7 +85,7 @@ impl Borrower {
 
     /// Returns `None` for a request that only the owner can run.
     async fn run_here(&self, command: &Command) -> Result<Option<Bytes>, IoError> {
-        let Some(disk) = self.disk.get() else { return Ok(None) };
+        let Some(disk) = self.disk.borrow().clone() else { return Ok(None) };
         let changes = Some(self.owner.header_changes());
         if self.header_changes.replace(changes) != changes {
             disk.forget_header();

@@ -105,7 +105,7 @@ async fn serve_and_close(
     options: Options,
 ) -> Result<()> {
     let busy_poll = options.busy_poll;
-    let threads = &Threads::new(name, disk, options).await?;
+    let threads = &Threads::new(name, disk, options);
     let attended = disk.clone();
     let mut attended = tokio::task::spawn_local(async move { attended.attend().await });
     let (mut terminate, mut interrupt) =

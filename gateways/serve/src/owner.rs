@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::spawn_local;
+use types::{PoolId, SnapId};
 
 /// The pause between two loans. Discards come in bursts, and each would recall a new loan.
 const LOAN_PAUSE: Duration = Duration::from_millis(100);
@@ -29,6 +30,22 @@ enum Question {
     Size(Reply<u64>),
 }
 
+/// The state of an image that is served. It changes when a migration moves the image.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Location {
+    pub pool: PoolId,
+    pub namespace: String,
+    pub id: String,
+    pub at: SnapId,
+}
+
+impl Location {
+    fn of(disk: &Disk<LocalCluster>) -> Self {
+        let image = disk.last_image();
+        Self { pool: image.pool.id, namespace: image.pool.namespace, id: image.id, at: image.at }
+    }
+}
+
 /// The first thread, as the others reach it.
 #[derive(Clone)]
 pub struct Owner {
@@ -36,6 +53,7 @@ pub struct Owner {
     questions: mpsc::UnboundedSender<Question>,
     loans: watch::Receiver<Option<Share>>,
     header_changes: Arc<AtomicU64>,
+    location: watch::Receiver<Location>,
 }
 
 impl Owner {
@@ -47,10 +65,20 @@ impl Owner {
         spawn_local(answer(disk.clone(), asked));
         spawn_local(lend(disk.clone(), offers));
         let (disk, changes) = (disk.clone(), header_changes.clone());
+        let (moves, location) = watch::channel(Location::of(&disk));
         spawn_local(async move {
-            disk.follow_header(|| _ = changes.fetch_add(1, Ordering::Release)).await
+            let on_change = || {
+                changes.fetch_add(1, Ordering::Release);
+                let now = Location::of(&disk);
+                moves.send_if_modified(|known| std::mem::replace(known, now.clone()) != now);
+            };
+            disk.follow_header(on_change).await
         });
-        Self { questions, loans, header_changes }
+        Self { questions, loans, header_changes, location }
+    }
+
+    pub fn location(&self) -> watch::Receiver<Location> {
+        self.location.clone()
     }
 
     pub async fn run(&self, command: Command) -> Result<Bytes, IoError> {

@@ -3,18 +3,17 @@
 use crate::Options;
 use crate::borrower::Borrower;
 use crate::export::{Access, Description, Export};
-use crate::owner::Owner;
+use crate::owner::{Location, Owner};
 use anyhow::Result;
 use client::{LocalCluster, Request, SharedAddress};
 use rbd::io::Disk;
-use rbd::{At, Cluster, Image, ImageRef, Pool};
+use rbd::{At, Cluster, ImageRef, Pool};
 use std::cell::OnceCell;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{LocalSet, spawn_local};
-use types::{PoolId, SnapId};
 
 /// The pause before a thread tries again to open the image.
 const RETRY: Duration = Duration::from_secs(10);
@@ -25,7 +24,6 @@ type Job = Box<dyn FnOnce(Export) + Send>;
 pub struct Threads {
     first: Export,
     disk: Disk<LocalCluster>,
-    image: Rc<Image<LocalCluster>>,
     options: Options,
     /// Its tasks start with the second thread, so that a single queue does not pay for them.
     owner: OnceCell<Owner>,
@@ -34,23 +32,22 @@ pub struct Threads {
 }
 
 impl Threads {
-    pub async fn new(name: &str, disk: &Disk<LocalCluster>, options: Options) -> Result<Self> {
+    pub fn new(name: &str, disk: &Disk<LocalCluster>, options: Options) -> Self {
         let description = Description {
             name: name.to_owned(),
             is_read_only: disk.is_read_only(),
             is_closing: Default::default(),
         };
-        Ok(Self {
+        Self {
             first: Export {
                 description: Rc::new(description),
                 access: Access::Owner(disk.clone()),
             },
             disk: disk.clone(),
-            image: disk.image().await?,
             owner: OnceCell::new(),
             others: (1..options.threads).map(|_| OnceCell::new()).collect(),
             options,
-        })
+        }
     }
 
     pub fn count(&self) -> usize {
@@ -82,16 +79,14 @@ impl Threads {
     }
 
     fn start(&self, index: usize) -> io::Result<mpsc::UnboundedSender<Job>> {
-        let (pool, description) = (&self.image.pool, self.description().clone());
+        let owner = self.owner.get_or_init(|| Owner::start(&self.disk)).clone();
+        let description = self.description().clone();
         let source = Source {
             options: self.options.clone(),
-            address: pool.cluster.inspect(|client| client.shared_address()),
-            pool: (pool.id, pool.namespace.clone()),
-            id: self.image.id.clone(),
-            snapshot: self.image.at,
+            address: self.disk.cluster().inspect(|client| client.shared_address()),
+            location: owner.location(),
             is_read_only: description.is_read_only,
         };
-        let owner = self.owner.get_or_init(|| Owner::start(&self.disk)).clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (jobs, mut received) = mpsc::unbounded_channel::<Job>();
         let serve = async move || {
@@ -115,49 +110,55 @@ impl Threads {
 struct Source {
     options: Options,
     address: Option<SharedAddress>,
-    pool: (PoolId, String),
-    id: String,
-    snapshot: SnapId,
+    location: watch::Receiver<Location>,
     is_read_only: bool,
 }
 
 impl Source {
-    async fn keep_open(self, borrower: Rc<Borrower>, index: usize) {
-        let disk = loop {
-            match self.open().await {
-                Ok(disk) => break disk,
-                Err(e) => runtime::reportln!(
-                    "kermes: thread {index} passes its requests to the first until it can open the image: {e:#}"
-                ),
+    async fn keep_open(mut self, borrower: Rc<Borrower>, index: usize) {
+        let cluster = until_it_works(index, async || self.connect().await).await;
+        loop {
+            let disk = until_it_works(index, async || self.open(&cluster).await).await;
+            let keep_times = async {
+                if !self.is_read_only {
+                    disk.keep_times().await;
+                }
+            };
+            let attach = borrower.attach(disk.clone(), self.address.is_some());
+            tokio::select! {
+                _ = async { tokio::join!(attach, keep_times, std::future::pending::<()>()) } => {}
+                Ok(()) = self.location.changed() => borrower.detach(),
             }
-            tokio::time::sleep(RETRY).await;
-        };
-        let keep_times = async {
-            if !self.is_read_only {
-                disk.keep_times().await;
-            }
-        };
-        tokio::join!(borrower.attach(disk.clone(), self.address.is_some()), keep_times);
+        }
     }
 
-    async fn open(&self) -> Result<Disk<LocalCluster>> {
+    async fn connect(&self) -> Result<LocalCluster> {
         let cluster = (self.options.new_client)()?;
         self.address.inspect(|address| cluster.use_address(*address));
         let mut driver = crate::spawn_driver(&cluster, self.options.busy_poll);
-        let open = async {
-            cluster.request(Request::Connect).await?;
-            let pool = Pool::new(cluster.clone(), self.pool.0, &self.pool.1);
-            let at = if self.snapshot == SnapId::HEAD {
-                At::Head
-            } else {
-                At::SnapshotId(self.snapshot)
-            };
-            Ok(Disk::open_read_only(&pool, ImageRef::Id(&self.id), at).await?)
-        };
-        let opened: Result<_> = tokio::select! {
-            opened = open => opened,
+        let connected = tokio::select! {
+            connected = cluster.request(Request::Connect) => connected,
             ended = &mut driver => match ended?? {},
         };
-        opened.inspect_err(|_| driver.abort())
+        connected.inspect_err(|_| driver.abort())?;
+        Ok(cluster)
+    }
+
+    async fn open(&mut self, cluster: &LocalCluster) -> Result<Disk<LocalCluster>> {
+        let Location { pool, namespace, id, at } = self.location.borrow_and_update().clone();
+        let pool = Pool::new(cluster.clone(), pool, &namespace);
+        Ok(Disk::open_read_only(&pool, ImageRef::Id(&id), At::SnapshotId(at)).await?)
+    }
+}
+
+async fn until_it_works<T>(index: usize, mut attempt: impl AsyncFnMut() -> Result<T>) -> T {
+    loop {
+        match attempt().await {
+            Ok(result) => return result,
+            Err(e) => runtime::reportln!(
+                "kermes: thread {index} passes its requests to the first until it can open the image: {e:#}"
+            ),
+        }
+        tokio::time::sleep(RETRY).await;
     }
 }

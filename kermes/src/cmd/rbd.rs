@@ -5,6 +5,7 @@ mod diff;
 mod groups;
 mod images;
 mod info;
+mod migration;
 mod names;
 mod pools;
 mod print;
@@ -119,6 +120,9 @@ pub enum RbdCommand {
     Flatten {
         image: Option<String>,
     },
+    /// Move an image to another pool or layout while it is in use
+    #[command(subcommand)]
+    Migration(migration::MigrationCommand),
     #[command(visible_alias = "disk-usage")]
     Du(usage::UsageArgs),
     Bench(bench::BenchArgs),
@@ -230,6 +234,7 @@ async fn run_command(args: RbdArgs) -> Result<()> {
         RbdCommand::Group(command) => groups::run(s, command).await,
         RbdCommand::Children { image } => info::children(s, image.as_deref()).await,
         RbdCommand::Flatten { image } => images::flatten(s, image.as_deref()).await,
+        RbdCommand::Migration(command) => migration::run(s, command).await,
         RbdCommand::Du(args) => usage::usage_of(s, args).await,
         RbdCommand::Export(args) => transfer::export(s, args).await,
         RbdCommand::ExportDiff(args) => diff::export(s, args).await,

@@ -76,7 +76,7 @@ pub const COMMANDS: &[Spec] = absent! {
     "Kermes does not compare the stores of monitors": "mon scrub";
     "Kermes always tracks progress": "progress off", "progress on";
     // Old releases of ceph-csi do the work themselves when they read the first words, which are those of Ceph's manager.
-    "No handler found: run `rbd rm` or `rbd migration` instead": "rbd task add migration", "rbd task add remove";
+    "No handler found: run `rbd rm` instead": "rbd task add remove";
     "Kermes keeps rates for each image, not totals: use `rbd perf image iostat`": "rbd perf image counters";
     "Kermes has no encoded PGMap: use `ceph pg dump --format json`": "pg getmap";
 };

@@ -27,6 +27,11 @@ pub fn attach_parent(parent: &ParentImage, size: u64) -> Op {
     change("parent_attach", input![*parent, size, false])
 }
 
+/// As [`attach_parent`], and it replaces the present one. The image's `overlap` is at most its size.
+pub(crate) fn replace_parent(parent: &ParentImage, overlap: u64) -> Op {
+    change("parent_attach", input![*parent, overlap, true])
+}
+
 /// Removes the parent from a clone's header, at the end of a flatten.
 pub fn detach_parent() -> Op {
     change("parent_detach", input![])

@@ -9,7 +9,7 @@ pub(crate) mod features;
 pub mod groups;
 pub mod header;
 pub mod lock;
-pub(crate) mod migration;
+pub mod migration;
 pub mod object_map;
 pub mod snapshots;
 

@@ -1,17 +1,18 @@
 //! The differences between two states of an image. Start with [`Diff`].
 //!
 //! OSDs report which bytes of an object have changed, because they keep its versions for snapshots
-//! (`versions.rs`). Object maps only avoid the requests for objects that neither state has
+//! (`header/versions.rs`). Object maps only avoid the requests for objects that neither state has
 //! (`maps.rs`).
 
 mod maps;
 mod status;
-mod versions;
 
 pub use status::Status;
 
 use crate::calls::features;
+use crate::header::migration::is_filled;
 use crate::header::stripe::Run;
+use crate::header::versions::Difference;
 use crate::io::Disk;
 use crate::operations::trim::CONCURRENT;
 use crate::{At, Cluster, Image, ImageRef, IoError, Progress, object_map};
@@ -22,8 +23,7 @@ use objecter::Failure;
 use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
-use types::{Decode, SnapId};
-use versions::{Difference, Versions};
+use types::SnapId;
 
 /// The size of one read, and the number of reads in flight.
 const PIECE_BYTES_MAX: u64 = 4 << 20;
@@ -47,7 +47,7 @@ pub enum Kind {
     Written,
     /// It was discarded or truncated, and reads as zeros.
     Discarded,
-    /// The image has no object for it, so it reads from the parent.
+    /// The image has no object for it, so it reads from the parent or from a migration's source.
     Parent,
 }
 
@@ -70,7 +70,9 @@ impl<C: Cluster> Diff<'_, C> {
         let is_between = |id: SnapId| self.from.is_some_and(|from| from <= id) && id < image.at;
         let between = image.snapshots.iter().filter(|snapshot| is_between(snapshot.info.id));
         let mut flags = between.map(|snapshot| snapshot.flags).chain([image.flags]);
-        image.has(features::FAST_DIFF) && flags.all(|flags| flags & invalid == 0)
+        image.has(features::FAST_DIFF)
+            && image.incomplete().is_none()
+            && flags.all(|flags| flags & invalid == 0)
     }
 
     /// The objects that may have changed within these bytes of the image.
@@ -103,7 +105,6 @@ impl<C: Cluster> Diff<'_, C> {
         &self,
         range: Range<u64>,
     ) -> Result<impl Stream<Item = Result<Vec<Change>, Failure>>, Failure> {
-        // The objects of a migrating image do not tell what it holds.
         if crate::support::check_read(self.image).is_err() {
             return Err(Failure::Errno(types::errno::EOPNOTSUPP));
         }
@@ -137,11 +138,12 @@ impl<C: Cluster> Diff<'_, C> {
 
     async fn ask(&self, object: u64) -> Result<Difference, Failure> {
         let image = self.image;
-        let versions = match image.list_versions(object).await? {
-            Some(reply) => Versions::from_slice(&reply.output(0).to_bytes()),
-            None => Ok(Versions::default()),
-        };
-        let difference = versions.map_err(|_| Failure::BadReply)?.compare(self.from, image.at);
+        let versions = image.versions(object).await?;
+        if image.incomplete().is_some() && !is_filled(image, versions.as_ref()) {
+            return Ok(self.of_unfilled());
+        }
+
+        let difference = versions.unwrap_or_default().compare(self.from, image.at);
         Ok(match difference {
             Difference::Data { written, cut } if self.whole_objects => {
                 match written.is_empty() && cut.is_empty() {
@@ -154,6 +156,16 @@ impl<C: Cluster> Diff<'_, C> {
             }
             other => other,
         })
+    }
+
+    /// The difference of an object that a migration has yet to copy. It is the same in all states
+    /// since the migration began, and may have changed in any before.
+    fn of_unfilled(&self) -> Difference {
+        let is_copied = |id| self.image.copied_snapshots().any(|it| it.info.id == id);
+        match self.from {
+            Some(from) if is_copied(from) => Difference::whole(self.image.object_bytes()),
+            _ => Difference::Absent,
+        }
     }
 
     /// Where in the image the bytes of an object lie that have changed.
@@ -169,7 +181,7 @@ impl<C: Cluster> Diff<'_, C> {
             runs.iter().filter_map(place).collect::<Vec<Change>>()
         };
         let inherited = || {
-            let overlap = image.parent.as_ref().map_or(0, |parent| parent.overlap);
+            let overlap = image.below().map_or(0, |below| below.overlap);
             image.layout().bytes_of(object, overlap.min(image.size))
         };
 

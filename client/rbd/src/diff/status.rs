@@ -74,7 +74,8 @@ impl Status {
         range: Range<u64>,
     ) -> Result<Vec<Change>, IoError> {
         let mut found = self.of_layer(disk, layers, 0, range).await?;
-        found.retain(|change| change.kind != Kind::Parent || self.includes_parent);
+        let looks_below = self.includes_parent || layers[0].incomplete().is_some();
+        found.retain(|change| change.kind != Kind::Parent || looks_below);
         for depth in 1..layers.len() {
             let mut shown = found.iter().filter(|change| change.kind == Kind::Parent);
             let Some(first) = shown.next() else { break };
@@ -107,7 +108,7 @@ impl Status {
         let objects = diff.objects(range.clone());
         let in_memory = |map: &Map| Maps::part_of(map, objects.clone());
         let known = match layers.map(depth) {
-            _ if self.from.is_some() => None,
+            _ if self.from.is_some() || diff.image.incomplete().is_some() => None,
             Some(map) => Some(in_memory(map)),
             // A maintenance operation changes only the stored map.
             None if depth == 0 && disk.0.lock.is_ready() => disk.0.map.read(in_memory),

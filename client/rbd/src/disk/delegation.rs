@@ -59,7 +59,8 @@ impl<C: Cluster> Borrowed<C> {
     }
 
     pub fn on_owner_wrote(&self, offset: u64, len: u64) {
-        let layout = self.disk.0.header.cached()[0].layout();
+        // A header from before the loan may have the layout of a migration's source.
+        let Some(layout) = self.disk.0.header.current().map(|it| it[0].layout()) else { return };
         let mut written = self.written.borrow_mut();
         for Extent { object, .. } in layout.extents(offset, len) {
             *written.entry(object / 64).or_default() |= 1 << (object % 64);

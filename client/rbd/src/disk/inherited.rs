@@ -162,7 +162,7 @@ impl<C: Cluster> Inherited<'_, C> {
     /// Whether the object has versions in snapshots, as it has after a rollback or an interrupted shrink removed it. It must
     /// not be marked as clean then, because that would hide their differences from diffs.
     async fn has_history(&self) -> Result<bool, Failure> {
-        Ok(self.layers[0].list_versions(self.object).await?.is_some())
+        Ok(self.layers[0].versions(self.object).await?.is_some())
     }
 
     /// Sends `copy` and the plan's changes.

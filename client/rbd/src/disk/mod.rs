@@ -13,6 +13,7 @@ mod copy_ups;
 pub mod delegation;
 pub mod fence;
 mod inherited;
+pub mod migration;
 pub mod read;
 #[cfg(test)]
 mod tests;
@@ -22,9 +23,9 @@ pub mod write;
 
 use crate::header::image::{self, At, Image, ImageRef};
 use crate::header::{Header, Layers, support};
-use crate::lock::ExclusiveLock;
 use crate::lock::forward::Forwarder;
 use crate::lock::lease::Lease;
+use crate::lock::{Access, ExclusiveLock};
 use crate::notify::Notifier;
 use crate::object_map::ObjectMap;
 use crate::shared::Waiters;
@@ -74,19 +75,20 @@ impl<C: Cluster> OpenDisk<C> {
         image.at = types::SnapId::HEAD;
         support::check_write(&image)?;
         let notifier = crate::found(Notifier::watching(&image).await)?;
-        Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image).await
+        Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image, Access::Write).await
     }
 
-    pub async fn open_snapshot(
+    pub async fn open_watched(
         pool: &Pool<C>,
         image: ImageRef<'_>,
-        snapshot: &str,
+        at: At<'_>,
     ) -> Result<Self, IoError> {
-        let image = image::open(pool, image, At::Snapshot(snapshot)).await?;
-        match Notifier::watching(&image).await {
-            Err(Failure::Errno(EPERM | EACCES)) => Self::new(Notifier::new(&image), image).await,
-            notifier => Self::new(notifier?, image).await,
-        }
+        let image = image::open(pool, image, at).await?;
+        let notifier = match Notifier::watching(&image).await {
+            Err(Failure::Errno(EPERM | EACCES)) => Notifier::new(&image),
+            notifier => notifier?,
+        };
+        Self::new(notifier, image, Access::Read).await
     }
 
     pub async fn open_read_only(
@@ -95,10 +97,14 @@ impl<C: Cluster> OpenDisk<C> {
         at: At<'_>,
     ) -> Result<Self, IoError> {
         let image = image::open(pool, image, at).await?;
-        Self::new(Notifier::new(&image), image).await
+        Self::new(Notifier::new(&image), image, Access::Read).await
     }
 
-    async fn new(notifier: Notifier<C>, mut image: Image<C>) -> Result<Self, IoError> {
+    async fn new(
+        notifier: Notifier<C>,
+        mut image: Image<C>,
+        access: Access,
+    ) -> Result<Self, IoError> {
         let waiters = &Waiters::default();
         let load = async {
             if notifier.watch_id().is_some() {
@@ -112,8 +118,13 @@ impl<C: Cluster> OpenDisk<C> {
             notifier.unwatch().await;
         }
         let (header, map) = (Rc::new(header?), Rc::new(ObjectMap::new()));
-        let lock =
-            Rc::new(ExclusiveLock::new(header.clone(), map.clone(), notifier.into(), waiters));
+        let lock = Rc::new(ExclusiveLock::new(
+            header.clone(),
+            map.clone(),
+            notifier.into(),
+            access,
+            waiters,
+        ));
         let (claims, forwarder) = (Claims::new(waiters), Forwarder::new(lock.clone(), waiters));
         let lease = Lease::new(lock.clone(), waiters);
         Ok(Self(

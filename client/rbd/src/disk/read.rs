@@ -30,9 +30,8 @@ impl<C: Cluster> OpenDisk<C> {
         check_range(&layers, offset, len)?;
         self.0.times.on_use(Direction::Read);
         self.0.header.throttle(Direction::Read, len).await;
-        let image = &layers[0];
-        Ok(match (image.layout().single_extent(offset, len), &image.parent) {
-            (Some(extent), None) => self.read_extent(&layers, extent, buffer).await?.0,
+        Ok(match layers[0].layout().single_extent(offset, len) {
+            Some(extent) if layers.len() == 1 => self.read_extent(&layers, extent, buffer).await?.0,
             _ => Box::pin(self.read_layer(&layers, 0, offset, len)).await?,
         })
     }
@@ -45,7 +44,7 @@ impl<C: Cluster> OpenDisk<C> {
     ) -> Result<(), IoError> {
         let layers = self.0.header.layers().await?;
         let image = &layers[0];
-        if image.parent.is_some() || image.stripe.unit != image.object_bytes() {
+        if layers.len() > 1 || image.stripe.unit != image.object_bytes() {
             return self.read_into(offset, len, None).await.map(|data| take(0, data));
         }
         check_range(&layers, offset, len)?;
@@ -224,6 +223,12 @@ impl<'a, C: Cluster> Reader<'a, C> {
     /// Returns `None` if the object does not exist.
     async fn ask(self, depth: usize, extent: Extent) -> Result<Option<Bytes>, IoError> {
         let image = &self.layers[depth];
+        if let Some(filling) = self.layers.filling(depth)
+            && !Box::pin(filling.is_readable(image, extent.object)).await?
+        {
+            return Ok(None);
+        }
+
         let ops = vec![Op::read(extent.at, extent.len)];
         let op = read_op(self.layers, depth, extent.object, ops, self.disk.0.header.read_flags());
         let reply = in_layer(image.data.cluster.object_op(op, None).await)?;
@@ -252,6 +257,20 @@ impl ParentData {
         let read = |run: &Run| disk.read_layer(layers, 1, run.offset, run.len);
         let parts = try_join_all(runs.iter().map(read)).await?;
         Ok(Self { runs, parts })
+    }
+
+    /// As [`ParentData::read`], in one piece. It fails if the layers are outdated.
+    pub async fn read_exactly<C: Cluster>(
+        disk: &OpenDisk<C>,
+        layers: &Layers<C>,
+        object: u64,
+    ) -> Result<Bytes, IoError> {
+        let read = async |run: Run| {
+            let data = Reader { disk, layers }.descend(1, run.offset, run.len).await?;
+            Ok::<_, IoError>(padded(data, run.len as usize))
+        };
+        let mut parts = try_join_all(layers.parent_runs(object).into_iter().map(read)).await?;
+        Ok(if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() })
     }
 
     /// Returns the extents of the object that are neither zeros nor `unneeded`, and their data.

@@ -4,6 +4,7 @@
 
 use super::fence::{Fence, Permit, submit};
 use super::inherited::{IfAbsent, Inherited};
+use super::migration::{Migrant, Purpose};
 use super::{OpenDisk, check_range};
 use crate::calls::object_map::State;
 use crate::error::CompareError;
@@ -11,7 +12,7 @@ use crate::header::Layers;
 use crate::header::limits::Direction;
 use crate::header::stripe::{Extent, Stripe};
 use crate::shared::OnDrop;
-use crate::{Cluster, Image, IoError, found};
+use crate::{Cluster, Image, IoError, OpenError, found};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use messenger::messages::Op;
@@ -94,6 +95,33 @@ impl<C: Cluster> OpenDisk<C> {
         Inherited { disk: self, layers: &layers, object, fence: None }.flatten().await
     }
 
+    /// Gives an object of a migration's target all that the source has for it.
+    pub(crate) async fn migrate(&self, object: u64) -> Result<(), IoError> {
+        let fill = async |_: &Image<C>| {
+            self.fill(&self.0.header.cached(), object, Purpose::Execution).await
+        };
+        self.with_object(object, fill).await
+    }
+
+    /// Does nothing if the migration has been executed, also since `layers` were read.
+    async fn fill(&self, layers: &Layers<C>, object: u64, purpose: Purpose) -> Result<(), IoError> {
+        if layers.filling(0).is_none() {
+            return Ok(());
+        }
+        let filled = Migrant { disk: self, layers, object }.fill(purpose).await;
+        if filled != Err(OpenError::NoSuchSnapshot.into()) {
+            return filled;
+        }
+
+        // The source is gone, or one of its ancestors has been flattened.
+        let layers = self.0.header.reread_ancestors().await?;
+        match layers.filling(0) {
+            Some(_) => Migrant { disk: self, layers: &layers, object }.fill(purpose).await,
+            None if purpose == Purpose::Write => self.copy_up_unclaimed(object).await,
+            None => Ok(()),
+        }
+    }
+
     /// Records in the object map whether `object` exists.
     pub(crate) async fn look_up(&self, object: u64) -> Result<(), IoError> {
         let mark = async |image: &Image<C>| {
@@ -155,7 +183,7 @@ impl<C: Cluster> OpenDisk<C> {
     ) -> Result<(), IoError> {
         let layers = self.0.header.layers().await?;
         check_range(&layers, offset, len)?;
-        let is_clone = layers.len() > 1;
+        let (is_clone, layout) = (layers.len() > 1, layers[0].layout());
         let change_object = async |extent: Extent| {
             let _end = is_clone.then(|| OnDrop(move || self.0.copy_ups.forget(extent.object)));
             loop {
@@ -165,6 +193,8 @@ impl<C: Cluster> OpenDisk<C> {
                 let (layers, until) = self.0.lease.begin().await?;
                 let fence = Some(Fence { permit, until });
                 let result = match check_range(&layers, offset, len) {
+                    // A migration has moved the image, so the host has to repeat the command.
+                    Ok(()) if layers[0].layout() != layout => Err(IoError::Abandoned),
                     Ok(()) => self.change_object(&layers, extent, change, fence).await,
                     Err(error) => Err(error),
                 };
@@ -178,7 +208,6 @@ impl<C: Cluster> OpenDisk<C> {
                 }
             }
         };
-        let layout = layers[0].layout();
         match layout.single_extent(offset, len) {
             Some(extent) => change_object(extent).await,
             None => change_all(layout.extents(offset, len), &change_object).await,
@@ -243,6 +272,10 @@ impl<C: Cluster> OpenDisk<C> {
         fence: Option<Fence<'_>>,
     ) -> Result<(), IoError> {
         let (image, object) = (&layers[0], extent.object);
+        if layers.filling(0).is_some() {
+            Box::pin(self.fill(layers, object, Purpose::Write)).await?;
+        }
+
         let (inherits, is_entire) = (inherits(layers, object), extent.len == image.object_bytes());
         let ops = match change {
             Change::Write(data) => write_ops(image, extent, data),
@@ -270,9 +303,10 @@ impl<C: Cluster> OpenDisk<C> {
     }
 }
 
-/// Whether an ancestor may have data for `object`.
+/// Whether `object` may need a copy-up. That of a migration's target is filled instead.
 fn inherits<C: Cluster>(layers: &Layers<C>, object: u64) -> bool {
     layers.len() > 1
+        && layers.filling(0).is_none()
         && layers.may_inherit(0, object..object + 1)
         && !layers.parent_runs(object).is_empty()
 }

@@ -175,6 +175,7 @@ impl<C: Cluster> Group<C> {
         }
         for image in &members {
             support::check_maintenance(image)?;
+            support::check_complete(image)?;
             served::check_not(image).await?;
             check_unused(&image.pool, &image.id).await?;
         }

@@ -4,7 +4,9 @@ pub use super::stripe::Stripe;
 pub use crate::error::OpenError;
 
 use super::stripe::Layout;
+use super::versions::Versions;
 use crate::calls::clones::{self, ParentImage};
+use crate::calls::migration::Migration;
 use crate::calls::object_map::{self, Map};
 use crate::calls::snapshots::{self, Info, Kind, Protection};
 use crate::calls::{directory, features, header};
@@ -13,8 +15,8 @@ use crate::{Cluster, Pool, found};
 use futures_util::future::try_join_all;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
-use objecter::{Failure, OpReply, OpSpec};
-use types::{PoolId, SnapContext, SnapId};
+use objecter::{Failure, OpSpec};
+use types::{Decode, PoolId, SnapContext, SnapId};
 
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,8 @@ pub struct Image<C> {
     pub snapshots: Vec<Snapshot>,
     /// `None` also if only other snapshots depend on the parent.
     pub parent: Option<Parent>,
+    /// The record of a migration whose source or target it is.
+    pub migration: Option<Migration>,
 }
 
 /// The snapshot from which a clone reads where it has no object.
@@ -136,6 +140,7 @@ impl<C: Cluster> Image<C> {
             context: self.context.clone(),
             snapshots: self.snapshots.clone(),
             parent: self.parent.clone(),
+            migration: self.migration.clone(),
         }
     }
 
@@ -147,9 +152,10 @@ impl<C: Cluster> Image<C> {
     pub fn object_count(&self, size: u64) -> u64 {
         object_count(size, self.order, self.stripe)
     }
-    /// The number of objects within the parent overlap. Other clients read the parent wherever one of these is absent.
+    /// The number of objects that may show a parent or a migration's source if they are absent.
     pub(crate) fn inherited_object_count(&self) -> u64 {
-        self.object_count(self.parent.as_ref().map_or(0, |parent| parent.overlap))
+        let overlap = self.parent.as_ref().map_or(0, |parent| parent.overlap);
+        self.object_count(overlap.max(self.migrating_bytes()))
     }
 
     /// Whether any of the bits in `feature` is enabled.
@@ -168,9 +174,12 @@ impl<C: Cluster> Image<C> {
         }
     }
     /// Asks for the versions of a data object. Returns `None` if neither the image nor a snapshot has it.
-    pub(crate) async fn list_versions(&self, object: u64) -> Result<Option<OpReply>, Failure> {
+    pub(crate) async fn versions(&self, object: u64) -> Result<Option<Versions>, Failure> {
         let spec = self.data.spec(&self.data_object(object), vec![Op::new(OpCode::LIST_SNAPS)]);
-        found(self.data.cluster.op(OpSpec { flags: flag::READ, snap: SnapId::DIR, ..spec }).await)
+        let spec = OpSpec { flags: flag::READ, snap: SnapId::DIR, ..spec };
+        let reply = found(self.data.cluster.op(spec).await)?;
+        let versions = reply.map(|reply| Versions::from_slice(&reply.output(0).to_bytes()));
+        versions.transpose().map_err(|_| Failure::BadReply)
     }
     pub(crate) fn layout(&self) -> Layout {
         Layout { order: self.order, stripe: self.stripe }
@@ -274,6 +283,9 @@ async fn read<C: Cluster>(
             .map(|ids| read_snapshots(&image, ids));
         let Some(snapshots) = found(try_join_all(ids).await)? else { continue };
         image.snapshots = snapshots.concat();
+        if image.has(features::MIGRATING) {
+            Box::pin(super::migration::read_record(&mut image)).await?;
+        }
         return select(image, at);
     }
     Err(Failure::TimedOut.into())
@@ -323,6 +335,7 @@ async fn read_header<C: Cluster>(
         snapshots: Vec::new(),
         // An image without a parent overlap may have snapshots with one.
         parent: parent.exists().then(|| Parent { image: parent, overlap: overlap.unwrap_or(0) }),
+        migration: None,
     })
 }
 

@@ -3,20 +3,27 @@
 //! A layer that is a snapshot comes with its object map, which needs no lock because a snapshot's bytes never change. A
 //! copy-up may still add an object to it, but with the bytes that the layers below have shown there.
 //!
+//! The source of a migration is the layer below its target.
+//!
 //! Any snapshot may be removed while it is open, so [`Layers::confirm`] follows each request for its objects.
 
-use super::image::{Image, Parent};
-use super::migration::open_ancestor;
+use super::filling::Filling;
+use super::image::{self, At, Image, ImageRef, Parent};
+use super::migration::{Role, confirm_source};
 use super::object_ids::ObjectIds;
 use super::presence::Presence;
 use super::stripe::Run;
 use super::support;
+use crate::calls::features::MIGRATING;
 use crate::calls::object_map::{Map, State};
-use crate::{Cluster, IoError};
+use crate::{Cluster, IoError, OpenError, Pool};
 use objecter::ObjectId;
 use std::ops::{Deref, Range};
 use std::rc::Rc;
 use types::{Epoch, SnapId};
+
+/// A migration may be executed, and then committed, between two requests.
+const ATTEMPTS: u32 = 3;
 
 /// The index of a layer is its *depth*.
 pub struct Layers<C> {
@@ -24,6 +31,8 @@ pub struct Layers<C> {
     maps: Vec<Option<Rc<Map>>>,
     presences: Vec<Rc<Presence>>,
     ids: Vec<Rc<ObjectIds>>,
+    /// Of the layers that are incomplete targets of migrations.
+    fillings: Vec<Option<Rc<Filling<C>>>>,
 }
 
 impl<C> Deref for Layers<C> {
@@ -36,32 +45,56 @@ impl<C> Deref for Layers<C> {
 
 impl<C: Cluster> Layers<C> {
     /// Reads the ancestors of `image`, unless they are those of `known`.
-    pub async fn read(image: Image<C>, known: Option<&Self>) -> Result<Self, IoError> {
-        let parent_of = |image: &Image<C>| image.parent.clone().map(|parent| parent.image);
-        let known = known.filter(|known| parent_of(&known[0]) == parent_of(&image));
+    pub async fn read(mut image: Image<C>, known: Option<&Self>) -> Result<Self, IoError> {
+        for _ in 0..ATTEMPTS {
+            if let Some(layers) = Self::try_read(image.clone(), known).await? {
+                return Ok(layers);
+            }
+            image.refresh().await?;
+        }
+        Err(IoError::Features(MIGRATING))
+    }
+
+    /// Returns `None` if the source of a migration is gone, or still in use.
+    async fn try_read(image: Image<C>, known: Option<&Self>) -> Result<Option<Self>, IoError> {
+        let place = |image: &Image<C>| (image.id.clone(), image.below().map(|it| it.image));
+        let known = known.filter(|known| place(&known[0]) == place(&image));
         let cluster = image.pool.cluster.clone();
-        let mut layers =
-            Self { images: Vec::new(), maps: Vec::new(), presences: Vec::new(), ids: Vec::new() };
+        let (images, maps, presences, ids, fillings) = Default::default();
+        let mut layers = Self { images, maps, presences, ids, fillings };
         layers.push(image, known.and_then(|known| known.maps[0].clone()), None).await?;
         if let Some(known) = known {
             layers.images.extend_from_slice(&known.images[1..]);
             layers.maps.extend_from_slice(&known.maps[1..]);
             layers.presences.clone_from(&known.presences);
             layers.ids.extend_from_slice(&known.ids[1..]);
-            return Ok(layers);
+            layers.fillings.clone_from(&known.fillings);
+            return Ok(Some(layers));
         }
-        while let Some(Parent { image, .. }) = layers[layers.len() - 1].parent.clone() {
-            let epoch = cluster.reply_epoch();
-            let parent = open_ancestor(&cluster, &image).await?;
-            if parent.snapshot(parent.at).is_some_and(|it| it.info.is_left_over()) {
+
+        while let Some(Parent { image, .. }) = layers[layers.len() - 1].below() {
+            let (last, epoch) = (layers.len() - 1, cluster.reply_epoch());
+            let is_source = layers.fillings[last].is_some();
+            let pool = Pool::new(cluster.clone(), image.pool, &image.namespace);
+            let at = At::SnapshotId(image.snapshot);
+            let below = match image::open(&pool, ImageRef::Id(&image.id), at).await {
+                Err(OpenError::NoSuchImage | OpenError::NoSuchSnapshot) if is_source => {
+                    return Ok(None);
+                }
+                below => below?,
+            };
+            let is_released = below.snapshot(below.at).is_some_and(|it| it.info.is_left_over());
+            if is_source && (is_released || !matches!(below.role(), Role::Left | Role::Returning)) {
+                return Ok(None);
+            }
+            if is_released {
                 // A flatten has released it, and so has copied all objects, perhaps after the last map was loaded.
-                let last = layers.len() - 1;
                 layers.maps[last] = None;
                 break;
             }
-            layers.push(parent, None, epoch).await?;
+            layers.push(below, None, epoch).await?;
         }
-        Ok(layers)
+        Ok(Some(layers))
     }
 
     /// `epoch` is one from before the header was read.
@@ -72,8 +105,10 @@ impl<C: Cluster> Layers<C> {
         epoch: Option<Epoch>,
     ) -> Result<(), IoError> {
         support::check_read(&image)?;
+        let filling = image.incomplete().map(|_| Rc::default());
+        let may_change = filling.is_some() || image.at == SnapId::HEAD && self.is_empty();
         let map = match known {
-            _ if image.at == SnapId::HEAD || !image.has_valid_map() => None,
+            _ if may_change || !image.has_valid_map() => None,
             None => image.load_map(image.at).await?.map(Rc::new),
             known => known,
         };
@@ -81,15 +116,24 @@ impl<C: Cluster> Layers<C> {
         self.images.push(Rc::new(image));
         self.presences.push(Rc::new(Presence::new(epoch)));
         self.ids.push(Rc::default());
+        self.fillings.push(filling);
         Ok(())
     }
 
-    /// Fails if a layer is a snapshot that may have been removed before one of the replies so far.
+    /// Fails if a layer is a snapshot or a source that may have been removed before one of the replies so far.
     pub async fn confirm(&self, depth: usize) -> Result<(), IoError> {
         if self[depth].at != SnapId::HEAD {
             self.presences[depth].confirm(&self[depth]).await?;
+        } else if depth > 0 {
+            Box::pin(confirm_source(&self[depth - 1])).await?;
         }
         Ok(())
+    }
+
+    /// What is known of a layer that is the incomplete target of a migration.
+    #[inline]
+    pub fn filling(&self, depth: usize) -> Option<&Filling<C>> {
+        self.fillings[depth].as_deref()
     }
 
     /// The ID of a data object of a layer.
@@ -98,7 +142,7 @@ impl<C: Cluster> Layers<C> {
         self.ids[depth].get(&self[depth], object)
     }
 
-    /// The object map of a layer, if that is a snapshot with a valid one.
+    /// The object map of a layer, if that cannot change and has a valid one.
     pub fn map(&self, depth: usize) -> Option<&Map> {
         self.maps[depth].as_deref()
     }
@@ -109,8 +153,11 @@ impl<C: Cluster> Layers<C> {
 
     /// How many bytes from the start of a layer may come from its parent.
     pub fn overlap(&self, depth: usize) -> u64 {
-        let below = self[depth].parent.as_ref().zip(self.get(depth + 1));
-        below.map_or(0, |(parent, image)| parent.overlap.min(image.size))
+        let shown = match self.filling(depth) {
+            Some(_) => self[depth].below().map(|source| source.overlap),
+            None => self[depth].parent.as_ref().map(|parent| parent.overlap),
+        };
+        shown.zip(self.get(depth + 1)).map_or(0, |(shown, image)| shown.min(image.size))
     }
 
     /// The parts of the image's `object` that lie within the parent overlap.
@@ -124,7 +171,9 @@ impl<C: Cluster> Layers<C> {
         (depth + 1..self.len()).any(|depth| {
             bytes.end = bytes.end.min(self.overlap(depth - 1));
             let objects = self[depth].layout().objects_around(bytes.clone());
-            !bytes.is_empty() && !self.map(depth).is_some_and(|map| map.lacks(objects))
+            !bytes.is_empty()
+                && !self[depth].is_unfilled()
+                && !self.map(depth).is_some_and(|map| map.lacks(objects))
         })
     }
 

@@ -2,15 +2,17 @@
 //!
 //! [`image::Image`] is the header as it was read once. [`Header`] keeps it current for an open image.
 
+mod filling;
 pub mod image;
 mod layers;
 pub mod limits;
-mod migration;
+pub mod migration;
 mod object_ids;
 mod presence;
 pub mod settings;
 pub mod stripe;
 pub mod support;
+pub mod versions;
 
 use crate::shared::{OnDrop, Shared, Waiters};
 use crate::{Cluster, IoError, OpenError};
@@ -18,6 +20,7 @@ use futures_util::future::Either;
 use image::Image;
 pub use layers::Layers;
 use limits::{Direction, Limits};
+use migration::Role;
 use objecter::Failure;
 use settings::Settings;
 use std::cell::{Cell, RefCell};
@@ -38,6 +41,8 @@ pub struct Header<C> {
     read_flags: Cell<u32>,
     are_settings_stale: Cell<bool>,
     are_ancestors_stale: Cell<bool>,
+    /// The source of a migration that the header has followed, until the watch has followed too.
+    left: Shared<Option<Rc<Image<C>>>>,
 }
 
 struct State<C> {
@@ -50,6 +55,8 @@ struct State<C> {
 
 impl<C: Cluster> Header<C> {
     pub async fn load(image: Image<C>, waiters: &Waiters) -> Result<Self, IoError> {
+        let left = (image.role() == Role::Left).then(|| Rc::new(image.clone()));
+        let image = Box::pin(migration::follow(image)).await?;
         let settings = read_settings(&image).await?;
         let layers = Rc::new(Layers::read(image, None).await?);
         let limits = RefCell::new(Limits::read(&settings));
@@ -61,6 +68,7 @@ impl<C: Cluster> Header<C> {
             read_flags,
             are_settings_stale: Cell::new(false),
             are_ancestors_stale: Cell::new(false),
+            left: Shared::new(left, &Waiters::default()),
         })
     }
 
@@ -98,10 +106,14 @@ impl<C: Cluster> Header<C> {
             if repeats > 0 {
                 Box::pin(layers[0].pool.cluster.sleep(DETACH_DELAY)).await;
             }
-            self.are_ancestors_stale.set(true);
-            self.expire_image();
-            (newer, repeats) = (Some(self.layers().await?), repeats + 1);
+            (newer, repeats) = (Some(self.reread_ancestors().await?), repeats + 1);
         }
+    }
+
+    pub async fn reread_ancestors(&self) -> Result<Rc<Layers<C>>, IoError> {
+        self.are_ancestors_stale.set(true);
+        self.expire_image();
+        self.layers().await
     }
 
     /// The cached headers, unless they may be out of date.
@@ -112,6 +124,20 @@ impl<C: Cluster> Header<C> {
     /// The headers as they were last read.
     pub fn cached(&self) -> Rc<Layers<C>> {
         self.state.read(|state| state.layers.clone())
+    }
+
+    /// The image that a migration has moved, if this client still watches it.
+    pub fn left(&self) -> Option<Rc<Image<C>>> {
+        self.left.read(Clone::clone)
+    }
+
+    /// Waits until there is such an image.
+    pub async fn moved(&self) {
+        self.left.until(|left| left.is_some().then_some(())).await;
+    }
+
+    pub fn on_watch_moved(&self) {
+        self.left.change(|left| *left = None);
     }
 
     pub fn settings(&self) -> Rc<Settings> {
@@ -175,6 +201,9 @@ impl<C: Cluster> Header<C> {
         });
         let mut image = Image::clone(&old[0]);
         image.refresh().await?;
+        let left = (image.role() == Role::Left).then(|| Rc::new(image.clone()));
+        let image = Box::pin(migration::follow(image)).await?;
+        let needs_settings = needs_settings || left.is_some();
         let settings = if needs_settings { read_settings(&image).await? } else { self.settings() };
         // Ancestors that cannot be read again stay, so that only the requests fail that need them.
         let all = match self.are_ancestors_stale.take() {
@@ -187,6 +216,9 @@ impl<C: Cluster> Header<C> {
         });
         self.limits.borrow_mut().replace(Limits::read(&settings));
         self.read_flags.set(settings.read_flags());
+        if let Some(left) = left {
+            self.left.change(|known| _ = known.get_or_insert(left));
+        }
         self.state.change(|state| (state.layers, state.settings) = (layers.clone(), settings));
         is_read.set(true);
         Ok(layers)

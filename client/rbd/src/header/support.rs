@@ -1,16 +1,20 @@
 //! Which images this crate may read and change.
 //!
-//! librbd keeps state that is not implemented here: journals, migrations, mirroring and write-back caches. Working on
+//! librbd keeps state that is not implemented here: journals, mirroring and write-back caches. Working on
 //! such an image would return wrong data or destroy the only copy, so it is refused with [`IoError::Features`].
 
+use super::migration::Role;
 use crate::calls::directory;
 use crate::calls::features::{self, operation};
 use crate::error::{MIRRORED, OWN_KEY};
 use crate::{Cluster, Image, IoError, found};
 use bytes::Bytes;
 
-const WRITABLE: u64 =
-    features::DEFAULT | features::STRIPING | features::DATA_POOL | features::OPERATIONS;
+const WRITABLE: u64 = features::DEFAULT
+    | features::STRIPING
+    | features::DATA_POOL
+    | features::OPERATIONS
+    | features::MIGRATING;
 /// With these features the image's objects, and its parent's, still hold all of its data.
 const READABLE: u64 = WRITABLE | features::JOURNALING | features::NON_PRIMARY;
 const OPERATIONS: u64 =
@@ -29,25 +33,51 @@ fn check_operations<C>(image: &Image<C>) -> Result<(), IoError> {
     only(image.operations, OPERATIONS).map_err(|_| IoError::Features(features::OPERATIONS))
 }
 
-/// Refuses an image whose data is partly elsewhere: in the source of a migration, or in a client's cache.
+fn migrating_if(is_refused: bool) -> Result<(), IoError> {
+    if is_refused { Err(IoError::Features(features::MIGRATING)) } else { Ok(()) }
+}
+
+/// Refuses an image whose data is partly elsewhere: outside the cluster, or in a client's cache.
 pub fn check_read<C>(image: &Image<C>) -> Result<(), IoError> {
+    migrating_if(image.role() == Role::Unsupported)?;
     only(image.features, READABLE)
 }
 
 /// Refuses an image whose data must not be written.
 pub fn check_write<C>(image: &Image<C>) -> Result<(), IoError> {
+    check_role_for_writes(image)?;
     only(image.features, WRITABLE)
+}
+
+fn check_role_for_writes<C>(image: &Image<C>) -> Result<(), IoError> {
+    migrating_if(matches!(
+        image.role(),
+        Role::Frozen | Role::Left | Role::Unsupported | Role::Target { is_aborting: true, .. }
+    ))
 }
 
 /// Refuses an image that must not be resized, snapshotted, flattened or removed.
 pub fn check_maintenance<C>(image: &Image<C>) -> Result<(), IoError> {
     check_write(image)?;
+    migrating_if(image.role() == Role::Leaving)?;
     check_operations(image)
+}
+
+/// Refuses a target that still shows its source, for a change that would let that show elsewhere.
+pub(crate) fn check_complete<C>(image: &Image<C>) -> Result<(), IoError> {
+    migrating_if(image.incomplete().is_some())
+}
+
+/// Refuses both images of a migration.
+pub fn check_not_migrating<C>(image: &Image<C>) -> Result<(), IoError> {
+    migrating_if(image.role() != Role::None)
 }
 
 /// Refuses an image whose names, metadata and snapshot protection must not change. These changes may bypass a
 /// journal only if no other cluster replays it.
 pub async fn check_header_change<C: Cluster>(image: &Image<C>) -> Result<(), IoError> {
+    check_role_for_writes(image)?;
+    migrating_if(image.role() == Role::Leaving)?;
     only(image.features, WRITABLE | features::JOURNALING)?;
     check_operations(image)?;
     if image.has(features::JOURNALING) { check_not_mirrored(image).await } else { Ok(()) }

@@ -27,7 +27,6 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
-use types::SnapId;
 use types::errno::{EBLOCKLISTED, EBUSY, EEXIST, ENOENT, ENOTCONN, EROFS};
 
 /// How long an owner may take to release the lock after it has agreed to.
@@ -54,6 +53,13 @@ pub struct ExclusiveLock<C> {
     /// The reads of a clone that have found no object since this client last acquired the lock.
     misses: Cell<u64>,
     is_wanted_for_reads: Shared<bool>,
+}
+
+/// What an image is open for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    Write,
 }
 
 /// What an attempt to acquire the lock does if another client owns it.
@@ -102,9 +108,10 @@ impl<C: Cluster> ExclusiveLock<C> {
         header: Rc<Header<C>>,
         map: Rc<ObjectMap>,
         notifier: Rc<Notifier<C>>,
+        access: Access,
         waiters: &Waiters,
     ) -> Self {
-        let is_read_only = notifier.watch_id().is_none() || header.cached()[0].at != SnapId::HEAD;
+        let is_read_only = access == Access::Read;
         let state = Shared::new(State::default(), waiters);
         let signature = Signature::new(notifier.me().client);
         Self {
@@ -120,6 +127,11 @@ impl<C: Cluster> ExclusiveLock<C> {
             misses: Cell::new(0),
             is_wanted_for_reads: Shared::new(false, &Waiters::default()),
         }
+    }
+
+    /// How other clients know this open image.
+    pub fn me(&self) -> ClientId {
+        self.notifier.me()
     }
 
     pub fn is_read_only(&self) -> bool {
@@ -138,7 +150,10 @@ impl<C: Cluster> ExclusiveLock<C> {
     /// Whether a change could begin without waiting for the lock.
     pub fn is_ready(&self) -> bool {
         let (phase, pauses) = self.state.read(|state| (state.phase, state.pauses));
-        !self.is_read_only && pauses == 0 && (phase == Phase::Owned || self.is_unused(phase))
+        !self.is_read_only
+            && pauses == 0
+            && (phase == Phase::Owned || self.is_unused(phase))
+            && self.header.left().is_none()
     }
 
     /// Waits for the lock, and begins a change. The lock is kept until [`ExclusiveLock::end`], also if the caller is
@@ -182,12 +197,13 @@ impl<C: Cluster> ExclusiveLock<C> {
             let must_acquire = self.state.until(|state| match state.phase {
                 Phase::Lost { errno } => Some(Err(IoError::Lost { errno })),
                 _ if state.pauses > 0 => state.watch_failure.map(|failure| Err(failure.into())),
+                _ if self.header.left().is_some() => None,
                 phase if phase == Phase::Owned || self.is_unused(phase) => Some(Ok(false)),
                 phase => (phase == Phase::Free).then_some(Ok(true)),
             });
             match must_acquire.await? {
                 true if !self.acquire(if_owned).await? => return Ok(false),
-                false if self.header.current().is_some() => {
+                false if self.header.current().is_some() && self.header.left().is_none() => {
                     return support::check_write(&self.image()).map(|()| true);
                 }
                 _ => {}
@@ -381,6 +397,8 @@ impl<C: Cluster> ExclusiveLock<C> {
                 // A cancelled attempt may have succeeded.
                 Ok(()) | Err(Failure::Errno(EEXIST)) => break,
                 Err(Failure::Errno(EBUSY)) if if_owned == IfOwned::Leave => return Ok(false),
+                // The lock that is needed now is that of a migration's target.
+                Err(Failure::Errno(EBUSY)) if self.header.left().is_some() => return Ok(true),
                 Err(Failure::Errno(EBUSY)) => {
                     match owner::break_unless_alive(&image, is_open_here, must_fence).await? {
                         true if if_owned == IfOwned::Request => self.request().await?,
@@ -408,7 +426,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         match self.notifier.send(Message::Request(self.notifier.me())).await? {
             Some(0) => _ = select(pin!(released), pin!(cluster.sleep(RELEASE_TIME))).await,
             Some(EROFS) => return Err(IoError::Locked),
-            _ => cluster.sleep(RETRY).await,
+            _ => _ = select(pin!(released), pin!(cluster.sleep(RETRY))).await,
         }
         Ok(())
     }
@@ -420,10 +438,13 @@ impl<C: Cluster> ExclusiveLock<C> {
     }
 
     /// Reads the header and the object map again, as the owner. Unless it returns true, which means that the image still
-    /// has the feature exclusive-lock, the lock has to be abandoned.
+    /// has the feature exclusive-lock and has not moved, the lock has to be abandoned.
     async fn reload(&self) -> Result<bool, IoError> {
         self.header.expire_image();
         let image = self.header.layers().await?[0].clone();
+        if self.header.left().is_some() {
+            return Ok(false);
+        }
         support::check_write(&image)?;
         self.map.open(&image, &self.signature).await?;
         Ok(image.has(features::EXCLUSIVE_LOCK))
@@ -498,7 +519,7 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.state.change(|state| state.releases += 1);
     }
 
-    /// Replaces a lost watch, however long that is refused. The lock names that watch, so it is released, and the next change acquires it again.
+    /// Replaces a watch that is lost or on a migration's source, however long that is refused. The lock names that watch, so it is released, and the next change acquires it again.
     /// Changes in flight are safe, because a client that breaks the lock blocklists this one first.
     async fn rewatch(&self) -> Result<(), Failure> {
         let _pause = self.pause();
@@ -507,7 +528,12 @@ impl<C: Cluster> ExclusiveLock<C> {
             if self.is_in_doubt.get() {
                 self.unlock().await?;
             }
-            self.notifier.watch().await
+            if self.header.left().is_none() {
+                return self.notifier.watch().await;
+            }
+            self.notifier.move_to(&self.header.cached()[0]).await?;
+            self.header.on_watch_moved();
+            Ok(())
         };
         while let Err(failure) = replace().await {
             if is_final(failure) || self.check().is_err() {
@@ -579,8 +605,9 @@ impl<C: Cluster> ExclusiveLock<C> {
         owner::cookie(WatchId(self.notifier.me().watch))
     }
 
+    /// The image that is watched.
     fn image(&self) -> Rc<Image<C>> {
-        self.header.cached()[0].clone()
+        self.header.left().unwrap_or_else(|| self.header.cached()[0].clone())
     }
 }
 

@@ -6,7 +6,7 @@ use crate::name::Name;
 use bytes::Bytes;
 use objecter::class_input as fields;
 use types::enc::{self, versioned};
-use types::{Decode, Encode, Reader};
+use types::{Decode, Encode, PoolId, Reader};
 
 /// The version of Ceph 16, in which every request has an ID.
 const VERSION: u8 = 7;
@@ -59,6 +59,8 @@ pub enum Operation {
         enable: bool,
     },
     RebuildObjectMap,
+    /// Fills a migration's target.
+    Migrate,
     Rename {
         name: String,
     },
@@ -94,6 +96,15 @@ pub enum Message {
     /// A request that all clients pause their writes for a snapshot.
     Quiesce(RequestId),
     Unquiesce(RequestId),
+    /// Asks whether the client could follow the image, or its parent, to these pools. librbd does not
+    /// have this message, nor the next.
+    MayMove {
+        pools: Vec<PoolId>,
+        namespace: String,
+        is_parent: bool,
+    },
+    /// The client has made the image the source of a migration.
+    Moved(ClientId),
     /// A request that is not implemented here. It is never sent.
     Other,
 }
@@ -112,9 +123,12 @@ mod op {
     pub const REBUILD_OBJECT_MAP: u32 = 10;
     pub const RENAME: u32 = 14;
     pub const UPDATE_FEATURES: u32 = 15;
+    pub const MIGRATE: u32 = 16;
     pub const QUIESCE: u32 = 18;
     pub const UNQUIESCE: u32 = 19;
     pub const METADATA_UPDATE: u32 = 20;
+    pub const MAY_MOVE: u32 = 1000;
+    pub const MOVED: u32 = 1001;
 }
 
 impl Message {
@@ -130,6 +144,10 @@ impl Message {
             Self::Complete { id, result } => fields![op::COMPLETE, *id, *result],
             Self::Quiesce(id) => fields![op::QUIESCE, *id],
             Self::Unquiesce(id) => fields![op::UNQUIESCE, *id],
+            Self::MayMove { pools, namespace, is_parent } => {
+                fields![op::MAY_MOVE, *pools, *namespace, *is_parent]
+            }
+            Self::Moved(id) => fields![op::MOVED, id.client, id.watch],
             Self::Other => unreachable!("it is only received"),
         };
         let mut out = Vec::new();
@@ -152,7 +170,11 @@ impl Message {
             op::ACQUIRED => Self::Acquired(client()?),
             op::RELEASED => Self::Released(client()?),
             op::REQUEST => Self::Request(client()?),
+            op::MOVED => Self::Moved(client()?),
             op::HEADER => Self::Header,
+            op::MAY_MOVE => {
+                Self::MayMove { pools: r.get()?, namespace: r.get()?, is_parent: r.bool()? }
+            }
             op::PROGRESS => Self::Progress { id: r.get()?, done: r.u64()?, total: r.u64()? },
             op::COMPLETE => Self::Complete { id: r.get()?, result: r.i32()? },
             op::QUIESCE => Self::Quiesce(r.get()?),
@@ -180,6 +202,7 @@ fn encode_request(id: RequestId, operation: &Operation) -> Vec<u8> {
         Operation::RemoveSnapshot { name, kind } => snapshot(op::SNAP_REMOVE, name, kind),
         Operation::Features { bits, enable } => fields![op::UPDATE_FEATURES, *bits, *enable, id],
         Operation::RebuildObjectMap => fields![op::REBUILD_OBJECT_MAP, id],
+        Operation::Migrate => fields![op::MIGRATE, id],
         Operation::Rename { name } => fields![op::RENAME, *name, id],
         Operation::Metadata { key, value } => {
             fields![op::METADATA_UPDATE, Name::of(key), value.as_deref().map(Name::of), id]
@@ -218,6 +241,7 @@ fn decode_request(op: u32, r: &mut Reader<'_>) -> enc::Result<Message> {
             (id, Operation::Features { bits, enable })
         }
         op::REBUILD_OBJECT_MAP => (r.get()?, Operation::RebuildObjectMap),
+        op::MIGRATE => (r.get()?, Operation::Migrate),
         op::RENAME => {
             let (name, id) = r.get()?;
             (id, Operation::Rename { name })
@@ -255,6 +279,8 @@ mod tests {
             Message::Released(client),
             Message::Request(client),
             Message::Header,
+            Message::Moved(client),
+            Message::MayMove { pools: vec![PoolId(3)], namespace: "n".into(), is_parent: true },
         ];
         let id = RequestId { client, number: 9 };
         let name = || "name".to_owned();
@@ -265,6 +291,7 @@ mod tests {
             Operation::RemoveSnapshot { name: name(), kind: Kind::Trash { name: name(), kind: 0 } },
             Operation::Features { bits: features::FAST_DIFF, enable: false },
             Operation::RebuildObjectMap,
+            Operation::Migrate,
             Operation::Rename { name: name() },
             Operation::Metadata { key: name(), value: None },
         ];

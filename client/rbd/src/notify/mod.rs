@@ -10,11 +10,11 @@ use messages::{ClientId, Message, RequestId};
 use messenger::messages::Op;
 use messenger::messages::op::watch_op;
 use objecter::{Completion, Failure, Notified, Request, WatchId, Watcher, Watchers};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::Duration;
-use types::Decode;
 use types::errno::{EOPNOTSUPP, ETIMEDOUT};
+use types::{Decode, PoolId};
 
 /// How long a notification waits for the replies of the watchers.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,24 +26,45 @@ const QUIESCE_ATTEMPTS: usize = 10;
 
 /// This client's watch on an image, and the notifications that it sends.
 pub struct Notifier<C> {
-    pool: Pool<C>,
-    object: String,
+    cluster: C,
+    place: RefCell<Place>,
     /// The global ID of this client when it registered the watch.
     client: Cell<u64>,
     watch: Cell<Option<WatchId>>,
-    watch_timeout: Option<Duration>,
     /// It has waiters of its own, because a future always waits for it and must not be woken by each write.
     outbox: Shared<VecDeque<Message>>,
+}
+
+/// The header that is watched.
+#[derive(Clone)]
+struct Place {
+    pool: PoolId,
+    nspace: String,
+    object: String,
+    watch_timeout: Option<Duration>,
+}
+
+impl Place {
+    fn of<C: Cluster>(image: &Image<C>) -> Self {
+        Self {
+            pool: image.pool.id,
+            nspace: image.pool.namespace.clone(),
+            object: image.header(),
+            watch_timeout: (!image.has(features::EXCLUSIVE_LOCK)).then_some(UNLOCKED_WATCH_TIMEOUT),
+        }
+    }
 }
 
 impl<C: Cluster> Notifier<C> {
     /// A notifier without a watch.
     pub fn new(image: &Image<C>) -> Self {
-        let (pool, object) = (image.pool.clone(), image.header());
-        let outbox = Shared::new(VecDeque::new(), &Waiters::default());
-        let watch_timeout =
-            (!image.has(features::EXCLUSIVE_LOCK)).then_some(UNLOCKED_WATCH_TIMEOUT);
-        Self { pool, object, client: Cell::new(0), watch: Cell::new(None), watch_timeout, outbox }
+        Self {
+            cluster: image.pool.cluster.clone(),
+            place: RefCell::new(Place::of(image)),
+            client: Cell::new(0),
+            watch: Cell::new(None),
+            outbox: Shared::new(VecDeque::new(), &Waiters::default()),
+        }
     }
 
     pub async fn watching(image: &Image<C>) -> Result<Self, Failure> {
@@ -53,13 +74,8 @@ impl<C: Cluster> Notifier<C> {
 
     /// Registers a new watch, which replaces a lost one.
     pub async fn watch(&self) -> Result<(), Failure> {
-        let (pool, nspace) = (self.pool.id, self.pool.namespace.clone());
-        let request = Request::Watch {
-            pool,
-            nspace,
-            object: self.object.clone(),
-            timeout: self.watch_timeout,
-        };
+        let Place { pool, nspace, object, watch_timeout } = self.place.borrow().clone();
+        let request = Request::Watch { pool, nspace, object, timeout: watch_timeout };
         let Completion::Watching(watch) = self.cluster().request(request).await? else {
             return Err(Failure::BadReply);
         };
@@ -75,10 +91,19 @@ impl<C: Cluster> Notifier<C> {
         Ok(())
     }
 
+    /// Watches the target of a migration instead of its source.
+    pub async fn move_to(&self, target: &Image<C>) -> Result<(), Failure> {
+        self.unwatch().await;
+        self.place.replace(Place::of(target));
+        self.watch().await
+    }
+
     /// Confirms that the OSD still has the watch, and returns the header's version.
     pub async fn ping(&self) -> Result<u64, Failure> {
         let ops = vec![Op::watch(self.me().watch, watch_op::PING, 0, 0)];
-        Ok(self.cluster().op(self.pool.spec_when_full(&self.object, ops)).await?.user_version)
+        let Place { pool, nspace, object, .. } = self.place.borrow().clone();
+        let spec = Pool::new(self.cluster.clone(), pool, &nspace).spec_when_full(&object, ops);
+        Ok(self.cluster.op(spec).await?.user_version)
     }
 
     /// If this fails, the watch expires on its OSD.
@@ -116,7 +141,7 @@ impl<C: Cluster> Notifier<C> {
     }
 
     pub fn cluster(&self) -> &C {
-        &self.pool.cluster
+        &self.cluster
     }
 
     /// Notifies all watchers. Returns the reply of the lock's owner, 0 or a negative errno, if it arrives in time.
@@ -150,14 +175,10 @@ impl<C: Cluster> Notifier<C> {
     }
 
     /// Returns `None` if the notification has timed out without a result.
-    async fn notify(&self, message: Message) -> Result<Option<Notified>, Failure> {
-        let request = Request::Notify {
-            pool: self.pool.id,
-            nspace: self.pool.namespace.clone(),
-            object: self.object.clone(),
-            payload: message.encode(),
-            timeout: TIMEOUT,
-        };
+    pub async fn notify(&self, message: Message) -> Result<Option<Notified>, Failure> {
+        let Place { pool, nspace, object, .. } = self.place.borrow().clone();
+        let request =
+            Request::Notify { pool, nspace, object, payload: message.encode(), timeout: TIMEOUT };
         match self.cluster().request(request).await {
             Ok(Completion::Notified(notified)) => Ok(Some(notified)),
             Ok(_) => Err(Failure::BadReply),

@@ -203,6 +203,7 @@ pub async fn flatten<C: Cluster>(
 ) -> Result<Option<ParentImage>, Error> {
     let layers = disk.0.header.layers().await?;
     let image = &layers[0];
+    support::check_complete(image)?;
     attached_parent(image).await?.ok_or(Error::NoParent)?;
     support::check_copyable(image, async |len| disk.read_into(0, len, None).await).await?;
 

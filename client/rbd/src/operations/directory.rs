@@ -43,6 +43,7 @@ pub async fn rename<C: Cluster>(pool: &Pool<C>, from: &str, to: &str) -> Result<
     check_name(to)?;
     let id = find(pool, from).await?;
     if let Some(image) = open_if_present(pool, &id).await? {
+        support::check_not_migrating(&image)?;
         support::check_header_change(&image).await?;
     }
     let object = directory::id_object(to);

@@ -7,6 +7,7 @@ pub mod clones;
 pub mod directory;
 pub mod features;
 pub mod groups;
+pub mod migration;
 mod rebuild;
 pub mod removal;
 pub mod resize;
@@ -163,7 +164,9 @@ impl<C: Cluster> OpenDisk<C> {
 
     /// A rollback is not forwarded, because the owner's guest would not know of the change.
     pub async fn roll_back(&self, id: SnapId, progress: Progress<'_>) -> Result<(), Error> {
-        crate::served::check_not(&self.0.header.layers().await?[0]).await?;
+        let layers = self.0.header.layers().await?;
+        support::check_complete(&layers[0])?;
+        crate::served::check_not(&layers[0]).await?;
         let work = async |image: &Image<C>| snapshots::rollback(self, image, id, progress).await;
         self.0.lock.paused_unless_owned(work).await
     }
@@ -183,6 +186,7 @@ impl<C: Cluster> Run for OpenDisk<C> {
                 }
             }
             Operation::RebuildObjectMap => rebuild::run(self, progress).await?,
+            Operation::Migrate => migration::fill(self, progress).await?,
             _ => {
                 let work =
                     async |image: &Image<C>| run_paused(self, image, operation, progress).await;
@@ -201,7 +205,9 @@ async fn run_paused<C: Cluster>(
     progress: Progress<'_>,
 ) -> Outcome {
     match operation {
-        Operation::Flatten | Operation::RebuildObjectMap => unreachable!("they run beside writes"),
+        Operation::Flatten | Operation::RebuildObjectMap | Operation::Migrate => {
+            unreachable!("they run beside writes")
+        }
         Operation::Resize { size, may_shrink } => {
             resize::check(image, *size, *may_shrink)?;
             resize::run(disk, image, *size, progress).await?;
@@ -210,6 +216,9 @@ async fn run_paused<C: Cluster>(
             return disk.0.lock.quiesced(snapshots::create(image, name)).await?.map(Some);
         }
         Operation::RemoveSnapshot { name, kind } => {
+            if image.copied_snapshots().any(|it| (&it.info.name, &it.info.kind) == (name, kind)) {
+                support::check_complete(image)?;
+            }
             snapshots::remove(image, name, kind, detach_child).await?;
         }
         Operation::Features { bits, enable: true } => features::enable(image, *bits).await?,

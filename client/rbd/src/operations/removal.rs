@@ -56,21 +56,9 @@ pub async fn remove<C: Cluster>(
     let begin = directory::set_trash_state(id, trash_state::REMOVING, removed.state);
     let meanings = [(116, Error::ChangedMeanwhile), (16, Error::Served)];
     means(pool.write_when_full(TRASH, vec![begin]).await, &meanings)?;
-    let remove_objects = async {
-        let Some(image) = &image else { return Ok::<_, Error>(()) };
-        let map = if image.has_valid_map() { image.load_map(SnapId::HEAD).await? } else { None };
-        match trim::trim(image, map, 0, progress).await {
-            // The data pool was deleted, and the objects with it.
-            Err(Failure::NoSuchPool) => {}
-            trimmed => trimmed?,
-        }
-        // `image.parent` would miss a parent with an overlap of 0.
-        let parent = pool.ask(&image.header(), clones::get_parent()).await?;
-        detach(image, &parent).await?;
-        pool.remove(&object_map::object(id, SnapId::HEAD)).await?;
-        Ok(pool.remove(&image.header()).await?)
-    };
-    if let Err(error) = remove_objects.await {
+    if let Some(image) = &image
+        && let Err(error) = remove_objects(image, progress, detach).await
+    {
         let op = directory::set_trash_state(id, trash_state::NORMAL, trash_state::REMOVING);
         let _ = pool.write_when_full(TRASH, vec![op]).await;
         return Err(error);
@@ -79,11 +67,31 @@ pub async fn remove<C: Cluster>(
     Ok(())
 }
 
+/// Removes the data, the object map and at last the header of an image without snapshots.
+pub async fn remove_objects<C: Cluster>(
+    image: &Image<C>,
+    progress: Progress<'_>,
+    detach: impl AsyncFnOnce(&Image<C>, &ParentImage) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let map = if image.has_valid_map() { image.load_map(SnapId::HEAD).await? } else { None };
+    match trim::trim(image, map, 0, progress).await {
+        // The data pool was deleted, and the objects with it.
+        Err(Failure::NoSuchPool) => {}
+        trimmed => trimmed?,
+    }
+    // `image.parent` would miss a parent with an overlap of 0.
+    let parent = image.pool.ask(&image.header(), clones::get_parent()).await?;
+    detach(image, &parent).await?;
+    image.pool.remove(&object_map::object(&image.id, SnapId::HEAD)).await?;
+    Ok(image.pool.remove(&image.header()).await?)
+}
+
 pub fn check_not_in_group<C>(image: &Image<C>) -> Result<(), Error> {
     if image.operations & operation::GROUP == 0 { Ok(()) } else { Err(Error::InGroup) }
 }
 
 pub async fn check_removable<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
+    support::check_not_migrating(image)?;
     support::check_maintenance(image)?;
     support::check_not_mirrored(image).await?;
     for Snapshot { info, .. } in image.snapshots.iter().filter(|it| !it.info.is_left_over()) {

@@ -15,6 +15,8 @@ pub fn check<C: Cluster>(image: &Image<C>, size: u64, may_shrink: bool) -> Resul
     if size < image.size && !may_shrink {
         return Err(Error::Shrinks { from: image.size, to: size });
     }
+    // librbd cannot read the snapshots of a target that has outgrown its source.
+    support::check_complete(image)?;
     if image.has(features::OBJECT_MAP) && image.object_count(size) > OBJECTS_MAX {
         return Err(Error::TooManyObjects);
     }

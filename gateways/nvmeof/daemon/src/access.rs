@@ -1,8 +1,7 @@
 //! Whether this gateway can use the data of an image, which may be in other pools than its header.
 
 use client::{Completion, Failure, Request};
-use messenger::messages::Op;
-use rbd::{At, Cluster, ImageRef, OpenError, Pool, found};
+use rbd::{At, Cluster, ImageRef, OpenError, Pool};
 
 pub struct Denial {
     /// Negative.
@@ -15,7 +14,7 @@ pub async fn check<C: Cluster>(pool: &Pool<C>, id: &str, is_written: bool) -> Re
     let image = rbd::open(pool, ImageRef::Id(id), At::Head).await;
     let mut image = image.map_err(|error| denial("it cannot be opened", &error))?;
     check_pool(&image.data, &image.object_prefix, is_written).await?;
-    while let Some(parent) = image.parent.take().map(|parent| parent.image) {
+    while let Some(parent) = image.below().map(|parent| parent.image) {
         let pool = Pool::new(pool.cluster.clone(), parent.pool, &parent.namespace);
         let at = At::SnapshotId(parent.snapshot);
         image = match rbd::open(&pool, ImageRef::Id(&parent.id), at).await {
@@ -30,18 +29,13 @@ pub async fn check<C: Cluster>(pool: &Pool<C>, id: &str, is_written: bool) -> Re
     Ok(())
 }
 
-/// Reads or removes an object that does not exist, because an OSD checks the key's capabilities first.
+/// Checks that the key opens the objects that begin with `prefix`.
 pub async fn check_pool<C: Cluster>(
     pool: &Pool<C>,
     prefix: &str,
     is_written: bool,
 ) -> Result<(), Denial> {
-    let object = format!("{prefix}.probe");
-    let result = match is_written {
-        true => pool.write_when_full(&object, vec![Op::stat(), Op::delete()]).await,
-        false => pool.read(&object, vec![Op::stat()]).await.map(drop),
-    };
-    let Err(failure) = found(result) else { return Ok(()) };
+    let Err(failure) = pool.check_access(prefix, is_written).await else { return Ok(()) };
     let (verb, name) = (if is_written { "write" } else { "read" }, name_of(pool).await);
     let advice = match failure {
         Failure::NoSuchPool => "",

@@ -254,7 +254,7 @@ impl Watcher {
             let (unit, _) = self.pool.ask(&header_object(&self.id), header::get_stripe()).await?;
             self.update(|seen| seen.is_finely_striped = unit < types::node::BLOCK_SIZE as u64);
         }
-        let harmful = features::EXCLUSIVE_LOCK | features::JOURNALING | features::MIGRATING;
+        let harmful = features::EXCLUSIVE_LOCK | features::JOURNALING;
         let error = (bits & harmful != 0).then(|| {
             let names = features::names(bits & harmful).join(", ");
             format!("the image has {names}, with which gateways cannot write at the same time")

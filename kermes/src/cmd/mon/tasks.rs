@@ -89,8 +89,8 @@ impl Worker {
             (0, _) => Ok(None),
             // What is missing may also be a pool to which the image refers.
             (ENOENT, _) if !is_listed(&client, &place, work)? => Ok(Some(message)),
-            // It has no parent.
-            (EINVAL, Action::Flatten) => Ok(Some(message)),
+            // It has no parent, or is not being migrated.
+            (EINVAL, _) if work.action != Action::TrashRemove => Ok(Some(message)),
             _ => bail!(message),
         }
     }
@@ -117,7 +117,7 @@ impl Worker {
 /// Whether the image of a task is still there.
 fn is_listed(client: &Client, place: &[String], work: &Work) -> Result<bool> {
     match work.action {
-        Action::Flatten => client.lists(&["ls"], place, &work.image),
         Action::TrashRemove => client.lists(&["trash", "ls", "--all"], place, &work.image),
+        _ => client.lists(&["ls"], place, &work.image),
     }
 }

@@ -1,5 +1,6 @@
 //! What there is: images, what they are made of, who uses them.
 
+use super::migration::MigrationStatus;
 use super::names::Name;
 use super::{Opened, Session, print};
 use anyhow::{Context, Result};
@@ -245,20 +246,20 @@ pub async fn status(s: &Session, image: Option<&str>) -> Result<()> {
     let name = s.place.without_snapshot(image)?;
     let image = s.open(&name).await?;
     let watchers = guard::watchers(&image.pool, &image.id).await?;
+    let migration = MigrationStatus::of(s, &image).await?;
     if s.is_json() {
         let watcher = |w: &Watcher| json!({ "address": print::address(&w.addr), "client": w.client.num, "cookie": w.cookie });
-        print::json(&json!({ "watchers": watchers.iter().map(watcher).collect::<Vec<_>>() }));
+        let mut status = json!({ "watchers": watchers.iter().map(watcher).collect::<Vec<_>>() });
+        migration.iter().for_each(|migration| status["migration"] = migration.json());
+        print::json(&status);
         return Ok(());
     }
-    if watchers.is_empty() {
-        println!("Watchers: none");
-        return Ok(());
-    }
-    println!("Watchers:");
+    println!("Watchers:{}", if watchers.is_empty() { " none" } else { "" });
     for Watcher { client, cookie, addr } in watchers {
         let addr = print::address(&addr);
         println!("\twatcher={addr} {client} cookie={cookie}");
     }
+    migration.iter().for_each(MigrationStatus::print);
     Ok(())
 }
 

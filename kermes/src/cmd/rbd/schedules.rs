@@ -2,11 +2,12 @@
 //! same names.
 
 use super::Session;
+use super::names::Name;
 use crate::cmd::connect::ask_monitor;
 use anyhow::{Context, Result};
 use clap::Subcommand;
 use client::Failure;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::io::Write;
 
 #[derive(Debug, Subcommand)]
@@ -80,10 +81,40 @@ pub async fn run(s: &Session, command: ScheduleCommand, is_group: bool) -> Resul
         ScheduleCommand::Run => return super::round::run(s).await,
     };
     request["format"] = if s.is_json() { "json" } else { "plain" }.into();
+    Ok(std::io::stdout().write_all(&send(s, request).await?)?)
+}
+
+async fn send(s: &Session, request: Value) -> Result<Vec<u8>> {
     match ask_monitor(&s.cluster, request.to_string()).await? {
-        (0, _, output) => Ok(std::io::stdout().write_all(&output)?),
+        (0, _, output) => Ok(output.to_vec()),
         (errno, status, _) => Err(Failure::Errno(errno)).context(status),
     }
+}
+
+/// Gives an image that has moved the schedule of its old name.
+pub async fn follow(s: &Session, from: &Name, to: &Name) -> Result<()> {
+    let (from, to) = (spec_of(from), spec_of(to));
+    let list = json!({"prefix": "rbd snap schedule list", "level_spec": from, "format": "json"});
+    // A key without access to schedules leaves them. The monitors report those as late.
+    let (0, _, output) = ask_monitor(&s.cluster, list.to_string()).await? else { return Ok(()) };
+    let mut lines: Vec<Value> = serde_json::from_slice(&output)?;
+    lines.retain(|line| line["level"] == from && line["kind"] == "image");
+    if lines.is_empty() || from == to {
+        return Ok(());
+    }
+
+    let additions = lines.iter().map(|line| {
+        json!({
+            "prefix": "rbd snap schedule add", "level_spec": to, "interval": line["interval"],
+            "keep": line["keep"], "start_time": line["start_time"].as_str().unwrap_or_default(),
+        })
+    });
+    let removal = json!({"prefix": "rbd snap schedule remove", "level_spec": from});
+    for request in additions.chain([removal]) {
+        let failed = || format!("the image has moved to {to}, but its schedule has not");
+        send(s, request).await.with_context(failed)?;
+    }
+    Ok(())
 }
 
 /// The level with its pool, as the monitors expect it.
@@ -91,9 +122,12 @@ fn spec(s: &Session, level: &str) -> Result<String> {
     if level.ends_with('/') {
         return Ok(level.into());
     }
-    let name = s.place.without_snapshot(Some(level))?;
-    let parts = [name.pool, name.namespace, name.image];
-    Ok(Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("/"))
+    Ok(spec_of(&s.place.without_snapshot(Some(level))?))
+}
+
+fn spec_of(name: &Name) -> String {
+    let parts = [&name.pool, &name.namespace, &name.image].map(String::as_str);
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("/")
 }
 
 /// A monitor would notice a wrong name only at the first round.

@@ -138,7 +138,7 @@ async fn open(
     let image = ImageRef::Name(&name.image);
     let disk = match &name.snapshot {
         Some(snapshot) => Disk::open_snapshot(&pool, image, snapshot).await,
-        None if args.read_only => Disk::open_read_only(&pool, image, At::Head).await,
+        None if args.read_only => Disk::open_watched(&pool, image, At::Head).await,
         None => Disk::open(&pool, image).await,
     };
     disk.with_context(|| args.image.clone())

@@ -12,6 +12,11 @@ pub const COMMANDS: &[Spec] = &[
     cmd("rbd task add flatten", "image_spec:String", "mgr", "w", "flatten a clone in the background", add),
     cmd("rbd task add trash remove", "image_id_spec:String", "mgr", "w",
         "remove an image from the trash in the background, as soon as it has no clones", add),
+    cmd("rbd task add migration execute", "image_spec:String", "mgr", "w", "copy a migrating image's data in the background", add),
+    cmd("rbd task add migration commit", "image_spec:String", "mgr", "w",
+        "remove a migration's source in the background, as soon as it is executed", add),
+    cmd("rbd task add migration abort", "image_spec:String", "mgr", "w",
+        "abort a migration in the background, as soon as its image is closed", add),
     cmd("rbd task cancel", "task_id:String", "mgr", "w", "stop a task and remove it", cancel),
     cmd("rbd task list", "task_id:String,req=false", "mgr", "r", "list the tasks that have not ended", list),
 ];
@@ -19,14 +24,14 @@ pub const COMMANDS: &[Spec] = &[
 const SPEC_BYTES_MAX: usize = 1024;
 
 fn action(args: &Args) -> Action {
-    if args.prefix().ends_with("trash remove") { Action::TrashRemove } else { Action::Flatten }
+    args.prefix().strip_prefix("rbd task add ").and_then(Action::named).unwrap_or(Action::Flatten)
 }
 
 /// Parses the `[POOL/[NAMESPACE/]]IMAGE` of `rbd task add`. The check of capabilities uses this too.
 pub fn target(args: &Args) -> Result<[String; 3], Failure> {
     let spec = args.need(match action(args) {
-        Action::Flatten => "image_spec",
         Action::TrashRemove => "image_id_spec",
+        _ => "image_spec",
     })?;
     let invalid = || Failure::invalid(format!("{spec:?} is not [POOL/[NAMESPACE/]]IMAGE"));
     let parts: Vec<&str> = spec.split('/').collect();
@@ -96,6 +101,9 @@ fn describe(cx: &Cx<'_>, task: &Task) -> Value {
     let (field, message) = match action {
         Action::Flatten => ("image_name", format!("Flattening image {spec}")),
         Action::TrashRemove => ("image_id", format!("Removing image {spec} from trash")),
+        Action::MigrationExecute => ("image_name", format!("Migrating image {spec}")),
+        Action::MigrationCommit => ("image_name", format!("Committing image migration for {spec}")),
+        Action::MigrationAbort => ("image_name", format!("Aborting image migration for {spec}")),
     };
     let mut out = json!({
         "sequence": task.sequence, "id": id(cx, task), "message": message,

@@ -6,8 +6,8 @@ use crate::call::{DONE, answer, found};
 use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use rbd_format::migration::end;
-use types::Reader;
+use rbd_format::migration::{end, state};
+use types::{Reader, SnapId};
 
 const MIGRATION: &str = "migration";
 
@@ -43,6 +43,16 @@ fn read(object: &Call<'_>) -> Result<Migration, Fail> {
 pub fn is_incomplete(object: &Call<'_>) -> Result<bool, Fail> {
     let migration = found(object.get::<Migration>(MIGRATION))?;
     Ok(migration.is_some_and(|it| it.known.end == end::TARGET && !it.known.is_executed()))
+}
+
+/// Fails with EBUSY for a snapshot that has yet to get the source's data. An object's copy takes
+/// several writes, and only these snapshots tell a client whether it has had all.
+pub fn check_removable(object: &Call<'_>, snapshot: SnapId) -> Result<(), Fail> {
+    let is_needed = found(object.get::<Migration>(MIGRATION))?.is_some_and(|it| {
+        matches!(it.known.state, state::PREPARED | state::EXECUTING)
+            && it.known.original_of(snapshot).is_some()
+    });
+    if is_needed { Err(errno::EBUSY.into()) } else { Ok(()) }
 }
 
 pub fn get(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {

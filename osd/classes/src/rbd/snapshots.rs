@@ -238,6 +238,7 @@ pub fn move_to_trash(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     if snapshot.space.known.is_trash() {
         return Err(errno::EEXIST.into());
     }
+    super::migration::check_removable(object, snapshot.id)?;
     features::set_operations(object, operation::SNAP_TRASH, operation::SNAP_TRASH)?;
     let space = Space::Trash { name: snapshot.name, kind: snapshot.space.known.kind() }.into();
     let name = object.unique_uuid().into();

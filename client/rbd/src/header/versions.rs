@@ -19,7 +19,11 @@ struct Version {
 /// All versions of an object, the oldest first: the answer to [`messenger::messages::OpCode::LIST_SNAPS`]
 /// (`obj_list_snap_response_t`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Versions(Vec<Version>);
+pub struct Versions {
+    all: Vec<Version>,
+    /// The newest snapshot under which it has been written.
+    pub written_under: u64,
+}
 
 impl Decode for Versions {
     fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
@@ -31,7 +35,7 @@ impl Decode for Versions {
                 version.first = newest.saturating_add(1);
             }
         }
-        Ok(Self(versions))
+        Ok(Self { all: versions, written_under: newest })
     }
 }
 
@@ -72,20 +76,25 @@ impl Difference {
 
 impl Versions {
     fn shown(&self, at: SnapId) -> Option<usize> {
-        self.0.iter().position(|version| (version.first..=version.last).contains(&at.0))
+        self.all.iter().position(|version| (version.first..=version.last).contains(&at.0))
+    }
+
+    /// Whether the object may show other bytes at `to`. One that is new and empty hides a parent's.
+    pub fn has_changed(&self, from: SnapId, to: SnapId) -> bool {
+        self.shown(from) != self.shown(to)
     }
 
     /// `from`: `None` for a time before there was anything.
     pub fn compare(&self, from: Option<SnapId>, to: SnapId) -> Difference {
         let (from, to) = match (from.and_then(|from| self.shown(from)), self.shown(to)) {
             (None, None) => return Difference::Absent,
-            (Some(from), None) => return Difference::Removed(self.0[from].size),
-            (None, Some(to)) => return Difference::whole(self.0[to].size),
+            (Some(from), None) => return Difference::Removed(self.all[from].size),
+            (None, Some(to)) => return Difference::whole(self.all[to].size),
             (Some(from), Some(to)) => (from, to),
         };
-        let (before, size) = (self.0[from].size, self.0[to].size);
+        let (before, size) = (self.all[from].size, self.all[to].size);
         let whole = rest(&[], before);
-        let between = self.0.get(from..to).unwrap_or_default();
+        let between = self.all.get(from..to).unwrap_or_default();
         let kept = between.iter().fold(whole, |kept, version| common(&kept, &version.kept));
         Difference::Data { written: rest(&kept, size), cut: size..before.max(size) }
     }

@@ -1,0 +1,218 @@
+//! The steps that follow the preparation of a migration.
+
+use super::pair::{self, FORMER_SOURCE, Found, Pair, advance, update};
+use super::{MigrationError, Step, dependents, prepare, revert};
+use crate::calls::clones::ParentImage;
+use crate::calls::directory::{self, DIRECTORY, TRASH};
+use crate::calls::migration::{self as calls, state};
+use crate::calls::snapshots::{self, Protection};
+use crate::compiled::{Image, OpenDisk, Pool};
+use crate::header::image::find;
+use crate::header::migration::{Role, description};
+use crate::notify::messages::{ClientId, Message, Operation};
+use crate::notify::{self, Notifier};
+use crate::operations::directory::{get_trash, listed_name};
+use crate::operations::removal::{check_unused, remove_objects};
+use crate::operations::{self, attend_and_close, detach_child};
+use crate::{Cluster, Error, OpenError, Progress, found, served, trash};
+use messenger::messages::Op;
+use std::pin::pin;
+use std::time::Duration;
+
+/// A commit looks this often whether the clients have left the source.
+const LEAVE_CHECKS: u32 = 20;
+const LEAVE_PAUSE: Duration = Duration::from_millis(100);
+
+pub async fn run(pool: &Pool, name: &str, step: Step, progress: Progress<'_>) -> Result<(), Error> {
+    match (pair::find(pool, name).await?, step) {
+        (Found::Pair(pair), Step::Execute) => Box::pin(execute(*pair, progress)).await,
+        (Found::Pair(pair), Step::Commit) => Box::pin(commit(*pair, progress)).await,
+        (Found::Pair(pair), Step::Abort) => Box::pin(abort(*pair, progress)).await,
+        (Found::Committed { source, id, target }, Step::Commit) => {
+            forget_source(&source, &id, target.as_deref()).await
+        }
+        (Found::Committed { .. }, _) => Err(MigrationError::State(state::EXECUTED).into()),
+    }
+}
+
+async fn execute(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
+    if pair.source.role() != Role::Left {
+        return Err(MigrationError::State(pair.record.state).into());
+    }
+    prepare::finish(&mut pair).await?;
+    let (mut source, mut target) = (pair.source, pair.target.ok_or(OpenError::NoSuchImage)?);
+
+    // The watch keeps an abort out.
+    let disk = OpenDisk::open_known(target.clone()).await?;
+    let work = async {
+        if target.incomplete().is_some() {
+            for image in [&mut source, &mut target] {
+                let begin = async |image: &Image| match image.migration.as_ref().map(|it| it.state)
+                {
+                    Some(state::PREPARED) => Ok(vec![calls::set_state(state::EXECUTING, "")]),
+                    Some(state::EXECUTING | state::EXECUTED) => Ok(Vec::new()),
+                    state => Err(MigrationError::State(state.unwrap_or_default()).into()),
+                };
+                update(image, begin).await?;
+            }
+            disk.perform(&Operation::Migrate, progress).await?;
+        }
+        for image in [&mut source, &mut target] {
+            advance(image, &[state::EXECUTING, state::EXECUTED], state::EXECUTED, "").await?;
+        }
+        Ok(notify::changed(&target).await?)
+    };
+    attend_and_close(disk.attend(), pin!(work), disk.close()).await
+}
+
+/// The target's record ends first, so that no abort returns to a source that lacks data.
+async fn commit(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
+    let of_target = pair.target.as_ref().and_then(|target| target.migration.as_ref());
+    let state = of_target.unwrap_or(&pair.record).state;
+    if state != state::EXECUTED || pair.record.state != state::EXECUTED {
+        return Err(MigrationError::State(state).into());
+    }
+    if of_target.is_some() {
+        prepare::finish(&mut pair).await?;
+        wait_until_left(&pair.source).await?;
+    }
+
+    let Pair { source, mut target, .. } = pair;
+    if let Some(target) = &mut target {
+        let end = async |target: &Image| match &target.migration {
+            Some(record) if record.is_executed() => Ok(pair::end_record(record)),
+            Some(record) => Err(MigrationError::State(record.state).into()),
+            None => Ok(Vec::new()),
+        };
+        update(target, end).await?;
+        notify::changed(target).await?;
+    }
+    remove(source.clone(), progress).await?;
+    forget_source(&source.pool, &source.id, target.as_ref()).await
+}
+
+/// A client that was silent during the preparation may still watch the source.
+async fn wait_until_left(source: &Image) -> Result<(), Error> {
+    for _ in 0..LEAVE_CHECKS {
+        if check_unused(&source.pool, &source.id).await.is_ok() {
+            return Ok(());
+        }
+        Notifier::new(source).notify(Message::Moved(ClientId::default())).await?;
+        source.pool.cluster.sleep(LEAVE_PAUSE).await;
+    }
+    check_unused(&source.pool, &source.id).await
+}
+
+async fn forget_source(pool: &Pool, id: &str, target: Option<&Image>) -> Result<(), Error> {
+    found(pool.write_when_full(TRASH, vec![directory::remove_trash(id)]).await)?;
+    if let Some(target) = target {
+        let op = Op::omap_rm_keys(&[FORMER_SOURCE]);
+        target.pool.write_when_full(&target.header(), vec![op]).await?;
+    }
+    Ok(())
+}
+
+/// Removes an image that has neither a name nor clients, with its snapshots.
+async fn remove(mut image: Image, progress: Progress<'_>) -> Result<(), Error> {
+    image.refresh().await?;
+    if !dependents::clones_of(&image).await?.is_empty() {
+        return Err(Error::HasClones);
+    }
+    while let Some(snapshot) = image.snapshots.first() {
+        let info = snapshot.info.clone();
+        if snapshot.protection != Protection::None {
+            let op = snapshots::set_protection(info.id, Protection::None);
+            image.pool.write_when_full(&image.header(), vec![op]).await?;
+        }
+        operations::snapshots::remove(&image, &info.name, &info.kind, detach_child).await?;
+        image.refresh().await?;
+        if image.snapshot(info.id).is_some() {
+            return Err(Error::HasClones);
+        }
+    }
+
+    let detach = async |image: &Image, parent: &ParentImage| match parent.exists() {
+        true => detach_child(image, parent).await,
+        false => Ok(()),
+    };
+    remove_objects(&image, progress, detach).await
+}
+
+pub async fn abort(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
+    let Pair { mut source, record, mut target } = pair;
+    let is_reverted =
+        record.state == state::PREPARING || record.description == description::REVERTED;
+    if !is_reverted {
+        match &mut target {
+            Some(target) if target.migration.is_some() => {
+                return_to_source(&mut source, target, progress).await?;
+            }
+            // librbd's abort has removed it.
+            None if record.state == state::ABORTING => {}
+            // A commit has begun.
+            _ => return Err(MigrationError::State(state::EXECUTED).into()),
+        }
+    }
+    advance(&mut source, &[record.state, state::ABORTING], state::ABORTING, description::REVERTED)
+        .await?;
+
+    if let Some(target) = target {
+        // librbd's abort would copy from it again.
+        target.pool.write_when_full(&target.header(), vec![calls::remove()]).await?;
+        release_name(&target.pool, &record.name, &target.id).await?;
+        remove(target, progress).await?;
+    }
+    if let Ok(entry) = get_trash(&source.pool, &source.id).await {
+        trash::take_name(&source.pool, &entry.name, &source.id).await?;
+        trash::add_entry(&source.pool, &entry.name, &source.id).await?;
+        source.pool.write(TRASH, vec![directory::remove_trash(&source.id)]).await?;
+    }
+    source.pool.write_when_full(&source.header(), vec![calls::remove()]).await?;
+    Ok(notify::changed(&source).await?)
+}
+
+/// Makes the target read-only, and gives the source its data, its clones and its group.
+async fn return_to_source(
+    source: &mut Image,
+    target: &mut Image,
+    progress: Progress<'_>,
+) -> Result<(), Error> {
+    served::check_not(target).await?;
+    check_unused(&target.pool, &target.id).await?;
+    let record = target.migration.clone().ok_or(MigrationError::NotMigrating)?;
+    let close = async |target: &Image| {
+        let mut all = target.snapshots.iter().map(|snapshot| &snapshot.info);
+        if let Some(newer) = all.find(|info| record.original_of(info.id).is_none()) {
+            return Err(MigrationError::NewerSnapshot(newer.name.clone()).into());
+        }
+        let description = match target.role() {
+            Role::Target { is_complete: true, .. } => description::COMPLETE,
+            Role::Target { .. } => "",
+            _ => return Err(MigrationError::NotMigrating.into()),
+        };
+        Ok(vec![calls::set_state(state::ABORTING, description)])
+    };
+    update(target, close).await?;
+    if let Err(opened) = check_unused(&target.pool, &target.id).await {
+        if record.state != state::ABORTING {
+            advance(target, &[state::ABORTING], record.state, "").await?;
+        }
+        return Err(opened);
+    }
+
+    let moved = [state::PREPARED, state::EXECUTING, state::EXECUTED, state::ABORTING];
+    advance(source, &moved, state::ABORTING, "").await?;
+    revert::run(source, target, progress).await?;
+    dependents::move_all(target, source, |id| record.original_of(id)).await
+}
+
+async fn release_name(pool: &Pool, name: &str, id: &str) -> Result<(), Error> {
+    let name = listed_name(pool, id).await?.unwrap_or_else(|| name.into());
+    if find(pool, &name).await.is_ok_and(|named| named == id) {
+        pool.remove(&directory::id_object(&name)).await?;
+    }
+    if listed_name(pool, id).await?.is_some() {
+        pool.write_when_full(DIRECTORY, vec![directory::remove(&name, id)]).await?;
+    }
+    Ok(())
+}
