@@ -44,7 +44,7 @@ struct Args {
     /// Pass over seeds in which no block rots.
     #[arg(long, conflicts_with_all = ["seed", "story", "drives"])]
     rot: bool,
-    /// Pass over seeds in which no image is backed up or mirrored.
+    /// Pass over seeds in which no image is backed up, mirrored or migrated.
     #[arg(long, conflicts_with_all = ["seed", "story", "drives", "full"])]
     backups: bool,
     /// Run small worlds: one PG, two objects and dense faults.
@@ -149,7 +149,13 @@ impl Args {
             && (!self.rot || plan.faults.contains(&Fault::Rot))
             && (!self.backups
                 || plan.programs.iter().any(|it| {
-                    matches!(it, Program::Backups | Program::Mirroring | Program::Schedules)
+                    matches!(
+                        it,
+                        Program::Backups
+                            | Program::Mirroring
+                            | Program::Schedules
+                            | Program::Migrations
+                    )
                 }))
     }
 }

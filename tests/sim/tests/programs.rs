@@ -54,7 +54,7 @@ fn backups_restore_exactly() {
     let run = |seed| {
         let outcome = sim::scenario::run_plan(seed, LogLevel::Error, CHAOS, |plan| {
             focus(plan);
-            plan.programs = vec![Program::Backups, Program::Mirroring];
+            plan.programs = vec![Program::Backups, Program::Mirroring, Program::Migrations];
             plan.faults.clear();
             plan.weather = Weather::calm();
             plan.splits = false;

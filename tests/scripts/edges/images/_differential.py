@@ -4,7 +4,7 @@ A seed generates a sequence of operations, some of them invalid. Three worlds, e
 librbd, one through Kermes, and one that picks either for every operation, so that they alternate on the same images and
 forward operations to each other. The results, the errnos and the stored state must be the same.
 
-Kermes may refuse an image that is being migrated, and its clones. It must then change nothing, and librbd takes the step.
+Kermes may refuse to change an image that is being migrated. It must then change nothing, and librbd takes the step.
 
 Steps on which librbd fails, or on which the two differ on purpose, are left out here. They are cases of ../long/images-backups.py,
 hidden-snapshot.sh and object-maps.py."""
@@ -21,7 +21,7 @@ from _state import RBD, image_ids, image_state, objects
 POOL, DATA_POOL = "rbd", "differential-data"
 IMAGES_MAX = 5
 # The results of these operations depend on which client has the image open, and that differs between the worlds.
-NEED_CLOSED = {"close", "kill", "remove", "rename", "rollback", "trash_move", "migration_prepare", "migration_finish"}
+NEED_CLOSED = {"close", "kill", "remove", "rename", "rollback", "trash_move", "migration_prepare", "migration_step"}
 # Reading the state is the main cost. After I/O it is left to a later step, and after these operations only one image is read.
 IO = {"close", "read", "export", "backup", "backups", "write", "burst", "zero"}
 LOCAL = {"resize", "features", "rebuild", "sparsify", "metadata", "snap", "snap_rename", "snap_limit", "rollback"}
@@ -29,12 +29,14 @@ LOCAL = {"resize", "features", "rebuild", "sparsify", "metadata", "snap", "snap_
 OPENING = ["create", "write", "write", "write", "snap create", "snap protect", "clone", "write", "snap create"]
 # Every other one goes on to a chain of clones.
 CHAIN = ["snap protect", "clone", "burst", "snap create", "snap protect", "clone", "kill"]
+# Those with clones of format 2 then migrate the last image, and change it meanwhile.
+MIGRATION = ["migration_prepare", "burst", "snap create", "zero", "backup", "kill", "migration_step", "write", "migration_step"]
 WEIGHTS = {
     "burst": 6, "kill": 1,
     "write": 20, "zero": 6, "read": 3, "export": 2, "backup": 4, "close": 2, "create": 2, "clone": 7, "copy": 1, "remove": 3,
     "rename": 1, "resize": 8, "flatten": 2, "features": 5, "rebuild": 2, "sparsify": 1, "metadata": 2,
     "snap create": 9, "snap rm": 5, "snap protect": 3, "snap unprotect": 1, "snap_rename": 1, "snap_limit": 0.3, "rollback": 4,
-    "trash_move": 2, "trash_restore": 2, "trash_remove": 1, "trash_purge": 1.5, "migration_prepare": 1, "migration_finish": 10,
+    "trash_move": 2, "trash_restore": 2, "trash_remove": 1, "trash_purge": 1.5, "migration_prepare": 1, "migration_step": 10,
 }
 
 
@@ -72,7 +74,7 @@ class World:
         if is_ours and hasattr(self.kermes, verb):
             before = self.observe() if arguments and self.is_migrating(arguments[0]) else None
             result = attempt(self.kermes, verb, arguments)
-            if not before or result not in (("errno", 16), ("errno", 95)):
+            if not before or result not in (("errno", 16), ("errno", 95)) or verb in IO:
                 return "kermes", result
             compare("the state after a refusal", before, self.observe())
         return "librbd", attempt(self.librbd, verb, arguments)
@@ -105,9 +107,10 @@ class Generator:
     """Chooses operations that mostly fit the images of the reference world."""
 
     def __init__(self, seed, all_backups):
-        self.all_backups = all_backups
+        self.all_backups, self.executed = all_backups, set()
         self.random, self.names, self.opening = random.Random(seed), 0, OPENING + CHAIN * (seed % 2)
         self.clone_format = self.random.choice([1, 2, 2])
+        self.opening += MIGRATION * (self.clone_format == 2)
 
     def fresh(self, prefix):
         self.names += 1
@@ -132,6 +135,14 @@ class Generator:
     def settings(self):
         choices = {"clone_format": [self.clone_format], "order": [13, 14], "features": [61, 61, 1, 13], "data_pool": ["", "", DATA_POOL]}
         return {f"conf_rbd_default_{name}": str(self.random.choice(values)) for name, values in choices.items()}
+
+    def migration_step(self, name):
+        if self.random.random() < 0.25:
+            return "abort"
+        if name in self.executed:
+            return "commit"
+        self.executed.add(name)
+        return "execute"
 
     def step(self, images):
         while True:
@@ -176,7 +187,7 @@ class Generator:
             size = min(pick.choice([pick.randrange(1, 3000), 4096, 16384, 49152]), image["size"] - offset)
             return verb, name, offset, pick.randbytes(size) if verb == "write" else size
         if verb in ("burst", "kill"):
-            if not image["size"] or is_migrating:
+            if not image["size"]:
                 return None
             # Unaligned writes that do not overlap, in a third of the image.
             start = pick.randrange(image["size"] * 2 // 3)
@@ -210,6 +221,10 @@ class Generator:
         can_migrate = self.clone_format == 2 or "parent" not in image["keys"] and not protected
         # It also aborts when it reads a snapshot of the target, if the source was flattened after that snapshot.
         can_migrate &= bool(image["parent"]) or not any(view["parent"] for view in image["snapshots"])
+        if verb == "migration_prepare":
+            return can_migrate and not is_migrating and (verb, name, self.fresh("image"))
+        if verb == "migration_step":
+            return is_migrating and (verb, name, self.migration_step(name))
         return {
             "export": (verb, name, pick.choice([None, *snapshots])),
             "copy": (verb, name, target),
@@ -223,8 +238,6 @@ class Generator:
             "metadata": (verb, name, pick.choice("ab"), pick.choice(["", "one", "two"])),
             "snap_limit": (verb, name, pick.randrange(1, 4)),
             "trash_move": len(listed) > 1 and (verb, name, pick.choice([0, 0, 3600])),
-            "migration_prepare": can_migrate and not is_migrating and (verb, name, self.fresh("image")),
-            "migration_finish": is_migrating and (verb, name, pick.random() < 0.7),
         }[verb]
 
 

@@ -146,6 +146,12 @@ class Librbd(Driver):
         """What all backups must restore."""
         return b"".join(self.export(name, end) for end in [*snapshots, None])
 
+    def migration_prepare(self, name, target):
+        RBD.migration_prepare(self.io, name, self.io, target)
+
+    def migration_step(self, name, step):
+        getattr(RBD, f"migration_{step}")(self.io, name)
+
     # Kermes has no commands for the operations below, but it must cope with what they leave.
 
     def rebuild(self, name):
@@ -153,16 +159,6 @@ class Librbd(Driver):
 
     def sparsify(self, name):
         self.on(name, "sparsify", 4096)
-
-    def migration_prepare(self, name, target):
-        RBD.migration_prepare(self.io, name, self.io, target)
-
-    def migration_finish(self, name, commit):
-        if commit:
-            RBD.migration_execute(self.io, name)
-            RBD.migration_commit(self.io, name)
-        else:
-            RBD.migration_abort(self.io, name)
 
 
 class Kermes(Driver):
@@ -257,6 +253,12 @@ class Kermes(Driver):
 
     def trash_purge(self):
         kermes("trash", "purge", self.place())
+
+    def migration_prepare(self, name, target):
+        kermes("migration", "prepare", self.spec(name), self.spec(target))
+
+    def migration_step(self, name, step):
+        kermes("migration", step, self.spec(name))
 
     def export(self, name, snapshot):
         return kermes("export", self.spec(name, snapshot), "-")

@@ -74,15 +74,15 @@ def set_features(image_id, bits, mask):
 
 
 @check
-def a_migration_is_left_alone():
+def a_migration_keeps_what_it_needs():
     source = create("old")
     clone("old", "child")
     RBD.migration_prepare(io, "old", io, "new")
     kermes("trash", "purge")
     for words in (["trash", "rm", "--force", source], ["trash", "restore", source], ["rm", "new"], ["trash", "mv", "new"],
-                  ["mv", "new", "other"], ["snap", "create", "new@s"], ["resize", "-s", "1M", "new"]):
+                  ["mv", "new", "other"], ["snap", "rollback", "new@base"], ["resize", "-s", "1M", "new"]):
         assert "being migrated" in refused(16, kermes, *words)
-    refused(95, kermes, "du", "new")
+    assert kermes("export", "new", "-") == DATA
     # The child's data are still in the source, although it names the target as its parent.
     assert kermes("export", "child", "-") == DATA
     kermes("flatten", "child")

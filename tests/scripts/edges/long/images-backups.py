@@ -170,7 +170,8 @@ def migration(name):
     theirs.migration_prepare(f"{name}-source", name)
     for words in ("resize", "-s", "1M", name), ("snap", "rollback", f"{name}@old"), ("snap", "rm", f"{name}@old"):
         assert errno_of(command(), *words) == 16, words
-    theirs.migration_finish(name, True)
+    theirs.migration_step(name, "execute")
+    theirs.migration_step(name, "commit")
     assert theirs.export(name, None) == theirs.export(name, "old") == DATA
 
 

@@ -20,6 +20,7 @@ pub enum Program {
     Backups,
     Mirroring,
     Schedules,
+    Migrations,
 }
 
 impl Program {
@@ -63,7 +64,7 @@ impl Program {
         let mut chance = Chance::new(seed ^ 0x0062_6163_6b75_7073);
         // Under a new global ID, a client would blocklist itself for the lock that an interrupted write has left.
         let suits = suits_images(plan) && !plan.habits.full && plan.short_ticket_ttl().is_none();
-        [Self::Backups, Self::Mirroring, Self::Schedules]
+        [Self::Backups, Self::Mirroring, Self::Schedules, Self::Migrations]
             .into_iter()
             .filter(|_| chance.once_in(2) && suits)
             .collect()

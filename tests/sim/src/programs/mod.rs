@@ -25,6 +25,7 @@ mod independence;
 mod interruptible;
 mod librbd;
 mod listings;
+mod migrations;
 mod mirroring;
 mod notifications;
 mod pool_moves;
@@ -66,6 +67,7 @@ pub(crate) fn start(cluster: &mut Cluster, plan: &Plan, until: Instant, history:
             Program::Comparisons => comparisons::start(launcher),
             Program::ImageOperations => launcher.spawn("image operations", image_operations::run),
             Program::Backups => launcher.spawn("backups", backups::run),
+            Program::Migrations => launcher.spawn("migrations", migrations::run),
             Program::Mirroring => launcher.spawn("mirroring", mirroring::run),
             Program::Schedules => launcher.spawn("schedules", schedules::run),
         }

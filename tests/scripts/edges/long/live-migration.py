@@ -1,0 +1,253 @@
+"""Disks follow their images through a migration, with librbd or Kermes at each step, or the step is refused."""
+
+import itertools
+import json
+import os
+import random
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+import rbd
+from harness import Cluster, ceph, run, until
+
+sys.path.append(str(Path(__file__).parent.parent / "images"))
+from _clients import Nbd, Refused, command, kermes
+from _nvme import Disk, Target
+from _state import RBD, check_object_map
+
+MIB, SIZE = 1 << 20, 16 << 20
+EACCES, EBUSY = 13, 16
+cluster = Cluster()
+cluster.command("osd pool create", pool="fast", pg_num=4)
+ceph("osd", "erasure-code-profile", "set", "coded", "k=2", "m=1", "crush-failure-domain=osd")
+cluster.command("osd pool create", pool="coded", pg_num=4, pool_type="erasure", erasure_code_profile="coded")
+cluster.command("osd pool set", pool="coded", var="allow_ec_overwrites", val="true")
+run("rbd", "pool", "init", "fast")
+pools = {name: cluster.client.open_ioctx(name) for name in ("rbd", "fast")}
+pick = random.Random(1)
+
+
+def ours(*words):
+    kermes("migration", *words)
+
+
+def theirs(step, *words):
+    run("rbd", "migration", step, *["--no-progress"] * (step != "prepare"), *["--force"] * (step == "commit"), *words)
+
+
+def refusal(errno, *words):
+    try:
+        kermes(*words)
+    except Refused as error:
+        assert error.errno == errno, (words, error)
+        return error.message
+    raise AssertionError(f"{words} was not refused")
+
+
+def edit(disk, model, start=0, end=SIZE):
+    offset = pick.randrange(start, end - 8192) // 512 * 512
+    data = os.urandom(pick.choice([512, 4096, 8192]))
+    disk.write(data, offset)
+    model[offset : offset + len(data)] = data
+
+
+def create(name):
+    """Returns the bytes of each snapshot and of the head. The image is a clone, and has one."""
+    model, states = bytearray(SIZE), {}
+    run("rbd", "create", "--size=16M", "--object-size=1M", f"{name}-base")
+    for image_name, snapshots, child in (f"{name}-base", ["s0"], name), (name, ["s1", "s2", "s3"], f"{name}-top"):
+        with rbd.Image(pools["rbd"], image_name) as image:
+            for snapshot in snapshots:
+                for _ in range(6):
+                    edit(image, model, end=12 * MIB)
+                hole = pick.randrange(12) * MIB
+                image.write_zeroes(hole, MIB)
+                model[hole : hole + MIB] = bytes(MIB)
+                image.create_snap(snapshot)
+                states[snapshot] = bytes(model)
+            image.protect_snap(snapshots[0])
+            edit(image, model if image_name == name else bytearray(SIZE))
+        run("rbd", "clone", f"{image_name}@{snapshots[0]}", child)
+    del states["s0"]
+    return states | {None: model}
+
+
+def check(pool, name, states):
+    """Both clients read every state and the clone, and the object maps list all objects."""
+    for snapshot, data in states.items():
+        assert kermes("export", f"{pool}/{name}" + (f"@{snapshot}" if snapshot else ""), "-") == data, (name, snapshot)
+        with rbd.Image(pools[pool], name, snapshot, read_only=True) as image:
+            assert image.read(0, SIZE) == data, (name, snapshot)
+            check_object_map(cluster.client, pools[pool], image, snapshot and image.snap_get_id(snapshot))
+    with rbd.Image(pools["rbd"], f"{name}-top", read_only=True) as image:
+        assert image.read(0, SIZE) == kermes("export", f"{name}-top", "-") == states["s1"], name
+
+
+def under_a_guest(name, *options):
+    """Two connections, each on a thread of its own, write and check their halves through all steps."""
+    states, longest, is_done = create(name), [0.0], threading.Event()
+    model, failures = states[None], []
+
+    def use(disk, start):
+        try:
+            while not is_done.is_set():
+                began = time.monotonic()
+                edit(disk, model, start, start + SIZE // 2)
+                longest[0] = max(longest[0], time.monotonic() - began)
+                offset = start + pick.randrange(SIZE // 2 - 65536)
+                assert disk.read(offset, 65536) == model[offset : offset + 65536], (name, offset)
+        except (AssertionError, Refused, OSError) as failure:
+            failures.append(failure)
+
+    with Nbd(name, "--threads=2") as guest, Nbd(name, "--read-only") as reader, Nbd(f"{name}@s2") as old:
+        threads = [threading.Thread(target=use, args=it) for it in ((guest, 0), (guest.another(), SIZE // 2))]
+        for thread in threads:
+            thread.start()
+        try:
+            ours("prepare", *options, name, f"fast/{name}")
+            time.sleep(0.5)
+            print(f"{name}: the longest write around the preparation took {longest[0]:.2f} s", flush=True)
+            status = json.loads(kermes("status", f"fast/{name}", "--format=json"))["migration"]
+            assert status == json.loads(run("rbd", "status", f"fast/{name}", "--format=json"))["migration"], status
+            theirs("execute", f"fast/{name}") if "--flatten" in options else ours("execute", f"fast/{name}")
+            ours("commit", f"fast/{name}")
+            time.sleep(0.5)
+        finally:
+            is_done.set()
+            for thread in threads:
+                thread.join()
+        assert not failures, failures
+        assert reader.read(0, SIZE) == model and old.read(0, SIZE) == states["s2"]
+    check("fast", name, states)
+
+
+def in_turns(number, prepare, execute, ending, program):
+    """Each client changes the target between the steps of any program."""
+    name = f"turns{number}"
+    states = create(name)
+    prepare("prepare", f"--object-size={pick.choice(['256K', '1M', '4M'])}", name, f"fast/{name}")
+    for step in [lambda: None, *[lambda: execute("execute", f"fast/{name}")] * bool(execute)]:
+        step()
+        for open_disk in lambda: Nbd(f"fast/{name}"), lambda: rbd.Image(pools["fast"], name):
+            with open_disk() as disk:
+                edit(disk, states[None])
+                hole = pick.randrange(4) * 4 * MIB
+                # librbd's abort misses the objects that a discard has removed since the execution.
+                if program is ours or ending == "commit":
+                    disk.write_zeroes(hole, 4 * MIB)
+                    states[None][hole : hole + 4 * MIB] = bytes(4 * MIB)
+        check("fast", name, states)
+    program(ending, f"fast/{name}")
+    check("fast" if ending == "commit" else "rbd", name, states)
+
+
+def refusals():
+    states = create("busy")
+    words = ["migration", "prepare", "busy", "fast/busy"]
+    with rbd.Image(pools["rbd"], "busy") as image:
+        assert "cannot follow" in refusal(EBUSY, *words)
+        edit(image, states[None])
+
+    keyring = Path(os.environ["TMPDIR"], "tenant.keyring")
+    keyring.write_text(run("ceph", "auth", "get-or-create", "client.tenant", "mon", "profile rbd", "osd", "profile rbd pool=rbd"))
+    for served in "busy", "busy-top":
+        with Nbd(served, "--id=tenant", f"--keyring={keyring}") as guest:
+            assert "cannot use the target" in refusal(EACCES, *words)
+            guest.read(0, 4096)
+
+    kermes("create", "--size=1M", "--image-feature=layering", "unlocked")
+    with Nbd("unlocked"):
+        assert "exclusive-lock" in refusal(EBUSY, "migration", "prepare", "unlocked", "fast/unlocked")
+    assert "already exists" in refusal(17, "migration", "prepare", "busy", "unlocked")
+
+    kermes(*words)
+    assert "execute" in refusal(EBUSY, "migration", "commit", "fast/busy")
+    assert subprocess.run(["rbd", "snap", "rm", "--no-progress", "fast/busy@s3"], capture_output=True, check=False).returncode == EBUSY
+    with Nbd("fast/busy") as guest:
+        edit(guest, states[None])
+        assert "have the image open" in refusal(EBUSY, "migration", "abort", "fast/busy")
+    kermes("snap", "create", "fast/busy@later")
+    assert "newer than the migration" in refusal(EBUSY, "migration", "abort", "fast/busy")
+    check("fast", "busy", states | {"later": states[None]})
+
+    for step in "commit", "execute":
+        ceph("rbd", "task", "add", "migration", step, "fast/busy")
+    until("both tasks have ended", lambda: not json.loads(run("ceph", "rbd", "task", "list")))
+    assert "migration" not in json.loads(kermes("status", "fast/busy", "--format=json"))
+    check("fast", "busy", states)
+
+
+def over_nvme():
+    """A served image cannot move, and a target can be served."""
+    states, target = create("nvme"), Target(cluster.client)
+    nsid = target.serve("nvme")
+    assert "NVMe-oF" in refusal(EBUSY, "migration", "prepare", "nvme", "moved")
+    target.remove(nsid)
+
+    ours("prepare", "--object-size=256K", "nvme")
+    disk, model = Disk(nsid := target.serve("nvme")), states[None]
+    for offset, step in enumerate(["execute", "commit", None]):
+        offset *= 3 * MIB
+        model[offset : offset + 4096] = b"host".ljust(4096, b"\0")
+        assert disk.write(offset, b"host") == 0 and disk.read(offset) == b"host"
+        if step:
+            ours(step, "nvme")
+    target.remove(nsid)
+    check("rbd", "nvme", states)
+
+
+def with_a_schedule():
+    """The schedule follows the image there and back, and still owns its snapshot."""
+    kermes("create", "--size=1M", "timed")
+    kermes("snap", "schedule", "add", "timed", "--every=7d", "--keep=3", "--start=02:00")
+
+    def marks(pool):
+        with rbd.Image(pools[pool], "timed", read_only=True) as image:
+            return {key: value for key, value in image.metadata_list() if value}
+
+    def schedules():
+        return [(it["level"], it["interval"], it["keep"]) for it in json.loads(kermes("snap", "schedule", "ls", "--format=json"))]
+
+    until("the first snapshot is taken", lambda: marks("rbd"))
+    first = marks("rbd")
+    for words, pool in (["prepare", "timed", "fast/timed"], "fast"), (["abort", "timed"], "rbd"):
+        ours(*words)
+        assert schedules() == [(f"{pool}/timed", "7d", 3)] and marks(pool) == first, (words, schedules(), marks(pool))
+
+
+def killed_commands():
+    states = create("killed")
+    with Nbd("killed") as guest:
+        for words in ["prepare", "killed", "fast/killed"], ["execute", "fast/killed"], ["commit", "fast/killed"]:
+            with subprocess.Popen(command("migration", *words)) as killed:
+                time.sleep(pick.uniform(0.05, 0.3))
+                killed.kill()
+            edit(guest, states[None])
+
+            def repeat(words=words):
+                done = subprocess.run(command("migration", *words), capture_output=True, text=True, check=False)
+                return done.returncode == 0 or "not being migrated" in done.stderr
+
+            until(f"{words} succeeds", repeat)
+    check("fast", "killed", states)
+
+
+under_a_guest("plain")
+under_a_guest("coded", "--data-pool=coded", "--object-size=256K")
+under_a_guest("flat", "--flatten", "--object-size=4M")
+endings = [*((it, "commit") for it in (ours, theirs)), *((it, "abort") for it in (None, ours, theirs))]
+for number, (prepare, (execute, ending), program) in enumerate(itertools.product([ours, theirs], endings, [ours, theirs])):
+    in_turns(number, prepare, execute, ending, program)
+refusals()
+over_nvme()
+with_a_schedule()
+killed_commands()
+
+for name, pool in pools.items():
+    assert not json.loads(kermes("trash", "ls", "--all", name, "--format=json")), name
+    ids = {image["id"] for image in RBD.list2(pool)}
+    left = {it.key for it in pool.list_objects() if it.key.split(".")[0] in ("rbd_data", "rbd_header", "rbd_object_map")}
+    assert all(ids & set(key.split(".")) for key in left), left
