@@ -80,9 +80,8 @@ impl Admission {
         // A clone shares its data with the head, but its omap is a copy.
         let copied: u64 = execution.clones.iter().map(|change| change.usage.after.omap_bytes).sum();
         let bytes = mutation.written_bytes().max(execution.usage.omap_growth()) + copied + removed;
-        let grows = execution.usage.grows();
-        let claim = claim_of(&op, bytes, clones, clones || grows);
-        if cx.pg.inventory.is_over_quota(&op.request.object) && exceeds_quota(&op, claim, grows) {
+        let claim = claim_of(&op, bytes, clones, clones || execution.usage.grows());
+        if cx.pg.inventory.is_over_quota(&op.request.object) && exceeds_quota(&op, claim) {
             match is_refused(&op, Shortage::NoSpace) {
                 true => cx.refuse_write(op, EDQUOT),
                 false => self.await_quota(cx, &op),

@@ -36,14 +36,9 @@ fn key(op: &ClientOp) -> Key {
     (op.pg, NamespaceId::of(&op.request.object.nspace), op.origin.core, op.origin.conn)
 }
 
-/// Whether a write must not run in a full namespace. `grows`: its object takes more space.
-pub fn exceeds_quota(op: &ClientOp, claim: Claim, grows: bool) -> bool {
-    match claim {
-        Claim::Ordinary => !only_watches(op),
-        // A truncation may create its object.
-        Claim::Reserve => grows && keeps_order(op),
-        Claim::Nothing | Claim::Failsafe => false,
-    }
+/// Whether a write must not run in a full namespace.
+pub fn exceeds_quota(op: &ClientOp, claim: Claim) -> bool {
+    claim == Claim::Ordinary && !only_watches(op)
 }
 
 /// A watch takes no space, and its client would lose its locks while it waits.

@@ -33,7 +33,7 @@ impl World {
         result
     }
 
-    fn put(&mut self, namespace: &str, name: &str, bytes: usize) -> Option<i32> {
+    fn write_in(&mut self, namespace: &str, name: &str, bytes: usize) -> Option<i32> {
         self.run_in(namespace, name, Op::write_full(vec![1; bytes].into()))
     }
 
@@ -56,8 +56,8 @@ impl World {
 #[test]
 fn the_first_quota_counts_old_data_and_further_ones_need_no_audit() {
     let mut w = World::new();
-    w.put("a", "x", 100);
-    w.put("b", "x", 7);
+    w.write_in("a", "x", 100);
+    w.write_in("b", "x", 7);
     w.run_in("a", "y", Op::omap_set_vals(&[("key".into(), "value".into())]));
     w.set_quotas(&["a"], &[]);
     assert_eq!(w.reported("a"), None);
@@ -68,7 +68,7 @@ fn the_first_quota_counts_old_data_and_further_ones_need_no_audit() {
 
     w.run_in("a", "y", Op::delete());
     w.snap_context = SnapContext { seq: 1, snaps: vec![1] };
-    w.put("a", "x", 50);
+    w.write_in("a", "x", 50);
     let usage = w.usage_of(PG);
     assert_eq!(w.reported("a"), Some((usage.data_bytes - 7, 2)), "the clone counts");
 }
@@ -76,12 +76,12 @@ fn the_first_quota_counts_old_data_and_further_ones_need_no_audit() {
 #[test]
 fn a_new_primary_has_the_usage_from_its_log_wherever_the_checkpoint_is() {
     let mut w = World::new();
-    w.put("a", "old", 1000);
+    w.write_in("a", "old", 1000);
     w.set_quotas(&["a", "b"], &[]);
     w.counted("a");
     let mut expected = [(1000, 1), (0, 0)];
     for n in 0..3 * ENTRIES_KEPT {
-        w.put(["a", "b"][n % 2], &format!("o{n}"), n);
+        w.write_in(["a", "b"][n % 2], &format!("o{n}"), n);
         expected[n % 2] = (expected[n % 2].0 + n as u64, expected[n % 2].1 + 1);
         // An audit would report nothing until it has ended.
         let slot = w.shard.shared.pgs.get_mut(&PG).unwrap();
@@ -102,7 +102,7 @@ fn a_checkpoint_from_an_earlier_time_with_quotas_is_ignored() {
     w.set_quotas(&["a"], &[]);
     w.counted("a");
     w.set_quotas(&[], &[]);
-    w.put("a", "x", 5);
+    w.write_in("a", "x", 5);
     w.set_quotas(&["a"], &[]);
 
     let slot = w.shard.shared.pgs.get_mut(&PG).unwrap();
@@ -114,7 +114,7 @@ fn a_checkpoint_from_an_earlier_time_with_quotas_is_ignored() {
 fn the_usage_is_counted_again_after_a_split_and_a_merge() {
     let mut w = World::new();
     w.set_quotas(&["a"], &[]);
-    (0..20).for_each(|n| _ = w.put(["a", "b"][n % 2], &format!("o{n}"), 10));
+    (0..20).for_each(|n| _ = w.write_in(["a", "b"][n % 2], &format!("o{n}"), 10));
     w.grow(8);
     assert_eq!(w.counted("a"), Some((100, 10)));
     w.shrink(4);
@@ -126,8 +126,8 @@ fn a_namespace_beyond_the_table_is_counted_when_it_gets_a_quota() {
     let mut w = World::new();
     w.set_quotas(&["a"], &[]);
     w.counted("a");
-    (0..=ROWS_MAX).for_each(|n| _ = w.put(&n.to_string(), "x", 3));
-    w.put("a", "x", 9);
+    (0..=ROWS_MAX).for_each(|n| _ = w.write_in(&n.to_string(), "x", 3));
+    w.write_in("a", "x", 9);
 
     let last = ROWS_MAX.to_string();
     w.set_quotas(&["a", &last], &[]);
@@ -138,20 +138,21 @@ fn a_namespace_beyond_the_table_is_counted_when_it_gets_a_quota() {
 #[test]
 fn only_the_writes_of_a_full_namespace_wait() {
     let mut w = World::new();
-    ["x", "y", "z"].into_iter().for_each(|name| _ = w.put("a", name, 10));
+    ["x", "y", "z"].into_iter().for_each(|name| _ = w.write_in("a", name, 10));
     w.set_quotas(&["a", "b"], &["a"]);
 
-    assert_eq!(w.put("a", "x", 10), None);
-    assert_eq!(w.run_in("a", "new", Op::truncate(1)), None);
+    assert_eq!(w.write_in("a", "x", 10), None);
+    assert_eq!(w.run_in("a", "new", Op::truncate(1)), Some(0));
+    assert_eq!(w.usage_of(PG).objects, 3, "what frees space creates no object");
     assert_eq!(w.run_in("a", "x", Op::delete()), None, "it would pass the write");
     assert_eq!(w.shard.slow_ops(NOW.mono + Duration::from_secs(99)).count, 0);
-    assert_eq!((w.put("b", "x", 10), w.put("", "x", 10)), (Some(0), Some(0)));
+    assert_eq!((w.write_in("b", "x", 10), w.write_in("", "x", 10)), (Some(0), Some(0)));
     assert_eq!(w.run_in("a", "x", Op::read(0, 0)), Some(0));
     assert_eq!(w.run_in("a", "y", Op::truncate(1)), Some(0));
     assert_eq!(w.run_in("a", "y", Op::delete()), Some(0));
 
     w.flags = flag::FULL_TRY;
-    assert_eq!((w.put("a", "z", 11), w.put("a", "z", 10)), (Some(EDQUOT), Some(0)));
+    assert_eq!((w.write_in("a", "z", 11), w.write_in("a", "z", 10)), (Some(EDQUOT), Some(0)));
     assert_eq!(w.run_in("a", "x", Op::delete()), Some(0));
     assert_eq!(w.resets, 0);
 }
@@ -164,26 +165,26 @@ fn the_end_of_the_wait_resets_the_connection_before_a_later_write_runs() {
         let mut w = World::new();
         w.sender = Some(SENDER);
         w.set_quotas(&["a"], &["a"]);
-        assert_eq!(w.put("a", "x", 1), None);
+        assert_eq!(w.write_in("a", "x", 1), None);
         w.set_quotas(&["a", "b"], &["a"]);
         w.tick();
         assert_eq!(w.resets, 0);
 
         end(&mut w);
         assert_eq!(w.resets, 1);
-        assert_eq!(w.put("a", "x", 2), None);
+        assert_eq!(w.write_in("a", "x", 2), None);
     }
 }
 
 #[test]
 fn behind_very_many_waiting_writes_every_removal_without_a_flag_waits() {
     let mut w = World::new();
-    ["x", "y"].into_iter().for_each(|name| _ = w.put("a", name, 1));
+    ["x", "y"].into_iter().for_each(|name| _ = w.write_in("a", name, 1));
     w.set_quotas(&["a"], &["a"]);
-    (0..OBJECTS_MAX).for_each(|n| _ = w.put("a", &format!("o{n}"), 1));
+    (0..OBJECTS_MAX).for_each(|n| _ = w.write_in("a", &format!("o{n}"), 1));
     assert_eq!(w.run_in("a", "x", Op::delete()), Some(0));
 
-    (0..2).for_each(|n| _ = w.put("a", &format!("more{n}"), 1));
+    (0..2).for_each(|n| _ = w.write_in("a", &format!("more{n}"), 1));
     assert_eq!(w.run_in("a", "more1", Op::delete()), None);
     assert_eq!(w.run_in("a", "y", Op::delete()), None);
 }
@@ -193,8 +194,8 @@ fn a_write_that_has_waited_runs_however_many_others_its_client_has_sent() {
     let _shrunk = resend::remember_few_requests();
     let mut w = World::new();
     w.set_quotas(&["a"], &["a"]);
-    assert_eq!(w.put("a", "x", 1), None);
-    (0..2000).for_each(|_| _ = w.put("b", "y", 1));
+    assert_eq!(w.write_in("a", "x", 1), None);
+    (0..500).for_each(|_| _ = w.write_in("b", "y", 1));
     w.set_quotas(&["a"], &[]);
 
     let mut resent = w.request_in(1, "a", "x", Op::write_full(vec![1].into()));

@@ -2,14 +2,16 @@
 
 import errno
 import os
+import subprocess
 
 import rados
 from harness import KERMES, Cluster, run, until
 
 MIB = 1 << 20
 FULL_TRY = 64
+OPTIONS = "--mons", 3, "--osds", 3, "--osd-size", "1GiB", "--pool", "p:3:4"
 
-with Cluster("quota", "--port", os.environ["PORT"], "--osds", 3, "--osd-size", "1GiB", "--pool", "p:3:4") as c:
+with Cluster("quota", "--port", os.environ["PORT"], *OPTIONS) as c:
     c.command("osd erasure-code-profile set", name="e", profile=["k=2", "m=1", "crush-failure-domain=osd"])
     c.command("osd pool create", pool="ec", pg_num=2, pool_type="erasure", erasure_code_profile="e")
     c.command("osd pool set", pool="ec", var="allow_ec_overwrites", val="true")
@@ -72,27 +74,34 @@ with Cluster("quota", "--port", os.environ["PORT"], "--osds", 3, "--osd-size", "
     check_only_writes_of_a_wait()
     await_status("ec", "vm", full=False, current_num_bytes=0)
 
-    for daemon in "osd.0", "mon.a":
-        command = c.command_line(daemon)
-        c.kill(daemon)
-        c.start(daemon, command)
+    c.start("osd.0", c.kill("osd.0"))
+    c.kill("mon." + c.command("quorum_status")["quorum_leader_name"])
     c.command("osd primary-affinity", id=1, weight=0.0)
-    c.command("osd pool set", pool="p", var="pg_num", val="8")
-    until("the PGs are split", lambda: c.command("osd pool get", pool="p", var="pg_num")["pg_num"] == 8)
-    await_status("p", "a", full=True, current_num_bytes=8 * MIB)
+    for pg_num in 8, 7:
+        c.command("osd pool set", pool="p", var="pg_num", val=str(pg_num))
+        until("the PGs are split or merged", lambda n=pg_num: c.command("osd dump")["pools"][0]["pg_num"] == n)
+        await_status("p", "a", full=True, current_num_bytes=8 * MIB)
     check_only_writes_of_a_wait()
 
-    # Our own client removes an image from a full namespace too.
+    # Our own client waits too, and removes an image meanwhile.
     own = [KERMES, "rbd", "-c", c.conf]
     rbd("namespace", "create", "p/own")
-    run(*own, "import", "exported", "p/own/disk")
+    run(*own, "import", "exported", "p/own/old")
     set_quota("p", "own", "max_objects", 1)
     await_status("p", "own", full=True)
-    rbd("snap", "ls", "p/own/disk")
-    run(*own, "rm", "p/own/disk")
+    with subprocess.Popen([*own, "import", "--no-progress", "exported", "p/own/new"]) as importer:
+        try:
+            run(*own, "rm", "p/own/old")
+            check_only_writes_of_a_wait()
+            assert importer.poll() is None
+            set_quota("p", "own", "max_objects", 0)
+            until("the import has ended", lambda: importer.poll() is not None)
+            assert importer.returncode == 0
+        finally:
+            importer.kill()
 
     a.remove_object("old0")
-    until("the waiting writes are done", lambda: waiting[0].is_complete())
+    until("the removal has released a write", waiting[0].is_complete)
     set_quota("p", "a", "max_bytes", "1G")
     until("the waiting writes are done", lambda: all(write.is_complete() for write in waiting))
     assert {write.get_return_value() for write in waiting} == {0}
