@@ -1,7 +1,7 @@
 //! Keeps the [schedule](super::schedules) of an image or a group with it when it is renamed.
 //!
 //! Commands name an image, and only the driver can look up its ID. It does so before each run,
-//! and for mirroring before `add` is answered. The directories that OSDs report show a rename sooner.
+//! and for mirroring before `add` is answered. The OSDs' reports show a rename sooner.
 
 use super::schedules::{self, CHANGES_PER_TURN, Level, Schedule, Task};
 use crate::config_service::ConfigService;

@@ -40,7 +40,7 @@ pub struct Job {
     pub schedule: Schedule,
     /// The ID of the level's image or group, if that is known.
     pub id: Option<String>,
-    /// The IDs of the images below it that have schedules of their own, perhaps under a former name.
+    /// The IDs of the images below it that have their own schedules, perhaps under former names.
     pub except_ids: BTreeSet<String>,
 }
 

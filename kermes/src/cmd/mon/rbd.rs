@@ -62,7 +62,7 @@ impl Client {
         output_of(self.spawn(program, words, place)?, words, place)
     }
 
-    /// As [`Client::run`], for a command of `kermes rbd` that reads all of `input` before it prints.
+    /// As [`Client::run`], for a `kermes rbd` that reads all of `input` before it prints.
     pub fn feed(&self, words: &[&str], input: &[u8]) -> Result<Vec<u8>> {
         let mut child = self.spawn_with(Program::Kermes, words, &[], Stdio::piped())?;
         // A command that has not read it all has failed, and says why.
