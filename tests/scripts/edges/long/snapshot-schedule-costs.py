@@ -1,6 +1,6 @@
 """The requests of a round grow no faster than its images, and the leader answers meanwhile.
 
-IMAGES is the smaller of the two numbers of images. Needs libfaketime.
+It compares 100 images with 1,000; `IMAGES=1000` compares 1,000 with 10,000. Needs libfaketime.
 """
 
 import json
@@ -14,7 +14,7 @@ import rbd
 from _clock import Clock
 from harness import KERMES, Cluster, run, until
 
-IMAGES = int(os.environ.get("IMAGES", "1000"))
+IMAGES = int(os.environ.get("IMAGES", "100"))
 DIR = Path("costs").absolute()
 os.environ["CEPH_CONF"] = str(DIR / "ceph.conf")
 
