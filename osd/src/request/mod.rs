@@ -514,7 +514,7 @@ impl Requests {
         self.admission.run_waiting(cx, &self.writes);
     }
 
-    /// Takes the quotas of a new map, and has the writes resent that need not wait for one any more.
+    /// Takes the quotas of a new map, and has the writes resent whose wait for one is over.
     pub fn follow_quotas(&mut self, cx: &mut Context<'_>) {
         cx.pgs.values_mut().for_each(|slot| slot.follow_quotas(&cx.view.map));
         let has_room = |pg, id| cx.pgs.get(&pg).is_none_or(|slot| !slot.inventory.is_full(id));
