@@ -132,6 +132,21 @@ impl Meta {
         }
     }
 
+    /// Drops the leaves that have become empty while no neighbour was in memory. Call it between
+    /// transactions, and before pages are evicted.
+    #[inline]
+    pub fn drop_empty_leaves(&mut self) {
+        while let Some((kind, key)) = self.pager.take_empty_leaf() {
+            let tree = match kind {
+                PageKind::Onode => &mut self.onodes,
+                PageKind::Lba => &mut self.lba,
+                PageKind::Omap => &mut self.omap,
+                PageKind::Log => unreachable!("the log is no tree"),
+            };
+            tree.drop_empty_leaf(&mut self.pager, &key);
+        }
+    }
+
     /// Sizes the tables of spots for the objects and blocks that are stored, within `bytes_max` of memory each.
     pub fn fit_spots(&mut self, bytes_max: usize) {
         self.onode_spots.fit(self.objects, bytes_max);

@@ -576,6 +576,7 @@ impl Store {
         let (free, shortage) = (core.segments.free_count(), core.checkpoint.shortage);
         self.relocator.step_before_commit(core, &self.reads);
         garbage::step(core);
+        core.meta.drop_empty_leaves();
         if may_close_record(core) {
             core.journal.close(false, &mut core.segments);
         }

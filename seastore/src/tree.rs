@@ -7,8 +7,8 @@
 //! holds does not.
 //!
 //! An empty leaf is dropped only if the leaf that then stands for its keys is in memory:
-//! [`Tree::touch_remove`] sees to that. Where it is not, the empty leaf stays until it is used again
-//! or a neighbour shrinks.
+//! [`Tree::touch_remove`] sees to that. Where it is not, a key that was touched may still lead there,
+//! so the leaf stays until [`Tree::drop_empty_leaf`] is called between two transactions.
 
 pub(crate) mod check;
 mod cursor;
@@ -357,30 +357,61 @@ impl Tree {
     /// After something was taken from the leaf at the end of the path: drops it if it is empty, joins
     /// pages that are nearly so, and lowers the root.
     fn shrink(&mut self, pages: &mut impl Pages, path: Path) {
-        let mut depth = path.len - 1;
-        let leaf = missed(self.page(pages, path.steps[depth].0, None));
+        let leaf = missed(self.page(pages, path.steps[path.len - 1].0, None));
         if leaf.is_empty() {
-            let Ok(heir) = self.heir(pages, &path) else { return };
-            let from = heir.as_ref().map_or(0, |heir| heir.depth);
-            for (id, _) in &path.steps[from..path.len] {
-                pages.free(*id);
-            }
-            let Some(heir) = heir else {
-                self.root = PageId::NONE;
-                return;
+            let Ok(heir) = self.heir(pages, &path) else {
+                let key = self.low_bound(pages, &path).to_vec();
+                return pages.note_empty(self.kind, key);
             };
-            depth = heir.depth - 1;
-            let (id, at) = (path.steps[depth].0, path.steps[depth].1 as usize);
-            let parent = pages.get_mut(id);
-            if heir.before {
-                parent.remove(at..at + 1);
-            } else {
-                parent.adopt(at);
-            }
-            if at > 0 {
-                self.join(pages, id, at - 1);
-            }
+            return self.drop_leaf(pages, &path, heir);
         }
+        self.join_upwards(pages, &path, path.len - 1);
+    }
+
+    /// The first key that leads to the leaf at the end of the path.
+    fn low_bound<'a>(&self, pages: &'a impl Pages, path: &Path) -> &'a [u8] {
+        let turn = path.steps[..path.len - 1].iter().rfind(|(_, at)| *at > 0);
+        turn.map_or(&[], |(id, at)| missed(self.page(pages, *id, None)).key(*at as usize))
+    }
+
+    /// Drops the leaf of `key` if it is empty and in memory. Like an eviction, that ends what
+    /// earlier touches have promised.
+    pub fn drop_empty_leaf(&mut self, pages: &mut impl Pages, key: &[u8]) {
+        let path = (self.root != PageId::NONE).then(|| self.path(pages, key));
+        let Some(Ok(path)) = path else { return };
+        let len = |depth: usize| missed(self.page(pages, path.steps[depth].0, None)).len();
+        if len(path.len - 1) == 0 {
+            let depth = (1..path.len).rfind(|depth| len(depth - 1) > 1);
+            let heir = depth.map(|depth| Heir { depth, before: path.steps[depth - 1].1 > 0 });
+            self.drop_leaf(pages, &path, heir);
+        }
+    }
+
+    fn drop_leaf(&mut self, pages: &mut impl Pages, path: &Path, heir: Option<Heir>) {
+        let from = heir.as_ref().map_or(0, |heir| heir.depth);
+        for (id, _) in &path.steps[from..path.len] {
+            pages.free(*id);
+        }
+        let Some(heir) = heir else {
+            self.root = PageId::NONE;
+            return;
+        };
+        let depth = heir.depth - 1;
+        let (id, at) = (path.steps[depth].0, path.steps[depth].1 as usize);
+        let parent = pages.get_mut(id);
+        if heir.before {
+            parent.remove(at..at + 1);
+        } else {
+            parent.adopt(at);
+        }
+        if at > 0 {
+            self.join(pages, id, at - 1);
+        }
+        self.join_upwards(pages, path, depth);
+    }
+
+    /// Joins the pages of the path that are nearly empty, from `depth` up, and lowers the root.
+    fn join_upwards(&mut self, pages: &mut impl Pages, path: &Path, mut depth: usize) {
         while depth > 0 {
             let small = missed(self.page(pages, path.steps[depth].0, None));
             if small.used_bytes() >= PAGE_BYTES / 2 {

@@ -271,6 +271,7 @@ impl Replay {
             _ => core.meta.apply(change, &mut core.segments),
         }
         core.meta.close();
+        core.meta.drop_empty_leaves();
 
         let checksum_only = |change| Pending::new(change, true);
         self.changes

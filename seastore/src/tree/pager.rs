@@ -147,6 +147,8 @@ pub(crate) struct Pager {
     recorded: RefCell<Vec<PageId>>,
     is_recording: Cell<bool>,
     lookups: Cell<u64>,
+    /// What [`Pages::note_empty`] has recorded.
+    empty_leaves: Vec<(PageKind, Vec<u8>)>,
 }
 
 impl Pager {
@@ -190,6 +192,7 @@ impl Pager {
             recorded: RefCell::default(),
             is_recording: Cell::new(false),
             lookups: Cell::new(0),
+            empty_leaves: Vec::new(),
         }
     }
     pub fn set_table(&mut self, table: PageTable) {
@@ -586,6 +589,12 @@ impl Pager {
         self.cache.bytes() > budget.max(self.budget / 4).max(self.dirty_bytes)
     }
 
+    /// The tree and a key of a leaf that has become empty and could not be dropped then.
+    #[inline]
+    pub fn take_empty_leaf(&mut self) -> Option<(PageKind, Vec<u8>)> {
+        self.empty_leaves.pop()
+    }
+
     /// Gives up clean pages until the rest is within the budget or there are no more, but at most [`EVICTIONS_MAX`].
     /// Returns whether that limit has stopped it.
     pub fn evict(&mut self) -> bool {
@@ -719,6 +728,9 @@ impl Pages for Pager {
     }
     fn narrow(&mut self, id: PageId) {
         self.slots[id.0 as usize].since = self.generations.advance();
+    }
+    fn note_empty(&mut self, kind: PageKind, key: Vec<u8>) {
+        self.empty_leaves.push((kind, key));
     }
     fn generation(&self) -> u64 {
         self.generations.now()

@@ -51,6 +51,8 @@ pub(crate) trait Pages {
     fn is_resident(&self, id: PageId) -> bool;
     /// Records that the page was split, and so has a lower upper bound.
     fn narrow(&mut self, id: PageId);
+    /// Records that `key` leads to an empty leaf, for [`super::Tree::drop_empty_leaf`].
+    fn note_empty(&mut self, kind: PageKind, key: Vec<u8>);
     /// The current generation, which is never 0.
     fn generation(&self) -> u64;
     /// Whether the path that led to this leaf in `generation` is still in memory, and leads there for at least the same

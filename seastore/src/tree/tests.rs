@@ -20,6 +20,7 @@ struct Store {
     since: BTreeMap<PageId, u64>,
     /// Few, so that each is of use to other keys than those it was made by.
     spots: [Rc<Cell<Spot>>; 3],
+    empty_leaves: Vec<Vec<u8>>,
 }
 
 impl Pages for Store {
@@ -47,6 +48,9 @@ impl Pages for Store {
     }
     fn narrow(&mut self, id: PageId) {
         self.since.insert(id, self.generations.advance());
+    }
+    fn note_empty(&mut self, _: PageKind, key: Vec<u8>) {
+        self.empty_leaves.push(key);
     }
     fn generation(&self) -> u64 {
         self.generations.now()
@@ -517,6 +521,25 @@ fn keys_that_were_touched_stay_changeable_when_their_leaf_empties() {
     assert!(!insert(&mut tree, &mut store, &keys[0], b"again"));
     check(&mut store, &tree);
     assert_eq!(content(&mut store, &tree).len(), 59);
+}
+
+#[test]
+fn no_page_stays_when_all_keys_are_removed_without_their_neighbours() {
+    let (mut store, mut tree) = filled(PageKind::Omap, 0..3000, &[1; 1500]);
+    for (done, n) in shuffled(3000).into_iter().enumerate() {
+        store.evict(u16::MAX);
+        let key = n.to_be_bytes();
+        store.until_found(&tree, |t, s| touch(t, s, &key).map(drop));
+        assert!(remove(&mut tree, &mut store, &key));
+        while let Some(key) = store.empty_leaves.pop() {
+            tree.drop_empty_leaf(&mut store, &key);
+        }
+        if done % 500 == 0 {
+            check(&mut store, &tree);
+            assert_eq!(content(&mut store, &tree).len(), 2999 - done);
+        }
+    }
+    assert_eq!((tree.root, store.pages().len()), (PageId::NONE, 0));
 }
 
 #[test]
