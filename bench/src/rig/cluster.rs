@@ -5,6 +5,7 @@ use crate::rados::osds::Osds;
 use anyhow::{Context, bail};
 use cli::connect::{Cluster, ConnectArgs, block_on};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// In a balanced pool with enough PGs, no core leads more than this multiple of the mean.
 const BALANCED_PEAK: f64 = 1.25;
@@ -16,6 +17,7 @@ pub struct Target {
     /// The bytes that the pool can store.
     pub capacity: u64,
     pub osds: Osds,
+    pub roster: Roster,
     /// The cluster and the pool in words, without names or addresses.
     pub description: String,
 }
@@ -64,8 +66,35 @@ impl Target {
                     keys(&versions["osd"]).join(" and ")
                 ),
                 osds,
+                roster: Roster::of(&query(&cluster, "osd dump").await?),
             })
         })
+    }
+}
+
+/// Which OSDs serve, since when, and with which weight. Results of different rosters cannot be
+/// compared.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Roster(BTreeMap<u64, [Value; 3]>);
+
+impl Roster {
+    pub fn read(connect: &ConnectArgs) -> anyhow::Result<Self> {
+        Ok(Self::of(&block_on(async { query(&connect.connect().await?, "osd dump").await })?))
+    }
+
+    fn of(dump: &Value) -> Self {
+        let entry = |osd: &Value| {
+            Some((osd["osd"].as_u64()?, ["up", "up_from", "weight"].map(|key| osd[key].clone())))
+        };
+        Self(dump["osds"].as_array().into_iter().flatten().filter_map(entry).collect())
+    }
+
+    /// Describes what has changed since `earlier`.
+    pub fn changes_since(&self, earlier: &Self) -> Option<String> {
+        let ids = BTreeSet::from_iter(self.0.keys().chain(earlier.0.keys()));
+        let changed = ids.into_iter().filter(|id| self.0.get(id) != earlier.0.get(id));
+        let names = Vec::from_iter(changed.map(|id| format!("osd.{id}"))).join(", ");
+        (!names.is_empty()).then(|| format!("{names} went down, started or got another weight"))
     }
 }
 

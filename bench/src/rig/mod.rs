@@ -13,10 +13,10 @@ mod page;
 use crate::hosts::{Hosts, HostsArgs};
 use crate::machine::Machine;
 use crate::rados::suite::{Row, STEPS, Stage, Suite, SuiteArgs};
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
-use cli::connect::{client_config, human_bytes};
-use cluster::Target;
+use cli::connect::{ConnectArgs, client_config, human_bytes};
+use cluster::{Roster, Target};
 use findings::Finding;
 use guests::Guests;
 use host::Host;
@@ -32,7 +32,8 @@ use std::path::{Path, PathBuf};
 ///
 /// The suite needs an empty pool. It fills the pool, overwrites its own objects, and removes them at the
 /// end; on large devices that takes hours. Start it on every host, with --lead on one and --follow on the
-/// others. The report names no host, address or key.
+/// others. The report names no host, address or key. If an OSD goes down, starts or gets another weight
+/// meanwhile, the report says so at its top, and the command fails at its end.
 ///
 ///   kermes bench rig
 ///   kermes bench rig --pool bench --lead 10.0.0.9:6950 --hosts 4 --html rig.html
@@ -101,7 +102,11 @@ pub fn run(args: &RigArgs) -> anyhow::Result<()> {
     match &target {
         Some((pool, target)) => {
             let _held = latency.as_ref().map(CpuLatency::hold);
-            run_suite(args, pool, target, &mut hosts, members)
+            run_suite(args, pool, target, &mut hosts, members)?;
+            match Roster::read(connect)?.changes_since(&target.roster) {
+                Some(changes) => bail!("the results are not valid, because {changes}"),
+                None => Ok(()),
+            }
         }
         None => args.html.iter().try_for_each(|path| Page::create(path, members.clone())?.save(0)),
     }
@@ -156,6 +161,8 @@ fn run_suite(
     println!("\n{}\n{method}\n", target.description);
     let mut results = Results {
         page: args.html.as_deref().map(|path| Page::create(path, members)).transpose()?,
+        connect: &args.suite.connect,
+        roster: target.roster.clone(),
         loads: STEPS.len() + guest_job::LOADS.len(),
         done: 0,
     };
@@ -186,16 +193,26 @@ fn run_suite(
 }
 
 /// Prints each result, and keeps the report current.
-struct Results {
+struct Results<'a> {
     page: Option<Page>,
+    connect: &'a ConnectArgs,
+    /// The OSDs after the last load.
+    roster: Roster,
     loads: usize,
     done: usize,
 }
 
-impl Results {
+impl Results<'_> {
     fn add(&mut self, row: Row) -> anyhow::Result<()> {
         print_row(&row, self.done == 0);
         self.done += 1;
+
+        let earlier = std::mem::replace(&mut self.roster, Roster::read(self.connect)?);
+        if let Some(changes) = self.roster.changes_since(&earlier) {
+            let warning = format!("Not valid from the load \"{}\" on: {changes}.", row.title);
+            eprintln!("{warning}");
+            self.change(|page| page.warnings.push(warning))?;
+        }
         self.change(|page| page.rows.push(row))
     }
 

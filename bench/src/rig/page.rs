@@ -16,6 +16,8 @@ pub struct Page {
     file: File,
     date: String,
     members: Vec<Member>,
+    /// Why the results cannot be trusted.
+    pub warnings: Vec<String>,
     /// Paragraphs about the cluster and the method.
     pub notes: Vec<String>,
     pub rows: Vec<Row>,
@@ -26,7 +28,8 @@ impl Page {
     pub fn create(path: &Path, members: Vec<Member>) -> anyhow::Result<Self> {
         let file = File::create_new(path).with_context(|| format!("--html {}", path.display()))?;
         let date = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
-        Ok(Self { path: path.into(), file, date, members, notes: Vec::new(), rows: Vec::new() })
+        let (warnings, notes, rows) = Default::default();
+        Ok(Self { path: path.into(), file, date, members, warnings, notes, rows })
     }
 
     /// Writes the results so far, so that a failure does not cost hours of them.
@@ -47,9 +50,9 @@ impl Page {
              .warning {{ background: #fff4d6 }}\n</style>\n\
              <h1>kermes bench rig</h1>\n<p>Kermes {version}{build}, {date}.</p>\n"
         );
-        if loads_left > 0 {
-            html +=
-                &format!("<p class=\"warning\">Incomplete: {loads_left} loads have not run.</p>\n");
+        let gap = (loads_left > 0).then(|| format!("Incomplete: {loads_left} loads have not run."));
+        for warning in gap.iter().chain(&self.warnings) {
+            html += &format!("<p class=\"warning\">{}</p>\n", escape(warning));
         }
         html.extend(self.notes.iter().map(|note| format!("<p>{}</p>\n", escape(note))));
         for (stage, heading) in [

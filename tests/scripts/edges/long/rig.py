@@ -147,3 +147,10 @@ with ExitStack() as cleanup:
     check_report(report)
     assert "secrethost" not in report
     assert shell(f"rados -p {POOL} ls") == ""
+
+    until("df shows no object", lambda: objects_in_df() == 0)
+    with subprocess.Popen([*RIG, "--size", "64M", "--html", "changed.html"], stdout=subprocess.PIPE, text=True) as benchmark:
+        next(line for line in benchmark.stdout if line.startswith("new "))
+        shell("ceph osd down 2")
+        benchmark.communicate(timeout=PATIENCE)
+    assert benchmark.returncode == 1 and "osd.2 went down" in Path("changed.html").read_text()
