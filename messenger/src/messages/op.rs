@@ -188,6 +188,14 @@ pub mod watch_op {
     pub const WATCH: u8 = 3;
     pub const RECONNECT: u8 = 5;
     pub const PING: u8 = 7;
+
+    /// The top 16 bits of the cookies of Kermes's client. Those of librados are addresses in user
+    /// space, and Linux sets all of these bits.
+    pub const OWN_COOKIE: u64 = 0x4b45 << 48;
+
+    pub fn is_own_cookie(cookie: u64) -> bool {
+        cookie >> 48 == OWN_COOKIE >> 48
+    }
 }
 
 /// Offset and length in bytes; `truncate_*` come from CephFS and order truncations with writes.

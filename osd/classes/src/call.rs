@@ -117,6 +117,10 @@ impl<'a> Call<'a> {
     pub fn watchers(&mut self) -> Result<Vec<Caller>, Fail> {
         self.object.watchers()
     }
+    /// Whether Kermes's client watches the object.
+    pub fn has_own_watcher(&mut self) -> Result<bool, Fail> {
+        self.object.has_own_watcher()
+    }
     /// As much of the data as there is; of an object that is not there yet, nothing. ENOENT where the
     /// message itself has made the object and its data.
     pub fn read(&self, offset: u64, len: u64) -> Result<Bytes, Fail> {

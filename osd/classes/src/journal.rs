@@ -50,6 +50,8 @@ const NEXT_TAG: &str = "next_tag_tid";
 const NEXT_TAG_CLASS: &str = "next_tag_class";
 const CLIENT_PREFIX: &str = "client_";
 const TAG_PREFIX: &str = "tag_";
+/// The ID with which an image registers in its own journal.
+const IMAGE_CLIENT: &[u8] = b"";
 
 /// In `tag_create`, the class that asks for a new one.
 const NEW_TAG_CLASS: u64 = u64::MAX;
@@ -83,10 +85,24 @@ record! {
     }
 }
 
+/// Whether the journal is as librbd creates it for an image: with one tag, and with the image as its
+/// only client. An owner adds a tag before it appends.
+fn is_unused(object: &Call<'_>) -> Result<bool, Fail> {
+    let clients = list::<Client>(object, b"", CLIENT_PREFIX, 2)?;
+    let has_only_image = matches!(&clients[..], [client] if client.id == IMAGE_CLIENT);
+    Ok(has_only_image && load::<u64>(object, NEXT_TAG)? == 1)
+}
+
+/// Unlike in Ceph, it replaces an unused journal. librbd leaves one behind when the class `rbd`
+/// refuses the feature.
 fn create(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (order, splay_width, pool): (u8, u8, i64) = (input.get()?, input.get()?, input.get()?);
     if object.has(ORDER)? {
-        return Err(errno::EEXIST.into());
+        if !is_unused(object)? {
+            return Err(errno::EEXIST.into());
+        }
+        object.remove_value(client_key(IMAGE_CLIENT))?;
+        object.remove_value(tag_key(0))?;
     }
     object.set(ORDER, &order)?;
     object.set(SPLAY_WIDTH, &splay_width)?;

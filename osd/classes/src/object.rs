@@ -85,6 +85,8 @@ pub trait Object {
     /// The newest snapshot that the object was written with.
     fn snapshot_seq(&self) -> Result<u64, Fail>;
     fn watchers(&mut self) -> Result<Vec<Caller>, Fail>;
+    /// Whether one of them is Kermes's client.
+    fn has_own_watcher(&mut self) -> Result<bool, Fail>;
     /// As much of the range as the object holds. ENOENT if the message itself has created the object and its data.
     fn read(&self, offset: u64, len: u64) -> Result<Bytes, Fail>;
     /// ENOENT without an object, ENODATA without the attribute.

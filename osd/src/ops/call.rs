@@ -5,6 +5,7 @@ use super::op::{Extent, Op};
 use super::{Caller, Need, Piece, errno, snaps};
 use bytes::Bytes;
 use classes::{Class, Edit, Method, Pairs, Request, Stat};
+use messenger::messages::op::watch_op;
 use std::cell::Cell;
 
 /// The reads of data by the methods of one request. Each may cost another run of it.
@@ -106,6 +107,11 @@ impl classes::Object for Target<'_, '_> {
     fn watchers(&mut self) -> Result<Vec<Caller>, classes::Fail> {
         let watchers = super::watch::watchers(self.context).map_err(|fail| self.failure(fail))?;
         Ok(watchers.into_iter().map(|watcher| watcher.client).collect())
+    }
+
+    fn has_own_watcher(&mut self) -> Result<bool, classes::Fail> {
+        let watchers = super::watch::watchers(self.context).map_err(|fail| self.failure(fail))?;
+        Ok(watchers.iter().any(|watcher| watch_op::is_own_cookie(watcher.cookie)))
     }
 
     fn read(&self, offset: u64, len: u64) -> Result<Bytes, classes::Fail> {

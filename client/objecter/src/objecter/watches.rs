@@ -119,7 +119,7 @@ impl Objecter {
     ) -> WatchId {
         // A watch that waited for room in a full cluster would be given up.
         spec.flags |= flag::FULL_TRY;
-        let id = WatchId(self.next_tid().0);
+        let id = WatchId(watch_op::OWN_COOKIE | self.next_tid().0);
         let standing = Standing { spec, purpose, known: None, asked: None, due: now.mono };
         self.standing.insert(id, standing);
         self.standing_tick(now, m, out, fx);

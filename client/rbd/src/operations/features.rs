@@ -22,7 +22,7 @@ pub fn check_needs(features: u64) -> Result<(), Error> {
 /// The features that can be enabled and disabled on an existing image.
 const ENABLED_LATER: u64 = EXCLUSIVE_LOCK | OBJECT_MAP | FAST_DIFF;
 const DISABLED_LATER: u64 = ENABLED_LATER | DEEP_FLATTEN;
-/// Linux numbers its watches from here on. The cookies of librados are addresses in user space, and ours count from 1.
+/// Linux numbers its watches from here on. The cookies of all other clients are lower.
 const KERNEL_COOKIE_MIN: u64 = 0xffff << 48;
 
 /// The features that enabling `added` adds. As in librbd, object-map and fast-diff go together.

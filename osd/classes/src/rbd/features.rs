@@ -68,6 +68,8 @@ pub fn get(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     answer(&(features, features & if only_reads { TO_READ } else { ALL }))
 }
 
+/// Unlike in Ceph, an image gets no journal while Kermes's client has it open, because that could
+/// not write to it any more.
 pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (features, mask) = (input.u64()?, input.u64()?);
     let before = of(object)?;
@@ -75,6 +77,9 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (on, off) = (features & mask & ALL, !features & mask & ALL);
     if mask & INTERNAL != 0 || on & !SWITCHED != 0 || off & !SWITCHED_OFF != 0 {
         return Err(errno::EINVAL.into());
+    }
+    if on & !before & JOURNALING != 0 && object.has_own_watcher()? {
+        return Err(errno::EBUSY.into());
     }
     object.set(FEATURES, &(before & !off | on))?;
     DONE

@@ -34,9 +34,9 @@ def check(function):
 def refused(errno, action, *arguments):
     try:
         action(*arguments)
-    except Refused as error:
+    except (Refused, rbd.OSError) as error:
         assert error.errno == errno, (arguments, error)
-        return error.message
+        return str(error)
     raise AssertionError(f"{arguments} was not refused")
 
 
@@ -268,13 +268,23 @@ def a_served_image_follows_its_features():
         disk.write(DATA[100:], 100)
         image.create_snap("backup")
         assert content("plain", "backup") == DATA
-        # A write that bypassed the journal would never reach the image's mirror.
-        set_features(image.id(), rbd.RBD_FEATURE_JOURNALING, rbd.RBD_FEATURE_JOURNALING)
+        # The server cannot write a journal.
+        for _ in range(2):
+            refused(16, image.update_features, rbd.RBD_FEATURE_JOURNALING, True)
+            disk.write(DATA[:5], 0)
+        # A write to a demoted image would never reach its mirror.
+        set_features(image.id(), rbd.RBD_FEATURE_NON_PRIMARY, rbd.RBD_FEATURE_NON_PRIMARY)
         refused(95, disk.write, b"lost", 0)
-        assert "journaling" in refused(95, kermes, "snap", "create", "plain@other")
         assert disk.read(0, SIZE) == DATA
-        set_features(image.id(), 0, rbd.RBD_FEATURE_JOURNALING)
+        set_features(image.id(), 0, rbd.RBD_FEATURE_NON_PRIMARY)
         disk.write(b"again", 0)
+    for verb in "disable", "enable", "disable":
+        kermes("feature", verb, "plain", "object-map")
+    with rbd.Image(io, "plain") as image:
+        assert image.flags() == 0
+        image.update_features(rbd.RBD_FEATURE_JOURNALING, True)
+        image.write(b"journaled", 0)
+    assert "journaling" in refused(95, kermes, "snap", "create", "plain@other")
 
 
 @check

@@ -511,11 +511,9 @@ def mistakes_are_errors():
             == image.call("encryption_load", 0, None, 0)
             == -errno.EOPNOTSUPP
         )
-        # The image gains a feature that is not served.
-        with rbd.Image(io, "edges", read_only=True) as theirs:
-            header = f"rbd_header.{theirs.id()}"
-        journaling = rbd.RBD_FEATURE_JOURNALING.to_bytes(8, "little")
-        io.execute(header, "rbd", "set_features", journaling * 2)
+    # The image gains a feature that is not served.
+    with rbd.Image(io, "edges") as theirs:
+        theirs.update_features(rbd.RBD_FEATURE_JOURNALING, True)
     assert (
         library.rbd_open(client.io, b"edges", byref(handle), None) == -errno.EOPNOTSUPP
     )
