@@ -56,6 +56,19 @@ pub enum MigrationError {
         "client.{0} has the image open and cannot follow it, as only Kermes's client can; stop it first"
     )]
     CannotFollow(u64),
+    /// A client has a descendant of the image open, and would go on reading the image that goes.
+    #[error(
+        "client.{client} has the clone {clone} open and cannot follow its ancestor, as only Kermes's client can; stop it first"
+    )]
+    CloneCannotFollow {
+        /// Its global ID.
+        client: u64,
+        /// The descendant's name.
+        clone: String,
+    },
+    /// An abort could not give the source its name back.
+    #[error("another image has the source's name {0}; rename that first")]
+    NameTaken(String),
     /// The key of this client, which has the image or a clone open, does not open the target.
     #[error("client.{client} uses the image, and cannot use the target: {failure}")]
     Denied {

@@ -7,10 +7,12 @@ use crate::calls::clones::{self, CHILDREN, Child, ParentImage};
 use crate::calls::groups::{self, GroupImage, GroupSnapshot, GroupSpec, member_state};
 use crate::calls::snapshots::Protection;
 use crate::compiled::{Image, Pool};
+use crate::header::migration::follow;
 use crate::operations::clones::{Children, as_parent, old_children};
 use crate::operations::directory::open_if_present;
 use crate::pool::list_all;
-use crate::{Error, found, notify};
+use crate::{Error, found, notify, parent};
+use messenger::messages::op::watch_op::is_own_cookie;
 use objecter::Failure;
 use types::SnapId;
 use types::errno::EEXIST;
@@ -43,6 +45,36 @@ pub async fn clones_of(parent: &Image) -> Result<Vec<Dependent>, Error> {
         }
     }
     Ok(all)
+}
+
+/// All images that show a snapshot of `ancestor`: its clones, their clones, and so on.
+pub async fn descendants_of(ancestor: &Image) -> Result<Vec<Image>, Error> {
+    let (mut all, mut unvisited) = (Vec::<Image>::new(), vec![ancestor.clone()]);
+    while let Some(parent) = unvisited.pop() {
+        for clone in clones_of(&parent).await? {
+            // The clients of a clone that migrates itself have its target open.
+            let image = follow(clone.image).await?;
+            if !all.iter().any(|other| (other.pool.id, &other.id) == (image.pool.id, &image.id)) {
+                all.push(image.clone());
+                unvisited.push(image);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Fails if another client than ours has one of `descendants` open. librbd and the kernel keep an
+/// ancestor's header as they have read it, and would read zeros from an image that is gone.
+pub async fn check_follow(descendants: &[Image]) -> Result<(), Error> {
+    for image in descendants {
+        let watchers = found(notify::watchers(&image.pool, &image.id).await)?.unwrap_or_default();
+        if let Some(watcher) = watchers.iter().find(|it| !is_own_cookie(it.cookie)) {
+            let (clone, _) = parent::name_of(&image.pool, &image.id).await?;
+            let client = watcher.client.num as u64;
+            return Err(MigrationError::CloneCannotFollow { client, clone }.into());
+        }
+    }
+    Ok(())
 }
 
 pub async fn group_of(image: &Image) -> Result<Option<GroupSpec>, Failure> {

@@ -44,7 +44,7 @@ pub async fn find(pool: &Pool, name: &str) -> Result<Found, Error> {
         named => named?,
     };
     let record = match &named.migration {
-        Some(record) if record.end == end::SOURCE => return of_source(named).await,
+        Some(record) if record.end == end::SOURCE => return found_by(named).await,
         Some(record) => Some(record.clone()),
         None => former_source(&named).await?,
     };
@@ -58,7 +58,7 @@ pub async fn find(pool: &Pool, name: &str) -> Result<Found, Error> {
 
     let source = Pool::new(pool.cluster.clone(), record.pool, &record.namespace);
     match open_if_present(&source, &record.id).await? {
-        Some(source) => of_source(source).await,
+        Some(source) => found_by(source).await,
         None if named.migration.is_some() => Err(OpenError::NoSuchImage.into()),
         None => Ok(Found::Committed { source, id: record.id, target: Some(named.into()) }),
     }
@@ -79,18 +79,22 @@ async fn find_in_trash(pool: &Pool, name: &str) -> Result<Found, Error> {
     let entry = entries.find(|(_, entry)| entry.source == Source::Migration && entry.name == name);
     let (id, _) = entry.ok_or(OpenError::NoSuchImage)?;
     match open_if_present(pool, &id).await? {
-        Some(source) => of_source(source).await,
+        Some(source) => found_by(source).await,
         None => Ok(Found::Committed { source: pool.clone(), id, target: None }),
     }
 }
 
-async fn of_source(source: Image) -> Result<Found, Error> {
+async fn found_by(source: Image) -> Result<Found, Error> {
+    Ok(Found::Pair(of_source(source).await?.into()))
+}
+
+pub async fn of_source(source: Image) -> Result<Pair, Error> {
     let record = source.migration.clone().ok_or(MigrationError::NotMigrating)?;
     let target = match open_other(&source.pool.cluster, &record).await {
         Err(OpenError::NoSuchImage) => None,
         target => Some(target?),
     };
-    Ok(Found::Pair(Pair { source, record, target }.into()))
+    Ok(Pair { source, record, target })
 }
 
 async fn former_source(target: &Image) -> Result<Option<Migration>, Failure> {
@@ -131,14 +135,22 @@ pub async fn update(
     }
 }
 
-/// Gives a record the state `to`, and fails unless it has one of `from`.
+/// Whether an image's record names the image `id`.
+pub fn names(image: &Image, id: &str) -> bool {
+    image.migration.as_ref().is_some_and(|record| record.id == id)
+}
+
+/// Gives a record the state `to`. It fails unless that is still the record of the same migration,
+/// and has one of `from`.
 pub async fn advance(
     image: &mut Image,
     from: &[u8],
     to: u8,
     description: &str,
 ) -> Result<(), Error> {
+    let other = image.migration.as_ref().map(|record| record.id.clone()).unwrap_or_default();
     let decide = async |image: &Image| match image.migration.as_ref().map(|record| record.state) {
+        Some(_) if !names(image, &other) => Err(Error::ChangedMeanwhile),
         Some(state) if from.contains(&state) => Ok(vec![calls::set_state(to, description)]),
         Some(state) => Err(MigrationError::State(state).into()),
         None => Err(MigrationError::NotMigrating.into()),

@@ -1,7 +1,7 @@
 //! The first step of a migration. The target is created while the source is still in use. Then one
 //! write, under the source's lock, moves the image.
 
-use super::pair::{self, Found, Pair, advance, update};
+use super::pair::{self, Found, Pair, advance, names, update};
 use super::{MigrationError, Target, dependents, steps, target};
 use crate::calls::directory::{Source, trash_state};
 use crate::calls::features::{self, operation};
@@ -23,7 +23,11 @@ use std::time::Duration;
 use types::errno::EOPNOTSUPP;
 
 pub async fn run(pool: &Pool, name: &str, target: Target<'_, AnyCluster>) -> Result<(), Error> {
-    if let Ok(Found::Pair(pair)) = pair::find(pool, name).await
+    // The source of another migration may have had the name.
+    let is_other =
+        open(pool, ImageRef::Name(name), At::Head).await.is_ok_and(|it| it.migration.is_none());
+    if !is_other
+        && let Ok(Found::Pair(pair)) = pair::find(pool, name).await
         && resume(*pair, &target).await?
     {
         return Ok(());
@@ -35,6 +39,7 @@ pub async fn run(pool: &Pool, name: &str, target: Target<'_, AnyCluster>) -> Res
     let target = &Target { options, ..target };
     check_source(&source).await?;
     check_target(&source, target).await?;
+    check_descendants(&source, target).await?;
     check_watchers(&source, target, None).await?;
 
     let id = create::new_id(target.pool);
@@ -49,17 +54,28 @@ pub async fn run(pool: &Pool, name: &str, target: Target<'_, AnyCluster>) -> Res
     update(&mut source, begin).await?;
 
     if let Err(error) = Box::pin(create_and_move(&mut source, target, &id)).await {
-        // After a timeout the image may have moved.
-        if let Ok(Found::Pair(pair)) = pair::find(pool, name).await
-            && pair.source.role() == Role::Leaving
-        {
-            let _ = steps::abort(*pair, &|_, _| ()).await;
-        }
+        let _ = Box::pin(clean_up(source, target, &id)).await;
         return Err(error);
     }
-    match pair::find(pool, name).await? {
-        Found::Pair(mut pair) => finish(&mut pair).await,
-        Found::Committed { .. } => Err(Error::ChangedMeanwhile),
+    source.refresh().await?;
+    finish(&mut pair::of_source(source).await?).await
+}
+
+/// Undoes the attempt with the target `id`, unless it has moved the image before a timeout.
+async fn clean_up(
+    mut source: Image,
+    target: &Target<'_, AnyCluster>,
+    id: &str,
+) -> Result<(), Error> {
+    source.refresh().await?;
+    if !names(&source, id) {
+        // Another command has ended this attempt, perhaps before it had created its target.
+        let image = open(target.pool, ImageRef::Id(id), At::Head).await?;
+        return steps::discard(image, target.name, &|_, _| ()).await;
+    }
+    match source.role() {
+        Role::Leaving => steps::abort(pair::of_source(source).await?, &|_, _| ()).await,
+        _ => Ok(()),
     }
 }
 
@@ -87,9 +103,13 @@ async fn check_source(source: &Image) -> Result<(), Error> {
     Ok(support::check_copyable(source, async |len| disk.read_into(0, len, None).await).await?)
 }
 
+fn has_name_of(source: &Image, Target { pool, name, .. }: &Target<'_, AnyCluster>) -> bool {
+    (pool.id, &pool.namespace, *name) == (source.pool.id, &source.pool.namespace, &source.name)
+}
+
 async fn check_target(source: &Image, target: &Target<'_, AnyCluster>) -> Result<(), Error> {
     let Target { pool, name, options, .. } = *target;
-    if (pool.id, &pool.namespace, name) != (source.pool.id, &source.pool.namespace, &source.name) {
+    if !has_name_of(source, target) {
         create::check_free(pool, name).await?;
     }
     if !pool.namespace.is_empty() && !pools::has_namespace(pool, &pool.namespace).await? {
@@ -108,17 +128,24 @@ async fn check_target(source: &Image, target: &Target<'_, AnyCluster>) -> Result
             return Err(MigrationError::DetachedClone(clone.image.id.clone()).into());
         }
         has_old_links |= !clone.is_format_2;
-        let message = may_move(target, true);
-        // librbd reads a parent that migrates, and knows nothing of the question.
-        for (watcher, reply) in ask(&clone.image, message).await? {
-            check_access(watcher, reply.unwrap_or(0))?;
-        }
     }
     if has_old_links && leaves_namespace {
         return Err(Error::OldClones);
     }
     if (has_parent || !clones.is_empty()) && options.features & features::LAYERING == 0 {
         return Err(NEEDS_LAYERING);
+    }
+    Ok(())
+}
+
+/// Fails unless all clients that have a descendant of the source open can read the target.
+async fn check_descendants(source: &Image, target: &Target<'_, AnyCluster>) -> Result<(), Error> {
+    let descendants = dependents::descendants_of(source).await?;
+    dependents::check_follow(&descendants).await?;
+    for image in &descendants {
+        for (watcher, reply) in ask(image, may_move(target, true)).await? {
+            check_access(watcher, reply.ok_or(MigrationError::CannotFollow(watcher.client))?)?;
+        }
     }
     Ok(())
 }
@@ -177,12 +204,16 @@ async fn create_and_move(
     }
     let parent = target::kept_parent(source, target.flatten).await?;
     target::create(source, target, id, parent.as_ref()).await?;
+    if !has_name_of(source, target) {
+        trash::take_name(target.pool, target.name, id).await?;
+    }
 
     let disk = OpenDisk::open_known(source.clone()).await?;
     let me = disk.0.lock.me();
     let facts = |it: &Image| (it.size, it.features, it.context.clone(), it.parent.clone());
     let switch = async |now: &Image| {
-        let is_unchanged = now.role() == Role::Leaving && facts(now) == facts(source);
+        let is_unchanged =
+            names(now, id) && now.role() == Role::Leaving && facts(now) == facts(source);
         let op = calls::set_state(state::PREPARED, "");
         if is_unchanged { Ok(vec![op]) } else { Err(Error::ChangedMeanwhile) }
     };

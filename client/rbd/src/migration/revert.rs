@@ -1,14 +1,18 @@
 //! Gives the source of a migration that is aborted all that was written to its target.
 
 use super::target::copy_settings;
+use crate::calls::migration::Migration;
+use crate::calls::snapshots::{self, Kind as SnapshotKind, Protection};
 use crate::compiled::{Image, OpenDisk};
 use crate::diff::{Change, Diff, Kind, READS};
+use crate::header::image::Snapshot;
 use crate::notify::messages::Operation;
-use crate::operations::attend_and_close;
+use crate::operations::{self, attend_and_close, detach_child};
 use crate::{At, Error, ImageRef, IoError, Progress};
 use futures_util::TryStreamExt;
 use futures_util::future::join_all;
 use std::pin::pin;
+use types::SnapId;
 
 /// The target must be read-only.
 pub async fn run(source: &Image, target: &Image, progress: Progress<'_>) -> Result<(), Error> {
@@ -36,6 +40,51 @@ pub async fn run(source: &Image, target: &Image, progress: Progress<'_>) -> Resu
         copy_settings(target, source).await
     };
     attend_and_close(to.attend(), pin!(work), to.close()).await
+}
+
+/// Gives the source's snapshots the names and the protection of their copies. Returns those whose
+/// copies were removed.
+pub async fn label_snapshots(
+    source: &mut Image,
+    target: &Image,
+    record: &Migration,
+) -> Result<Vec<SnapId>, Error> {
+    source.refresh().await?;
+    let (mut removed, mut first, mut second) = (Vec::new(), Vec::new(), Vec::new());
+    for Snapshot { info, protection, .. } in &source.snapshots {
+        let copy = record.copy_of(info.id).and_then(|id| target.snapshot(id));
+        let copy = copy.filter(|copy| !matches!(copy.info.kind, SnapshotKind::Trash { .. }));
+        removed.extend(copy.is_none().then_some(info.id));
+
+        let wanted = copy.map_or(Protection::None, |copy| copy.protection);
+        if wanted != *protection {
+            first.push(snapshots::set_protection(info.id, wanted));
+        }
+        // Two snapshots may have swapped their names.
+        let (name, interim) =
+            (copy.map(|copy| &copy.info.name), format!(".aborting.{}", info.id.0));
+        if info.kind == SnapshotKind::User && name != Some(&info.name) {
+            first.extend((info.name != interim).then(|| snapshots::rename(info.id, &interim)));
+            second.extend(name.map(|name| snapshots::rename(info.id, name)));
+        }
+    }
+
+    for op in first.into_iter().chain(second) {
+        source.pool.write_when_full(&source.header(), vec![op]).await?;
+    }
+    source.refresh().await?;
+    Ok(removed)
+}
+
+/// One that has clones stays hidden until they are gone, as its copy did.
+pub async fn remove_snapshots(source: &mut Image, ids: &[SnapId]) -> Result<(), Error> {
+    for id in ids {
+        source.refresh().await?;
+        if let Some(Snapshot { info, .. }) = source.snapshot(*id) {
+            operations::snapshots::remove(source, &info.name, &info.kind, detach_child).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The ranges that have an object, or that show another image.

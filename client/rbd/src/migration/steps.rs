@@ -1,6 +1,6 @@
 //! The steps that follow the preparation of a migration.
 
-use super::pair::{self, FORMER_SOURCE, Found, Pair, advance, update};
+use super::pair::{self, FORMER_SOURCE, Found, Pair, advance, names, update};
 use super::{MigrationError, Step, dependents, prepare, revert};
 use crate::calls::clones::ParentImage;
 use crate::calls::directory::{self, DIRECTORY, TRASH};
@@ -75,6 +75,9 @@ async fn commit(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
     if of_target.is_some() {
         prepare::finish(&mut pair).await?;
         wait_until_left(&pair.source).await?;
+    }
+    if let Some(target) = &pair.target {
+        dependents::check_follow(&dependents::descendants_of(target).await?).await?;
     }
 
     let Pair { source, mut target, .. } = pair;
@@ -157,18 +160,35 @@ pub async fn abort(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
         .await?;
 
     if let Some(target) = target {
-        // librbd's abort would copy from it again.
-        target.pool.write_when_full(&target.header(), vec![calls::remove()]).await?;
-        release_name(&target.pool, &record.name, &target.id).await?;
-        remove(target, progress).await?;
+        discard(target, &record.name, progress).await?;
     }
     if let Ok(entry) = get_trash(&source.pool, &source.id).await {
         trash::take_name(&source.pool, &entry.name, &source.id).await?;
         trash::add_entry(&source.pool, &entry.name, &source.id).await?;
         source.pool.write(TRASH, vec![directory::remove_trash(&source.id)]).await?;
     }
-    source.pool.write_when_full(&source.header(), vec![calls::remove()]).await?;
+    let end = async |now: &Image| Ok(Vec::from_iter(names(now, &record.id).then(calls::remove)));
+    update(&mut source, end).await?;
     Ok(notify::changed(&source).await?)
+}
+
+/// Removes a target that has nothing that its source lacks.
+pub async fn discard(target: Image, name: &str, progress: Progress<'_>) -> Result<(), Error> {
+    // librbd's abort would copy from it again.
+    target.pool.write_when_full(&target.header(), vec![calls::remove()]).await?;
+    release_name(&target.pool, name, &target.id).await?;
+    remove(target, progress).await
+}
+
+/// Fails if a third image has the name under which the source is in the trash.
+async fn check_name(source: &Image, target: &Image) -> Result<(), Error> {
+    let Ok(entry) = get_trash(&source.pool, &source.id).await else { return Ok(()) };
+    match find(&source.pool, &entry.name).await {
+        Ok(id) if id != source.id && id != target.id => {
+            Err(MigrationError::NameTaken(entry.name).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Makes the target read-only, and gives the source its data, its clones and its group.
@@ -179,6 +199,8 @@ async fn return_to_source(
 ) -> Result<(), Error> {
     served::check_not(target).await?;
     check_unused(&target.pool, &target.id).await?;
+    check_name(source, target).await?;
+    dependents::check_follow(&dependents::descendants_of(target).await?).await?;
     let record = target.migration.clone().ok_or(MigrationError::NotMigrating)?;
     let close = async |target: &Image| {
         let mut all = target.snapshots.iter().map(|snapshot| &snapshot.info);
@@ -203,7 +225,9 @@ async fn return_to_source(
     let moved = [state::PREPARED, state::EXECUTING, state::EXECUTED, state::ABORTING];
     advance(source, &moved, state::ABORTING, "").await?;
     revert::run(source, target, progress).await?;
-    dependents::move_all(target, source, |id| record.original_of(id)).await
+    let removed = revert::label_snapshots(source, target, &record).await?;
+    dependents::move_all(target, source, |id| record.original_of(id)).await?;
+    revert::remove_snapshots(source, &removed).await
 }
 
 async fn release_name(pool: &Pool, name: &str, id: &str) -> Result<(), Error> {

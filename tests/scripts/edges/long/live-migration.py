@@ -180,6 +180,62 @@ def refusals():
     check("fast", "busy", states)
 
 
+def beside_descendants():
+    """librbd keeps the headers of an image's ancestors, and a tenant's key may not open their new pool."""
+    states = create("root")
+    for words in "snap create root-top@s", "snap protect root-top@s", "clone root-top@s leaf":
+        kermes(*words.split())
+    prepare = ["prepare", "root", "fast/root"]
+    with Nbd("leaf", "--id=tenant", f"--keyring={os.environ['TMPDIR']}/tenant.keyring"):
+        assert "cannot use the target" in refusal(EACCES, "migration", *prepare)
+
+    for words in prepare, ["abort", "fast/root"], prepare, ["execute", "fast/root"], ["commit", "fast/root"]:
+        with rbd.Image(pools["rbd"], "leaf") as leaf:
+            if words[0] != "execute":
+                assert "clone leaf open" in refusal(EBUSY, "migration", *words)
+            assert leaf.read(0, SIZE) == states["s1"]
+        ours(*words)
+    assert kermes("export", "leaf", "-") == states["s1"]
+
+
+def abort_keeps_changes_of_snapshots():
+    states = create("undone")
+    ours("prepare", "undone", "fast/undone")
+    ours("execute", "fast/undone")
+    for words in "rm fast/undone@s2", "rename fast/undone@s3 fast/undone@s2", "protect fast/undone@s2":
+        run("rbd", "snap", *words.split())
+    run("rbd", "clone", "fast/undone@s2", "rbd/undone-late")
+
+    kermes("create", "--size=1M", "undone")
+    assert "source's name" in refusal(EBUSY, "migration", "abort", "fast/undone")
+    assert "already exists" in refusal(17, "migration", "prepare", "undone", "fast/undone")
+    kermes("rm", "undone")
+    ours("abort", "fast/undone")
+
+    with rbd.Image(pools["rbd"], "undone") as image:
+        assert [it["name"] for it in image.list_snaps()] == ["s1", "s2"] and image.is_protected_snap("s2")
+    assert kermes("export", "undone-late", "-") == states["s3"]
+    check("rbd", "undone", {"s1": states["s1"], "s2": states["s3"], None: states[None]})
+
+
+def rival_commands():
+    """Of two images that want one name, one stays. Two commands for one image leave no trace."""
+    states = {name: create(name) for name in ("left", "right")}
+    rivals = {name: subprocess.Popen(command("migration", "prepare", name, "fast/one")) for name in states}
+    (winner,) = [name for name, rival in rivals.items() if rival.wait() == 0]
+    ours("abort", winner)
+
+    for delay in 0, 0.03, 0.06, 0.1, 0.15:
+        words = command("migration", "prepare", "left", "fast/left")
+        with subprocess.Popen(words):
+            time.sleep(delay)
+            subprocess.run(words, check=False)
+        ours("prepare", "left", "fast/left")
+        ours("abort", "left")
+    for name in states:
+        check("rbd", name, states[name])
+
+
 def over_nvme():
     """A served image cannot move, and a target can be served."""
     states, target = create("nvme"), Target(cluster.client)
@@ -242,6 +298,9 @@ endings = [*((it, "commit") for it in (ours, theirs)), *((it, "abort") for it in
 for number, (prepare, (execute, ending), program) in enumerate(itertools.product([ours, theirs], endings, [ours, theirs])):
     in_turns(number, prepare, execute, ending, program)
 refusals()
+beside_descendants()
+abort_keeps_changes_of_snapshots()
+rival_commands()
 over_nvme()
 with_a_schedule()
 killed_commands()
