@@ -328,6 +328,8 @@ pub fn message(bytes: &[u8]) {
         messages::Backoff,
         messages::ConfigUpdate,
         messages::MgrMapUpdate,
+        messages::image_counts::ImageCounts,
+        messages::image_counts::ImageCountsAck,
         messages::quorum::LogMessage,
         messages::quorum::Standing,
         messages::quorum::StateRequest,

@@ -252,6 +252,11 @@ impl ConfigService {
         all
     }
 
+    /// The committed value of an option in exactly this section.
+    pub fn of_section(&self, section: &str, name: &str) -> Option<&str> {
+        self.options.get(&Target::section(section))?.get(name).map(String::as_str)
+    }
+
     /// Settings that hold for an entity whose place is unknown, with the target each comes from.
     pub fn for_entity(&self, name: &AuthName) -> Resolved<'_> {
         self.for_placed(name, &Placement::default())

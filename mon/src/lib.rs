@@ -29,6 +29,7 @@ mod health_check;
 pub mod health_log;
 pub mod health_mutes;
 pub mod health_scrubs;
+pub mod image_usage;
 mod issued_tickets;
 pub mod kv;
 pub mod log;

@@ -43,6 +43,7 @@ mod volumes;
 pub use startup::{Config, StartError};
 
 use crate::barrier::{self, Barriers};
+use crate::image_usage::{self, surveys::Survey, table::Finding};
 use crate::kv::KvMap;
 use crate::log::{Entry, LogError, Proposal};
 use crate::log_service::priority;
@@ -209,6 +210,21 @@ impl Monitor {
     /// Where the driver reports its work on the tasks of `ceph rbd task`.
     pub fn rbd_tasks(&mut self) -> &mut crate::rbd_tasks::Queue {
         &mut self.cx.services.rbd_tasks
+    }
+
+    /// The survey of a pool's images that the driver should run now. It has to end it in any case.
+    pub fn due_survey(&mut self, now: Now) -> Option<Survey> {
+        self.leads(now.mono).then(|| image_usage::due_survey(&mut self.cx.services, now))?
+    }
+
+    /// As [`image_usage::on_findings`].
+    pub fn on_findings(&mut self, survey: Survey, findings: Vec<Finding>) {
+        image_usage::on_findings(&mut self.cx.services, survey, findings);
+    }
+
+    /// A survey has ended. If it `has_succeeded`, the driver has passed all its findings.
+    pub fn end_survey(&mut self, now: Now, survey: Survey, has_succeeded: bool) {
+        self.cx.services.image_usage.surveys.end(now.mono, survey, has_succeeded);
     }
 
     /// Where the driver reports the schedules whose namespaces or images are gone.
@@ -856,6 +872,7 @@ fn tick_services(cx: &mut Context) {
     s.mon.review_hosts();
     s.stats.on_tick(now);
     crate::qos::on_tick(now.mono, s);
+    image_usage::on_tick(now, s);
     s.fs.on_tick(now);
     s.rbd_tasks.on_tick(&mut s.config);
     s.orphans.on_tick(s.osd.map(), &mut s.config);

@@ -13,7 +13,7 @@ pub mod shares;
 pub mod totals;
 
 use crate::kv::KvMap;
-use history::History;
+use history::{Filling, History};
 use kept::Kept;
 use maps::{Mapping, OSD_NONE, OsdMap};
 use messenger::messages::ObjectStatSum;
@@ -288,7 +288,12 @@ impl PgStats {
     pub fn on_tick(&mut self, now: Now) {
         self.rates.on_tick(now.mono);
         self.images.on_tick(now.mono);
-        self.history.on_tick(now, self.rates.of(None));
+        let add = |sum: Filling, osd: &OsdStat| Filling {
+            total: sum.total + osd.total,
+            taken: sum.taken + osd.total.saturating_sub(osd.available),
+        };
+        let filling = || self.osds.values().fold(Filling::default(), add);
+        self.history.on_tick(now, self.rates.of(None), filling);
         let missing = self.recovering.values().copied().reduce(|sum, more| sum + more);
         let before = self.progress;
         self.progress = Progress::follow(before, now.wall, missing);

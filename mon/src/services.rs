@@ -55,6 +55,7 @@ pub struct Services {
     /// Soft state.
     pub stats: PgStats,
     pub qos: crate::qos_state::Qos,
+    pub image_usage: crate::image_usage::ImageUsage,
     pub service_map: ServiceMap,
     pub snap_purge: SnapPurge,
     pub merges: Merges,

@@ -79,6 +79,7 @@ impl Session {
                 return self.allows("osd", "osd pool rmsnap", &BTreeMap::new(), "rw");
             }
             internal::OSD_STATS | internal::TENANT_STATS | internal::TOKEN_REQUEST => ("pg", "w"),
+            internal::IMAGE_COUNTS => ("pg", "w"),
             internal::OSD_BOOT
             | internal::OSD_FAILURE
             | internal::FINDINGS

@@ -3,6 +3,7 @@
 //! Every client has `mon` capabilities for reading, because it needs the maps. So those do not decide: a key sees the names
 //! of a namespace if it could list them at the OSDs or at the manager. docs/security.md#names-of-images
 
+use crate::config_service::ConfigService;
 use crate::health_check::Check;
 use maps::OsdMap;
 use messenger::caps::{MgrAccess, MgrCaps, ObjectAccess, OsdCaps};
@@ -52,6 +53,15 @@ impl Viewer {
 
     pub fn of_pools(pools: BTreeSet<String>) -> Self {
         Self { pools, ..Self::default() }
+    }
+
+    /// The reader of the metrics and the web page.
+    pub fn without_key(config: &ConfigService) -> Self {
+        match config.value("kermes_metrics_image_names") {
+            "true" => Self::of_all(),
+            "false" => Self::default(),
+            pools => Self::of_pools(pools.split(',').map(|name| name.trim().to_owned()).collect()),
+        }
     }
 
     /// The holder of a key with these capabilities, by service.

@@ -471,6 +471,7 @@ impl OsdNode {
             OsdHop::Ask { id, question } => self.on_ask(now, from, id, question, fx),
             OsdHop::Observed { id, part } => self.on_observed(now, id, *part, fx),
             OsdHop::EndReads => {
+                self.send_last_counts(now, fx);
                 self.shards.iter_mut().for_each(Shard::end_reads);
                 fx.push(Effect::Hop { to: from, msg: OsdHop::ReadsEnded });
             }
@@ -565,6 +566,7 @@ impl OsdNode {
             FromLeader::HoldDevice(probe) => self.device.hold(now.mono, probe),
             FromLeader::ReleaseDevice => self.device.release(now.mono, fx),
             FromLeader::Grants(grants) => self.scheduler.on_grants(now.mono, grants),
+            FromLeader::CountsAck(id) => self.on_counts_ack(now, id, fx),
         }
     }
 

@@ -62,6 +62,7 @@ pub mod snapshot;
 #[cfg(test)]
 mod tests;
 pub mod trash;
+pub mod usage;
 
 use error::IoError;
 pub use error::{Error, OpenError};

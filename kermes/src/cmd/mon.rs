@@ -10,6 +10,7 @@ mod schedules;
 mod snapshot;
 mod store;
 mod tasks;
+mod usage;
 mod web;
 
 use crate::admin::{self, Served};
@@ -342,6 +343,8 @@ fn spawn_image_workers(args: &RunArgs, handle: &tokio_driver::Handle<mon::Monito
     bindings::spawn(handle.clone());
     let own_name = name.clone();
     rounds::spawn(handle.clone(), move || daemon::logger(own_name, level));
+    let own = name.clone();
+    usage::spawn(handle, move || daemon::logger(own, level));
     tasks::spawn(handle.clone(), move || daemon::logger(name, level));
 }
 

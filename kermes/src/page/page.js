@@ -25,6 +25,11 @@ const percent = (ratio) => (ratio > 0 && ratio < 0.001 ? "<0.1%" : `${Number((10
 // 1 712 345, with spaces that are narrow and do not break.
 const whole = (n) => String(n).replace(/\B(?=(\d{3})+$)/g, "\u202f");
 const plural = (n, one, many = `${one}s`) => `${whole(n)} ${n === 1 ? one : many}`;
+const span = (seconds) => {
+  const units = [[365 * 86400, "year"], [86400, "day"], [3600, "hour"], [60, "minute"]];
+  const [length, name] = units.find(([unit]) => seconds >= 2 * unit) ?? units.at(-1);
+  return plural(Math.max(1, Math.round(seconds / length)), name);
+};
 const clock = (seconds) => new Date(1000 * seconds).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit" });
 
 // Elements. What is there stays and changes, so that a selection, the focus and opened details do too.
@@ -227,6 +232,14 @@ const showHealth = (now) => {
   });
 };
 
+const forecast = ({ growth_bytes_per_second: growth = null, full_in_seconds: left = null }) => {
+  if (growth === null) return "The rate of growth is not known yet.";
+  if (left === null) return "The used space is not growing.";
+  if (left === 0) return "An OSD is full.";
+  const when = left > 10 * 365 * 86400 ? "more than 10 years" : `about ${span(left)}`;
+  return `At the present rate of ${bytes(3600 * growth)} an hour, the cluster is full in ${when}.`;
+};
+
 const showCapacity = ({ capacity }) => {
   const { total_bytes: total, used_bytes: used, nearfull_ratio: near, full_ratio: full } = capacity;
   const share = total ? used / total : 0;
@@ -235,6 +248,7 @@ const showCapacity = ({ capacity }) => {
   bar($("capacity"), [[share, level]]);
   $("capacity").setAttribute("aria-label", `${percent(share)} of the space is used`);
   text($("capacity-note"), `${percent(share)} used. An OSD is nearfull at ${percent(near)} and stops accepting writes at ${percent(full)}.`);
+  text($("forecast"), forecast(capacity));
 };
 
 // What a state means for those who look for trouble.
@@ -372,15 +386,25 @@ const showNvmeof = ({ nvmeof_gateways: gateways = [] }) =>
     whole(gateway.controllers ?? "–"),
   ]);
 
+const imagePath = (image) => [image.pool, image.namespace, image.name].filter(Boolean).join("/");
+
 const showImages = ({ images = [] }) => {
   showRows("images", images, ["number", "number", "number wide", "number wide", "number wide"], (image) => [
-    [image.pool, image.namespace, image.name].filter(Boolean).join("/"),
+    imagePath(image),
     count(image.reads_per_second),
     count(image.writes_per_second),
     rate(image.read_bytes_per_second + image.write_bytes_per_second),
     ...[image.read_us, image.write_us].map((us) => (us ? micros(us) : "")),
   ]);
 };
+
+const showLargest = ({ largest_images: images = [] }) =>
+  showRows("largest", images, ["number", "number", "number wide"], (image) => [
+    imagePath(image),
+    bytes(image.used_bytes),
+    bytes(image.provisioned_bytes),
+    image.provisioned_bytes ? percent(image.used_bytes / image.provisioned_bytes) : "",
+  ]);
 
 const showTenants = ({ tenants = [] }) => {
   showRows("tenants", tenants, ["number", "number wide", "number", "number wide", "number wide"], (tenant) => [
@@ -431,6 +455,7 @@ const show = (now) => {
   showGateways(now);
   showNvmeof(now);
   showImages(now);
+  showLargest(now);
   showTenants(now);
   const marks = { HEALTH_OK: "", HEALTH_WARN: "▲ ", HEALTH_ERR: "■ " };
   document.title = `${marks[now.health.status]}${headline(now)} – Kermes`;

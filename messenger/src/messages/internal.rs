@@ -79,6 +79,8 @@ pub mod kind {
     pub const CONFIG_CHANGES: u16 = 0x6b63;
     pub const REVOCATIONS: u16 = 0x6b64;
     pub const PURGED_SNAPS: u16 = 0x6b65;
+    pub const IMAGE_COUNTS: u16 = 0x6b70;
+    pub const IMAGE_COUNTS_ACK: u16 = 0x6b71;
 }
 
 /// State of a PG, bits of [`PgStat::state`]. Numbers as in Ceph's `pg_state`, so that the same names

@@ -9,6 +9,7 @@ pub mod command;
 pub mod config_changes;
 pub mod fence;
 pub mod force;
+pub mod image_counts;
 pub mod image_stats;
 pub mod internal;
 pub mod mds;

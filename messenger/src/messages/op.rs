@@ -718,6 +718,16 @@ impl Op {
             .set_u32(8, start_epoch)
             .with_input(cursor.to_vec())
     }
+    /// As [`Op::pgnls`], with [`PREFIX_FILTER`].
+    pub fn pgnls_prefixed(count: u64, prefix: &str, with_data: bool, cursor: &HObject) -> Self {
+        let mut input = Vec::new();
+        ["pg", "filter", PREFIX_FILTER, prefix]
+            .into_iter()
+            .for_each(|text| text.encode(&mut input));
+        with_data.encode(&mut input);
+        cursor.encode(&mut input);
+        Self::new(OpCode::PGNLS_FILTER).set_u64(0, count).with_input(input)
+    }
     pub fn copy_from(source: &str, locator: &ObjectLocator, version: u64) -> Self {
         let mut input = Vec::new();
         source.encode(&mut input);
@@ -788,6 +798,11 @@ impl Decode for ListReply {
         Ok(Self { next: r.get()?, entries: r.get()? })
     }
 }
+
+/// Not of Ceph, which refuses it with EINVAL: the filter of a listing that passes the objects whose
+/// names have a prefix. `with_data` passes only those whose head has bytes. Without it, those that
+/// only snapshots have pass too.
+pub const PREFIX_FILTER: &str = "kermes_prefix";
 
 /// Locator namespace that lists all namespaces (`LIBRADOS_ALL_NSPACES`).
 pub const ALL_NSPACES: &str = "\u{1}";

@@ -258,13 +258,26 @@ impl Decode for Grant {
     }
 }
 
+impl Encode for Tenant {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.pool.0.encode(out);
+        self.namespace.encode(out);
+        self.is_image.encode(out);
+        self.name.encode(out);
+    }
+}
+
+impl Decode for Tenant {
+    fn decode(r: &mut Reader<'_>) -> Result<Self> {
+        let pool = PoolId(r.i64()?);
+        Ok(Self { pool, namespace: r.get()?, is_image: r.bool()?, name: r.get()? })
+    }
+}
+
 impl Encode for TenantUse {
     fn encode(&self, out: &mut Vec<u8>) {
         versioned(out, 2, 1, |out| {
-            self.tenant.pool.0.encode(out);
-            self.tenant.namespace.encode(out);
-            self.tenant.is_image.encode(out);
-            self.tenant.name.encode(out);
+            self.tenant.encode(out);
             for t in [self.reads, self.writes] {
                 for number in [t.count, t.bytes, t.latency_ns, t.share_wait_ns, t.limit_wait_ns] {
                     number.encode(out);
@@ -278,8 +291,7 @@ impl Encode for TenantUse {
 impl Decode for TenantUse {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let (version, mut r) = r.versioned("a tenant's statistics", 2)?;
-        let pool = PoolId(r.i64()?);
-        let tenant = Tenant { pool, namespace: r.get()?, is_image: r.bool()?, name: r.get()? };
+        let tenant = r.get()?;
         let mut totals = || -> Result<Totals> {
             Ok(Totals {
                 count: r.u64()?,

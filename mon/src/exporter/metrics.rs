@@ -7,9 +7,11 @@ use super::Reading;
 use super::known::KNOWN;
 use crate::commands::{PoolSpace, VERSION, pool_spaces};
 use crate::health::{self, Severity};
+use crate::image_usage::table::Key;
 use crate::pg_stats::{OsdStat, pg_state};
 use crate::services::Services;
 use maps::{OsdMap, map_flags};
+use messenger::messages::image_stats::Namespace;
 use messenger::messages::op_totals::{OpTotals, OpsDone};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,13 +31,16 @@ pub struct Scrape {
     by_disk: BTreeMap<(String, String), Vec<String>>,
 }
 
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Default)]
 enum Step {
     #[default]
     Health,
     /// With the first ID.
     Osds(u32),
     Pools,
+    /// With the last one that has been read.
+    Images(Option<Key>),
+    Namespaces(Option<Namespace>),
     Services,
 }
 
@@ -46,7 +51,7 @@ impl Reading for Scrape {
             return true;
         }
         let Self { out, next, by_disk } = self;
-        *next = match *next {
+        *next = match std::mem::take(next) {
             Step::Health => {
                 health_metrics(s, out);
                 monitors(s, out);
@@ -63,8 +68,16 @@ impl Reading for Scrape {
                 space(s, out);
                 pools(s, out);
                 pgs(s, out);
-                Step::Services
+                Step::Images(None)
             }
+            Step::Images(after) => match super::images::images(s, after.as_ref(), out) {
+                None => Step::Namespaces(None),
+                last => Step::Images(last),
+            },
+            Step::Namespaces(after) => match super::images::namespaces(s, after.as_ref(), out) {
+                None => Step::Services,
+                last => Step::Namespaces(last),
+            },
             Step::Services => {
                 super::tenants::metrics(s, out);
                 super::quotas::metrics(s, out);

@@ -2,6 +2,7 @@
 //! ([`Scrape`]), and JSON for the web page ([`Snapshot`]). The driver decides who may ask, and how often.
 
 mod files;
+mod images;
 pub mod known;
 mod metrics;
 mod nvmeof;

@@ -2,6 +2,7 @@
 
 use crate::namespace_quotas::{self, Status};
 use crate::services::Services;
+use crate::viewer::Viewer;
 use types::prometheus::Exposition;
 
 type Figure = fn(&Status<'_>) -> u64;
@@ -16,7 +17,7 @@ const GAUGES: [(&str, &str, Figure); 5] = [
 ];
 
 pub(super) fn metrics(s: &Services, out: &mut Exposition) {
-    let (map, viewer) = (s.osd.map(), super::tenants::viewer(s));
+    let (map, viewer) = (s.osd.map(), Viewer::without_key(&s.config));
     let is_seen = |status: &Status<'_>| viewer.sees(map, status.pool, status.namespace);
     let all = Vec::from_iter(namespace_quotas::all(s, map).filter(is_seen));
     if all.is_empty() {

@@ -1,21 +1,23 @@
 //! The cluster at one moment, for people: what `/api/status` answers (docs/monitoring.md) and the web page
 //! draws. It has no keys, no names of clients and no commands.
 
-use super::tenants::viewer;
 use super::{Reading, known};
 use crate::commands::{VERSION, kind, name, pool_spaces, walk};
 use crate::health;
+use crate::image_usage::selection::Selection;
 use crate::pg_stats::history::{self, Sample};
 use crate::pg_stats::{pg_state, state_name};
 use crate::services::Services;
 use crate::text::number;
+use crate::viewer::Viewer;
+use maps::fullness::{FullRatios, free_at};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, VecDeque};
 use types::{OsdId, UTime};
 
 /// Lines of detail of one check: the first say what it is about.
 const DETAIL_MAX: usize = 20;
-/// Images that are shown: the busiest.
+/// Images that are shown: the busiest, and the largest.
 const IMAGES_MAX: usize = 50;
 
 /// The rows of the tree in one step, which takes about 4 ms for them.
@@ -24,7 +26,7 @@ const ROWS_PER_STEP: usize = 200;
 type Part = (&'static str, fn(&Services, UTime) -> Value);
 
 /// Each is one step.
-const PARTS: [Part; 13] = [
+const PARTS: [Part; 14] = [
     // Right after a start of the monitor some have yet to report.
     ("complete", |s, _| s.stats.is_complete(s.osd.map()).into()),
     ("health", |s, _| health_json(s)),
@@ -34,6 +36,7 @@ const PARTS: [Part; 13] = [
     ("osds", |s, _| osds(s)),
     ("pools", |s, _| pools(s)),
     ("images", |s, _| images(s)),
+    ("largest_images", |s, _| super::images::largest(s, IMAGES_MAX)),
     ("tenants", |s, _| super::tenants::summaries(s)),
     ("file_systems", |s, _| super::files::summaries(s)),
     ("gateways", |s, now| s.service_map.gateways(now)),
@@ -101,7 +104,7 @@ fn monitors(s: &Services) -> Value {
 }
 
 fn health_json(s: &Services) -> Value {
-    let checks = viewer(s).redact(health::checks(s));
+    let checks = Viewer::without_key(&s.config).redact(health::checks(s));
     let check = |check: &health::Check| {
         json!({
             "code": check.code,
@@ -121,13 +124,31 @@ fn health_json(s: &Services) -> Value {
 
 fn capacity(s: &Services) -> Value {
     let (map, space) = (s.osd.map(), s.stats.space());
+    let growth = s.stats.history.growth();
+    let rising = growth.filter(|growth| *growth >= 1.0);
+    let full_in = rising.zip(headroom(s)).map(|(growth, bytes)| (bytes / growth) as u64);
     json!({
+        "growth_bytes_per_second": growth.map(|growth| growth.round() as i64),
+        "full_in_seconds": full_in,
         "total_bytes": space.total,
         "used_bytes": space.used,
         "available_bytes": space.available,
         "nearfull_ratio": ratio(map.nearfull_ratio),
         "full_ratio": ratio(map.full_ratio),
     })
+}
+
+/// The bytes that the OSDs can take until the first is full, if each gets a share by its size.
+fn headroom(s: &Services) -> Option<f64> {
+    let (map, full) = (s.osd.map(), FullRatios::of(s.osd.map()).full);
+    let serving = map.osds().filter(|osd| map.is_up(*osd) && map.is_in(*osd));
+    let spaces = serving.filter_map(|osd| s.stats.space_of(osd)).filter(|space| space.total > 0);
+    let shares = spaces.map(|space| {
+        let left = space.available.saturating_sub(free_at(full, space.total));
+        (left as f64 / space.total as f64, space.total as f64)
+    });
+    let (least, total) = shares.reduce(|a, b| (a.0.min(b.0), a.1 + b.1))?;
+    Some(least * total)
 }
 
 /// Without the digits that a `f32` does not have.
@@ -247,8 +268,12 @@ fn pools(s: &Services) -> Value {
 }
 
 fn images(s: &Services) -> Value {
-    let (viewer, mut images) = (viewer(s), s.stats.images.all());
-    images.retain(|image| viewer.sees(s.osd.map(), image.namespace.0, &image.namespace.1));
+    let (viewer, counted) = (Viewer::without_key(&s.config), Selection::counted(s));
+    let mut images = s.stats.images.all();
+    images.retain(|image| {
+        let (pool, namespace) = image.namespace;
+        counted.has(*pool, namespace) || viewer.sees(s.osd.map(), *pool, namespace)
+    });
     let rows = images.into_iter().filter_map(|image| {
         Some(json!({
             "pool": s.osd.map().pool_name(image.namespace.0)?,

@@ -22,17 +22,9 @@ const GAUGES: [(&str, &str, Figure); 7] = [
     ("kermes_tenant_limit_wait_seconds", "The part of it spent waiting for a limit.", |r| r.means_us()[2] as f64 / 1e6),
 ];
 
-/// The reader of the metrics and the web page, who has no key.
-pub(super) fn viewer(s: &Services) -> Viewer {
-    match s.config.value("kermes_metrics_image_names") {
-        "true" => Viewer::of_all(),
-        "false" => Viewer::default(),
-        pools => Viewer::of_pools(pools.split(',').map(|name| name.trim().to_owned()).collect()),
-    }
-}
-
 fn busiest(s: &Services) -> Vec<(Label<'_>, Rates)> {
-    usage::busiest(s, None, Detail::SeenBy(&viewer(s))).into_iter().take(TENANTS_MAX).collect()
+    let viewer = Viewer::without_key(&s.config);
+    usage::busiest(s, None, Detail::SeenBy(&viewer)).into_iter().take(TENANTS_MAX).collect()
 }
 
 pub(super) fn metrics(s: &Services, out: &mut Exposition) {

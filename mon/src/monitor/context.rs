@@ -114,6 +114,7 @@ impl Context {
         new.mon.stuck_disks = std::mem::take(&mut old.mon.stuck_disks);
         new.mon.versions = std::mem::take(&mut old.mon.versions);
         new.mon.hosts = std::mem::take(&mut old.mon.hosts);
+        new.image_usage = std::mem::take(&mut old.image_usage);
         new.longest_turn = old.longest_turn;
         new.mon.metrics_addr = old.mon.metrics_addr;
         new.config.keep_overrides(&old.config);

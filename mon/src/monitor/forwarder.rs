@@ -215,6 +215,8 @@ impl Forwarder {
             Role::Follower(leader, _) => {
                 is_news &= !self.follows(leader);
                 self.last_leader.clone_from(leader);
+                // If it leads again, its counters start at 0. Prometheus takes that for a reset.
+                cx.services.image_usage = Default::default();
                 format!("mon.{leader} leads")
             }
         };

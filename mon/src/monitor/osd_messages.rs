@@ -13,6 +13,7 @@ use crate::pg_stats::OsdStat;
 use crate::services::Order;
 use maps::OsdAddrs;
 use messenger::Message;
+use messenger::messages::image_counts::{ImageCounts, ImageCountsAck};
 use messenger::messages::internal::{self, kind};
 use messenger::messages::qos::{TenantStats, TokenGrants, TokenRequest};
 use messenger::messages::{self, TypedMessage};
@@ -21,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use types::enc::Decode;
 use types::node::{ConnId, LogLevel};
-use types::{DecodeError, EntityKind};
+use types::{DecodeError, EntityKind, OsdId};
 
 /// What a monitor of 0.6.0 looks for in an OSD's metadata before it uses a feature.
 const FEATURES_FOR_0_6: &str = "snapshots splits merges range-blocklist erasure-coding data-first \
@@ -67,12 +68,8 @@ pub fn on_message(
         kind::TENANT_STATS => {
             cx.services.qos.on_report(cx.now.mono, sender, TenantStats::from_message(msg)?)
         }
-        kind::TOKEN_REQUEST => {
-            let TokenRequest { core, demands } = TokenRequest::from_message(msg)?;
-            let grant = |demand| cx.services.qos.buckets.grant(cx.now.mono, demand);
-            let grants = demands.into_iter().map(grant).collect();
-            cx.send(conn, TokenGrants { core, grants }.into_message(0));
-        }
+        kind::IMAGE_COUNTS => on_image_counts(cx, conn, sender, ImageCounts::from_message(msg)?),
+        kind::TOKEN_REQUEST => on_token_request(cx, conn, TokenRequest::from_message(msg)?),
         kind::MARK_DOWN => {
             let request = internal::MarkDown::from_message(msg)?;
             let map = cx.services.osd.map();
@@ -250,6 +247,18 @@ pub fn mark_exited_osds_down(cx: &mut Context) {
     for line in cx.services.osd.bury(cx.now, is_here) {
         cx.note_decision(line);
     }
+}
+
+fn on_image_counts(cx: &mut Context, conn: ConnId, osd: OsdId, counts: ImageCounts) {
+    let ack = ImageCountsAck(counts.id);
+    crate::image_usage::on_counts(&mut cx.services, cx.now.mono, osd, counts);
+    cx.send(conn, ack.into_message(0));
+}
+
+fn on_token_request(cx: &mut Context, conn: ConnId, TokenRequest { core, demands }: TokenRequest) {
+    let grant = |demand| cx.services.qos.buckets.grant(cx.now.mono, demand);
+    let grants = demands.into_iter().map(grant).collect();
+    cx.send(conn, TokenGrants { core, grants }.into_message(0));
 }
 
 fn on_stats(cx: &mut Context, publisher: &Publisher, conn: ConnId, stats: internal::OsdStats) {

@@ -98,6 +98,7 @@ pub fn load_services(
         crashes: Crashes::load(store),
         sick: crate::sick::SickOsds::load(store),
         stats: PgStats::load(store),
+        image_usage: Default::default(),
         qos: Default::default(),
         service_map: Default::default(),
         snap_purge: SnapPurge::default(),

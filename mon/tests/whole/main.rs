@@ -12,6 +12,7 @@ mod files;
 mod fullness;
 mod guards;
 mod health;
+mod image_usage;
 mod keys;
 mod large_maps;
 mod manager;

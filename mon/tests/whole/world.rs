@@ -352,6 +352,10 @@ impl World {
         self.monitor.as_ref().expect("it runs")
     }
 
+    pub fn monitor_mut(&mut self) -> &mut Monitor {
+        self.monitor.as_mut().expect("it runs")
+    }
+
     pub fn epoch(&self) -> Epoch {
         self.monitor().services().osd.epoch()
     }

@@ -9,6 +9,7 @@ use crate::node::hop::ToLeader;
 use crate::observe::{BenchReport, Load};
 use crate::observe::{Change, Gather, Level, Part, Question, Reply, Request};
 use messenger::message::{Data, Message};
+use messenger::messages::image_counts::{self, BatchId};
 use messenger::messages::image_stats::{ImageStats, ImageUse};
 use messenger::messages::internal::{PgStat, SlowOps};
 use messenger::messages::op_totals::OpTotals;
@@ -75,6 +76,8 @@ impl OsdNode {
         let throttled_bytes = target / THROTTLED_MEMORY_PART / u64::from(self.core.config.cores);
         self.scheduler.configure(config::pace(&self.core.settings), throttled_bytes);
         self.scheduler.set_fair_shares(self.core.settings.flag("osd_fair_shares"));
+        let counted = self.core.settings.get(image_counts::POOLS_OPTION).unwrap_or_default();
+        self.scheduler.count_pools(image_counts::pools_of_text(counted));
     }
 
     pub(super) fn on_ask(&mut self, now: Now, from: CoreId, id: u64, ask: Question, fx: &mut Fx) {
@@ -317,6 +320,20 @@ impl OsdNode {
         }
     }
 
+    /// The monitor has added a batch of this core's counts of images, so the next may follow.
+    pub(super) fn on_counts_ack(&mut self, now: Now, id: BatchId, fx: &mut Fx) {
+        if let Some(counts) = self.scheduler.on_counts_ack(id) {
+            self.send_to_monitor(now, counts.into_message(0), fx);
+        }
+    }
+
+    /// Sends this core's last counts of images, ahead of the request to be marked down.
+    pub(super) fn send_last_counts(&mut self, now: Now, fx: &mut Fx) {
+        for counts in self.scheduler.last_counts(self.core.config.core.0) {
+            self.send_to_monitor(now, counts.into_message(0), fx);
+        }
+    }
+
     /// Reports the tenants, and returns the images among them. `None` if there is nothing to say,
     /// or if too little time has passed for rates.
     fn image_stats(&mut self, now: Now, all: bool, fx: &mut Fx) -> Option<ImageStats> {
@@ -336,6 +353,9 @@ impl OsdNode {
                 TenantStats { core, span, used: tenants }.into_message(0),
                 fx,
             );
+        }
+        if let Some(counts) = self.scheduler.counts(core) {
+            self.send_to_monitor(now, counts.into_message(0), fx);
         }
         self.each_shard(now, fx, |shard, _, view, out| shard.image_stats(view, &mut stats, out));
         (!stats.used.is_empty() || !stats.directories.is_empty()).then_some(stats)

@@ -12,6 +12,7 @@ use messenger::message::Message;
 use messenger::messages::SubscribeItem;
 use messenger::messages::config_changes::{self, ConfigChanges};
 use messenger::messages::force::ForceOrder;
+use messenger::messages::image_counts::ImageCountsAck;
 use messenger::messages::internal::{RotatingKeysReply, kind};
 use messenger::messages::peer::Heartbeat;
 use messenger::messages::qos::TokenGrants;
@@ -398,6 +399,13 @@ impl OsdNode {
                 }
                 _ => {}
             },
+            kind::IMAGE_COUNTS_ACK => match self.core.decode(now, from, &message, fx) {
+                Some(ImageCountsAck(id)) if id.core == 0 => self.on_counts_ack(now, id, fx),
+                Some(ImageCountsAck(id)) if id.core < self.core.config.cores => {
+                    fx.push(FromLeader::CountsAck(id).hop_to(CoreId(id.core)))
+                }
+                _ => {}
+            },
             kind::MARK_DOWN_ACK => leader.on_down_acked(&mut self.core, now, &self.shards, fx),
             _ => {}
         }
@@ -484,6 +492,7 @@ impl OsdNode {
     }
 
     pub(super) fn on_stop(&mut self, now: Now, fx: &mut Fx) {
+        self.send_last_counts(now, fx);
         let Some(leader) = &mut self.leader else { return };
         if !self.core.device_failed {
             leader.store_map(&mut self.core, now, true, &mut self.shards[0]);

@@ -14,6 +14,7 @@ use messenger::message::Message;
 use messenger::messages::WatchNotify;
 use messenger::messages::config_changes::ConfigChanges;
 use messenger::messages::force::ForceOrder;
+use messenger::messages::image_counts::BatchId;
 use messenger::messages::image_stats::ImageStats;
 use messenger::messages::internal::{PgStat, RotatingKeysReply, Space};
 use messenger::messages::peer::Heartbeat;
@@ -161,6 +162,8 @@ pub enum FromLeader {
     ReleaseDevice,
     /// The monitor's tokens for this core.
     Grants(Vec<Grant>),
+    /// The monitor has added these counts of this core's images.
+    CountsAck(BatchId),
 }
 
 impl ToLeader {

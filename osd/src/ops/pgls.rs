@@ -5,6 +5,7 @@
 use super::op::{Op, OpCode};
 use super::{Limits, OpOutcome, Piece, errno, info};
 use bytes::Bytes;
+use messenger::messages::op::PREFIX_FILTER;
 use seastore::Miss;
 use types::enc::{Decode, Encode, Reader, Result as DecodeResult, versioned};
 use types::{HObject, SnapId};
@@ -41,6 +42,8 @@ enum Filter {
     Plain { xattr: Bytes, value: Bytes },
     /// `cephfs.inode_tag`, for `cephfs-data-scan`: the first object of each file, unless a scrub has given it this tag.
     UntaggedInodes { tag: Bytes },
+    /// [`PREFIX_FILTER`].
+    Prefix { prefix: Bytes, with_data: bool },
 }
 
 impl Filter {
@@ -54,12 +57,23 @@ impl Filter {
             b"cephfs.inode_tag" => {
                 Some(Self::UntaggedInodes { tag: r.versioned("InodeTagFilterArgs", 1)?.1.get()? })
             }
+            name if name == PREFIX_FILTER.as_bytes() => {
+                Some(Self::Prefix { prefix: r.get()?, with_data: r.bool()? })
+            }
             _ => None,
         })
     }
 
     fn passes(&self, object: &HObject, lister: &dyn Lister) -> Result<bool, Miss> {
         Ok(match self {
+            Self::Prefix { prefix, .. } if !object.name.as_bytes().starts_with(prefix) => false,
+            Self::Prefix { with_data: false, .. } => true,
+            Self::Prefix { with_data: true, .. } => {
+                let stored = lister.xattr(object, info::INFO_XATTR)?;
+                let info = stored.and_then(|bytes| info::ObjectInfo::from_slice(&bytes).ok());
+                info.is_none_or(|info| !info.is_whiteout && info.size > 0)
+            }
+            _ if lister.is_whiteout(object)? => false,
             Self::Plain { xattr, value } if xattr.is_empty() => value.is_empty(),
             // Others are not clients'.
             Self::Plain { xattr, .. } if xattr[0] != info::USER_PREFIX => false,
@@ -123,8 +137,8 @@ pub fn execute(
         last.clone_from(object);
         let ours = object.nspace == nspace || (with_nspace && nspace == ALL_NSPACES);
         if object.snap == SnapId::HEAD && ours {
-            let passes = || filter.as_ref().map_or(Ok(true), |f| f.passes(object, lister));
-            match lister.is_whiteout(object).and_then(|gone| Ok(!gone && passes()?)) {
+            let exists = || lister.is_whiteout(object).map(|is_gone| !is_gone);
+            match filter.as_ref().map_or_else(exists, |filter| filter.passes(object, lister)) {
                 Ok(true) => entries.push(object.clone()),
                 Ok(false) => {}
                 Err(miss) => missed = Some(miss),

@@ -15,6 +15,7 @@ mod buckets;
 mod demand;
 mod fair_queue;
 mod ladder;
+mod ledger;
 mod pace;
 mod rules;
 mod sizing;
@@ -28,15 +29,17 @@ use background::Background;
 pub use background::{Class, Profile};
 use buckets::{Backlog, Buckets, instalment};
 use fair_queue::FairQueue;
+use messenger::messages::image_counts::{BatchId, ImageCounts};
 use messenger::messages::qos::{Demand, Grant, Limit, TenantUse};
 pub use rules::RuleChanges;
 use rules::Rules;
 use sizing::Sizing;
+use std::collections::BTreeSet;
 use std::time::Duration;
 pub use tenants::{Name, TenantId};
 use tenants::{Tenant, Tenants, Waiting};
-use types::Instant;
 use types::time::Now;
+use types::{Instant, PoolId};
 use window::{Slot, Window};
 
 /// What a request or a step costs beside its data, in bytes: messages and a transaction.
@@ -473,7 +476,17 @@ impl<T> Scheduler<T> {
             tenant.tag = (tenant.tag + tenant.stride.times(more)).min(most.max(tenant.tag));
         }
         let latency_ns = now.mono.0.saturating_sub(request.received.0);
-        self.sizing.on_reply(tenant, latency_ns.saturating_sub(limit_wait_ns));
+        let unlimited_ns = latency_ns.saturating_sub(limit_wait_ns);
+        self.sizing.on_reply(tenant, unlimited_ns);
+        if tenant.is_observed {
+            std::hint::cold_path();
+            self.sizing.judge(tenant, unlimited_ns);
+            // Queries about objects are not billed, because the monitor's own surveys send them.
+            let is_io = request.is_write || request.out_bytes > 0;
+            if let Some(traffic) = tenant.traffic.as_mut().filter(|_| is_io) {
+                traffic.0[usize::from(request.is_write)].note(actual.bytes(), latency_ns);
+            }
+        }
         if request.out_bytes > 0 {
             tenant.read_bytes = (3 * tenant.read_bytes + actual.out_bytes) / 4;
         }
@@ -580,6 +593,27 @@ impl<T> Scheduler<T> {
     /// The statistics of the `most` busiest tenants since the last call.
     pub fn take_usage(&mut self, most: usize) -> Vec<TenantUse> {
         self.tenants.take_usage(most)
+    }
+
+    /// Counts the requests of the images of these pools from now on, and of no others.
+    pub fn count_pools(&mut self, pools: BTreeSet<PoolId>) {
+        self.tenants.count_pools(pools);
+    }
+
+    /// The counts to send to the monitor, after [`Self::take_usage`].
+    pub fn counts(&mut self, core: u16) -> Option<ImageCounts> {
+        self.tenants.ledger.batch(core)
+    }
+
+    /// All counts that the monitor lacks, for an OSD that stops and cannot wait for each reply.
+    pub fn last_counts(&mut self, core: u16) -> Vec<ImageCounts> {
+        self.take_usage(0);
+        std::iter::successors(self.counts(core), |sent| self.on_counts_ack(sent.id)).collect()
+    }
+
+    /// Takes the monitor's acknowledgement of counts, and returns those to send next.
+    pub fn on_counts_ack(&mut self, id: BatchId) -> Option<ImageCounts> {
+        self.tenants.ledger.on_ack(id)
     }
 }
 

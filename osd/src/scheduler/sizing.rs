@@ -24,6 +24,10 @@ impl Sizing {
     pub fn on_reply<T>(&mut self, tenant: &mut Tenant<T>, latency_ns: u64) {
         self.replies += 1;
         tenant.busy_ns += latency_ns;
+    }
+
+    /// Compares the latency of a request with its tenant's target, if that has one.
+    pub fn judge<T>(&mut self, tenant: &mut Tenant<T>, latency_ns: u64) {
         if let Some(target) = tenant.target {
             let is_late = Duration::from_nanos(latency_ns) > target;
             tenant.late += u64::from(is_late);

@@ -4,15 +4,17 @@ use super::Request;
 use super::buckets::instalment;
 use super::demand::SHALLOW;
 use super::fair_queue::{Stride, Tag};
+use super::ledger::Ledger;
 use super::rules::{Rules, Terms};
+use messenger::messages::image_counts::Traffic;
 use messenger::messages::qos::{self, Limit, NAME_BYTES_MAX, TenantUse, Totals};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use twox_hash::XxHash64;
 use types::{FixedMap, Instant, PoolId};
 
-/// With more tenants than this, those without a request are forgotten at once, and their statistics are lost. The others
-/// are bounded by the budgets of the connections.
+/// With more tenants than this, those without a request are forgotten at once, and their rates are
+/// lost. The others are bounded by the budgets of the connections.
 pub const TENANTS_MAX: usize = 32_768;
 /// A tenant is active for this long after its last request.
 const ACTIVE_FOR: Duration = Duration::from_secs(1);
@@ -92,6 +94,10 @@ pub struct Tenant<T> {
     pub totals: [Totals; 2],
     /// Those of them that have taken longer than its target.
     pub late: u64,
+    /// Its requests that are not in the [`Ledger`] yet, if they are counted.
+    pub traffic: Option<Box<Traffic>>,
+    /// Whether it has a target or is counted. The requests of others pay for one test, not two.
+    pub is_observed: bool,
 }
 
 impl<T> Tenant<T> {
@@ -123,6 +129,8 @@ impl<T> Tenant<T> {
             read_bytes: 1 << 20,
             totals: Default::default(),
             late: 0,
+            traffic: None,
+            is_observed: false,
         }
     }
 
@@ -154,6 +162,25 @@ impl<T> Tenant<T> {
         (self.is_protected, self.is_exempt) = (false, false);
         self.limits = limits.into_iter().map(|limit| Subject { limit, tag: 0 }).collect();
         self.forget_payments();
+        self.review_observation();
+    }
+
+    /// Passes what it has counted to the ledger.
+    fn book(&mut self, ledger: &mut Ledger) {
+        if let Some(traffic) = self.traffic.as_deref_mut().filter(|it| it.requests() > 0) {
+            let traffic = std::mem::take(traffic);
+            ledger.add(self.describe(), &traffic);
+        }
+    }
+
+    fn follow_ledger(&mut self, ledger: &mut Ledger) {
+        self.book(ledger);
+        self.traffic = ledger.counts(|| self.describe()).then(Box::default);
+        self.review_observation();
+    }
+
+    fn review_observation(&mut self) {
+        self.is_observed = self.target.is_some() || self.traffic.is_some();
     }
 
     /// Its first waiting request has left, or has other limits.
@@ -229,6 +256,7 @@ pub struct Tenants<T> {
     seed: u64,
     last: Option<TenantId>,
     forget_at: usize,
+    pub ledger: Ledger,
 }
 
 impl<T> Tenants<T> {
@@ -244,6 +272,7 @@ impl<T> Tenants<T> {
             seed,
             last: None,
             forget_at: TENANTS_MAX,
+            ledger: Ledger::new(XxHash64::oneshot(seed, b"the run of a ledger")),
         }
     }
 
@@ -277,6 +306,7 @@ impl<T> Tenants<T> {
         }
         let mut tenant = Tenant::new(name, qos::WEIGHT_DEFAULT);
         tenant.follow(rules);
+        tenant.follow_ledger(&mut self.ledger);
         let id = self.free.pop().unwrap_or(TenantId(self.slots.len() as u32));
         match self.slots.get_mut(id.0 as usize) {
             Some(slot) => *slot = tenant,
@@ -294,6 +324,7 @@ impl<T> Tenants<T> {
         });
         for id in &self.free {
             let tenant = &mut self.slots[id.0 as usize];
+            tenant.book(&mut self.ledger);
             (tenant.waiting, tenant.totals, tenant.active_until) = Default::default();
         }
         self.active.retain(|id| self.slots[id.0 as usize].active_until.is_some());
@@ -342,6 +373,14 @@ impl<T> Tenants<T> {
         }
     }
 
+    /// Counts the requests of the images of these pools from now on, and of no others.
+    pub fn count_pools(&mut self, pools: BTreeSet<PoolId>) {
+        if self.ledger.pools != pools {
+            self.ledger.pools = pools;
+            self.slots.iter_mut().for_each(|tenant| tenant.follow_ledger(&mut self.ledger));
+        }
+    }
+
     /// Returns the statistics of `most` tenants: those with late requests, and then the busiest. Resets all, and forgets the
     /// tenants that have done nothing.
     pub fn take_usage(&mut self, most: usize) -> Vec<TenantUse> {
@@ -350,6 +389,7 @@ impl<T> Tenants<T> {
         busy.sort_by_key(|tenant| std::cmp::Reverse((tenant.late > 0, tenant.completed())));
         let mut used = Vec::new();
         for tenant in busy {
+            tenant.book(&mut self.ledger);
             let [reads, writes] = std::mem::take(&mut tenant.totals);
             let late = std::mem::take(&mut tenant.late);
             let target_us = tenant.target.map_or(0, |target| target.as_micros() as u64);

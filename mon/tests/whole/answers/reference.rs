@@ -349,6 +349,10 @@ fn every_metric_is_listed() {
     let with_quotas = crate::namespace_quotas::metrics();
     let quotas = with_quotas.split("# HELP ").filter(|it| it.starts_with("kermes_namespace_quota"));
     let quotas: String = quotas.map(|metric| format!("# HELP {metric}")).collect();
+    let with_images = crate::image_usage::metrics();
+    let is_of_images = |text: &&str| text.starts_with("ceph_rbd") || text.starts_with("kermes_rbd");
+    let images = with_images.split("# HELP ").filter(is_of_images);
+    let images: String = images.map(|metric| format!("# HELP {metric}")).collect();
     let osd = std::fs::read_to_string(in_crate("../osd/testdata/metrics.txt"))
         .expect("the OSD's metrics");
     let page = format!(
@@ -357,11 +361,13 @@ fn every_metric_is_listed() {
          With a [file system](../files.md) it adds these, and the metadata servers' own counters as `ceph_mds_*`:\n\n{}\n\
          With [NVMe-oF gateways](../nvmeof.md) it adds these:\n\n{}\n\
          With [quotas of namespaces](../full.md#quotas) it adds these:\n\n{}\n\
+         For the pools in [`rbd_stats_pools`](../monitoring.md#who-uses-what) it adds these:\n\n{}\n\
          ## From each OSD\n\n{}\nAn OSD that uses RDMA adds [`kermes_rdma_*`](../rdma.md#metrics).\n",
         metrics_table(&monitor),
         metrics_table(&files),
         metrics_table(&nvmeof),
         metrics_table(&quotas),
+        metrics_table(&images),
         metrics_table(&osd),
     );
     check_page("metrics.md", &page);
