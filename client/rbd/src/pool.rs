@@ -91,6 +91,14 @@ impl<C: Cluster> Pool<C> {
         found(result).map(drop)
     }
 
+    /// Fails if writes would wait, because the pool is full or a quota is reached.
+    pub(crate) async fn check_room(&self, prefix: &str) -> Result<(), Failure> {
+        let object = format!("{prefix}.probe");
+        self.remove(&object).await?;
+        self.write_when_full(&object, vec![Op::write_full(vec![0].into())]).await?;
+        self.remove(&object).await
+    }
+
     pub(crate) fn spec_when_full(&self, object: &str, ops: Vec<Op>) -> OpSpec {
         OpSpec { flags: flag::WRITE | flag::FULL_TRY, ..self.spec(object, ops) }
     }

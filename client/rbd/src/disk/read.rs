@@ -85,6 +85,9 @@ impl<C: Cluster> OpenDisk<C> {
             let op = read_op(layers, 0, object, ops, self.0.header.read_flags());
             reply = in_layer(layers[0].data.cluster.object_op(op, buffer).await)?;
             layers.confirm(0).await?;
+            if reply.is_none() {
+                Box::pin(layers.confirm_hole()).await?;
+            }
         }
         let version = reply.as_ref().map(|reply| reply.user_version);
         Ok((padded(reply.map(data_of).unwrap_or_default(), len as usize), version))
@@ -233,8 +236,11 @@ impl<'a, C: Cluster> Reader<'a, C> {
         let op = read_op(self.layers, depth, extent.object, ops, self.disk.0.header.read_flags());
         let reply = in_layer(image.data.cluster.object_op(op, None).await)?;
         self.layers.confirm(depth).await?;
-        if reply.is_none() && depth == 0 && image.parent.is_some() {
-            self.disk.0.lock.on_read_missed();
+        if reply.is_none() && depth == 0 {
+            self.layers.confirm_hole().await?;
+            if image.parent.is_some() {
+                self.disk.0.lock.on_read_missed();
+            }
         }
         Ok(reply.map(data_of))
     }

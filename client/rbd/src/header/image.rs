@@ -12,11 +12,16 @@ use crate::calls::snapshots::{self, Info, Kind, Protection};
 use crate::calls::{directory, features, header};
 use crate::pool::list_all;
 use crate::{Cluster, Pool, found};
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use messenger::messages::osd_op::flag;
 use messenger::messages::{Op, OpCode};
 use objecter::{Failure, OpSpec};
+use std::collections::BTreeMap;
 use types::{Decode, PoolId, SnapContext, SnapId};
+
+/// The key of a header whose image the commit or the abort of a migration removes.
+pub(crate) const DISCARDED: Bytes = Bytes::from_static(b"discarded");
 
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -216,8 +221,11 @@ impl<C: Cluster> Image<C> {
         if entry.is_ok_and(|entry| entry.state == directory::trash_state::REMOVING) {
             return Err(OpenError::NoSuchImage);
         }
-        let header = found(self.pool.read(&self.header(), vec![Op::stat()]).await)?;
-        header.map(drop).ok_or(OpenError::NoSuchImage)
+        let ops = vec![Op::stat(), Op::omap_get_vals_by_keys(&[DISCARDED])];
+        let reply = found(self.pool.read(&self.header(), ops).await)?;
+        let marks = reply.ok_or(OpenError::NoSuchImage)?.output(1).to_bytes();
+        let marks = BTreeMap::<Bytes, Bytes>::from_slice(&marks).map_err(|_| Failure::BadReply)?;
+        if marks.is_empty() { Ok(()) } else { Err(OpenError::NoSuchImage) }
     }
 
     /// Reads the header again, at the same snapshot.

@@ -130,6 +130,15 @@ impl<C: Cluster> Layers<C> {
         Ok(())
     }
 
+    /// Fails if the head lacks an object because a migration's commit removes it. A client whose
+    /// watch has expired is not told of that, but a commit begins with a new epoch.
+    pub async fn confirm_hole(&self) -> Result<(), IoError> {
+        if self[0].at != SnapId::HEAD || self[0].pool.cluster.reply_epoch().is_none() {
+            return Ok(());
+        }
+        Ok(self.presences[0].confirm(&self[0]).await?)
+    }
+
     /// What is known of a layer that is the incomplete target of a migration.
     #[inline]
     pub fn filling(&self, depth: usize) -> Option<&Filling<C>> {

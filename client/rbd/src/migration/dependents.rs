@@ -110,8 +110,12 @@ async fn move_clone(
     let (pool, id) = (image.pool.clone(), image.id.clone());
     let child = Child { pool: pool.id, namespace: pool.namespace.clone(), id: id.clone() };
     let registered = match is_format_2 {
-        true => to.pool.write(&to.header(), vec![clones::attach_child(snapshot, &child)]).await,
-        false => pool.write(CHILDREN, vec![clones::add_old_child(&new, &id)]).await,
+        true => {
+            to.pool
+                .write_when_full(&to.header(), vec![clones::attach_child(snapshot, &child)])
+                .await
+        }
+        false => pool.write_when_full(CHILDREN, vec![clones::add_old_child(&new, &id)]).await,
     };
     if registered != Err(Failure::Errno(EEXIST)) {
         registered?;
@@ -131,9 +135,11 @@ async fn move_clone(
         found(match is_format_2 {
             true => {
                 let op = clones::detach_child(link.snapshot, &child);
-                parent.pool.write(&parent.header(), vec![op]).await
+                parent.pool.write_when_full(&parent.header(), vec![op]).await
             }
-            false => pool.write(CHILDREN, vec![clones::remove_old_child(link, &id)]).await,
+            false => {
+                pool.write_when_full(CHILDREN, vec![clones::remove_old_child(link, &id)]).await
+            }
         })?;
     }
     Ok(())
@@ -152,7 +158,7 @@ async fn move_member(
 ) -> Result<(), Error> {
     let (pool, header) = (Pool { id: group.pool, ..from.pool.clone() }, groups::header(&group.id));
     let member = |image: &Image| GroupImage { id: image.id.clone(), pool: image.pool.id };
-    to.pool.write(&to.header(), vec![groups::join(group)]).await?;
+    to.pool.write_when_full(&to.header(), vec![groups::join(group)]).await?;
 
     fn id_of(snapshot: &GroupSnapshot) -> &str {
         &snapshot.id
@@ -166,11 +172,12 @@ async fn move_member(
             && let Some(id) = counterpart(part.id)
         {
             (part.pool, part.image, part.id) = (to.pool.id, to.id.clone(), id);
-            pool.write(&header, vec![groups::set_snapshot(&snapshot)]).await?;
+            pool.write_when_full(&header, vec![groups::set_snapshot(&snapshot)]).await?;
         }
     }
 
     let add = groups::set_image(&member(to), member_state::ATTACHED);
-    pool.write(&header, vec![add, groups::remove_image(&member(from))]).await?;
-    Ok(found(from.pool.write(&from.header(), vec![groups::leave(group)]).await).map(drop)?)
+    pool.write_when_full(&header, vec![add, groups::remove_image(&member(from))]).await?;
+    Ok(found(from.pool.write_when_full(&from.header(), vec![groups::leave(group)]).await)
+        .map(drop)?)
 }

@@ -35,6 +35,9 @@ pub async fn run(pool: &Pool, name: &str, target: Target<'_, AnyCluster>) -> Res
 
     let mut source = open(pool, ImageRef::Name(name), At::Head).await?;
     let options = create::Options { size: source.size, ..target.options.clone() };
+    for id in [target.pool.id].into_iter().chain(options.data_pool) {
+        Pool { id, ..target.pool.clone() }.check_room("rbd_data").await?;
+    }
     let options = &create::prepare(target.pool, target.name, &options).await?;
     let target = &Target { options, ..target };
     check_source(&source).await?;

@@ -7,7 +7,7 @@ use crate::calls::directory::{self, DIRECTORY, TRASH};
 use crate::calls::migration::{self as calls, state};
 use crate::calls::snapshots::{self, Protection};
 use crate::compiled::{Image, OpenDisk, Pool};
-use crate::header::image::find;
+use crate::header::image::{DISCARDED, find};
 use crate::header::migration::{Role, description};
 use crate::notify::messages::{ClientId, Message, Operation};
 use crate::notify::{self, Notifier};
@@ -15,7 +15,9 @@ use crate::operations::directory::{get_trash, listed_name};
 use crate::operations::removal::{check_unused, remove_objects};
 use crate::operations::{self, attend_and_close, detach_child};
 use crate::{Cluster, Error, OpenError, Progress, found, served, trash};
+use bytes::Bytes;
 use messenger::messages::Op;
+use objecter::{Completion, Failure, Request};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -94,6 +96,24 @@ async fn commit(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
     forget_source(&source.pool, &source.id, target.as_ref()).await
 }
 
+/// Lets a client without a watch notice that the image's objects go (`header/presence.rs`).
+async fn announce_removal(image: &Image) -> Result<(), Error> {
+    let ops = vec![Op::stat(), Op::omap_set_vals(&[(DISCARDED, Bytes::new())])];
+    image.pool.write_when_full(&image.header(), ops).await?;
+
+    let (cluster, pool) = (&image.pool.cluster, image.data.id);
+    match cluster.request(Request::CreateSnapId { pool }).await {
+        Ok(Completion::SnapId(snap)) => {
+            cluster.request(Request::RemoveSnapId { pool, snap }).await?
+        }
+        Ok(_) => return Err(Failure::BadReply.into()),
+        // The data pool was deleted, and the objects with it.
+        Err(Failure::NoSuchPool) => return Ok(()),
+        Err(failure) => return Err(failure.into()),
+    };
+    Ok(())
+}
+
 /// A client that was silent during the preparation may still watch the source.
 async fn wait_until_left(source: &Image) -> Result<(), Error> {
     for _ in 0..LEAVE_CHECKS {
@@ -121,6 +141,7 @@ async fn remove(mut image: Image, progress: Progress<'_>) -> Result<(), Error> {
     if !dependents::clones_of(&image).await?.is_empty() {
         return Err(Error::HasClones);
     }
+    announce_removal(&image).await?;
     while let Some(snapshot) = image.snapshots.first() {
         let info = snapshot.info.clone();
         if snapshot.protection != Protection::None {

@@ -128,5 +128,5 @@ pub async fn copy_settings(from: &Image, to: &Image) -> Result<(), Error> {
     let removals = old.filter(|key| !metadata.contains_key(key));
     let mut ops = Vec::from_iter(removals.map(|key| header::remove_metadata(&key)));
     ops.extend([header::set_metadata(&metadata), snapshots::set_limit(limit)]);
-    Ok(to.pool.write(&to.header(), ops).await?)
+    Ok(to.pool.write_when_full(&to.header(), ops).await?)
 }

@@ -1,9 +1,11 @@
 """Disks follow their images through a migration, with librbd or Kermes at each step, or the step is refused."""
 
+import contextlib
 import itertools
 import json
 import os
 import random
+import signal
 import subprocess
 import sys
 import threading
@@ -236,6 +238,47 @@ def rival_commands():
         check("rbd", name, states[name])
 
 
+def beside_a_stopped_guest():
+    """It misses all steps, and must not take the removed source for zeros."""
+    kermes("create", "--size=4M", "asleep")
+    with rbd.Image(pools["rbd"], "asleep") as image:
+        image.write(b"data", 0)
+    with Nbd("asleep") as guest:
+        assert guest.read(0, 4) == b"data" and guest.read(2 * MIB, 4) == bytes(4)
+        guest.process.send_signal(signal.SIGSTOP)
+        try:
+            until("its watch has expired", lambda: not json.loads(kermes("status", "asleep", "--format=json"))["watchers"])
+            for words in ["prepare", "asleep", "fast/asleep"], ["execute", "fast/asleep"], ["commit", "fast/asleep"]:
+                ours(*words)
+        finally:
+            guest.process.send_signal(signal.SIGCONT)
+        data = b"data"
+        with contextlib.suppress(Refused, OSError, AssertionError):
+            data = guest.read(0, 4)
+        assert data == b"data"
+        guest.close = guest.process.kill
+
+
+def with_full_pools():
+    """No image moves into a full pool, and each can leave one."""
+
+    def fill(pool, is_full):
+        cluster.command("osd pool set-quota", pool=pool, field="max_bytes", val=str(int(is_full)))
+        until("the quota applies", lambda: ("POOL_FULL" in run("ceph", "health", "detail")) == is_full)
+
+    states = create("crowded")
+    kermes("group", "create", "crowd")
+    kermes("group", "image", "add", "crowd", "crowded")
+    kermes("group", "snap", "create", "crowd@all")
+    ours("prepare", "crowded", "fast/crowded")
+    refusal(EBUSY, "group", "snap", "rm", "crowd@all")
+    fill("fast", True)
+    ours("abort", "crowded")
+    refusal(122, "migration", "prepare", "crowded", "fast/crowded")
+    fill("fast", False)
+    check("rbd", "crowded", states)
+
+
 def over_nvme():
     """A served image cannot move, and a target can be served."""
     states, target = create("nvme"), Target(cluster.client)
@@ -301,6 +344,8 @@ refusals()
 beside_descendants()
 abort_keeps_changes_of_snapshots()
 rival_commands()
+beside_a_stopped_guest()
+with_full_pools()
 over_nvme()
 with_a_schedule()
 killed_commands()
