@@ -139,7 +139,7 @@ impl<C: Cluster> Subject for Image<C> {
                 _ => false,
             };
             if is_it {
-                if snapshot.protection != Protection::None || has_clones(self, info).await? {
+                if snapshot.protection != Protection::None || is_needed(self, info).await? {
                     return Ok(false);
                 }
                 snapshot::remove_any(self, info).await?;
@@ -165,7 +165,7 @@ impl<C: Cluster> Subject for (&Group<C>, Snapshots<C>) {
     async fn remove_unless_needed(&self, name: &str) -> Result<bool, Error> {
         let Ok(record) = self.1.named(name) else { return Ok(true) };
         for (image, info) in self.1.parts(record) {
-            if has_clones(image, info).await? {
+            if is_needed(image, info).await? {
                 return Ok(false);
             }
         }
@@ -176,8 +176,10 @@ impl<C: Cluster> Subject for (&Group<C>, Snapshots<C>) {
     }
 }
 
-async fn has_clones<C: Cluster>(image: &Image<C>, info: &Info) -> Result<bool, Error> {
-    Ok(info.child_count > 0 && !Children::of(image, info.id).await?.alive.is_empty())
+/// Whether a clone or a migration depends on a snapshot.
+async fn is_needed<C: Cluster>(image: &Image<C>, info: &Info) -> Result<bool, Error> {
+    Ok(support::check_snapshot_removal(image, info.id).is_err()
+        || info.child_count > 0 && !Children::of(image, info.id).await?.alive.is_empty())
 }
 
 /// The proof that a schedule has taken a snapshot, and has finished that.

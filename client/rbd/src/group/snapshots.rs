@@ -205,10 +205,17 @@ impl<C: Cluster> Group<C> {
             (Kind::Trash { name, .. }, _) => info.is_left_over() && name.starts_with(&prefix),
             (_, id) => id.is_some_and(|id| *id == record.id || !records.contains(id)),
         };
+        let mut doomed = Vec::new();
         for image in &images {
             for info in image.snapshots.iter().map(|it| &it.info).filter(is_doomed) {
-                snapshot::remove_any(image, info).await?;
+                // A removal that one image refuses must leave the snapshot complete.
+                support::check_maintenance(image)?;
+                support::check_snapshot_removal(image, info.id)?;
+                doomed.push((image, info));
             }
+        }
+        for (image, info) in doomed {
+            snapshot::remove_any(image, info).await?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use crate::calls::features::{self, operation};
 use crate::error::{MIRRORED, OWN_KEY};
 use crate::{Cluster, Image, IoError, found};
 use bytes::Bytes;
+use types::SnapId;
 
 const WRITABLE: u64 = features::DEFAULT
     | features::STRIPING
@@ -66,6 +67,15 @@ pub fn check_maintenance<C>(image: &Image<C>) -> Result<(), IoError> {
 /// Refuses a target that still shows its source, for a change that would let that show elsewhere.
 pub(crate) fn check_complete<C>(image: &Image<C>) -> Result<(), IoError> {
     migrating_if(image.incomplete().is_some())
+}
+
+/// Refuses to remove a snapshot whose data an incomplete target still has to copy from its source.
+pub(crate) fn check_snapshot_removal<C: Cluster>(
+    image: &Image<C>,
+    id: SnapId,
+) -> Result<(), IoError> {
+    let is_copy = image.copied_snapshots().any(|snapshot| snapshot.info.id == id);
+    if is_copy { check_complete(image) } else { Ok(()) }
 }
 
 /// Refuses both images of a migration.

@@ -216,8 +216,9 @@ async fn run_paused<C: Cluster>(
             return disk.0.lock.quiesced(snapshots::create(image, name)).await?.map(Some);
         }
         Operation::RemoveSnapshot { name, kind } => {
-            if image.copied_snapshots().any(|it| (&it.info.name, &it.info.kind) == (name, kind)) {
-                support::check_complete(image)?;
+            let is_it = |it: &&Snapshot| (&it.info.name, &it.info.kind) == (name, kind);
+            if let Some(snapshot) = image.snapshots.iter().find(is_it) {
+                support::check_snapshot_removal(image, snapshot.info.id)?;
             }
             snapshots::remove(image, name, kind, detach_child).await?;
         }

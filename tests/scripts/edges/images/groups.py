@@ -127,6 +127,14 @@ kermes("snap", "limit", "set", "--limit=4", "nbd-data")
 refused(errno.EDQUOT, "group", "snap", "create", "nbd@beyond")
 assert len(parts("nbd-log")) == len(listed("group", "snap", "ls", "nbd")) == 4
 
+# No image loses its part while the migration of one has yet to copy it.
+for name in "nbd-log", "nbd-data":
+    kermes("migration", "prepare", name)
+    refused(errno.EBUSY, "group", "snap", "rm", "nbd@s0")
+    assert {row["state"] for row in listed("group", "snap", "ls", "nbd")} == {"complete"}
+    for step in "execute", "commit":
+        kermes("migration", step, name)
+
 # The clones outlive their group's snapshot, and nothing outlives them.
 kermes("group", "rename", "librbd", "last")
 for group in "last", "copy":

@@ -26,7 +26,7 @@ HOURS = range(18, 31)
 # The first snapshots of both days, and those of the last four hours.
 KEPT = (18, 24, 27, 28, 29, 30)
 # Each step of the migration of the disk `data`, by the hour after whose snapshot it runs.
-MIGRATION = {25: ("prepare", "rbd/data", "other/data"), 27: ("execute", "other/data"), 28: ("commit", "other/data")}
+MIGRATION = {20: ("prepare", "rbd/data", "other/data"), 26: ("execute", "other/data"), 28: ("commit", "other/data")}
 # Each transaction of pgbench adds the same amount to all four tables.
 BALANCES = """select (select sum(abalance) from pgbench_accounts), (select sum(tbalance) from pgbench_tellers),
     (select sum(bbalance) from pgbench_branches), (select coalesce(sum(delta), 0) from pgbench_history)"""
