@@ -210,7 +210,7 @@ impl Results<'_> {
         let earlier = std::mem::replace(&mut self.roster, Roster::read(self.connect)?);
         if let Some(changes) = self.roster.changes_since(&earlier) {
             let warning = format!("Not valid from the load \"{}\" on: {changes}.", row.title);
-            eprintln!("{warning}");
+            runtime::reportln!("{warning}");
             self.change(|page| page.warnings.push(warning))?;
         }
         self.change(|page| page.rows.push(row))

@@ -162,7 +162,7 @@ impl<C: Cluster> Group<C> {
 
     /// The headers of all members. Each has to name this group, because whoever may write the group
     /// can list any image in it.
-    async fn confirmed_images(&self) -> Result<Vec<Image<C>>, Error> {
+    pub(crate) async fn confirmed_images(&self) -> Result<Vec<Image<C>>, Error> {
         let mut images = Vec::new();
         for Member { image: entry, state } in self.members().await? {
             match self.open_image(&entry).await? {

@@ -53,7 +53,7 @@ pub enum MigrationError {
     State(u8),
     /// This client has the image open, and would go on using the source.
     #[error(
-        "client.{0} has the image open and cannot follow it, as only Kermes's client can; stop it first"
+        "client.{0} has the image open and does not answer that it can follow, as only Kermes's client can; stop it first"
     )]
     CannotFollow(u64),
     /// A client has a descendant of the image open, and would go on reading the image that goes.

@@ -94,8 +94,7 @@ impl<C: Cluster> Pool<C> {
     /// Fails if writes would wait, because the pool is full or a quota is reached.
     pub(crate) async fn check_room(&self, prefix: &str) -> Result<(), Failure> {
         let object = format!("{prefix}.probe");
-        self.remove(&object).await?;
-        self.write_when_full(&object, vec![Op::write_full(vec![0].into())]).await?;
+        self.write_when_full(&object, vec![Op::append(vec![0].into())]).await?;
         self.remove(&object).await
     }
 

@@ -126,6 +126,7 @@ impl<C: Cluster> Subject for Image<C> {
     }
 
     async fn take(&self, name: &str) -> Result<(), Error> {
+        check_room(self).await?;
         snapshot::create(self, name).await.map(drop)
     }
 
@@ -159,6 +160,9 @@ impl<C: Cluster> Subject for (&Group<C>, Snapshots<C>) {
     }
 
     async fn take(&self, name: &str) -> Result<(), Error> {
+        for image in self.0.confirmed_images().await? {
+            check_room(&image).await?;
+        }
         self.0.create_snapshot(name).await
     }
 
@@ -174,6 +178,14 @@ impl<C: Cluster> Subject for (&Group<C>, Snapshots<C>) {
             Err(error) => Err(error),
         }
     }
+}
+
+/// A snapshot would wait for space while it holds the image's lock, which a removal needs.
+async fn check_room<C: Cluster>(image: &Image<C>) -> Result<(), Error> {
+    if image.data.id != image.pool.id {
+        image.pool.check_room("rbd_data").await?;
+    }
+    Ok(image.data.check_room("rbd_data").await?)
 }
 
 /// Whether a clone or a migration depends on a snapshot.

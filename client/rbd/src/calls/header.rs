@@ -126,6 +126,11 @@ pub fn get_metadata(key: &str) -> Call<String> {
     read("metadata_get", input![Name::of(key)]).decoded_by(|r| Ok(r.get::<Name>()?.0))
 }
 
+/// Reads a map with this key of the metadata, which is empty if the key is missing.
+pub(crate) fn peek_metadata(key: &str) -> Op {
+    Op::omap_get_vals_by_keys(&[format!("metadata_{key}").into()])
+}
+
 /// Inserts or replaces these keys of the metadata, and keeps the others.
 pub fn set_metadata(values: &BTreeMap<String, String>) -> Op {
     let pairs = values.iter().map(|(key, value)| (Name::of(key), Name::of(value)));

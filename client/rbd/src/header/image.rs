@@ -20,8 +20,9 @@ use objecter::{Failure, OpSpec};
 use std::collections::BTreeMap;
 use types::{Decode, PoolId, SnapContext, SnapId};
 
-/// The key of a header whose image the commit or the abort of a migration removes.
-pub(crate) const DISCARDED: Bytes = Bytes::from_static(b"discarded");
+/// The metadata of an image that the commit or the abort of a migration removes. A full pool takes
+/// metadata, and no other keys.
+pub(crate) const DISCARDED: &str = ".rbd_discarded";
 
 /// Identifies an image by its name, or by the ID that it keeps when it is renamed or in the trash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -221,7 +222,7 @@ impl<C: Cluster> Image<C> {
         if entry.is_ok_and(|entry| entry.state == directory::trash_state::REMOVING) {
             return Err(OpenError::NoSuchImage);
         }
-        let ops = vec![Op::stat(), Op::omap_get_vals_by_keys(&[DISCARDED])];
+        let ops = vec![Op::stat(), header::peek_metadata(DISCARDED)];
         let reply = found(self.pool.read(&self.header(), ops).await)?;
         let marks = reply.ok_or(OpenError::NoSuchImage)?.output(1).to_bytes();
         let marks = BTreeMap::<Bytes, Bytes>::from_slice(&marks).map_err(|_| Failure::BadReply)?;

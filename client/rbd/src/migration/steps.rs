@@ -4,6 +4,7 @@ use super::pair::{self, FORMER_SOURCE, Found, Pair, advance, names, update};
 use super::{MigrationError, Step, dependents, prepare, revert};
 use crate::calls::clones::ParentImage;
 use crate::calls::directory::{self, DIRECTORY, TRASH};
+use crate::calls::header;
 use crate::calls::migration::{self as calls, state};
 use crate::calls::snapshots::{self, Protection};
 use crate::compiled::{Image, OpenDisk, Pool};
@@ -15,7 +16,6 @@ use crate::operations::directory::{get_trash, listed_name};
 use crate::operations::removal::{check_unused, remove_objects};
 use crate::operations::{self, attend_and_close, detach_child};
 use crate::{Cluster, Error, OpenError, Progress, found, served, trash};
-use bytes::Bytes;
 use messenger::messages::Op;
 use objecter::{Completion, Failure, Request};
 use std::pin::pin;
@@ -98,7 +98,7 @@ async fn commit(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
 
 /// Lets a client without a watch notice that the image's objects go (`header/presence.rs`).
 async fn announce_removal(image: &Image) -> Result<(), Error> {
-    let ops = vec![Op::stat(), Op::omap_set_vals(&[(DISCARDED, Bytes::new())])];
+    let ops = vec![Op::stat(), header::set_metadata(&[(DISCARDED.into(), String::new())].into())];
     image.pool.write_when_full(&image.header(), ops).await?;
 
     let (cluster, pool) = (&image.pool.cluster, image.data.id);

@@ -93,7 +93,7 @@ impl Worker {
         };
         let jobs = stream::iter(self.round.jobs.iter().enumerate());
         let found: Vec<_> =
-            jobs.map(|it| namespaces(it)).buffered(NAMESPACES_AT_ONCE).flatten().collect().await;
+            jobs.map(namespaces).buffered(NAMESPACES_AT_ONCE).flatten().collect().await;
         let mut places = BTreeMap::<Place, Vec<usize>>::new();
         for (index, namespace) in found {
             places.entry((self.round.jobs[index].due.pool(), namespace)).or_default().push(index);
@@ -129,7 +129,7 @@ impl Worker {
                 self.fail(target.job, &error.context(format!("{place}{}", target.name)));
             }
         };
-        stream::iter(targets).for_each_concurrent(IMAGES_AT_ONCE, |target| work(target)).await;
+        stream::iter(targets).for_each_concurrent(IMAGES_AT_ONCE, work).await;
     }
 
     /// What a job covers in a namespace.

@@ -276,7 +276,18 @@ def with_full_pools():
     ours("abort", "crowded")
     refusal(122, "migration", "prepare", "crowded", "fast/crowded")
     fill("fast", False)
-    check("rbd", "crowded", states)
+
+    kermes("create", "--size=1M", "timid")
+    ours("prepare", "crowded", "fast/crowded")
+    fill("rbd", True)
+    # A schedule that cannot take its snapshot leaves the image's lock to others.
+    kermes("snap", "schedule", "add", "timid", "--every=1h", "--keep=1")
+    for step in "execute", "commit":
+        ours(step, "fast/crowded")
+    assert kermes("lock", "ls", "timid", "--format=json").strip() == kermes("snap", "ls", "timid", "--format=json").strip() == b"[]"
+    kermes("snap", "schedule", "rm", "timid")
+    fill("rbd", False)
+    check("fast", "crowded", states)
 
 
 def over_nvme():

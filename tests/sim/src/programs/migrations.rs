@@ -219,7 +219,7 @@ impl Story<'_> {
                 Err(Error::Migration(MigrationError::NotMigrating)) if attempt > 1 => break,
                 // The guest may be silent, and may have taken a snapshot or fenced the command.
                 Err(it) if matches!(-it.errno(), ETIMEDOUT | EBUSY | ESTALE | EBLOCKLISTED) => {}
-                ended => break ended?,
+                ended => return Ok(ended?),
             }
             client.rest(REST).await;
         }
