@@ -3,8 +3,9 @@
 
 use crate::health_check::{Check, Severity};
 use crate::log_service::priority;
+use crate::placement;
+use crate::quota::Quota;
 use crate::services::Services;
-use crate::{placement, text};
 use maps::fullness::{FullRatios, free_at};
 use maps::{OsdMap, PgPool, osd_state, pool_flags};
 use messenger::messages::ObjectStatSum;
@@ -191,34 +192,6 @@ pub fn stored_bytes(sum: &ObjectStatSum) -> u64 {
 /// What counts against a pool's quota.
 pub fn used_of(sum: &ObjectStatSum) -> Used {
     Used { bytes: stored_bytes(sum), objects: sum.num_objects.max(0) as u64 }
-}
-
-/// The limits of a pool or a namespace. 0 means none.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Quota {
-    pub max_bytes: u64,
-    pub max_objects: u64,
-}
-
-impl Quota {
-    pub fn of(pool: &PgPool) -> Self {
-        Self { max_bytes: pool.quota_max_bytes, max_objects: pool.quota_max_objects }
-    }
-
-    /// Returns the limit that is reached, for example `max_objects: 10`.
-    pub fn reached_by(self, used: Used) -> Option<String> {
-        let over = |limit: u64, used: u64| limit > 0 && used >= limit;
-        if over(self.max_bytes, used.bytes) {
-            return Some(format!("max_bytes: {}", text::bytes(self.max_bytes)));
-        }
-        over(self.max_objects, used.objects).then(|| format!("max_objects: {}", self.max_objects))
-    }
-
-    /// Whether a limit of `old` is raised or removed.
-    pub fn allows_more_than(self, old: Self) -> bool {
-        let is_raised = |new: u64, old: u64| old > 0 && (new == 0 || new > old);
-        is_raised(self.max_bytes, old.max_bytes) || is_raised(self.max_objects, old.max_objects)
-    }
 }
 
 /// MAX AVAIL: bytes that clients can still store in a pool before one of its OSDs is full.

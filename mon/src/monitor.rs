@@ -43,7 +43,8 @@ mod volumes;
 pub use startup::{Config, StartError};
 
 use crate::barrier::{self, Barriers};
-use crate::image_usage::{self, surveys::Survey, table::Finding};
+use crate::image_table::{surveys::Survey, table::Finding};
+use crate::image_usage;
 use crate::kv::KvMap;
 use crate::log::{Entry, LogError, Proposal};
 use crate::log_service::priority;

@@ -3,15 +3,12 @@
 //! The monitors store the names and limits. The map tells OSDs which namespaces to count, and in
 //! which of them writes wait ([`maps::quotas`]).
 
-mod store;
-
-use crate::fullness::Quota;
 use crate::health_check::{Check, Severity};
+use crate::quota::Quota;
 use crate::services::Services;
 use maps::OsdMap;
 use maps::quotas::{NamespaceId, NamespaceSet, Quotas};
 use messenger::messages::namespace_usage::Used;
-pub use store::NamespaceQuotas;
 use types::PoolId;
 use types::text::escape;
 

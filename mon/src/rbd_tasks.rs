@@ -1,4 +1,5 @@
-//! The queue of `ceph rbd task`: removals, flattens and migrations of RBD images that the cluster does in the background.
+//! The queue of `ceph rbd task`: removals, flattens and migrations of RBD images that the cluster
+//! does in the background.
 //!
 //! ceph-csi depends on it. It deletes a volume by moving the image to the trash and adding a task, also if the image still
 //! has clones, and expects the task to be repeated until the last clone is gone.

@@ -7,8 +7,8 @@
 //! holds does not.
 //!
 //! An empty leaf is dropped only if the leaf that then stands for its keys is in memory:
-//! [`Tree::touch_remove`] sees to that. Where it is not, a key that was touched may still lead there,
-//! so the leaf stays until [`Tree::drop_empty_leaf`] is called between two transactions.
+//! [`Tree::touch_remove`] sees to that. Where it is not, a key that was touched may still lead
+//! there, so the leaf stays until [`Tree::drop_empty_leaf`] is called between two transactions.
 
 pub(crate) mod check;
 mod cursor;

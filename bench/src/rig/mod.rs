@@ -32,8 +32,8 @@ use std::path::{Path, PathBuf};
 ///
 /// The suite needs an empty pool. It fills the pool, overwrites its own objects, and removes them at the
 /// end; on large devices that takes hours. Start it on every host, with --lead on one and --follow on the
-/// others. The report names no host, address or key. If an OSD goes down, starts or gets another weight
-/// meanwhile, the report says so at its top, and the command fails at its end.
+/// others. The report names no host, address or key. If an OSD goes down, starts or gets another
+/// weight meanwhile, the report says so at its top, and the command fails at its end.
 ///
 ///   kermes bench rig
 ///   kermes bench rig --pool bench --lead 10.0.0.9:6950 --hosts 4 --html rig.html

@@ -12,7 +12,7 @@ use crate::erased::AnyCluster;
 use crate::error::CompareError;
 use crate::lock::forward::Outcome;
 use crate::notify::messages::Operation;
-use crate::{At, Error, ImageRef, IoError, Progress, header, migration, operations};
+use crate::{At, Error, ImageRef, IoError, Progress, header, operations};
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use std::convert::Infallible;
@@ -31,11 +31,12 @@ type Io<T> = Result<T, IoError>;
 /// Defines functions that return the given futures in boxes. `'a` is the lifetime of the box.
 macro_rules! boxed {
     ($(fn $name:ident($($argument:ident: $type:ty),*) -> $output:ty = $future:expr;)*) => {$(
-        pub fn $name<'a>($($argument: $type),*) -> LocalBoxFuture<'a, $output> {
+        pub(crate) fn $name<'a>($($argument: $type),*) -> LocalBoxFuture<'a, $output> {
             Box::pin($future)
         }
     )*};
 }
+pub(crate) use boxed;
 
 boxed! {
     fn open(pool: &'a Pool, image: ImageRef<'a>) -> Io<OpenDisk> = OpenDisk::open(pool, image);
@@ -95,12 +96,6 @@ boxed! {
         = operations::groups::roll_back(states, progress);
     fn detach_child(image: &'a Image, parent: &'a ParentImage) -> Result<(), Error>
         = operations::detach_child(image, parent);
-    fn prepare_migration(source: &'a Pool, name: &'a str, target: migration::Target<'a, AnyCluster>)
-        -> Result<(), Error> = migration::prepare::run(source, name, target);
-    fn migration_ends(pool: &'a Pool, name: &'a str)
-        -> Result<Option<migration::Ends>, Error> = migration::pair::ends(pool, name);
-    fn continue_migration(pool: &'a Pool, name: &'a str, step: migration::Step, progress: Progress<'a>)
-        -> Result<(), Error> = migration::steps::run(pool, name, step, progress);
     fn remove_from_trash(pool: &'a Pool, id: &'a str, force: bool, progress: Progress<'a>)
         -> Result<(), Error> = operations::remove_from_trash(pool, id, force, progress);
 }

@@ -1,7 +1,9 @@
 //! The errors of this crate: [`OpenError`] of opening an image, [`IoError`] of its I/O, and [`Error`] of all else.
 
+mod migration;
+
 use crate::calls::features;
-pub use crate::migration::MigrationError;
+pub use migration::MigrationError;
 use objecter::Failure;
 use std::time::Duration;
 

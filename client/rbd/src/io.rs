@@ -62,7 +62,8 @@ impl<C: Cluster> Disk<C> {
         Self::open_watched(pool, image, At::Snapshot(snapshot)).await
     }
 
-    /// As [`Disk::open_snapshot`], also for reading the image itself. Such a disk follows a migration.
+    /// As [`Disk::open_snapshot`], also for reading the image itself. Such a disk follows a
+    /// migration.
     pub async fn open_watched(
         pool: &Pool<C>,
         image: ImageRef<'_>,

@@ -1,7 +1,7 @@
 //! The metrics of images and namespaces. Those that begin with `ceph_` are as in Ceph's exporter.
 
-use crate::image_usage::selection::Selection;
-use crate::image_usage::table::{Key, Size};
+use crate::image_table::selection::Selection;
+use crate::image_table::table::{Key, Size};
 use crate::services::Services;
 use messenger::messages::image_counts::{BOUNDS_US, Counts};
 use messenger::messages::image_stats::Namespace;
@@ -30,7 +30,7 @@ fn labels<'a>(s: &'a Services, selection: &Selection, of: &'a Namespace) -> Opti
 
 /// Adds the images that follow `after`. Returns the last one if more may follow.
 pub(super) fn images(s: &Services, after: Option<&Key>, out: &mut Exposition) -> Option<Key> {
-    let selection = Selection::counted(s);
+    let selection = Selection::counted(s.osd.map(), &s.config);
     selection.pools().next()?;
     let step: Vec<_> = s.image_usage.table.images(after).take(ROWS_PER_STEP).collect();
     let mut rows = Vec::new();
@@ -95,7 +95,7 @@ pub(super) fn namespaces(
     after: Option<&Namespace>,
     out: &mut Exposition,
 ) -> Option<Namespace> {
-    let (selection, usage) = (Selection::counted(s), &s.image_usage);
+    let (selection, usage) = (Selection::counted(s.osd.map(), &s.config), &s.image_usage);
     selection.pools().next()?;
     let step: Vec<_> = usage.table.namespaces(after).take(ROWS_PER_STEP).collect();
     let rows = step.iter().filter_map(|(it, size)| Some((labels(s, &selection, it)?, *size)));
@@ -117,7 +117,7 @@ pub(super) fn namespaces(
 
 /// The images that use most space, for `/api/status`.
 pub(super) fn largest(s: &Services, most: usize) -> Value {
-    let selection = Selection::named(s);
+    let selection = Selection::named(s.osd.map(), &s.config);
     let rows = s.image_usage.table.largest().filter_map(|(((pool, namespace), name), size)| {
         let pool = s.osd.map().pool_name(*pool).filter(|_| selection.has(*pool, namespace))?;
         Some(json!({

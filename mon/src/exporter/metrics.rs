@@ -7,7 +7,7 @@ use super::Reading;
 use super::known::KNOWN;
 use crate::commands::{PoolSpace, VERSION, pool_spaces};
 use crate::health::{self, Severity};
-use crate::image_usage::table::Key;
+use crate::image_table::table::Key;
 use crate::pg_stats::{OsdStat, pg_state};
 use crate::services::Services;
 use maps::{OsdMap, map_flags};

@@ -4,7 +4,7 @@
 use super::{Reading, known};
 use crate::commands::{VERSION, kind, name, pool_spaces, walk};
 use crate::health;
-use crate::image_usage::selection::Selection;
+use crate::image_table::selection::Selection;
 use crate::pg_stats::history::{self, Sample};
 use crate::pg_stats::{pg_state, state_name};
 use crate::services::Services;
@@ -268,7 +268,8 @@ fn pools(s: &Services) -> Value {
 }
 
 fn images(s: &Services) -> Value {
-    let (viewer, counted) = (Viewer::without_key(&s.config), Selection::counted(s));
+    let (viewer, counted) =
+        (Viewer::without_key(&s.config), Selection::counted(s.osd.map(), &s.config));
     let mut images = s.stats.images.all();
     images.retain(|image| {
         let (pool, namespace) = image.namespace;

@@ -94,7 +94,7 @@ pub fn load_services(
         log: LogService::load(store),
         health_log: HealthLog::load(store),
         mutes: Mutes::load(store),
-        namespace_quotas: crate::namespace_quotas::NamespaceQuotas::load(store),
+        namespace_quotas: crate::quota_store::NamespaceQuotas::load(store),
         crashes: Crashes::load(store),
         sick: crate::sick::SickOsds::load(store),
         stats: PgStats::load(store),

@@ -12,7 +12,7 @@ use messenger::messages::internal::{OsdStats, Space};
 use messenger::messages::qos::Tenant;
 use messenger::mon_client::MonEvent;
 use mon::exporter::{self, Reading, Scrape};
-use mon::image_usage::table::{Finding, FoundImage, HOLD, Size, UNNAMED_MAX};
+use mon::image_table::table::{Finding, FoundImage, HOLD, Size, UNNAMED_MAX};
 use serde_json::{Value, json};
 use std::time::Duration;
 use types::{OsdId, PoolId};

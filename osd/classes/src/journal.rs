@@ -85,8 +85,8 @@ record! {
     }
 }
 
-/// Whether the journal is as librbd creates it for an image: with one tag, and with the image as its
-/// only client. An owner adds a tag before it appends.
+/// Whether the journal is as librbd creates it for an image: with one tag, and with the image as
+/// its only client. An owner adds a tag before it appends.
 fn is_unused(object: &Call<'_>) -> Result<bool, Fail> {
     let clients = list::<Client>(object, b"", CLIENT_PREFIX, 2)?;
     let has_only_image = matches!(&clients[..], [client] if client.id == IMAGE_CLIENT);

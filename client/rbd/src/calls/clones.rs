@@ -27,7 +27,8 @@ pub fn attach_parent(parent: &ParentImage, size: u64) -> Op {
     change("parent_attach", input![*parent, size, false])
 }
 
-/// As [`attach_parent`], and it replaces the present one. The image's `overlap` is at most its size.
+/// As [`attach_parent`], and it replaces the present one. The image's `overlap` is at most its
+/// size.
 pub(crate) fn replace_parent(parent: &ParentImage, overlap: u64) -> Op {
     change("parent_attach", input![*parent, overlap, true])
 }

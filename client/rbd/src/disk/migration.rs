@@ -188,8 +188,8 @@ struct Copy {
 
 impl Copy {
     /// Returns the operations that give the object `data`. With `must_exist` it is created also for
-    /// zeros. It is removed only if `is_cut_off`, because an OSD takes any write to a missing object
-    /// for a new one.
+    /// zeros. It is removed only if `is_cut_off`, because an OSD takes any write to a missing
+    /// object for a new one.
     fn advance(&mut self, data: Bytes, must_exist: bool, is_cut_off: bool) -> Vec<Op> {
         let old = std::mem::replace(&mut self.data, data.clone());
         if is_cut_off {

@@ -120,7 +120,8 @@ impl<C: Cluster> Layers<C> {
         Ok(())
     }
 
-    /// Fails if a layer is a snapshot or a source that may have been removed before one of the replies so far.
+    /// Fails if a layer is a snapshot or a source that may have been removed before one of the
+    /// replies so far.
     pub async fn confirm(&self, depth: usize) -> Result<(), IoError> {
         if self[depth].at != SnapId::HEAD {
             self.presences[depth].confirm(&self[depth]).await?;

@@ -1,7 +1,8 @@
 //! Which images this crate may read and change.
 //!
-//! librbd keeps state that is not implemented here: journals, mirroring and write-back caches. Working on
-//! such an image would return wrong data or destroy the only copy, so it is refused with [`IoError::Features`].
+//! librbd keeps state that is not implemented here: journals, mirroring and write-back caches.
+//! Working on such an image would return wrong data or destroy the only copy, so it is refused with
+//! [`IoError::Features`].
 
 use super::migration::Role;
 use crate::calls::directory;

@@ -519,8 +519,9 @@ impl<C: Cluster> ExclusiveLock<C> {
         self.state.change(|state| state.releases += 1);
     }
 
-    /// Replaces a watch that is lost or on a migration's source, however long that is refused. The lock names that watch, so it is released, and the next change acquires it again.
-    /// Changes in flight are safe, because a client that breaks the lock blocklists this one first.
+    /// Replaces a watch that is lost or on a migration's source, however long that is refused. The
+    /// lock names that watch, so it is released, and the next change acquires it again. Changes in
+    /// flight are safe, because a client that breaks the lock blocklists this one first.
     async fn rewatch(&self) -> Result<(), Failure> {
         let _pause = self.pause();
         self.give_up().await;

@@ -96,8 +96,8 @@ pub enum Message {
     /// A request that all clients pause their writes for a snapshot.
     Quiesce(RequestId),
     Unquiesce(RequestId),
-    /// Asks whether the client could follow the image, or its parent, to these pools. librbd does not
-    /// have this message, nor the next.
+    /// Asks whether the client could follow the image, or its parent, to these pools. librbd does
+    /// not have this message, nor the next.
     MayMove {
         pools: Vec<PoolId>,
         namespace: String,

@@ -3,8 +3,8 @@
 use super::rbd::{self, Client, Program};
 use anyhow::{Context, Result, ensure};
 use mon::Monitor;
-use mon::image_usage::surveys::Survey;
-use mon::image_usage::table::{Finding, FoundImage, Size};
+use mon::image_table::surveys::Survey;
+use mon::image_table::table::{Finding, FoundImage, Size};
 use mon::image_usage::{self, entity};
 use runtime::LogSink;
 use runtime::clock::Clock;

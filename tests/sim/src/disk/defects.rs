@@ -352,7 +352,8 @@ impl Disk {
         bad.any(|(_, until)| *until == Instant::NEVER)
     }
 
-    /// Whether a destroyed record is confirmed only by unreadable headers. It then looks like a torn write.
+    /// Whether a destroyed record is confirmed only by unreadable headers. It then looks like a
+    /// torn write.
     pub fn hides_destroyed_record(&self, now: Instant) -> bool {
         let is_readable =
             |offset: &u64| self.defects.unreadable.get(offset).is_none_or(|until| *until <= now);

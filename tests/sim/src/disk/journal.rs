@@ -152,7 +152,8 @@ mod tests {
         disk
     }
 
-    /// Three records of one block, of which the last is at `last`. Each names segment 5 as the next.
+    /// Three records of one block, of which the last is at `last`. Each names segment 5 as the
+    /// next.
     fn with_journal(last: u64) -> Disk {
         let mut disk = formatted();
         for (sequence, offset) in [(1u64, at(7, 254)), (2, last - BLOCK), (3, last)] {

@@ -1,8 +1,9 @@
 //! A migration keeps all states of an image and of its clone, wherever its commands or its guest
 //! are killed.
 //!
-//! The image may be a clone itself, has snapshots of several sizes, and gets another layout. A guest
-//! writes, discards and takes snapshots meanwhile. Each attempt of either has a client of its own.
+//! The image may be a clone itself, has snapshots of several sizes, and gets another layout. A
+//! guest writes, discards and takes snapshots meanwhile. Each attempt of either has a client of its
+//! own.
 
 use super::Checked;
 use super::client::Client;

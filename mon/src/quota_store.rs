@@ -1,7 +1,7 @@
 //! The limits of namespaces, as a section of the monitor's store.
 
-use crate::fullness::Quota;
 use crate::kv::{self, KvMap};
+use crate::quota::Quota;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::PoolId;

@@ -2,21 +2,17 @@
 //!
 //! OSDs count the requests, and know an image only by its ID. A *survey* of a pool supplies all
 //! names, and the sizes. A monitor does no client I/O, so its driver runs that as [`entity`]. The
-//! [`table`] joins both. All of it is the leader's soft state.
+//! [table](crate::image_table::table) joins both. All of it is the leader's soft state.
 
-pub mod selection;
-pub mod surveys;
-pub mod table;
-
+use crate::image_table::ImageUsage;
+use crate::image_table::selection::Selection;
+use crate::image_table::surveys::Survey;
+use crate::image_table::table::Finding;
 use crate::services::Services;
 use messenger::auth::AuthName;
 use messenger::auth::EntityAuth;
 use messenger::messages::image_counts::{self, BatchId, ImageCounts, POOLS_OPTION};
-use selection::Selection;
-use std::collections::BTreeMap;
 use std::time::Duration;
-use surveys::{Survey, Surveys};
-use table::{Finding, Table};
 use types::time::Now;
 use types::{EntityKind, Instant, OsdId};
 
@@ -25,17 +21,9 @@ pub fn entity() -> AuthName {
     AuthName::new(EntityKind::Client, "rbd-usage")
 }
 
-#[derive(Debug, Default)]
-pub struct ImageUsage {
-    pub table: Table,
-    pub surveys: Surveys,
-    /// The batch that was added last, for each core. They arrive in order.
-    added: BTreeMap<(OsdId, u16), BatchId>,
-}
-
 /// Adds the counts of a core, unless that has been done.
 pub fn on_counts(s: &mut Services, now: Instant, osd: OsdId, counts: ImageCounts) {
-    let (selection, id) = (Selection::counted(s), counts.id);
+    let (selection, id) = (Selection::counted(s.osd.map(), &s.config), counts.id);
     let ImageUsage { table, surveys, added } = &mut s.image_usage;
     let is_repeated = |last: &BatchId| last.run == id.run && last.sequence >= id.sequence;
     if added.get(&(osd, id.core)).is_some_and(is_repeated) {
@@ -65,12 +53,12 @@ pub fn due_survey(s: &mut Services, now: Now) -> Option<Survey> {
 
 /// Whether the pool of a running survey is still selected.
 pub fn is_wanted(s: &Services, survey: Survey) -> bool {
-    Selection::named(s).has_pool(survey.pool)
+    Selection::named(s.osd.map(), &s.config).has_pool(survey.pool)
 }
 
 /// Takes some of what a survey has found. The driver passes a bounded number in each turn.
 pub fn on_findings(s: &mut Services, survey: Survey, findings: Vec<Finding>) {
-    let selection = Selection::named(s);
+    let selection = Selection::named(s.osd.map(), &s.config);
     for finding in findings {
         if selection.has(survey.pool, &finding.namespace) {
             s.image_usage.table.record(survey, finding, &s.stats.images);
@@ -80,7 +68,7 @@ pub fn on_findings(s: &mut Services, survey: Survey, findings: Vec<Finding>) {
 
 /// At the leader, while the log is idle: follows the operator's selection of pools.
 pub fn on_tick(now: Now, s: &mut Services) {
-    let wanted = image_counts::pools_to_text(Selection::counted(s).pools());
+    let wanted = image_counts::pools_to_text(Selection::counted(s.osd.map(), &s.config).pools());
     if s.config.of_section("osd", POOLS_OPTION).unwrap_or_default() != wanted {
         let result = match wanted.is_empty() {
             true => s.config.remove("osd", POOLS_OPTION),
@@ -89,7 +77,7 @@ pub fn on_tick(now: Now, s: &mut Services) {
         result.expect("the target and the option exist, and it takes any text");
     }
 
-    let named = Selection::named(s);
+    let named = Selection::named(s.osd.map(), &s.config);
     if named.pools().next().is_some() && s.auth.get(&entity()).is_none() {
         let caps = [("mon", "profile rbd"), ("osd", "profile rbd-read-only")];
         let caps = caps.map(|(service, grant)| (service.to_owned(), grant.to_owned())).into();

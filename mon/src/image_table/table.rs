@@ -84,7 +84,7 @@ pub struct Table {
 
 impl Table {
     /// Adds requests for the objects of an image in `data_pool`. Returns whether the image is new.
-    pub(super) fn count(
+    pub(crate) fn count(
         &mut self,
         now: Instant,
         id: Key,
@@ -126,7 +126,7 @@ impl Table {
         identity
     }
 
-    pub(super) fn record(&mut self, survey: Survey, finding: Finding, directories: &Images) {
+    pub(crate) fn record(&mut self, survey: Survey, finding: Finding, directories: &Images) {
         let (namespace, size, at) = ((survey.pool, finding.namespace), finding.size, survey.began);
         let Some(FoundImage { id, name, data_pool }) = finding.image else {
             self.namespaces.insert(namespace, (size, at));
@@ -148,7 +148,7 @@ impl Table {
     }
 
     /// Reviews some entries, and drops those that a survey has not found or that are not selected.
-    pub(super) fn sweep(
+    pub(crate) fn sweep(
         &mut self,
         now: Instant,
         selection: &Selection,

@@ -34,19 +34,19 @@ struct OfPool {
 pub struct Surveys(BTreeMap<PoolId, OfPool>);
 
 impl Surveys {
-    pub(super) fn follow(&mut self, selection: &Selection) {
+    pub(crate) fn follow(&mut self, selection: &Selection) {
         self.0.retain(|pool, _| selection.has_pool(*pool));
         for pool in selection.pools() {
             self.0.entry(pool).or_default();
         }
     }
 
-    pub(super) fn hurry(&mut self, pool: PoolId) {
+    pub(crate) fn hurry(&mut self, pool: PoolId) {
         self.0.entry(pool).or_default().is_urgent = true;
     }
 
     /// Begins the survey that has been due for the longest time.
-    pub(super) fn begin(&mut self, now: Now, interval: Duration) -> Option<Survey> {
+    pub(crate) fn begin(&mut self, now: Now, interval: Duration) -> Option<Survey> {
         let is_due = |it: &OfPool| {
             let is_old = it.last_good.is_none_or(|last| now.mono.since(last.began) >= interval);
             !it.is_running && now.mono >= it.not_before && (is_old || it.is_urgent)

@@ -1,6 +1,6 @@
 //! The pools and namespaces that the operator has chosen for the metrics and the web page.
 
-use crate::services::Services;
+use crate::config_service::ConfigService;
 use crate::viewer::Viewer;
 use maps::OsdMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,14 +12,13 @@ pub struct Selection(BTreeMap<PoolId, Option<BTreeSet<String>>>);
 
 impl Selection {
     /// Those whose images have metrics.
-    pub fn counted(s: &Services) -> Self {
-        Self::parse(s.osd.map(), s.config.value("mgr/prometheus/rbd_stats_pools"))
+    pub fn counted(map: &OsdMap, config: &ConfigService) -> Self {
+        Self::parse(map, config.value("mgr/prometheus/rbd_stats_pools"))
     }
 
     /// Those whose images are named without a key, and whose sizes are measured.
-    pub fn named(s: &Services) -> Self {
-        let (mut selection, map) = (Self::counted(s), s.osd.map());
-        let viewer = Viewer::without_key(&s.config);
+    pub fn named(map: &OsdMap, config: &ConfigService) -> Self {
+        let (mut selection, viewer) = (Self::counted(map, config), Viewer::without_key(config));
         let shown = image_pools(map).filter(|pool| viewer.sees(map, *pool, ""));
         selection.0.extend(shown.map(|pool| (pool, None)));
         selection
