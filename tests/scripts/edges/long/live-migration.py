@@ -234,8 +234,8 @@ def rival_commands():
             subprocess.run(words, check=False)
         ours("prepare", "left", "fast/left")
         ours("abort", "left")
-    for name in states:
-        check("rbd", name, states[name])
+    for name, expected in states.items():
+        check("rbd", name, expected)
 
 
 def beside_a_stopped_guest():

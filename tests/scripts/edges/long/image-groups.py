@@ -2,12 +2,15 @@
 import errno
 import json
 import os
+import sys
 import threading
 from pathlib import Path
 
 import rbd
-from _clients import Nbd, Refused, connect, kermes
 from harness import run
+
+sys.path.append(str(Path(__file__).parent.parent / "images"))
+from _clients import Nbd, Refused, connect, kermes
 
 CEPH = [f"{os.environ['CEPH_20']}/bin/rbd"] if "CEPH_20" in os.environ else []
 DISKS = ("log", "data")

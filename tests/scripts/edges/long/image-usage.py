@@ -3,11 +3,15 @@
 import json
 import os
 import subprocess
+import sys
 import urllib.request
+from pathlib import Path
 
 import rbd
-from _clients import command, connect, kermes
 from harness import Cluster, ceph, run, until
+
+sys.path.append(str(Path(__file__).parent.parent / "images"))
+from _clients import command, connect, kermes
 
 PORT = int(os.environ["PORT"])
 OBJECT = 4 << 20
