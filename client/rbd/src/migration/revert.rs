@@ -24,13 +24,7 @@ pub async fn run(source: &Image, target: &Image, progress: Progress<'_>) -> Resu
             to.perform(&resize, &|_, _| ()).await?;
         }
 
-        let mut ranges = changes(target).await?;
-        ranges.retain(|change| change.kind != Kind::Parent);
-        if target.incomplete().is_none() {
-            // A discard may have removed an object since the execution.
-            ranges.extend(changes(&to.0.header.layers().await?[0]).await?);
-        }
-        let pieces = Vec::from_iter(ranges.into_iter().flat_map(Change::pieces));
+        let pieces = differing(&to.0.header.layers().await?[0], target).await?;
         for (done, batch) in (0..).step_by(READS).zip(pieces.chunks(READS)) {
             let copies = batch.iter().map(|piece| copy(&from, &to, *piece));
             // All of them, also after an error: a change has to be awaited to its end.
@@ -85,6 +79,29 @@ pub async fn remove_snapshots(source: &mut Image, ids: &[SnapId]) -> Result<(), 
         }
     }
     Ok(())
+}
+
+/// The pieces in which either image may have data, unless the target shows the source there. No
+/// diff lists an object that a discard has emptied or removed, so the source's data count too.
+async fn differing(source: &Image, target: &Image) -> Result<Vec<Change>, Error> {
+    let (mut shown, own): (Vec<Change>, Vec<Change>) =
+        changes(target).await?.into_iter().partition(|change| change.kind == Kind::Parent);
+    if target.incomplete().is_none() {
+        shown.clear();
+    }
+    shown.sort_by_key(|change| change.offset);
+    shown.dedup_by(|next, last| {
+        let is_adjacent = last.offset + last.len == next.offset;
+        last.len += if is_adjacent { next.len } else { 0 };
+        is_adjacent
+    });
+
+    let is_shown = |piece: &Change| {
+        let before = &shown[..shown.partition_point(|it| it.offset <= piece.offset)];
+        before.last().is_some_and(|it| piece.offset + piece.len <= it.offset + it.len)
+    };
+    let all = own.into_iter().chain(changes(source).await?).flat_map(Change::pieces);
+    Ok(all.filter(|piece| !is_shown(piece)).collect())
 }
 
 /// The ranges that have an object, or that show another image.
