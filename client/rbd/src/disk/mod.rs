@@ -73,7 +73,10 @@ impl<C: Cluster> OpenDisk<C> {
     /// As [`OpenDisk::open`], with a header that was read earlier, at any snapshot.
     pub(crate) async fn open_known(mut image: Image<C>) -> Result<Self, IoError> {
         image.at = types::SnapId::HEAD;
-        support::check_write(&image)?;
+        // The source of an interrupted migration may still have its name. The disk follows it.
+        if image.role() != crate::header::migration::Role::Left {
+            support::check_write(&image)?;
+        }
         let notifier = crate::found(Notifier::watching(&image).await)?;
         Self::new(notifier.ok_or(crate::OpenError::NoSuchImage)?, image, Access::Write).await
     }

@@ -89,6 +89,10 @@ async fn resume(mut pair: Pair, target: &Target<'_, AnyCluster>) -> Result<bool,
         (*pool, namespace, &name[..]) == (target.pool.id, &target.pool.namespace, target.name);
     match pair.source.role() {
         Role::Leaving => steps::abort(pair, &|_, _| ()).await.map(|()| false),
+        // That abort was interrupted.
+        Role::Returning if pair.record.description == description::REVERTED => {
+            steps::abort(pair, &|_, _| ()).await.map(|()| false)
+        }
         Role::Left if is_same && *state == state::PREPARED => {
             finish(&mut pair).await.map(|()| true)
         }

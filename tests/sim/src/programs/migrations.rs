@@ -218,6 +218,9 @@ impl Story<'_> {
             }
             match result {
                 Err(Error::Migration(MigrationError::NotMigrating)) if attempt > 1 => break,
+                // The guest was killed while it tried the target's pool.
+                Err(Error::Migration(MigrationError::Denied { failure, .. }))
+                    if failure.errno() == -ETIMEDOUT => {}
                 // The guest may be silent, and may have taken a snapshot or fenced the command.
                 Err(it) if matches!(-it.errno(), ETIMEDOUT | EBUSY | ESTALE | EBLOCKLISTED) => {}
                 ended => return Ok(ended?),
