@@ -20,6 +20,8 @@ pub mod description {
     pub const IN_USE: &str = "the source is still in use";
     /// Of a target that is aborting: it was executed.
     pub const COMPLETE: &str = "the target is complete";
+    /// Of a source that is aborting: Kermes does that, and so the class allows it.
+    pub const RETURNING: &str = "the source takes the target's changes";
     /// Of a source that is aborting: the target has nothing that the source lacks.
     pub const REVERTED: &str = "the source is complete";
 }

@@ -244,7 +244,7 @@ async fn return_to_source(
     }
 
     let moved = [state::PREPARED, state::EXECUTING, state::EXECUTED, state::ABORTING];
-    advance(source, &moved, state::ABORTING, "").await?;
+    advance(source, &moved, state::ABORTING, description::RETURNING).await?;
     revert::run(source, target, progress).await?;
     let removed = revert::label_snapshots(source, target, &record).await?;
     dependents::move_all(target, source, |id| record.original_of(id)).await?;

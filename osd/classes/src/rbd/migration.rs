@@ -2,6 +2,8 @@
 //! far that is.
 
 use super::features::{self, FEATURES};
+use super::parent::PARENT;
+use super::snapshots::Snapshot;
 use crate::call::{DONE, answer, found};
 use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
@@ -80,9 +82,21 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
+/// Whether this is a source that librbd's abort would damage. That writes the changes since the last
+/// snapshot back without a copy-up, and so hides the rest of the parent's objects.
+fn loses_parent_data(object: &Call<'_>, migration: &Migration) -> Result<bool, Fail> {
+    let has_moved = migration.known.end == end::SOURCE && migration.known.state != state::PREPARING;
+    Ok(has_moved && object.has(PARENT)? && !Snapshot::all(object)?.is_empty())
+}
+
+/// Unlike in Ceph, it refuses an abort that would lose data. Only ours gives a description.
 pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
-    let (state, description) = input.get()?;
+    let (state, description): (u8, Bytes) = input.get()?;
     let mut migration = read(object)?;
+    if state == state::ABORTING && description.is_empty() && loses_parent_data(object, &migration)?
+    {
+        return Err(errno::EBUSY.into());
+    }
     migration.known.state = state;
     migration.known.description = description;
     object.set(MIGRATION, &migration)?;

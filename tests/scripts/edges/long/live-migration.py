@@ -130,6 +130,8 @@ def in_turns(number, prepare, execute, ending, program):
     """Each client changes the target between the steps of any program."""
     name = f"turns{number}"
     states = create(name)
+    if (ending, program) == ("abort", theirs):
+        run("rbd", "flatten", "--no-progress", name)
     prepare("prepare", f"--object-size={pick.choice(['256K', '1M', '4M'])}", name, f"fast/{name}")
     for step in [lambda: None, *[lambda: execute("execute", f"fast/{name}")] * bool(execute)]:
         step()
@@ -168,6 +170,8 @@ def refusals():
     kermes(*words)
     assert "execute" in refusal(EBUSY, "migration", "commit", "fast/busy")
     assert subprocess.run(["rbd", "snap", "rm", "--no-progress", "fast/busy@s3"], capture_output=True, check=False).returncode == EBUSY
+    # It would hide the parent's data around the guest's writes.
+    assert subprocess.run(["rbd", "migration", "abort", "fast/busy"], capture_output=True, check=False).returncode == EBUSY
     with Nbd("fast/busy") as guest:
         edit(guest, states[None])
         assert "have the image open" in refusal(EBUSY, "migration", "abort", "fast/busy")

@@ -56,8 +56,8 @@ check("parent", 2, 1, [], COMMIT)
 check("resized", 1, 1, ["--object-size=4M"], COMMIT)
 check("flattened", 2, 1, ["--flatten"], COMMIT)
 check("grandparent", 2, 0, [], COMMIT)
-check("aborted", 2, 1, [], ["abort"])
-check("undone", 2, 1, [], ["execute", "abort"])
+check("aborted", 2, 0, [], ["abort"])
+check("undone", 2, 0, [], ["execute", "abort"])
 
 # A guest that hears of none of the steps still names the source when it writes.
 expected = create_chain("stalled", 2)
