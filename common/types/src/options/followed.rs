@@ -107,7 +107,7 @@ pub const FOLLOWED: &[OptionInfo] = &[
         "suspends the autoscaler for all pools"),
     option("mgr/prometheus/rbd_stats_pools", Kind::Text, "", "", MON, AnyTime,
         "POOL or POOL/NAMESPACE, separated by commas or spaces, whose images have metrics under their names; * for all"),
-    option("mgr/prometheus/rbd_stats_pools_refresh_interval", Kind::Uint, "", "300", MON, AnyTime,
+    option("mgr/prometheus/rbd_stats_pools_refresh_interval", Kind::Secs, "", "300", MON, AnyTime,
         "how often the sizes of images are measured for the metrics and the web page (seconds)"),
     option("mgr/prometheus/server_addr", Kind::Text, "", "", MON, AnyTime,
         "address for metrics and the web page, from a monitor's next start; default: its own"),
