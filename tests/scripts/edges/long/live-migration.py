@@ -132,7 +132,9 @@ def in_turns(number, prepare, execute, ending, program):
     states = create(name)
     if (ending, program) == ("abort", theirs):
         run("rbd", "flatten", "--no-progress", name)
-    prepare("prepare", f"--object-size={pick.choice(['256K', '1M', '4M'])}", name, f"fast/{name}")
+    size = pick.choice(["256K", "1M", "4M"])
+    # librbd would keep the source's stripe unit.
+    prepare("prepare", f"--object-size={size}", f"--stripe-unit={size}", "--stripe-count=1", name, f"fast/{name}")
     for step in [lambda: None, *[lambda: execute("execute", f"fast/{name}")] * bool(execute)]:
         step()
         for open_disk in lambda: Nbd(f"fast/{name}"), lambda: rbd.Image(pools["fast"], name):
