@@ -73,6 +73,7 @@ async fn clean_up(
     source.refresh().await?;
     if !names(&source, id) {
         // Another command has ended this attempt, perhaps before it had created its target.
+        steps::release_name(target.pool, target.name, id).await?;
         let image = open(target.pool, ImageRef::Id(id), At::Head).await?;
         return steps::discard(image, target.name, &|_, _| ()).await;
     }

@@ -251,7 +251,7 @@ async fn return_to_source(
     revert::remove_snapshots(source, &removed).await
 }
 
-async fn release_name(pool: &Pool, name: &str, id: &str) -> Result<(), Error> {
+pub async fn release_name(pool: &Pool, name: &str, id: &str) -> Result<(), Error> {
     let name = listed_name(pool, id).await?.unwrap_or_else(|| name.into());
     if find(pool, &name).await.is_ok_and(|named| named == id) {
         pool.remove(&directory::id_object(&name)).await?;

@@ -154,7 +154,7 @@ def refusals():
     states = create("busy")
     words = ["migration", "prepare", "busy", "fast/busy"]
     with rbd.Image(pools["rbd"], "busy") as image:
-        assert "cannot follow" in refusal(EBUSY, *words)
+        assert "that it can follow" in refusal(EBUSY, *words)
         edit(image, states[None])
 
     keyring = Path(os.environ["TMPDIR"], "tenant.keyring")
