@@ -82,8 +82,8 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
-/// Whether this is a source that librbd's abort would damage. That writes the changes since the last
-/// snapshot back without a copy-up, and so hides the rest of the parent's objects.
+/// Whether this is a source that librbd's abort would damage. That writes the changes since the
+/// last snapshot back without a copy-up, and so hides the rest of the parent's objects.
 fn loses_parent_data(object: &Call<'_>, migration: &Migration) -> Result<bool, Fail> {
     let has_moved = migration.known.end == end::SOURCE && migration.known.state != state::PREPARING;
     Ok(has_moved && object.has(PARENT)? && !Snapshot::all(object)?.is_empty())
