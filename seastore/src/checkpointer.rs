@@ -130,8 +130,10 @@ impl Checkpoint {
         while let Some(id) = core.table_log.pop_obsolete() {
             core.meta.pager.free_unread(id);
         }
-        if core.checkpoint.shortage.take().is_none() && core.needs_compaction() {
+        let had_space = core.checkpoint.shortage.take().is_none();
+        if had_space && core.journal.blocks > 0 && core.needs_compaction() {
             // A segment that this checkpoint leaves nearly empty is freed for the cost of its few other pages.
+            // Those that have to be read need another checkpoint, which must not ask for a third.
             let segment = core.segments.blocks();
             let most = (core.dirty_bytes_limit() as u64 / BLOCK / 4) as u32;
             let left = core.meta.pager.places_to_leave();

@@ -116,6 +116,7 @@ impl Cleaner {
         core.rewrite_fetched_pages();
         let was_stalled = core.claims.cleaner().is_stalled;
         core.claims.set_cleaner_stalled(false);
+        core.claims.set_lack_of_victim(false);
         if self.victims.is_empty() || !core.is_below_free_target() {
             core.claims.set_allowance(core.journal.appended + core.segments.blocks() as u64);
         }
@@ -293,6 +294,7 @@ impl Cleaner {
         let segment = core.segments.victim(core.journal.start, core.journal.newest(), choice);
         let Some(segment) = segment.filter(|segment| self.has_output_for(core, *segment)) else {
             if self.victims.is_empty() {
+                core.claims.set_lack_of_victim(segment.is_none());
                 let is_waiting = request_checkpoint(core)
                     || has_pinned
                     || !core.journal.is_idle()

@@ -71,8 +71,10 @@ pub(crate) fn step(core: &mut Core) {
 }
 
 /// Whether another entry leaves what the cleaner needs for a victim, or nothing else can free space.
+/// A cleaner without a victim needs nothing, because only this can give it one.
 fn may_collect(core: &Core) -> bool {
-    let pages = ENTRY_PAGES + core.pages_of_moves(core.segments.blocks().into());
+    let moves = if core.claims.cleaner().lacks_victim { 0 } else { core.segments.blocks() };
+    let pages = ENTRY_PAGES + core.pages_of_moves(moves.into());
     let has_space = core.segments.free_count() >= RESERVE_CLEANER
         && core.page_space(RESERVE_CLEANER) >= pages
         && core.checkpoint.shortage.is_none()
@@ -133,6 +135,21 @@ mod tests {
         step(&mut rig.core);
         assert_eq!(rig.core.meta.data_blocks, 8);
         rig.core.claims.set_cleaner_stalled(true);
+        step(&mut rig.core);
+        assert_eq!(rig.core.meta.data_blocks, 7);
+    }
+
+    #[test]
+    fn garbage_takes_the_page_space_of_a_victim_that_does_not_exist() {
+        let mut rig = Rig::with_pages(400);
+        rig.commit((0..8).map(|chunk| write(1, chunk * 1024, 1, 1)).collect());
+        rig.commit(vec![TxnOp::Remove { o: name(1) }]);
+        rig.leave_free(RESERVE_CLEANER + 1);
+        rig.core.checkpoint.gap_blocks = 0;
+        step(&mut rig.core);
+        assert_eq!(rig.core.meta.data_blocks, 8);
+
+        rig.core.claims.set_lack_of_victim(true);
         step(&mut rig.core);
         assert_eq!(rig.core.meta.data_blocks, 7);
     }

@@ -448,6 +448,21 @@ mod tests {
     }
 
     #[test]
+    fn only_a_checkpoint_of_new_records_reads_pages_for_another() {
+        for (journal_blocks, reads) in [(1, true), (0, false)] {
+            let mut rig = with_gaps().remounted();
+            rig.core.claims.want_free_bytes(32 << 20);
+            rig.core.checkpoint.is_requested = true;
+            rig.core.journal.blocks = journal_blocks;
+            let mut checkpointer = Checkpointer::default();
+            while !checkpointer.is_running() {
+                checkpointer.step(&mut rig.core);
+            }
+            assert_eq!(rig.core.evacuation.has_pages(), reads);
+        }
+    }
+
+    #[test]
     fn a_compaction_needs_space_and_is_repeated_only_after_a_gain() {
         let core = &mut with_gaps().core;
         core.claims.set_victims(0, 1 << 20);

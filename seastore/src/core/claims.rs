@@ -66,6 +66,10 @@ impl Claims {
         (self.cleaner.victims, self.cleaner.pages) = (victims, pages);
     }
 
+    pub fn set_lack_of_victim(&mut self, lacks_victim: bool) {
+        self.cleaner.lacks_victim = lacks_victim;
+    }
+
     pub fn set_cleaner_stalled(&mut self, is_stalled: bool) {
         self.cleaner.is_stalled = is_stalled;
     }
@@ -168,6 +172,8 @@ pub(crate) struct CleanerClaim {
     pub victims: u64,
     /// The blocks of pages that the moves of its victims may yet make dirty.
     pub pages: u64,
+    /// It has to free segments, and finds none to clean.
+    pub lacks_victim: bool,
     /// It has to free segments and cannot, and nothing in flight will change that.
     pub is_stalled: bool,
     /// While it cleans, new operations are accepted until the journal has appended this many blocks.
