@@ -48,14 +48,17 @@ impl CoreStats {
 
     /// The space that the monitor is to judge. Where shards cannot share their space, as on a zoned device, the OSD
     /// is as full as its fullest shard once that has reached a ratio, because writes wait for that shard.
+    ///
+    /// All that is not available counts as used, also the reserves that grow with the metadata, so
+    /// that the full ratios apply to the usage that operators see.
     pub fn judged_space(&self, ratios: &FullRatios) -> Space {
+        let Space { total, mut available, .. } = self.space;
         let free_ppm = MILLION.saturating_sub(self.fullest_ppm);
-        if ratios.state(MILLION, free_ppm) == 0 {
-            return self.space;
+        if ratios.state(MILLION, free_ppm) != 0 {
+            let most = u128::from(total) * u128::from(free_ppm) / u128::from(MILLION);
+            available = available.min(most as u64);
         }
-        let most =
-            (u128::from(self.space.total) * u128::from(free_ppm) / u128::from(MILLION)) as u64;
-        Space { available: self.space.available.min(most), ..self.space }
+        Space { total, used: total.saturating_sub(available), available }
     }
 
     /// Of an average write, us; 0 for none. What `ceph osd perf` shows.

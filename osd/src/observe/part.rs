@@ -128,7 +128,6 @@ pub struct ShardPart {
     pub pgs_stray: u64,
     pub unfolded_bytes: u64,
     pub space_total: u64,
-    pub space_used: u64,
     pub space_available: u64,
     pub store: seastore::StoreCounters,
     /// Small overwrites that wait to be rewritten in place.

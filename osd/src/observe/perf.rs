@@ -120,8 +120,15 @@ pub fn sections(parts: &[Part]) -> Vec<Section> {
 
 fn osd(parts: &[Part]) -> Vec<Counter> {
     let stats = sum_of(parts);
-    let shards = || parts.iter().flat_map(|part| &part.shards);
-    let total = |of: fn(&super::ShardPart) -> u64| shards().map(of).sum::<u64>();
+    let sections = [requests(parts, &stats), replica_writes(parts, &stats), contents(parts)];
+    sections.into_iter().flatten().collect()
+}
+
+fn total_of(parts: &[Part], of: fn(&super::ShardPart) -> u64) -> u64 {
+    parts.iter().flat_map(|part| &part.shards).map(of).sum()
+}
+
+fn requests(parts: &[Part], stats: &Stats) -> Vec<Counter> {
     let all = |of: fn(&super::recorder::KindStats) -> u64| stats.kinds.iter().map(of).sum::<u64>();
     let mean = |of: fn(&super::recorder::KindStats) -> Average| {
         let mut sum = Average::default();
@@ -129,7 +136,7 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         sum
     };
     let mut out = vec![
-        counter("op_wip", Reading::Gauge(total(|s| s.in_flight)), "ops in flight"),
+        counter("op_wip", Reading::Gauge(total_of(parts, |s| s.in_flight)), "ops in flight"),
         counter("op", Reading::Count(all(|k| k.count)), "ops of clients").nick("ops", 10),
         counter(
             "op_hop",
@@ -174,8 +181,6 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         ];
         out.extend(times.map(|(tail, time, help)| counter(name(tail), Reading::Time(time), help)));
     }
-    let subops = Reading::Count(stats.subops.count);
-    let subop_bytes = Reading::Bytes(stats.subop_in_bytes);
     out.extend([
         counter(
             "op_before_queue_op_lat",
@@ -187,6 +192,14 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
             Reading::Time(stats.before_start),
             "until an op starts",
         ),
+    ]);
+    out
+}
+
+fn replica_writes(parts: &[Part], stats: &Stats) -> Vec<Counter> {
+    let subops = Reading::Count(stats.subops.count);
+    let subop_bytes = Reading::Bytes(stats.subop_in_bytes);
+    vec![
         counter("subop", subops, "replica writes"),
         counter("subop_in_bytes", subop_bytes, "bytes of replica writes"),
         counter("subop_latency", Reading::Time(stats.subops), "until a replica write is durable"),
@@ -198,6 +211,13 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
             Reading::Count(parts.iter().map(|p| p.hops.peers).sum()),
             "messages of OSDs that came in on another core than their PG's",
         ),
+    ]
+}
+
+fn contents(parts: &[Part]) -> Vec<Counter> {
+    let total = |of: fn(&super::ShardPart) -> u64| total_of(parts, of);
+    let used = total(|s| s.space_total).saturating_sub(total(|s| s.space_available));
+    vec![
         counter("numpg", Reading::Gauge(total(|s| s.pgs)), "placement groups").nick("pgs", 5),
         counter(
             "numpg_primary",
@@ -231,11 +251,9 @@ fn osd(parts: &[Part]) -> Vec<Counter> {
         ),
         counter("stat_bytes", Reading::GaugeBytes(total(|s| s.space_total)), "size")
             .nick("size", 5),
-        counter("stat_bytes_used", Reading::GaugeBytes(total(|s| s.space_used)), "used")
-            .nick("used", 5),
+        counter("stat_bytes_used", Reading::GaugeBytes(used), "used").nick("used", 5),
         counter("stat_bytes_avail", Reading::GaugeBytes(total(|s| s.space_available)), "free"),
-    ]);
-    out
+    ]
 }
 
 fn stages(stats: &Stats) -> Vec<Counter> {

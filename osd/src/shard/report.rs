@@ -171,7 +171,6 @@ impl Shard {
         if mounted {
             let space = self.shared.store.usage();
             part.space_total = space.capacity;
-            part.space_used = space.used;
             part.space_available = space.available;
         }
         match level {
