@@ -71,8 +71,9 @@ async fn clean_up(
     id: &str,
 ) -> Result<(), Error> {
     source.refresh().await?;
-    if !names(&source, id) {
-        // Another command has ended this attempt, perhaps before it had created its target.
+    let is_reverted = |record: &Migration| record.description == description::REVERTED;
+    if !names(&source, id) || source.migration.as_ref().is_some_and(is_reverted) {
+        // Another command ends this attempt, and may have looked for its target too early.
         steps::release_name(target.pool, target.name, id).await?;
         let image = open(target.pool, ImageRef::Id(id), At::Head).await?;
         return steps::discard(image, target.name, &|_, _| ()).await;
