@@ -58,7 +58,7 @@ pub enum ImageCommand {
         group: String,
         #[arg(required_unless_present = "image_id")]
         image: Option<String>,
-        /// [POOL/]ID, as `group image ls` shows an image that no longer exists
+        /// [POOL/]ID, as `group image ls` shows a member that was deleted
         #[arg(long, value_name = "ID", conflicts_with = "image")]
         image_id: Option<String>,
     },
@@ -151,8 +151,10 @@ async fn list_images(s: &Session, group: &str) -> Result<()> {
         };
         let pool = pool.cloned().unwrap_or_else(|| member.image.pool.to_string());
         let image = if listed.is_empty() { id.clone() } else { listed };
-        rows.push((Name { pool, image, ..name.clone() }, member.state));
+        rows.push((Name { pool, image, ..name.clone() }, member));
     }
+    rows.sort_by_key(|(name, member)| (member.image.pool, name.image.clone()));
+    let rows = Vec::from_iter(rows.into_iter().map(|(name, member)| (name, member.state)));
 
     if s.is_json() {
         let value = |(name, state): &(Name, u8)| json!({"image": name.image, "pool": name.pool, "namespace": name.namespace, "state": state});
