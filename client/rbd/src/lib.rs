@@ -31,6 +31,7 @@
 #![deny(missing_docs)]
 
 pub mod calls;
+mod census;
 mod compiled;
 pub mod copy;
 pub mod create;

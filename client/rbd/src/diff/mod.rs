@@ -20,6 +20,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use maps::Maps;
 use objecter::Failure;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
@@ -122,6 +123,27 @@ impl<C: Cluster> Diff<'_, C> {
             async move { self.of_object(object, maps.as_deref()).await }
         });
         Ok(stream::iter(changes).buffered(CONCURRENT))
+    }
+
+    /// As [`Diff::changes`] from an empty image, if a listing has found no objects but `listed`.
+    pub(crate) fn changes_among(
+        &self,
+        listed: &BTreeSet<u64>,
+    ) -> impl Stream<Item = Result<Vec<Change>, Failure>> {
+        assert!(self.from.is_none(), "a listing does not tell what a snapshot has");
+        let has_any =
+            move |objects| self.image.below().is_some() || listed.range(objects).next().is_some();
+        let changes = object_map::select(self.objects(0..self.image.size), has_any).map(
+            move |object| async move {
+                let difference = if listed.contains(&object) {
+                    self.ask(object).await?
+                } else {
+                    Difference::Absent
+                };
+                Ok(self.in_image(object, difference))
+            },
+        );
+        stream::iter(changes).buffered(CONCURRENT)
     }
 
     async fn of_object(&self, object: u64, maps: Option<&Maps>) -> Result<Vec<Change>, Failure> {

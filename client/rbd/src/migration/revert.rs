@@ -3,6 +3,7 @@
 use super::target::copy_settings;
 use crate::calls::migration::Migration;
 use crate::calls::snapshots::{self, Kind as SnapshotKind, Protection};
+use crate::census::{Census, Wanted};
 use crate::compiled::{Image, OpenDisk};
 use crate::diff::{Change, Diff, Kind, READS};
 use crate::header::image::Snapshot;
@@ -107,7 +108,11 @@ async fn differing(source: &Image, target: &Image) -> Result<Vec<Change>, Error>
 /// The ranges that have an object, or that show another image.
 async fn changes(image: &Image) -> Result<Vec<Change>, Error> {
     let diff = Diff { image, from: None, whole_objects: true };
-    Ok(diff.changes().await?.try_concat().await?)
+    // An object map may be wrong, and a listing is not.
+    Ok(match Census::take(&[image], Wanted::All).await?.of(image) {
+        Some(listed) => diff.changes_among(listed).try_concat().await?,
+        None => diff.changes().await?.try_concat().await?,
+    })
 }
 
 async fn copy(from: &OpenDisk, to: &OpenDisk, piece: Change) -> Result<(), IoError> {

@@ -3,13 +3,11 @@
 //! An image counts only its own objects, not those of its parent or of the source of its migration.
 //! They are known from its object maps, or else from a listing of its data pool (`census.rs`).
 
-mod census;
-
 use crate::calls::snapshots::Kind;
+use crate::census::{self, Census, Wanted};
 use crate::diff::{self, Change, Diff};
 use crate::operations::trim::CONCURRENT;
 use crate::{At, Cluster, Image, ImageRef, OpenError, features, open};
-use census::{Census, Wanted};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use objecter::Failure;
 use std::collections::BTreeSet;
