@@ -160,8 +160,8 @@ impl<C: Cluster> Group<C> {
         self.change(calls::remove_image(entry)).await
     }
 
-    /// The headers of all members. Each has to name this group, because whoever may write the group
-    /// can list any image in it.
+    /// The headers of all members. Each has to name this group, because a client that may write the
+    /// group can list any image in it.
     pub(crate) async fn confirmed_images(&self) -> Result<Vec<Image<C>>, Error> {
         let mut images = Vec::new();
         for Member { image: entry, state } in self.members().await? {

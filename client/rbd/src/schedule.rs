@@ -56,7 +56,7 @@ pub async fn run_on_group<C: Cluster>(group: &Group<C>, round: Round<'_>) -> Res
     run(&(group, group.snapshots().await?), &marks, round).await
 }
 
-/// `subject` was read after `marks`, so a finished mark without a snapshot has lost it for good.
+/// `subject` was read after `marks`, so the snapshot of a finished mark is listed unless removed.
 async fn run<C: Cluster>(
     subject: &impl Subject,
     marks: &Marks<C>,

@@ -9,7 +9,7 @@ use std::cell::{OnceCell, RefCell};
 use types::FixedSet;
 
 pub struct Filling<C> {
-    /// The objects that need nothing more of the source. That lasts, whoever writes to them.
+    /// The objects that need nothing more of the source. No later write changes that.
     filled: RefCell<FixedSet<u64>>,
     history: OnceCell<Vec<Layers<C>>>,
 }

@@ -91,7 +91,7 @@ async fn send(s: &Session, request: Value) -> Result<Vec<u8>> {
     }
 }
 
-/// Gives an image that has moved the schedule of its old name.
+/// Moves an image's schedule to the other end of its migration.
 pub async fn follow(s: &Session, from: &Name, to: &Name) -> Result<()> {
     let (from, to) = (spec_of(from), spec_of(to));
     let list = json!({"prefix": "rbd snap schedule list", "level_spec": from, "format": "json"});

@@ -146,7 +146,7 @@ async fn list_all(pool: &Pool<Cluster>, report: &mut Report) -> Result<Vec<Liste
     Ok(listed)
 }
 
-/// Lists each image of a namespace once, also one that is on its way to the trash.
+/// Lists each image of a namespace once, also one that is being moved to the trash.
 async fn list(pool: Pool<Cluster>) -> Result<Vec<Listed>> {
     let named = pools::images(&pool).await?.into_iter().map(|(name, id)| (name, id, false));
     let removed = trash::list(&pool).await?.into_iter().map(|(id, it)| (it.name, id, true));
