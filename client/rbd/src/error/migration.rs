@@ -55,6 +55,9 @@ pub enum MigrationError {
     /// A group and its images share a namespace.
     #[error("an image of a group cannot move to another namespace")]
     LeavesGroup,
+    /// librbd has disabled the image's mirroring for the migration.
+    #[error("the image is mirrored, and only Ceph's `rbd migration commit` resumes that")]
+    Mirrored,
 }
 
 impl MigrationError {
@@ -63,6 +66,7 @@ impl MigrationError {
         match self {
             Self::NotMigrating | Self::LeavesGroup => 22,
             Self::Denied { .. } => 13,
+            Self::Mirrored => 95,
             _ => 16,
         }
     }

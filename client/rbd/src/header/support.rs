@@ -48,6 +48,11 @@ pub fn check_read<C>(image: &Image<C>) -> Result<(), IoError> {
 /// Refuses an image whose data must not be written.
 pub fn check_write<C>(image: &Image<C>) -> Result<(), IoError> {
     check_role_for_writes(image)?;
+    check_features_for_writes(image)
+}
+
+/// Refuses an image that cannot be written in any state of a migration.
+pub(crate) fn check_features_for_writes<C>(image: &Image<C>) -> Result<(), IoError> {
     only(image.features, WRITABLE)
 }
 

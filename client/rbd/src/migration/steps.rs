@@ -10,6 +10,7 @@ use crate::calls::snapshots::{self, Protection};
 use crate::compiled::{Image, OpenDisk, Pool};
 use crate::header::image::{DISCARDED, find};
 use crate::header::migration::{Role, description};
+use crate::header::support;
 use crate::notify::messages::{ClientId, Message, Operation};
 use crate::notify::{self, Notifier};
 use crate::operations::directory::{get_trash, listed_name};
@@ -28,6 +29,7 @@ const LEAVE_PAUSE: Duration = Duration::from_millis(100);
 pub async fn run(pool: &Pool, name: &str, step: Step, progress: Progress<'_>) -> Result<(), Error> {
     match (pair::find(pool, name).await?, step) {
         (Found::Pair(pair), Step::Execute) => Box::pin(execute(*pair, progress)).await,
+        (Found::Pair(pair), _) if pair.record.mirroring => Err(MigrationError::Mirrored.into()),
         (Found::Pair(pair), Step::Commit) => Box::pin(commit(*pair, progress)).await,
         (Found::Pair(pair), Step::Abort) => Box::pin(abort(*pair, progress)).await,
         (Found::Committed { source, id, target }, Step::Commit) => {
@@ -218,6 +220,7 @@ async fn return_to_source(
     target: &mut Image,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
+    support::check_features_for_writes(source)?;
     served::check_not(target).await?;
     check_unused(&target.pool, &target.id).await?;
     check_name(source, target).await?;

@@ -2,8 +2,6 @@
 //! far that is.
 
 use super::features::{self, FEATURES};
-use super::parent::PARENT;
-use super::snapshots::Snapshot;
 use crate::call::{DONE, answer, found};
 use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
@@ -82,19 +80,21 @@ pub fn set(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
-/// Whether this is a source that librbd's abort would damage. That writes the changes since the
-/// last snapshot back without a copy-up, and so hides the rest of the parent's objects.
-fn loses_parent_data(object: &Call<'_>, migration: &Migration) -> Result<bool, Fail> {
-    let has_moved = migration.known.end == end::SOURCE && migration.known.state != state::PREPARING;
-    Ok(has_moved && object.has(PARENT)? && !Snapshot::all(object)?.is_empty())
+/// Whether librbd's abort may go on with this image. It copies back only the bytes that the target
+/// stores, so the source would show its old data wherever the target was discarded or zeroed. It
+/// also hides a parent's data around the changes since the last snapshot.
+fn librbd_may_abort(migration: &Migration) -> bool {
+    let known = &migration.known;
+    let has_begun = known.state == state::ABORTING && known.description.is_empty();
+    known.end != end::SOURCE || known.state == state::PREPARING || has_begun
 }
 
 /// Unlike in Ceph, it refuses an abort that would lose data. Only ours gives a description.
 pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     let (state, description): (u8, Bytes) = input.get()?;
     let mut migration = read(object)?;
-    if state == state::ABORTING && description.is_empty() && loses_parent_data(object, &migration)?
-    {
+    let is_abort_of_librbd = state == state::ABORTING && description.is_empty();
+    if is_abort_of_librbd && !librbd_may_abort(&migration) {
         return Err(errno::EBUSY.into());
     }
     migration.known.state = state;

@@ -136,9 +136,8 @@ class Generator:
         choices = {"clone_format": [self.clone_format], "order": [13, 14], "features": [61, 61, 1, 13], "data_pool": ["", "", DATA_POOL]}
         return {f"conf_rbd_default_{name}": str(self.random.choice(values)) for name, values in choices.items()}
 
-    def migration_step(self, name, image):
-        # The OSDs refuse librbd's abort of a clone with snapshots.
-        if self.random.random() < 0.25 and not ("parent" in image["keys"] and image["snapshots"]):
+    def migration_step(self, name):
+        if self.random.random() < 0.25:
             return "abort"
         if name in self.executed:
             return "commit"
@@ -225,7 +224,7 @@ class Generator:
         if verb == "migration_prepare":
             return can_migrate and not is_migrating and (verb, name, self.fresh("image"))
         if verb == "migration_step":
-            return is_migrating and (verb, name, self.migration_step(name, image))
+            return is_migrating and (verb, name, self.migration_step(name))
         return {
             "export": (verb, name, pick.choice([None, *snapshots])),
             "copy": (verb, name, target),

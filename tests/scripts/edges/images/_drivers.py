@@ -150,7 +150,11 @@ class Librbd(Driver):
         RBD.migration_prepare(self.io, name, self.io, target)
 
     def migration_step(self, name, step):
-        getattr(RBD, f"migration_{step}")(self.io, name)
+        if step == "abort":
+            # The OSDs refuse librbd's.
+            Kermes(self.io).migration_step(name, step)
+        else:
+            getattr(RBD, f"migration_{step}")(self.io, name)
 
     # Kermes has no commands for the operations below, but it must cope with what they leave.
 

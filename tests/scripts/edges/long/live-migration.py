@@ -16,12 +16,13 @@ import rbd
 from harness import Cluster, ceph, run, until
 
 sys.path.append(str(Path(__file__).parent.parent / "images"))
-from _clients import Nbd, Refused, command, kermes
+from _clients import Nbd, Refused, Server, command, kermes
+from _machine import READ, REQUESTS, WRITE, Machine
 from _nvme import Disk, Target
 from _state import RBD, check_object_map
 
 MIB, SIZE = 1 << 20, 16 << 20
-EACCES, EBUSY = 13, 16
+EACCES, EBUSY, EOPNOTSUPP = 13, 16, 95
 cluster = Cluster()
 cluster.command("osd pool create", pool="fast", pg_num=4)
 ceph("osd", "erasure-code-profile", "set", "coded", "k=2", "m=1", "crush-failure-domain=osd")
@@ -130,8 +131,6 @@ def in_turns(number, prepare, execute, ending, program):
     """Each client changes the target between the steps of any program."""
     name = f"turns{number}"
     states = create(name)
-    if (ending, program) == ("abort", theirs):
-        run("rbd", "flatten", "--no-progress", name)
     size = pick.choice(["256K", "1M", "4M"])
     # librbd would keep the source's stripe unit.
     prepare("prepare", f"--object-size={size}", f"--stripe-unit={size}", "--stripe-count=1", name, f"fast/{name}")
@@ -141,11 +140,13 @@ def in_turns(number, prepare, execute, ending, program):
             with open_disk() as disk:
                 edit(disk, states[None])
                 hole = pick.randrange(4) * 4 * MIB
-                # librbd's abort misses the objects that a discard has removed since the execution.
-                if program is ours or ending == "commit":
-                    disk.write_zeroes(hole, 4 * MIB)
-                    states[None][hole : hole + 4 * MIB] = bytes(4 * MIB)
+                disk.write_zeroes(hole, 4 * MIB)
+                states[None][hole : hole + 4 * MIB] = bytes(4 * MIB)
         check("fast", name, states)
+    if (ending, program) == ("abort", theirs):
+        # It would bring back the data that was zeroed.
+        assert subprocess.run(["rbd", "migration", "abort", f"fast/{name}"], capture_output=True, check=False).returncode == EBUSY
+        program = ours
     program(ending, f"fast/{name}")
     check("fast" if ending == "commit" else "rbd", name, states)
 
@@ -172,8 +173,6 @@ def refusals():
     kermes(*words)
     assert "execute" in refusal(EBUSY, "migration", "commit", "fast/busy")
     assert subprocess.run(["rbd", "snap", "rm", "--no-progress", "fast/busy@s3"], capture_output=True, check=False).returncode == EBUSY
-    # It would hide the parent's data around the guest's writes.
-    assert subprocess.run(["rbd", "migration", "abort", "fast/busy"], capture_output=True, check=False).returncode == EBUSY
     with Nbd("fast/busy") as guest:
         edit(guest, states[None])
         assert "have the image open" in refusal(EBUSY, "migration", "abort", "fast/busy")
@@ -186,6 +185,23 @@ def refusals():
     until("both tasks have ended", lambda: not json.loads(run("ceph", "rbd", "task", "list")))
     assert "migration" not in json.loads(kermes("status", "fast/busy", "--format=json"))
     check("fast", "busy", states)
+
+
+def features_that_only_librbd_has():
+    """Our abort begins nothing that it cannot end, and our commit does not leave mirroring off."""
+    for pool in pools:
+        run("rbd", "mirror", "pool", "enable", pool, "image")
+    for name, enable in {"journaled": "feature enable journaled journaling", "mirrored": "mirror image enable mirrored snapshot"}.items():
+        run("rbd", "create", "--size=1M", name)
+        run("rbd", *enable.split())
+        theirs("prepare", name, f"fast/{name}")
+        refusal(EOPNOTSUPP, "migration", "abort", f"fast/{name}")
+        theirs("execute", f"fast/{name}")
+        if name == "mirrored":
+            assert "mirrored" in refusal(EOPNOTSUPP, "migration", "commit", f"fast/{name}")
+        theirs("commit", f"fast/{name}")
+        assert ("mirroring" in json.loads(run("rbd", "info", "--format=json", f"fast/{name}"))) == (name == "mirrored")
+        run("rbd", "rm", "--no-progress", f"fast/{name}")
 
 
 def beside_descendants():
@@ -315,6 +331,23 @@ def over_nvme():
     check("rbd", "nvme", states)
 
 
+def over_vhost_user():
+    """A machine writes a sector beside each step, and then reads the one before."""
+    states, machine = create("virtio"), Machine()
+    with Server("virtio", "--vhost-user-blk", "--threads=2") as server:
+        machine.attach(server)
+        for step in ["prepare", "virtio", "fast/virtio"], ["execute", "fast/virtio"], ["commit", "fast/virtio"]:
+            sector, data = pick.randrange(1, SIZE // 512), os.urandom(512)
+            write = machine.submit(WRITE, sector, data)
+            states[None][512 * sector : 512 * (sector + 1)] = data
+            ours(*step)
+            read = machine.submit(READ, sector - 1)
+            until("both are complete", lambda: len(machine.completed()) == machine.submitted)
+            assert [machine.memory[REQUESTS + 1024 * number + 528] for number in (write, read)] == [0, 0]
+            assert machine.memory[REQUESTS + 1024 * read + 16 :][:512] == states[None][512 * (sector - 1) : 512 * sector]
+    check("fast", "virtio", states)
+
+
 def with_a_schedule():
     """The schedule follows the image there and back, and still owns its snapshot."""
     kermes("create", "--size=1M", "timed")
@@ -329,9 +362,42 @@ def with_a_schedule():
 
     until("the first snapshot is taken", lambda: marks("rbd"))
     first = marks("rbd")
-    for words, pool in (["prepare", "timed", "fast/timed"], "fast"), (["abort", "timed"], "rbd"):
-        ours(*words)
-        assert schedules() == [(f"{pool}/timed", "7d", 3)] and marks(pool) == first, (words, schedules(), marks(pool))
+
+    def abort_by_task():
+        ceph("rbd", "task", "add", "migration", "abort", "fast/timed")
+        until("the task has ended", lambda: not json.loads(run("ceph", "rbd", "task", "list")))
+
+    for abort in lambda: ours("abort", "timed"), abort_by_task:
+        for step, pool in (lambda: ours("prepare", "timed", "fast/timed"), "fast"), (abort, "rbd"):
+            step()
+            assert schedules() == [(f"{pool}/timed", "7d", 3)] and marks(pool) == first, (schedules(), marks(pool))
+
+
+def abort_costs_what_was_written():
+    """Its requests do not grow with the size of an image, whose objects a listing finds."""
+
+    def requests():
+        return sum(json.loads(run("ceph", "tell", f"osd.{osd}", "perf", "dump"))["osd"]["op"] for osd in range(3))
+
+    costs = []
+    for gib in 8, 80:
+        name, far = f"sparse{gib}", (gib << 30) - 4 * MIB
+        kermes("create", f"--size={gib}G", name)
+        with rbd.Image(pools["rbd"], name) as image:
+            image.write(b"kept", 0)
+            image.write(b"gone", far)
+        ours("prepare", name, f"fast/{name}")
+        ours("execute", f"fast/{name}")
+        with rbd.Image(pools["fast"], name) as image:
+            image.write_zeroes(far, 4 * MIB)
+            image.write(b"made", far // 2)
+        before = requests()
+        ours("abort", f"fast/{name}")
+        costs.append(requests() - before)
+        with rbd.Image(pools["rbd"], name) as image:
+            assert [image.read(offset, 4) for offset in (0, far // 2, far)] == [b"kept", b"made", bytes(4)]
+    print(f"an abort takes {costs[0]} requests for 8 GiB, and {costs[1]} for 80 GiB")
+    assert costs[1] < 2 * costs[0], costs
 
 
 def killed_commands():
@@ -358,13 +424,16 @@ endings = [*((it, "commit") for it in (ours, theirs)), *((it, "abort") for it in
 for number, (prepare, (execute, ending), program) in enumerate(itertools.product([ours, theirs], endings, [ours, theirs])):
     in_turns(number, prepare, execute, ending, program)
 refusals()
+features_that_only_librbd_has()
 beside_descendants()
 abort_keeps_changes_of_snapshots()
 rival_commands()
 beside_a_stopped_guest()
 with_full_pools()
 over_nvme()
+over_vhost_user()
 with_a_schedule()
+abort_costs_what_was_written()
 killed_commands()
 
 for name, pool in pools.items():

@@ -3,6 +3,7 @@
 import os
 import signal
 import sys
+from functools import partial
 from pathlib import Path
 
 import rbd
@@ -39,7 +40,8 @@ def check(name, clone_format, depth, options, ending):
     steps = [["prepare", *options, f"{name}{depth}", target], *([*step.split(), "--no-progress", target] for step in ending)]
     with Nbd(f"{name}2") as guest:
         for number, step in enumerate(steps, 3):
-            run("rbd", "migration", *step)
+            # The OSDs refuse librbd's abort.
+            (kermes if step[0] == "abort" else partial(run, "rbd"))("migration", *step)
             # Each write copies another object up.
             offset = number * OBJECT + 100
             guest.write(b"guest", offset)
