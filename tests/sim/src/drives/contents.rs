@@ -29,8 +29,18 @@ impl Address {
     pub fn named_by(block: &[u8]) -> Option<Self> {
         let sector = block.chunks(SECTOR).find(|sector| sector.starts_with(DATA_MAGIC))?;
         let field = |at: usize| usize::from(u16::from_le_bytes([sector[at], sector[at + 1]]));
-        Some(Self { object: field(4), block: field(6) * SECTOR / BLOCK_SIZE })
+        let offset = field(6) * SECTOR;
+        let is_data = sector[PLACE_CHECK] == place_check(offset);
+        is_data.then(|| Self { object: field(4), block: offset / BLOCK_SIZE })
     }
+}
+
+/// Where a sector has its [`place_check`].
+const PLACE_CHECK: Range<usize> = 16..24;
+
+/// Tells data from the parity of three sectors, which begins like a sector of some other place.
+fn place_check(offset: usize) -> [u8; 8] {
+    (offset as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes()
 }
 
 /// The bytes with which a sector begins, whichever write it is of.
@@ -47,6 +57,7 @@ pub fn data(object: usize, range: Range<usize>, stamp: u64) -> Vec<u8> {
     let mut data = stamp.to_le_bytes().repeat(range.len() / 8);
     for (sector, offset) in data.chunks_mut(SECTOR).zip(range.step_by(SECTOR)) {
         sector[..8].copy_from_slice(&sector_header(object, offset));
+        sector[PLACE_CHECK].copy_from_slice(&place_check(offset));
     }
     data
 }

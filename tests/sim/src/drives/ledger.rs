@@ -28,13 +28,36 @@ fn blocks_of(bytes: &Range<usize>) -> Range<usize> {
     bytes.start / BLOCK_SIZE..bytes.end.div_ceil(BLOCK_SIZE).min(BLOCKS_MAX)
 }
 
+/// The stripes of an erasure-coded pool.
+#[derive(Debug, Clone, Copy)]
+pub struct Stripes {
+    pub blocks: usize,
+    pub data_chunks: usize,
+}
+
+impl Stripes {
+    /// The sets of blocks that are decoded together. The length of an object's last stripe
+    /// decides that of its chunks, so there are rows for each length.
+    fn rows(self) -> impl Iterator<Item = impl Iterator<Item = usize>> {
+        let Self { blocks, data_chunks } = self;
+        let spans = 1..=blocks.div_ceil(data_chunks);
+        let starts = (0..BLOCKS_MAX).step_by(blocks);
+        starts.flat_map(move |start| {
+            spans.clone().flat_map(move |span| {
+                let end = (start + blocks.min(span * data_chunks)).min(BLOCKS_MAX);
+                (start..start + span).map(move |first| (first..end).step_by(span))
+            })
+        })
+    }
+}
+
 /// What a pool's redundancy is made of.
 #[derive(Debug, Clone, Copy)]
 pub struct Redundancy {
     /// The number of OSDs that may lack a block.
     pub tolerance: u32,
-    /// A block depends on other blocks of its object.
-    pub is_coded: bool,
+    /// `None` for a replicated pool.
+    pub stripes: Option<Stripes>,
     /// An OSD that has missed a write still counts for the other blocks of that object.
     pub uses_outdated_copies: bool,
 }
@@ -176,7 +199,7 @@ impl Ledger {
 
     fn count_blocks(&mut self, object: usize, blocks: Range<usize>) {
         // A block is decoded from others, which an absent OSD may have missed.
-        let blocks = if self.redundancy.is_coded { 0..BLOCKS_MAX } else { blocks };
+        let blocks = if self.redundancy.stripes.is_some() { 0..BLOCKS_MAX } else { blocks };
         self.may_be_lost[object] |= self.exceeds_tolerance(&self.lasting, 0, object, blocks);
     }
 
@@ -189,17 +212,19 @@ impl Ledger {
     ) -> bool {
         let is_too_many = |osds: Osds| osds.count_ones() > self.redundancy.tolerance;
         let in_object = &harmed.by_object[object];
-        let in_stripes = harmed.anywhere | union(in_object);
-        if self.redundancy.is_coded && in_stripes != 0 && is_too_many(in_stripes | absent) {
-            return true;
-        }
+        let missed = &self.missed[object];
+        let outdated = if self.redundancy.uses_outdated_copies { 0 } else { union(missed) };
+        let mut rows = self.redundancy.stripes.into_iter().flat_map(Stripes::rows);
+        let has_lost_row = rows.any(|row| {
+            let in_row = row.fold(harmed.anywhere, |all, block| all | in_object[block]);
+            in_row != 0 && is_too_many(in_row | absent | outdated)
+        });
 
-        blocks.into_iter().any(|block| {
-            let in_block = harmed.anywhere | in_object[block];
-            let is_coded_alone = self.redundancy.is_coded && !self.redundancy.uses_outdated_copies;
-            let harmed = if is_coded_alone { in_stripes } else { in_block };
-            harmed != 0 && is_too_many(harmed | absent | self.missed[object][block])
-        })
+        has_lost_row
+            || blocks.into_iter().any(|block| {
+                let in_block = harmed.anywhere | in_object[block];
+                in_block != 0 && is_too_many(in_block | absent | missed[block])
+            })
     }
 
     /// Whether a request for these bytes may fail now.
@@ -259,7 +284,7 @@ mod tests {
     const NOW: Instant = Instant(1);
 
     fn two_replicas() -> Ledger {
-        Ledger::new(Redundancy { tolerance: 1, is_coded: false, uses_outdated_copies: true }, 2)
+        Ledger::new(Redundancy { tolerance: 1, stripes: None, uses_outdated_copies: true }, 2)
     }
 
     fn bytes_of(block: usize) -> Range<usize> {
@@ -281,6 +306,18 @@ mod tests {
         ledger.on_harm(NOW, 1, &harm(0, Instant::NEVER));
         assert!(ledger.allows_loss(0) && !ledger.allows_silent_loss(0));
         assert!(!ledger.allows_error(1, &ALL));
+    }
+
+    #[test]
+    fn only_blocks_of_one_row_count_together() {
+        let stripes = Some(Stripes { blocks: 4, data_chunks: 2 });
+        for (other, allows_loss) in [(1, true), (2, true), (3, false), (4, false)] {
+            let redundancy = Redundancy { tolerance: 1, stripes, uses_outdated_copies: true };
+            let mut ledger = Ledger::new(redundancy, 1);
+            ledger.on_harm(NOW, 0, &harm(0, Instant::NEVER));
+            ledger.on_harm(NOW, 1, &harm(other, Instant::NEVER));
+            assert_eq!(ledger.allows_loss(0), allows_loss, "block {other}");
+        }
     }
 
     #[test]

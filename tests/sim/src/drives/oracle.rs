@@ -1,7 +1,7 @@
 //! Watches the drives, the OSDs and the client, keeps the [`Ledger`], and judges each error by it.
 
 use super::client::Client;
-use super::ledger::{Ledger, Redundancy};
+use super::ledger::{Ledger, Redundancy, Stripes};
 use super::model::{Event, Loss, Object, SharedModel, name};
 use super::{PATIENCE, REPORT_DELAY, status};
 use crate::cluster::{Cluster, POOL};
@@ -10,7 +10,7 @@ use crate::rare::Rare;
 use maps::OsdMap;
 use mon::pg_stats::pg_state;
 use std::time::Duration;
-use types::node::LogLevel;
+use types::node::{BLOCK_SIZE, LogLevel};
 use types::{Epoch, Instant, OsdId};
 
 /// An OSD that has exited this often "keeps exiting", as the manual puts it.
@@ -62,7 +62,10 @@ impl Oracle {
         let may_fill = plan.habits.full || steps.any(|step| matches!(step, Step::TooFull));
         let redundancy = Redundancy {
             tolerance: plan.size - 1,
-            is_coded: plan.erasure.is_some(),
+            stripes: plan.erasure.map(|coding| Stripes {
+                blocks: coding.tuning.stripe_bytes as usize / BLOCK_SIZE,
+                data_chunks: coding.k as usize,
+            }),
             // With more parity or little space, a stripe is encoded again while an OSD is away.
             uses_outdated_copies: plan.erasure.is_none_or(|coding| coding.m == 1 && !may_fill),
         };
