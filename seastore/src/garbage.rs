@@ -71,9 +71,11 @@ pub(crate) fn step(core: &mut Core) {
 }
 
 /// Whether another entry leaves what the cleaner needs for a victim, or nothing else can free space.
-/// A cleaner without a victim needs nothing, because only this can give it one.
+/// While it has no victim, that page space may be used: the next checkpoint returns it as gaps,
+/// except on zones.
 fn may_collect(core: &Core) -> bool {
-    let moves = if core.claims.cleaner().lacks_victim { 0 } else { core.segments.blocks() };
+    let may_borrow = core.claims.cleaner().lacks_victim && !core.device.is_zoned();
+    let moves = if may_borrow { 0 } else { core.segments.blocks() };
     let pages = ENTRY_PAGES + core.pages_of_moves(moves.into());
     let has_space = core.segments.free_count() >= RESERVE_CLEANER
         && core.page_space(RESERVE_CLEANER) >= pages
