@@ -41,6 +41,8 @@ pub enum Step {
     Commit,
     /// Copies the target's changes back, and removes it. No client may have it open.
     Abort,
+    /// The same, but gives up all that was written to the target, whose pools may be gone.
+    ForcedAbort,
 }
 
 /// Makes `target` take the place of the image `name`. The disks that have it open follow, and so do

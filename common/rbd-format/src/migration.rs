@@ -28,6 +28,18 @@ pub mod state {
     }
 }
 
+/// The descriptions that refine a record's state. librbd shows them, and does not read them.
+pub mod description {
+    /// Of a source that is preparing: its clients may go on writing.
+    pub const IN_USE: &str = "the source is still in use";
+    /// Of a target that is aborting: it was executed.
+    pub const COMPLETE: &str = "the target is complete";
+    /// Of a source that is aborting: Kermes does that, and so the class allows it.
+    pub const RETURNING: &str = "the source takes the target's changes";
+    /// Of a source that is aborting: the target has nothing that the source lacks.
+    pub const REVERTED: &str = "the source is complete";
+}
+
 /// `MigrationSpec`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Migration<T> {

@@ -365,7 +365,7 @@ def groups(rbd, each):
 
 def migrations(rbd, each):
     yield from each("source", create(), ("migration_get",), ("migration_set_state", u8(2), blob("x")), ("migration_set", migration()),
-                    ("migration_set", migration()), ("migration_get",), ("migration_set_state", u8(3), blob("going")), ("migration_get",),
+                    ("migration_set", migration()), ("migration_get",), ("migration_set_state", u8(1), blob("going")), ("migration_get",),
                     ("migration_remove",), ("migration_remove",), ("migration_get",), ("migration_set", migration(2, source="{}")), ("migration_get",))
     yield from each("target", create(features=USUAL | MIGRATING), ("migration_get",), ("migration_set", migration(1)),
                     ("migration_set", migration(2, version=1)), ("migration_get",))

@@ -2,7 +2,7 @@
 
 use super::{Call, change, input, read};
 use messenger::messages::Op;
-pub use rbd_format::migration::{end, state};
+pub use rbd_format::migration::{description, end, state};
 
 /// `MigrationSpec`.
 pub type Migration = rbd_format::migration::Migration<String>;

@@ -56,8 +56,13 @@ pub enum MigrationError {
     #[error("an image of a group cannot move to another namespace")]
     LeavesGroup,
     /// librbd has disabled the image's mirroring for the migration.
-    #[error("the image is mirrored, and only Ceph's `rbd migration commit` resumes that")]
+    #[error("the image is mirrored, and only Ceph's `rbd migration` resumes that")]
     Mirrored,
+    /// The target's pool or its data pool was deleted.
+    #[error(
+        "a pool of the target was deleted; `migration abort --force` restores the image as it was before `prepare`"
+    )]
+    TargetGone,
 }
 
 impl MigrationError {

@@ -29,6 +29,8 @@ pub struct Pair {
 /// What is left of a migration.
 pub enum Found {
     Pair(Box<Pair>),
+    /// A source whose target's pool was deleted.
+    Stranded(Box<Image>),
     /// A commit has removed the header of the source with this ID, and not yet its other traces.
     Committed {
         source: Pool,
@@ -85,13 +87,19 @@ async fn find_in_trash(pool: &Pool, name: &str) -> Result<Found, Error> {
 }
 
 async fn found_by(source: Image) -> Result<Found, Error> {
-    Ok(Found::Pair(of_source(source).await?.into()))
+    match of_source(source.clone()).await {
+        Err(Error::Migration(MigrationError::TargetGone)) => Ok(Found::Stranded(source.into())),
+        pair => Ok(Found::Pair(pair?.into())),
+    }
 }
 
 pub async fn of_source(source: Image) -> Result<Pair, Error> {
     let record = source.migration.clone().ok_or(MigrationError::NotMigrating)?;
     let target = match open_other(&source.pool.cluster, &record).await {
         Err(OpenError::NoSuchImage) => None,
+        Err(OpenError::Cluster(Failure::NoSuchPool)) => {
+            return Err(MigrationError::TargetGone.into());
+        }
         target => Some(target?),
     };
     Ok(Pair { source, record, target })

@@ -2,15 +2,16 @@
 //! write, under the source's lock, moves the image.
 
 use super::pair::{self, Found, Pair, advance, names, update};
+use super::steps::Writes;
 use super::{MigrationError, Target, dependents, steps, target};
 use crate::calls::directory::{Source, trash_state};
 use crate::calls::features::{self, operation};
-use crate::calls::migration::{self as calls, Migration, end, state};
+use crate::calls::migration::{self as calls, Migration, description, end, state};
 use crate::calls::snapshots::Kind;
 use crate::compiled::{Image, OpenDisk, Pool};
 use crate::erased::AnyCluster;
 use crate::error::NEEDS_LAYERING;
-use crate::header::migration::{Role, description};
+use crate::header::migration::Role;
 use crate::header::support;
 use crate::notify::Notifier;
 use crate::notify::messages::{ClientId, Message, read_response};
@@ -79,7 +80,9 @@ async fn clean_up(
         return steps::discard(image, target.name, &|_, _| ()).await;
     }
     match source.role() {
-        Role::Leaving => steps::abort(pair::of_source(source).await?, &|_, _| ()).await,
+        Role::Leaving => {
+            steps::abort(pair::of_source(source).await?, Writes::Keep, &|_, _| ()).await
+        }
         _ => Ok(()),
     }
 }
@@ -90,10 +93,10 @@ async fn resume(mut pair: Pair, target: &Target<'_, AnyCluster>) -> Result<bool,
     let is_same =
         (*pool, namespace, &name[..]) == (target.pool.id, &target.pool.namespace, target.name);
     match pair.source.role() {
-        Role::Leaving => steps::abort(pair, &|_, _| ()).await.map(|()| false),
+        Role::Leaving => steps::abort(pair, Writes::Keep, &|_, _| ()).await.map(|()| false),
         // That abort was interrupted.
         Role::Returning if pair.record.description == description::REVERTED => {
-            steps::abort(pair, &|_, _| ()).await.map(|()| false)
+            steps::abort(pair, Writes::Keep, &|_, _| ()).await.map(|()| false)
         }
         Role::Left if is_same && *state == state::PREPARED => {
             finish(&mut pair).await.map(|()| true)

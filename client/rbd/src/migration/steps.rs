@@ -3,13 +3,13 @@
 use super::pair::{self, FORMER_SOURCE, Found, Pair, advance, names, update};
 use super::{MigrationError, Step, dependents, prepare, revert};
 use crate::calls::clones::ParentImage;
-use crate::calls::directory::{self, DIRECTORY, TRASH};
+use crate::calls::directory::{self, DIRECTORY, Source, TRASH};
 use crate::calls::header;
-use crate::calls::migration::{self as calls, state};
+use crate::calls::migration::{self as calls, description, state};
 use crate::calls::snapshots::{self, Protection};
 use crate::compiled::{Image, OpenDisk, Pool};
 use crate::header::image::{DISCARDED, find};
-use crate::header::migration::{Role, description};
+use crate::header::migration::Role;
 use crate::header::support;
 use crate::notify::messages::{ClientId, Message, Operation};
 use crate::notify::{self, Notifier};
@@ -21,22 +21,49 @@ use messenger::messages::Op;
 use objecter::{Completion, Failure, Request};
 use std::pin::pin;
 use std::time::Duration;
+use types::SnapId;
+use types::errno::ENOENT;
 
 /// A commit looks this often whether the clients have left the source.
 const LEAVE_CHECKS: u32 = 20;
 const LEAVE_PAUSE: Duration = Duration::from_millis(100);
 
+/// What an abort does with the data that was written to the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writes {
+    Keep,
+    GiveUp,
+}
+
 pub async fn run(pool: &Pool, name: &str, step: Step, progress: Progress<'_>) -> Result<(), Error> {
     match (pair::find(pool, name).await?, step) {
         (Found::Pair(pair), Step::Execute) => Box::pin(execute(*pair, progress)).await,
-        (Found::Pair(pair), _) if pair.record.mirroring => Err(MigrationError::Mirrored.into()),
+        (Found::Pair(pair), step) if is_for_librbd(&pair, step) => {
+            Err(MigrationError::Mirrored.into())
+        }
         (Found::Pair(pair), Step::Commit) => Box::pin(commit(*pair, progress)).await,
-        (Found::Pair(pair), Step::Abort) => Box::pin(abort(*pair, progress)).await,
+        (Found::Pair(pair), Step::Abort) => Box::pin(abort(*pair, Writes::Keep, progress)).await,
+        (Found::Pair(pair), Step::ForcedAbort) => {
+            Box::pin(abort(*pair, Writes::GiveUp, progress)).await
+        }
+        (Found::Stranded(source), Step::ForcedAbort) => {
+            source.check_present(SnapId::HEAD).await?;
+            let record = source.migration.clone().ok_or(MigrationError::NotMigrating)?;
+            Box::pin(restore(Pair { source: *source, record, target: None }, progress)).await
+        }
+        (Found::Stranded(_), _) => Err(MigrationError::TargetGone.into()),
         (Found::Committed { source, id, target }, Step::Commit) => {
             forget_source(&source, &id, target.as_deref()).await
         }
         (Found::Committed { .. }, _) => Err(MigrationError::State(state::EXECUTED).into()),
     }
+}
+
+/// Whether the step would leave the mirroring off that librbd's preparation has disabled.
+fn is_for_librbd(pair: &Pair, step: Step) -> bool {
+    // librbd cannot repeat a commit that has ended the target's record.
+    let has_record = pair.target.as_ref().is_some_and(|target| target.migration.is_some());
+    pair.record.mirroring && (step == Step::Abort || step == Step::Commit && has_record)
 }
 
 async fn execute(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
@@ -94,6 +121,10 @@ async fn commit(mut pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
         update(target, end).await?;
         notify::changed(target).await?;
     }
+    // A refused abort of librbd may have taken it out of the trash.
+    if let Some(name) = listed_name(&source.pool, &source.id).await? {
+        trash::move_id(&source.pool, &name, &source.id, Source::Migration, Duration::ZERO).await?;
+    }
     remove(source.clone(), progress).await?;
     forget_source(&source.pool, &source.id, target.as_ref()).await
 }
@@ -110,7 +141,7 @@ async fn announce_removal(image: &Image) -> Result<(), Error> {
         }
         Ok(_) => return Err(Failure::BadReply.into()),
         // The data pool was deleted, and the objects with it.
-        Err(Failure::NoSuchPool) => return Ok(()),
+        Err(Failure::NoSuchPool | Failure::Errno(ENOENT)) => return Ok(()),
         Err(failure) => return Err(failure.into()),
     };
     Ok(())
@@ -164,14 +195,14 @@ async fn remove(mut image: Image, progress: Progress<'_>) -> Result<(), Error> {
     remove_objects(&image, progress, detach).await
 }
 
-pub async fn abort(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
+pub async fn abort(pair: Pair, writes: Writes, progress: Progress<'_>) -> Result<(), Error> {
     let Pair { mut source, record, mut target } = pair;
     let is_reverted =
         record.state == state::PREPARING || record.description == description::REVERTED;
     if !is_reverted {
         match &mut target {
             Some(target) if target.migration.is_some() => {
-                return_to_source(&mut source, target, progress).await?;
+                return_to_source(&mut source, target, writes, progress).await?;
             }
             // librbd's abort has removed it.
             None if record.state == state::ABORTING => {}
@@ -179,6 +210,12 @@ pub async fn abort(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
             _ => return Err(MigrationError::State(state::EXECUTED).into()),
         }
     }
+    restore(Pair { source, record, target }, progress).await
+}
+
+/// Removes the target, of which the source needs nothing more, and gives the source its name.
+async fn restore(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
+    let Pair { mut source, record, target } = pair;
     advance(&mut source, &[record.state, state::ABORTING], state::ABORTING, description::REVERTED)
         .await?;
 
@@ -214,13 +251,26 @@ async fn check_name(source: &Image, target: &Image) -> Result<(), Error> {
     }
 }
 
+/// Fails unless the target's changes can be copied to the source.
+async fn check_revertible(source: &Image, target: &Image) -> Result<(), Error> {
+    support::check_features_for_writes(source)?;
+    support::check_features_for_writes(target)?;
+    match target.versions(0).await {
+        Err(Failure::NoSuchPool) => Err(MigrationError::TargetGone.into()),
+        versions => Ok(versions.map(drop)?),
+    }
+}
+
 /// Makes the target read-only, and gives the source its data, its clones and its group.
 async fn return_to_source(
     source: &mut Image,
     target: &mut Image,
+    writes: Writes,
     progress: Progress<'_>,
 ) -> Result<(), Error> {
-    support::check_features_for_writes(source)?;
+    if writes == Writes::Keep {
+        check_revertible(source, target).await?;
+    }
     served::check_not(target).await?;
     check_unused(&target.pool, &target.id).await?;
     check_name(source, target).await?;
@@ -248,7 +298,9 @@ async fn return_to_source(
 
     let moved = [state::PREPARED, state::EXECUTING, state::EXECUTED, state::ABORTING];
     advance(source, &moved, state::ABORTING, description::RETURNING).await?;
-    revert::run(source, target, progress).await?;
+    if writes == Writes::Keep {
+        revert::run(source, target, progress).await?;
+    }
     let removed = revert::label_snapshots(source, target, &record).await?;
     dependents::move_all(target, source, |id| record.original_of(id)).await?;
     revert::remove_snapshots(source, &removed).await

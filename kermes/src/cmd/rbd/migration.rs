@@ -28,6 +28,9 @@ pub enum MigrationCommand {
     Abort {
         /// The target, or the source
         image: Option<String>,
+        /// Lose all that was written since `prepare`, for example if the target's pool is gone
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -53,14 +56,19 @@ pub async fn run(s: &Session, command: MigrationCommand) -> Result<()> {
         MigrationCommand::Prepare(args) => return prepare(s, args).await,
         MigrationCommand::Execute { image } => (image, Step::Execute, "execute", "copying"),
         MigrationCommand::Commit { image } => (image, Step::Commit, "commit", "removing"),
-        MigrationCommand::Abort { image } => (image, Step::Abort, "abort", "copying back"),
+        MigrationCommand::Abort { image, force } => {
+            let step = if force { Step::ForcedAbort } else { Step::Abort };
+            (image, step, "abort", "copying back")
+        }
     };
     let name = s.place.without_snapshot(image.as_deref())?;
     let pool = s.pool_of(&name).await?;
     let what = || format!("migration {word} {name}");
 
     let undone = match step {
-        Step::Abort => migration::ends(&pool, &name.image).await.with_context(what)?,
+        Step::Abort | Step::ForcedAbort => {
+            migration::ends(&pool, &name.image).await.with_context(what)?
+        }
         Step::Execute | Step::Commit => None,
     };
     migration::proceed(&pool, &name.image, step, &s.progress(activity)).await.with_context(what)?;

@@ -6,7 +6,7 @@ use crate::call::{DONE, answer, found};
 use crate::record::Extended;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use rbd_format::migration::{end, state};
+use rbd_format::migration::{description, end, state};
 use types::{Reader, SnapId};
 
 const MIGRATION: &str = "migration";
@@ -103,7 +103,16 @@ pub fn set_state(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {
     DONE
 }
 
+/// Unlike in Ceph, it refuses a source whose image has moved. An abort of librbd that cannot open
+/// the target sets no state, and would leave two images that are both written.
 pub fn remove(object: &mut Call<'_>, _: &mut Reader<'_>) -> Answer {
+    let migration = found(object.get::<Migration>(MIGRATION))?;
+    let is_needed =
+        |it: Migration| !librbd_may_abort(&it) && it.known.description != description::REVERTED;
+    if migration.is_some_and(is_needed) && object.has(FEATURES)? {
+        return Err(errno::EBUSY.into());
+    }
+
     found(object.remove_value(MIGRATION))?;
     match found(object.get::<u64>(FEATURES))? {
         Some(features) if features & features::MIGRATING != 0 => {

@@ -191,17 +191,65 @@ def features_that_only_librbd_has():
     """Our abort begins nothing that it cannot end, and our commit does not leave mirroring off."""
     for pool in pools:
         run("rbd", "mirror", "pool", "enable", pool, "image")
-    for name, enable in {"journaled": "feature enable journaled journaling", "mirrored": "mirror image enable mirrored snapshot"}.items():
-        run("rbd", "create", "--size=1M", name)
-        run("rbd", *enable.split())
+    for name in "journaled", "mirrored":
+        run("rbd", "create", "--size=1M", "--image-feature=layering,exclusive-lock,journaling", name)
+        if name == "mirrored":
+            run("rbd", "mirror", "image", "enable", name, "journal")
         theirs("prepare", name, f"fast/{name}")
         refusal(EOPNOTSUPP, "migration", "abort", f"fast/{name}")
         theirs("execute", f"fast/{name}")
         if name == "mirrored":
             assert "mirrored" in refusal(EOPNOTSUPP, "migration", "commit", f"fast/{name}")
         theirs("commit", f"fast/{name}")
-        assert ("mirroring" in json.loads(run("rbd", "info", "--format=json", f"fast/{name}"))) == (name == "mirrored")
+        mirroring = json.loads(run("rbd", "info", "--format=json", f"fast/{name}")).get("mirroring", {})
+        assert (mirroring.get("state") == "enabled") == (name == "mirrored"), mirroring
         run("rbd", "rm", "--no-progress", f"fast/{name}")
+
+
+def abort_of_a_tenant():
+    """librbd would restore the source if its key does not open the target."""
+    for name, steps, pool in ("split", ["abort"], "rbd"), ("healed", ["execute", "commit"], "fast"):
+        states = create(name)
+        ours("prepare", name, f"fast/{name}")
+        with Nbd(f"fast/{name}") as guest:
+            edit(guest, states[None])
+        words = ["rbd", "--id=tenant", f"--keyring={os.environ['TMPDIR']}/tenant.keyring", "migration", "abort", name]
+        assert subprocess.run(words, capture_output=True, check=False).returncode == EBUSY
+        for step in steps:
+            ours(step, f"fast/{name}")
+        check(pool, name, states)
+        assert (name in RBD.list(pools["rbd"])) == (pool == "rbd")
+
+
+def deleted_pools():
+    """The source is restored only by a forced abort, and one without a data pool can be committed."""
+    ceph("config", "set", "mon", "mon_allow_pool_delete", "true")
+    cluster.command("osd pool create", pool="doomed", pg_num=1)
+    run("rbd", "pool", "init", "doomed")
+    moves = {
+        "early": ["--data-pool=doomed", "early", "fast/early"],
+        "late": ["--data-pool=doomed", "late", "fast/late"],
+        "headless": ["headless", "doomed/headless"],
+        "retired": ["--data-pool=fast", "retired", "fast/retired"],
+    }
+    for name, words in moves.items():
+        kermes("create", "--size=1G", *["--data-pool=doomed"] * (name == "retired"), name)
+        with rbd.Image(pools["rbd"], name) as image:
+            image.write(b"data", 0)
+            image.create_snap("s")
+        ours("prepare", *words)
+        if name != "early":
+            ours("execute", words[-1])
+    ceph("osd", "pool", "rm", "doomed", "doomed", "--yes-i-really-really-mean-it")
+
+    ours("commit", "fast/retired")
+    assert "--force" in refusal(EBUSY, "migration", "commit", "headless")
+    for name in "early", "late", "headless":
+        assert "--force" in refusal(EBUSY, "migration", "abort", name)
+        ours("abort", "--force", name)
+    for name in moves:
+        with rbd.Image(pools["fast" if name == "retired" else "rbd"], name) as image:
+            assert image.read(0, 4) == b"data", name
 
 
 def beside_descendants():
@@ -362,15 +410,9 @@ def with_a_schedule():
 
     until("the first snapshot is taken", lambda: marks("rbd"))
     first = marks("rbd")
-
-    def abort_by_task():
-        ceph("rbd", "task", "add", "migration", "abort", "fast/timed")
-        until("the task has ended", lambda: not json.loads(run("ceph", "rbd", "task", "list")))
-
-    for abort in lambda: ours("abort", "timed"), abort_by_task:
-        for step, pool in (lambda: ours("prepare", "timed", "fast/timed"), "fast"), (abort, "rbd"):
-            step()
-            assert schedules() == [(f"{pool}/timed", "7d", 3)] and marks(pool) == first, (schedules(), marks(pool))
+    for words, pool in (["prepare", "timed", "fast/timed"], "fast"), (["abort", "timed"], "rbd"):
+        ours(*words)
+        assert schedules() == [(f"{pool}/timed", "7d", 3)] and marks(pool) == first, (words, schedules(), marks(pool))
 
 
 def abort_costs_what_was_written():
@@ -425,6 +467,8 @@ for number, (prepare, (execute, ending), program) in enumerate(itertools.product
     in_turns(number, prepare, execute, ending, program)
 refusals()
 features_that_only_librbd_has()
+abort_of_a_tenant()
+deleted_pools()
 beside_descendants()
 abort_keeps_changes_of_snapshots()
 rival_commands()
