@@ -233,7 +233,8 @@ class Generator:
             "resize": (verb, name, self.size(), not is_careless),
             # librbd only half detaches a clone that has shrunk to nothing.
             "flatten": (image["overlap"] or is_careless and "parent" not in image["keys"]) and (verb, name),
-            "rebuild": image["flags"] and (verb, name),
+            # Beside a snapshot's invalid map, only Kermes as the lock's owner makes the image's valid.
+            "rebuild": image["flags"] and not any(view["flags"] for view in image["snapshots"]) and (verb, name),
             "sparsify": (verb, name),
             "metadata": (verb, name, pick.choice("ab"), pick.choice(["", "one", "two"])),
             "snap_limit": (verb, name, pick.randrange(1, 4)),
