@@ -28,6 +28,7 @@ pub fn run() -> anyhow::Result<Outcome> {
         Prometheus::start(&program("prometheus"), &c.dir, page_port, ports::at(ports::SECOND))?;
     c.ok("ceph osd pool application enable rbd rbd")?;
     c.ok("rbd namespace create rbd/guests && rbd create -s 64M rbd/guests/busy && rbd create -s 1M idle")?;
+    c.ok("ceph config set mon kermes_metrics_image_names rbd")?;
     c.ok("rados -p rbd bench 600 write -b 4096 -t 16 --max-objects 2000 --no-cleanup")?;
     image_rates(&c)?;
     let asked = ask_dashboards(&c, &prometheus)?;
@@ -82,6 +83,10 @@ fn page(c: &Cluster, browser: &Browser) -> anyhow::Result<Duration> {
         images.contains("rbd/guests/busy") && images.contains("rbd/idle"),
         "the images are {images}"
     );
+    wait_until("the largest images", || {
+        let largest = browser.value("document.getElementById('largest').innerText")?;
+        Ok(largest.as_str().is_some_and(|text| text.starts_with("rbd/guests/busy")))
+    })?;
     let drawn =
         "[...document.querySelectorAll('path:not(.area)')].filter(p => p.getAttribute('d')).length";
     ensure!(browser.value(drawn)? == 6, "lines are missing from the graphs");
