@@ -87,7 +87,7 @@ pub use onode_limits::{ATTRIBUTE_COST_MAX, attribute_cost};
 pub use report::{SingleCopies, SpaceReport, UTILISATION_STEPS, Usage};
 pub use scan::{ObjectScan, Scanned};
 pub use store::{Apart, Contents, LargeValue, OmapPart, Store, StoredPage};
-pub use sweep::RewriteInPlace;
+pub use sweep::{REST_DELAY_MAX, RewriteInPlace};
 pub use txn::{
     LARGE_VALUE_BYTES_MAX, NAME_BYTES_MAX, OBJECT_SIZE_MAX, OMAP_KEY_BYTES_MAX, ObjectName,
     Transaction, TxnOp, VALUE_BYTES_MAX, ValueKey, ValueKind,

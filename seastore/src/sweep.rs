@@ -14,6 +14,7 @@ mod batch;
 mod pacer;
 mod plan;
 mod policy;
+mod rest;
 mod scattered;
 mod walk;
 
@@ -30,7 +31,8 @@ use bytes::Bytes;
 use pacer::Pacer;
 use plan::Plan;
 pub use policy::RewriteInPlace;
-use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy};
+use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy, REST_BATCH};
+pub use rest::REST_DELAY_MAX;
 use scattered::ScatteredReads;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -131,18 +133,18 @@ impl Sweeper {
     }
 
     pub fn on_time(&mut self, core: &Core, now: Instant) {
-        self.policy.on_time(now, core.client_blocks);
+        self.policy.rest.on_time(now, core.client_blocks);
     }
 
     pub fn period_end(&self) -> Instant {
-        self.policy.period_end()
+        self.policy.rest.period_end()
     }
 
     /// When the load has to be measured again.
     pub fn wake_at(&self) -> Instant {
         let has_work =
             self.policy.option != RewriteInPlace::Never && self.agenda.has_work_at_rest();
-        if has_work { self.policy.period_end() } else { Instant::NEVER }
+        if has_work { self.period_end() } else { Instant::NEVER }
     }
 
     /// Records a write of `blocks` to an object that had `size` bytes. `kept` of them have to wait for a clone to leave their homes.
@@ -262,14 +264,12 @@ impl Sweeper {
     }
 
     /// Returns why a batch may start now, its size, and the backlog that is tolerated under load.
-    fn reason(&mut self, core: &Core) -> Option<(Reason, usize, u64)> {
+    fn reason(&self, core: &Core) -> Option<(Reason, usize, u64)> {
         if self.has_requests() && !core.claims.cleaner().is_cleaning() && !core.needs_cleaning() {
             return Some((Reason::Reads, LOAD_BATCH, 0));
         }
-        if self.agenda.has_work_at_rest()
-            && let Some(size) = self.policy.take_rest(core.client_blocks)
-        {
-            return Some((Reason::Rest, size, 0));
+        if self.agenda.has_work_at_rest() && self.policy.sweeps_at_rest(core.client_blocks) {
+            return Some((Reason::Rest, REST_BATCH, 0));
         }
         let backlog = Some(self.agenda.blocks()).filter(|blocks| *blocks >= BACKLOG_MIN)?;
         let max = self.policy.backlog_max(fill(core)).filter(|max| backlog >= *max)?;

@@ -1,21 +1,15 @@
 //! When the sweep runs, and how many blocks it moves at a time.
 //!
-//! A shard at rest is always swept. Under load, writing a block home costs one read and one write at any fill level,
-//! while cleaning costs more the fuller the shard is. So the sweep runs under load if the shard is fairly full, or if
-//! the writes are skewed: then most blocks are overwritten again before the sweep reaches them, and cost nothing.
+//! Writing a block home costs a read and a write, which clients notice however light their load is.
+//! So beside clients the sweep runs only where it saves the cleaner more: if the shard is fairly
+//! full, or if the writes are skewed, so that most blocks are overwritten again before it reaches
+//! them. Everything else waits for a [`Rest`].
 
+use super::rest::Rest;
 use std::collections::BTreeSet;
-use std::time::Duration;
-use types::Instant;
 
-/// The load is measured over periods of this length.
-const PERIOD: Duration = Duration::from_millis(100);
-/// The load is light up to this many blocks per period, read or written.
-const LIGHT_LOAD_BLOCKS: u64 = 100;
-/// Under a light load, each period has one batch of this size, so that few operations wait for it.
-const LIGHT_BATCH: usize = 64;
-/// An idle shard runs such batches back to back. The next operation may have to wait for one of them.
-const IDLE_BATCH: usize = 512;
+/// A shard at rest runs such batches back to back. The next operation may have to wait for one.
+pub(super) const REST_BATCH: usize = 512;
 pub(super) const LOAD_BATCH: usize = 1024;
 /// A smaller backlog is not worth a batch under load. With it, under 1% of the writes at queue depth 1 meet one.
 pub(super) const BACKLOG_MIN: u64 = 256;
@@ -28,7 +22,7 @@ const DISPLACED_ONE_IN: u64 = 16;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RewriteInPlace {
     Never,
-    /// While the shard is idle or lightly loaded. Also under load if it is over 75% full or its writes are skewed.
+    /// While the shard rests. Also under load if it is over 75% full or its writes are skewed.
     #[default]
     Idle,
     /// At once, under any load. Each small overwrite then costs a second, random device write.
@@ -55,34 +49,13 @@ impl Fill {
 pub(super) struct Policy {
     pub option: RewriteInPlace,
     pub skew: Skew,
-    period_end: Instant,
-    /// The total of the blocks that callers had read or written when this period began.
-    total_at_start: u64,
-    /// The blocks of the previous period; `None` once a batch has used its allowance.
-    previous_blocks: Option<u64>,
+    pub rest: Rest,
 }
 
 impl Policy {
-    /// `total` is the number of blocks that callers have read or written so far.
-    pub fn on_time(&mut self, now: Instant, total: u64) {
-        if now >= self.period_end {
-            self.period_end = now + PERIOD;
-            self.previous_blocks = Some(total - std::mem::replace(&mut self.total_at_start, total));
-        }
-    }
-
-    pub fn period_end(&self) -> Instant {
-        self.period_end
-    }
-
-    /// Returns the size of the batch that may start now because the shard is at rest.
-    pub fn take_rest(&mut self, total: u64) -> Option<usize> {
-        match self.previous_blocks?.max(total - self.total_at_start) {
-            _ if self.option == RewriteInPlace::Never => None,
-            0 => Some(IDLE_BATCH),
-            1..=LIGHT_LOAD_BLOCKS => self.previous_blocks.take().map(|_| LIGHT_BATCH),
-            _ => None,
-        }
+    /// Whether a batch may start because the shard rests. `total` is as for [`Rest::on_time`].
+    pub fn sweeps_at_rest(&self, total: u64) -> bool {
+        self.option != RewriteInPlace::Never && self.rest.has_begun(total)
     }
 
     /// The backlog from which the sweep runs under load, if it does.

@@ -36,6 +36,8 @@ pub struct Bench {
     pub refused: u32,
     /// The number of device reads, and their bytes.
     reads: (u64, u64),
+    /// The number of device requests of all kinds.
+    requests: u64,
     /// The result of the last read of an object.
     read_data: Option<ReadData>,
     now: Instant,
@@ -70,6 +72,7 @@ impl Bench {
             longest_wait: 0,
             refused: 0,
             reads: (0, 0),
+            requests: 0,
             read_data: None,
             now: Instant::default(),
         };
@@ -93,6 +96,7 @@ impl Bench {
 
     fn perform(&mut self) {
         for effect in std::mem::take(&mut self.waiting) {
+            self.requests += 1;
             let done = match effect {
                 StoreEffect::Read { io, offset, len } => {
                     self.reads = (self.reads.0 + 1, self.reads.1 + len as u64);
@@ -147,10 +151,14 @@ impl Bench {
             if self.store.wake_at() == Instant::NEVER {
                 return;
             }
-            self.now = self.now + Duration::from_millis(100);
-            self.store.on_time(self.now);
+            self.pass(Duration::from_millis(100));
         }
         panic!("the store does not come to rest");
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.now = self.now + time;
+        self.store.on_time(self.now);
     }
 
     /// `Busy` waits; anything else is the answer.

@@ -109,7 +109,7 @@ impl Rig {
             if self.world.store.wake_at() == Instant::NEVER {
                 return;
             }
-            self.tick();
+            self.world.pause();
             self.run();
         }
         panic!("an idle store keeps asking to be woken");
@@ -117,8 +117,7 @@ impl Rig {
 
     /// Submits the reads of a batch.
     fn start_batch(&mut self) {
-        self.tick();
-        self.tick();
+        self.world.pause();
         self.world.turn();
         // The record that confirms the batch's overwrites.
         self.perform_all(|effect| matches!(effect, StoreEffect::Write { durable: true, .. }));
@@ -336,8 +335,7 @@ fn a_block_that_is_overwritten_while_its_group_is_gathered_keeps_the_new_data() 
         };
         assert_eq!(reads.is_empty(), is_before_batch);
         rig.write(1, 7, 1);
-        rig.tick();
-        rig.tick();
+        rig.world.pause();
         rig.world.waiting.extend(reads);
         rig.world.turn();
         rig.perform_all(is_read);
@@ -400,15 +398,19 @@ fn only_the_policy_always_rewrites_under_load() {
 }
 
 #[test]
-fn a_light_load_allows_one_small_batch_per_period() {
+fn a_light_load_is_no_rest() {
     let mut rig = Rig::with_object(3);
-    rig.scatter(600);
-    rig.tick();
-    rig.confirm();
+    rig.scatter(100);
+    for _ in 0..30 {
+        rig.confirm();
+        (0..10).for_each(|_| rig.tick());
+        rig.run();
+    }
     assert_eq!(rig.rewritten_blocks(), 0);
-    rig.tick();
-    rig.confirm();
-    assert!((64..128).contains(&rig.rewritten_blocks()), "{}", rig.rewritten_blocks());
+
+    rig.world.pause();
+    rig.run();
+    assert_eq!(rig.world.store.displaced_bytes(), 0);
 }
 
 #[test]
@@ -433,8 +435,7 @@ fn the_data_of_an_unconfirmed_record_is_not_overwritten() {
     rig.write(1, 0, 40);
     rig.write(1, 3, 1);
     rig.run();
-    rig.tick();
-    rig.tick();
+    rig.world.pause();
     let confirmation =
         rig.hold_back(|effect| matches!(effect, StoreEffect::Write { durable: true, .. }));
     assert_eq!(rig.rewritten_blocks(), 0);
@@ -858,8 +859,7 @@ fn random_step(rig: &mut Rig) {
         32..38 => rig.start_read(object, block, few, kind),
         38..41 => rig.start_read(object, 0, SIZE, kind),
         41..50 => {
-            rig.tick();
-            rig.tick();
+            rig.world.pause();
         }
         _ => {
             rig.world.turn();

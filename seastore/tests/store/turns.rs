@@ -14,6 +14,7 @@ fn a_step_follows_writes_and_periods_but_not_lookups_or_reads() {
     assert!(world.store.needs_step());
     world.run();
 
+    world.tick();
     let (store, mut fx) = (&mut world.store, Vec::new());
     let now = Instant::ZERO + Duration::from_secs(1000);
     store.on_time(now);
@@ -189,7 +190,7 @@ fn a_step_follows_a_read_for_which_the_sweep_waits() {
     world.submit(write(4096), 3).unwrap();
     for _ in 0..3 {
         world.run();
-        world.tick();
+        world.pause();
     }
     world.run();
     assert_eq!((world.store.displaced_bytes(), world.store.counters().in_place_bytes), (4096, 0));

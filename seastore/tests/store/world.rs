@@ -284,14 +284,18 @@ impl World {
     pub fn tick(&mut self) {
         self.pass(Duration::from_millis(100));
     }
+    /// Lets so much time pass that the next turn finds the store at rest.
+    pub fn pause(&mut self) {
+        self.tick();
+        self.pass(REST_DELAY_MAX);
+    }
     pub fn pass(&mut self, time: Duration) {
         self.now = self.now + time;
         self.store.on_time(self.now);
     }
     pub fn turn(&mut self) {
         if self.sweeps {
-            self.tick();
-            self.tick();
+            self.pause();
         }
         self.end_turn();
     }

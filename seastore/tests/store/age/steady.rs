@@ -265,6 +265,34 @@ fn uniform_writes_to_a_roomy_store_are_only_logged_until_it_rests() {
     );
 }
 
+/// The device requests for each of `writes` lone writes, at 500 a second.
+fn requests_of_a_light_load(mib: u64, writes: u64) -> f64 {
+    let mut image = Image::new(Case { mib, percent: 60, ..SHORT });
+    let before = image.bench.requests;
+    for _ in 0..writes {
+        let block = image.bench.rng.below(image.blocks());
+        image.bench.pass(Duration::from_millis(2));
+        image.write(&[block], 1);
+        image.bench.run();
+    }
+
+    let requests = (image.bench.requests - before) as f64 / writes as f64;
+    println!("{requests:.3} requests for a write, {:?}", image.bench.store.counters());
+    requests
+}
+
+/// It lasts until the cleaner has to run.
+#[test]
+fn a_write_of_a_light_load_takes_little_more_than_one_request() {
+    assert!(requests_of_a_light_load(64, 8000) <= 1.3);
+}
+
+#[test]
+#[ignore = "the same on a store ten times as large; the step store-long runs it"]
+fn long_light_load() {
+    assert!(requests_of_a_light_load(640, 80_000) <= 1.3);
+}
+
 #[test]
 fn a_full_and_scattered_store_becomes_contiguous_under_load() {
     check(Case { load: Load::Scattered, percent: 85, times: (4.0, 0.2), ..SHORT });

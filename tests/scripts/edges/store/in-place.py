@@ -71,7 +71,7 @@ def verify():
 with cluster:
     io = cluster.client.open_ioctx("rbd")
 
-    # By default an idle OSD does it, without any further request. The last writes of each object wait for a later record.
+    # By default an OSD at rest does it, without any further request. The last writes of each object wait for a later record.
     fill()
     scatter(100)
     until("the blocks have returned", lambda: blocks("in_place_bytes") > 1000)
