@@ -115,6 +115,14 @@ mod tests {
     }
 
     #[test]
+    fn all_that_is_not_available_is_used() {
+        let space = Space { total: 100, used: 60, available: 10 };
+        let judged =
+            CoreStats { space, ..CoreStats::default() }.judged_space(&FullRatios::default());
+        assert_eq!(judged, Space { used: 90, ..space });
+    }
+
+    #[test]
     fn a_sum_that_was_reset_begins_anew() {
         let average = |count, sum_ns| Average { count, sum_ns };
         assert_eq!(since(average(5, 90), average(3, 60)), average(2, 30));

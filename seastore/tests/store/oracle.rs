@@ -3,6 +3,7 @@
 //! 1. A read returns the right bytes, or an error that a flaw explains.
 //! 2. When the faults have passed, everything is back, and the store can be overwritten.
 //! 3. Every mount and request ends, or the store has named what it cannot read.
+//! 4. Removing everything returns all space, and the store then comes to rest.
 
 mod faults;
 mod verify;
@@ -26,6 +27,8 @@ const SMALL: Range<u64> = 0..24;
 const LARGE: Range<u64> = 100..124;
 const UNCHANGED: u64 = 4;
 const ROUNDS: u64 = 250;
+/// Both copies of the table log, which is all the metadata of a store without objects.
+const TABLE_BYTES_MAX: u64 = 64 << 10;
 /// A write in part gives up the rest of a block whose reads have failed for about 15 s: docs/guarantees.md.
 const PATIENCE: Duration = Duration::from_millis(14_500);
 /// A caller that has waited this long since the last fault has passed waits without end.
@@ -64,6 +67,8 @@ struct Run {
     /// Whether faults may last.
     may_last: bool,
     large_blocks: u64,
+    /// The space of the new store.
+    empty: StatFs,
     /// The acknowledged state, and the transactions after it.
     model: Model,
     pending: VecDeque<Pending>,
@@ -116,6 +121,7 @@ impl Run {
         let filled = world.store.statfs().total * (40 + rng.below(25)) / 100;
         Self {
             large_blocks: filled / BLOCK as u64 / (LARGE.end - LARGE.start),
+            empty: world.store.statfs(),
             may_last: seed % 2 == 1,
             rng,
             world,
@@ -149,7 +155,12 @@ impl Run {
         self.fill()?;
 
         let fault_one_in = [3, 10, 40][self.rng.below(3) as usize];
-        for _ in 0..ROUNDS {
+        for round in 1..=ROUNDS {
+            // The sweep meets the next transactions.
+            if round % 10 == 0 {
+                self.world.pause();
+                self.world.turn();
+            }
             for _ in 0..1 + self.rng.below(8) {
                 let ops = self.draw_transaction();
                 self.submit(ops)?;
@@ -181,7 +192,29 @@ impl Run {
             self.flaws_mut().heal();
             self.world.mount().expect("the drive is healthy");
             self.world.assert_consistent("after passing faults");
+            self.remove_everything()?;
         }
+        Ok(())
+    }
+
+    fn remove_everything(&mut self) -> Result<(), End> {
+        for o in self.names() {
+            self.submit(vec![TxnOp::Remove { o: o.into() }])?;
+        }
+        self.settle()?;
+        // The first checkpoint drops the pages, and the second their part of the table log.
+        for _ in 0..2 {
+            self.world.store.request_checkpoint();
+            self.world.pause();
+            self.wait_until(|run| run.world.waiting.is_empty() && run.world.store.is_idle())?;
+            self.world.run();
+        }
+
+        let (end, space) = (self.world.store.statfs(), self.world.store.space_line());
+        assert_eq!((end.objects, end.data), (0, 0), "{space}");
+        assert!(end.metadata <= TABLE_BYTES_MAX, "{end:?}: {space}");
+        assert!(end.available + 2 * TABLE_BYTES_MAX >= self.empty.available, "{end:?}: {space}");
+        self.world.assert_consistent("without objects");
         Ok(())
     }
 
