@@ -5,9 +5,10 @@
 //! of a device is the *reserve*: it is kept for deletes, for peering and for writes that are in flight.
 
 use maps::fullness::{FullRatios, free_at};
-use maps::osd_state;
+use maps::{OsdMap, osd_state};
 use messenger::messages::peer::SpaceReport;
 use seastore::{Store, Transaction, TxnOp};
+use types::OsdId;
 
 /// Replicas report no more free space than this, in bytes, because larger differences change no decision.
 pub const ROOM_CAP: u64 = 256 << 20;
@@ -45,6 +46,36 @@ pub enum Shortage {
     /// It fits, but perhaps not together with the writes in flight.
     InFlight,
     NoSpace,
+}
+
+/// The highest ratio that some devices have reached.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Pressure {
+    #[default]
+    None,
+    NearFull,
+    /// Trims of snapshots do not wait for the scheduler.
+    BackfillFull,
+    /// Writes have stopped, so neither do folds.
+    Full,
+}
+
+impl Pressure {
+    /// That of the fullest of `osds`, by the flags of the map.
+    pub fn of(map: &OsdMap, osds: impl IntoIterator<Item = OsdId>) -> Self {
+        let state = |osd: OsdId| map.state.get(osd.0 as usize).copied().unwrap_or(0);
+        osds.into_iter().map(state).map(Self::of_state).max().unwrap_or_default()
+    }
+
+    /// `state` has bits of [`osd_state`].
+    pub fn of_state(state: u32) -> Self {
+        match state {
+            _ if state & osd_state::FULL != 0 => Self::Full,
+            _ if state & osd_state::BACKFILLFULL != 0 => Self::BackfillFull,
+            _ if state & osd_state::NEARFULL != 0 => Self::NearFull,
+            _ => Self::None,
+        }
+    }
 }
 
 /// Why an object is copied to this OSD.

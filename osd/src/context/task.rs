@@ -264,9 +264,19 @@ impl Io {
     /// Waits until the scheduler allows a step of background work that moves about `bytes`. Without clients that is a
     /// later turn, so that a long job with cached metadata does not occupy the core.
     pub async fn take_turn(&self, class: Class, bytes: u64) {
+        self.take_turn_unless(class, bytes, |_| false).await
+    }
+
+    /// The same, but if `is_urgent` holds, the step waits only for a later turn.
+    pub async fn take_turn_unless(
+        &self,
+        class: Class,
+        bytes: u64,
+        is_urgent: impl FnOnce(&Context<'_>) -> bool + 'static,
+    ) {
         let pending = self.pending();
         let token = pending.token();
-        let ask = move |cx: &mut Context<'_>| match cx.has_clients() {
+        let ask = move |cx: &mut Context<'_>| match cx.has_clients() && !is_urgent(cx) {
             true => cx.out.push(Out::Background { class, bytes, step: Step::Call(token) }),
             false => cx.tasks.0.state.borrow_mut().yielded.push_back((cx.now.mono, token)),
         };

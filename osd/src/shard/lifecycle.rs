@@ -7,6 +7,7 @@ use super::reshape::{self, target_of};
 use crate::backend::Event;
 use crate::context::{Context, Next};
 use crate::pg::{Creation, Input as PgInput, MapView};
+use crate::snaps::trimmer;
 use maps::fullness::FullRatios;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{PgId, PoolId};
@@ -45,6 +46,11 @@ impl Parts {
         self.requests.copies.resend(cx);
         self.requests.watchers.expire(cx);
         self.backends.handle(cx, Event::Map);
+        // In the seconds until the next tick, clients could take the space that is yet to be freed.
+        let has_removed = |id: &PgId| cx.view.map.removed_snaps_queue.contains_key(&id.pool);
+        for id in Vec::from_iter(cx.pgs.keys().copied().filter(has_removed)) {
+            cx.with_pg(id, trimmer::start_if_needed);
+        }
         self.settle(cx);
         cx.report_space(false);
     }

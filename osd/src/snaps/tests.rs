@@ -106,6 +106,34 @@ fn many_clones_are_trimmed_in_batches_when_the_flag_allows_it() {
     assert_eq!((trim_at(&mut w, 10), clones(&w)), (true, 0));
 }
 
+#[test]
+fn a_trim_begins_with_the_map_that_removes_its_snapshot() {
+    let (mut w, _) = with_removed_snapshot();
+    let map = Rc::make_mut(&mut w.view.map);
+    map.epoch = map.epoch.next();
+    w.map();
+    w.settle();
+    assert!(is_purged(&w));
+}
+
+/// The scheduler of this world lets no step begin.
+#[test]
+fn trims_yield_to_clients_only_below_the_backfillfull_ratio() {
+    use maps::osd_state::{BACKFILLFULL, NEARFULL};
+    for (flag, ratio, is_urgent) in
+        [(NEARFULL, 0.9, false), (BACKFILLFULL, 0.9, true), (0, 0.0, true)]
+    {
+        let (mut w, _) = with_removed_snapshot();
+        let me = w.with(NOW, |_, cx| cx.me);
+        let states = &mut Rc::make_mut(&mut w.view.map).state;
+        states.resize(states.len().max(me.0 as usize + 1), 0);
+        states[me.0 as usize] |= flag;
+        w.shard.shared.store.ratios.backfillfull = ratio;
+        w.shard.shared.settings.clients_until = types::Instant::NEVER;
+        assert_eq!(trim_at(&mut w, 0), is_urgent, "{flag:#x}, {ratio}");
+    }
+}
+
 /// Peering may bring back a clone whose removal was not durable everywhere.
 #[test]
 fn a_new_interval_forgets_what_was_purged() {

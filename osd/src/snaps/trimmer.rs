@@ -6,12 +6,13 @@
 
 use crate::client_op::{ClientOp, Trim};
 use crate::context::task::{Answer, Io, Pending, join};
-use crate::context::{Next, OBJECT_BYTES, PgContext, range_of};
+use crate::context::{Context, Next, OBJECT_BYTES, PgContext, range_of};
 use crate::inventory::clone_index;
 use crate::ops::snaps::{Trimmed, trim};
 use crate::ops::{Disposition, Execution};
 use crate::pg::bound_after;
 use crate::scheduler::Class;
+use crate::space::Pressure;
 use maps::map_flags;
 use maps::snaps::SnapSet;
 use seastore::{Corrupt, Miss, ReadError};
@@ -159,11 +160,24 @@ impl Pass {
         Ok(self.io.look_up_in(self.pg, purge).await?)
     }
 
+    /// Waits until a step for this many objects may begin. Near the full ratio it does not yield to
+    /// clients, who would overtake the trims and then all have to wait.
+    async fn take_turn(&self, objects: u64) {
+        let id = self.pg;
+        let is_short_of_space = move |cx: &Context<'_>| {
+            let members = cx.pgs.get(&id).into_iter().flat_map(|pg| &pg.mapping().acting);
+            let flagged = Pressure::of(&cx.view.map, members.map(|member| member.osd));
+            // The map follows this device only after seconds.
+            flagged.max(Pressure::of_state(cx.store.space().state())) >= Pressure::BackfillFull
+        };
+        self.io.take_turn_unless(Class::Removal, objects * OBJECT_BYTES, is_short_of_space).await
+    }
+
     /// Trims the objects that are indexed under `snaps`. Returns false if one could not be trimmed.
     async fn follow_index(&self, snaps: Range<u64>) -> Result<bool, Stop> {
         let (mut after, mut is_whole) = (None, true);
         loop {
-            self.io.take_turn(Class::Removal, OBJECT_BYTES).await;
+            self.take_turn(1).await;
             let snaps = snaps.clone();
             let scan = move |cx: &mut PgContext<'_>| {
                 clone_index::scan(cx.store, cx.pg.meta(), snaps.clone(), after, STEP_OBJECTS.get())
@@ -188,7 +202,7 @@ impl Pass {
     async fn search(&self, mut objects: Range<HObject>) -> Result<bool, Stop> {
         let (mut is_whole, mut started) = (true, 1);
         loop {
-            self.io.take_turn(Class::Removal, started.max(1) * OBJECT_BYTES).await;
+            self.take_turn(started.max(1)).await;
             let range = objects.clone();
             let step = self.io.look_up_in(self.pg, move |cx| start_trims(cx, &range));
             let Started { trims, next, has_skipped } = step.await?.ok_or(Stop::Later)?;

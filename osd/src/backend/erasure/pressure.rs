@@ -4,30 +4,9 @@
 //! The fullness flags of the map are the signal, because they also cover the positions that have no
 //! log and so send the primary no space reports.
 
-use maps::{OsdMap, osd_state};
-use types::OsdId;
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pressure {
-    #[default]
-    None,
-    NearFull,
-    BackfillFull,
-    /// Writes have stopped, so folds do not wait for the scheduler.
-    Full,
-}
+pub use crate::space::Pressure;
 
 impl Pressure {
-    pub fn of(map: &OsdMap, osds: impl IntoIterator<Item = OsdId>) -> Self {
-        let of_osd = |osd: OsdId| match map.state.get(osd.0 as usize).copied().unwrap_or(0) {
-            state if state & osd_state::FULL != 0 => Self::Full,
-            state if state & osd_state::BACKFILLFULL != 0 => Self::BackfillFull,
-            state if state & osd_state::NEARFULL != 0 => Self::NearFull,
-            _ => Self::None,
-        };
-        osds.into_iter().map(of_osd).max().unwrap_or_default()
-    }
-
     /// The bytes of overlay, or the dead bytes, with which a stripe of `len` bytes is ripe.
     pub fn ripe_bytes(self, len: u64) -> u64 {
         match self {
