@@ -45,6 +45,19 @@ pub struct ObjectMap {
     snapshot_updates: Batches,
     /// An OSD has refused [`calls::update_ranges`] since the map was opened.
     updates_singly: Cell<bool>,
+    confirming: Cell<Confirming>,
+}
+
+/// Whether an object that has been written may stay pending in the stored map, since it was opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirming {
+    Unknown,
+    /// One write asks the OSD, and the others update the stored map meanwhile.
+    Asking,
+    /// The OSD marks ahead, so it counts a pending object as changed when its snapshot is removed.
+    InMemory,
+    /// It does not, or an update has failed and left the stored map unknown.
+    Stored,
 }
 
 /// Tells one load of the map from the next. Objects may have changed in any way between them.
@@ -65,6 +78,7 @@ impl ObjectMap {
             updates: Batches::new(),
             snapshot_updates: Batches::new(),
             updates_singly: Cell::new(false),
+            confirming: Cell::new(Confirming::Unknown),
         }
     }
 
@@ -89,6 +103,7 @@ impl ObjectMap {
         self.last_load.update(|LoadId(count)| LoadId(count + 1));
         self.loaded.change(|map| *map = states.map(|states| Loaded { states, signature }));
         self.updates_singly.set(false);
+        self.confirming.set(Confirming::Unknown);
         Ok(())
     }
 
@@ -152,6 +167,24 @@ impl ObjectMap {
         }
         let update = async |batch: &Changes| self.update(image, batch).await;
         Box::pin(self.updates.submit(object, state, update)).await
+    }
+
+    /// Records that `object` has been written, in memory only, if it is stored as pending and may
+    /// stay so. That spares a copy-up the second update. [`Self::mark`] must follow.
+    pub async fn confirm<C: Cluster>(&self, image: &Image<C>, object: u64) {
+        let is_pending = || self.state(object) == Some(State::Pending);
+        if is_pending() && self.confirming.get() == Confirming::Unknown {
+            self.confirming.set(Confirming::Asking);
+            let question = vec![calls::mark_ahead(&(object..object + 1))];
+            let answer = Box::pin(write(image, SnapId::HEAD, question)).await;
+            if self.confirming.get() == Confirming::Asking {
+                self.confirming.set(answer.map_or(Confirming::Stored, |()| Confirming::InMemory));
+            }
+        }
+        if is_pending() && self.confirming.get() == Confirming::InMemory {
+            self.loaded
+                .change(|map| map.as_mut().map(|it| it.states.on_looked_up(object, State::Exists)));
+        }
     }
 
     /// Stores the states that only memory has. After a failure their objects stay pending, which is safe.
@@ -275,7 +308,7 @@ impl ObjectMap {
             match is_valid {
                 Ok(true) => map.states.on_stored(batch, &update, now),
                 Ok(false) => *loaded = None,
-                Err(_) => {}
+                Err(_) => self.confirming.set(Confirming::Stored),
             }
         });
         is_valid.map(drop)

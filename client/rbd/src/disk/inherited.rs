@@ -79,6 +79,7 @@ impl<C: Cluster> Inherited<'_, C> {
                 break;
             }
         }
+        disk.0.map.confirm(&self.layers[0], object).await;
         self.mark(State::Exists).await
     }
 

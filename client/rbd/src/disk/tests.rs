@@ -842,6 +842,7 @@ fn an_interrupted_change_of_a_clone_does_not_claim_that_the_object_exists() {
                 Some(Operation::Flatten) => drop(disk.copy_up(0).await),
                 Some(other) => drop(disk.open.run(&other, &|_, _| ()).await),
             }
+            disk.close().await;
         });
         world.holds = match is_flatten {
             true => |question| {
@@ -880,7 +881,7 @@ fn a_clone_shows_its_parent_and_copies_up_what_it_changes() {
         assert!(world.result.is_some());
         let log = world.log();
         let in_snapshot = log.iter().filter(|line| *line == "map 1..2 1").count();
-        assert_eq!(in_snapshot, if has_snapshot { 2 } else { 1 });
+        assert_eq!(in_snapshot, usize::from(has_snapshot));
         assert!(log.contains(&"copy up data.0000000000000001".into()));
         assert_eq!(world.store.borrow().objects["parent.0000000000000001"], vec![7; OBJECT]);
     }

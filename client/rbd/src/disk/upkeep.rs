@@ -56,14 +56,19 @@ impl<C: Cluster> Upkeep<'_, C> {
         let (map, mut load) = (&self.0.map, LoadId::default());
         loop {
             load = map.loaded_after(load).await;
-            let image = self.0.header.cached()[0].clone();
+            let layers = self.0.header.cached();
+            let image = layers[0].clone();
+            // An object that a migration has begun to copy may not have all its data.
+            let start = layers.filling(0).map_or(0, |_| image.inherited_object_count());
+            drop(layers);
+            let first = || map.next_pending(load, start);
             // With this flag, a rebuild is running or due.
-            if image.flags & flag::FAST_DIFF_INVALID != 0 || map.next_pending(load, 0).is_none() {
+            if image.flags & flag::FAST_DIFF_INVALID != 0 || first().is_none() {
                 continue;
             }
             image.pool.cluster.sleep(LOOK_UP_DELAY).await;
             let next = |last: &u64| map.next_pending(load, last + 1);
-            let pending = stream::iter(std::iter::successors(map.next_pending(load, 0), next));
+            let pending = stream::iter(std::iter::successors(first(), next));
             let look_up = |object| self.look_up_pending(load, object);
             // After a failure the objects stay pending, which is safe, until the map is loaded again.
             let _ = pending.map(Ok).try_for_each_concurrent(LOOK_UPS, look_up).await;

@@ -20,7 +20,7 @@ const BLOCKS_AHEAD_MAX: usize = 512;
 pub struct States {
     map: Map,
     /// The first object beyond the parent overlap. librbd's diff takes an object that is pending and later absent for
-    /// zeroed, so none before it is marked ahead or looked up.
+    /// zeroed, so none before it is marked ahead, or recorded as absent by a look-up.
     first_own: u64,
     /// The blocks in which no object from `first_own` on is stored as absent.
     ahead: BTreeSet<u64>,
@@ -108,12 +108,13 @@ impl States {
 
     /// The first object from `from` on that is to be looked up.
     pub fn next_pending(&self, from: u64) -> Option<u64> {
-        self.map.next_pending(from.max(self.first_own))
+        self.map.next_pending(from)
     }
 
     /// A write that has marked the object meanwhile knows better.
     pub fn on_looked_up(&mut self, object: u64, found: State) {
-        if self.map.state(object) == Some(State::Pending) {
+        let may_record = found == State::Exists || object >= self.first_own;
+        if may_record && self.map.state(object) == Some(State::Pending) {
             self.map.set(object, found);
             self.dirty.insert(object / PER_BLOCK);
         }

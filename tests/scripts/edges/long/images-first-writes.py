@@ -62,7 +62,7 @@ def killed(name):
         write(disk, objects, len(DATA), depth=160)
         for index in objects:
             shown[index * len(DATA):(index + 1) * len(DATA)] = DATA
-        if PENDING in states().values():
+        if states().get(2047) == PENDING:
             break
     disk.process.kill()
     disk.process.wait()

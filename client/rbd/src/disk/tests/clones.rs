@@ -29,8 +29,11 @@ fn writes_in_flight_share_one_copy_up() {
     {
         let mut store = clone();
         store.failing.extend(is_old_osd.then_some(("copy-from", -22)));
-        let mut world =
-            World::new(store, move |disk| async move { write_together(&disk, count as u64).await });
+        let mut world = World::new(store, move |disk| async move {
+            let results = write_together(&disk, count as u64).await;
+            disk.close().await;
+            results
+        });
         assert_eq!(world.run().result, Some(vec![Ok(()); count]));
         assert_eq!((requests(&world, OWN), requests(&world, INHERITED)), expected);
         let store = world.store.borrow();

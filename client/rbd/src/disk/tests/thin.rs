@@ -118,6 +118,31 @@ fn nothing_is_marked_ahead_on_osds_that_lack_the_method() {
 }
 
 #[test]
+fn a_copy_up_waits_for_one_update_of_the_map_if_the_osds_mark_ahead() {
+    // The others lock and load the map, and ask for the method.
+    for (has_method, requests, stored) in [(true, 8 + 3, PENDING), (false, 2 * 8 + 3, EXISTS)] {
+        let mut store = Store { parent: true, ..thin(8) };
+        store.failing.extend((!has_method).then_some(("rbd.object_map_mark_ahead", -95)));
+        let mut world = written(store, 0..8);
+        let to_map = world.store.borrow().requests.iter().filter(|name| *name == MAP).count();
+        assert_eq!((to_map, world.store.borrow().map.clone()), (requests, vec![stored; 8]));
+
+        world.holds = |_| false;
+        assert!(is_exact(&world.run().store.borrow()));
+    }
+}
+
+#[test]
+fn the_next_owner_finds_a_clones_copy_ups_and_records_none_as_absent() {
+    let mut crashed = written(Store { parent: true, ..thin(8) }, 0..4).store.replace(Store::new());
+    crashed.map[5] = PENDING;
+    let mut world = written(crashed, 0..1);
+    world.holds = |_| false;
+    let expected = [EXISTS, EXISTS, EXISTS, EXISTS, ABSENT, PENDING, ABSENT, ABSENT];
+    assert_eq!(world.run().store.borrow().map, expected);
+}
+
+#[test]
 fn the_next_owner_looks_up_what_a_crash_has_left() {
     let crashed = written(thin(200), 0..150).store.replace(Store::new());
     let mut world = written(crashed, 160..161);
