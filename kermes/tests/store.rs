@@ -195,6 +195,41 @@ fn fsck_with_rot(path: &Path, blocks: &[u64], more: &[&str]) -> (i32, String) {
 }
 
 #[test]
+fn fsck_reads_a_shared_block_once_and_names_all_its_objects() {
+    const BLOCK: u64 = BLOCK_SIZE as u64;
+    for clones in [3, 30] {
+        let dir = Dir::new("clones");
+        let path = dir.path("device");
+        let mut writer = Writer::open(&path, mkfs(&path, 1), 0);
+        let head = HObject::head(PoolId(3), "", "", "disk");
+        let write = |block: u64, blocks: usize, byte: u8| {
+            let data = vec![byte; blocks * BLOCK_SIZE].into();
+            TxnOp::Write { o: head.clone().into(), offset: block * BLOCK, data }
+        };
+        writer.submit(vec![write(0, 300, 1), write(2, 1, 0xe4)]);
+        // Block 2 is in the first two clones. The head grows at the end.
+        for snap in 1..=clones {
+            let to = HObject { snap: types::SnapId(snap), ..head.clone() }.into();
+            writer.submit(vec![TxnOp::Clone { o: head.clone().into(), to }, write(snap, 1, 2)]);
+        }
+        writer.submit(vec![write(400, 1, 0xe5)]);
+        writer.submit(vec![TxnOp::Touch { o: head.clone().into() }]);
+
+        let (code, json) = said(&["fsck", "--deep", "--format=json", "--device", text(&path)]);
+        let json: serde_json::Value = serde_json::from_str(&json).unwrap();
+        assert_eq!((code, json["data_bytes_read"].as_u64()), (0, Some((301 + clones) * BLOCK)));
+
+        let image = std::fs::read(&path).unwrap();
+        for (byte, objects) in [(0xe4, 2), (0xe5, 1)] {
+            let block = image.chunks(BLOCK_SIZE).position(|block| block == [byte; BLOCK_SIZE]);
+            let (code, answer) =
+                fsck_with_rot(&path, &[block.unwrap() as u64 * BLOCK], &["--deep"]);
+            assert_eq!((code, answer.matches("its 4096 bytes").count()), (1, objects), "{answer}");
+        }
+    }
+}
+
+#[test]
 fn fsck_names_damage_of_each_kind() {
     let dir = Dir::new("rot");
     let path = made(&dir, "device");

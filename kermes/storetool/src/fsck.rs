@@ -1,23 +1,21 @@
 //! `kermes store fsck`.
 
+mod data;
+
 use super::shard::{Mode, Next, Readers, Shard};
 use super::{DeviceArgs, print_json};
 use anyhow::Result;
 use cli::connect::{Format, human_bytes};
 use cli::out::Lines;
 use cli::progress::Progress;
+use data::DataCheck;
 use osd::inventory::check::InventoryCheck;
 use seastore::sharing::Owners;
 use seastore::{Check, CheckStep, Finding, ObjectName, ObjectScan, ReadError, Superblock};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::ops::Range;
 use types::node::BLOCK_SIZE;
 use types::{HObject, PgId};
-
-/// Bytes of one read of data.
-const READ_BYTES: u64 = 1 << 20;
-/// Reads of data under way.
-const READS: usize = 48;
 
 struct Fsck {
     args_format: Format,
@@ -136,14 +134,11 @@ impl Fsck {
         Ok(())
     }
 
-    /// Reads every byte of every object.
+    /// Reads every block of every object, and one that clones share only once.
     fn data(&mut self, shard: &mut Shard<'_>, of: &str) -> Result<()> {
         let all = shard.store.statfs().data;
-        let before = self.data_bytes;
         let mut scan = ObjectScan::new(&shard.store, &HObject::min(), &HObject::max());
-        let mut under_way: BTreeMap<u64, (ObjectName, u64)> = BTreeMap::new();
-        let mut damaged = Vec::new();
-        let mut token = 0;
+        let mut check = DataCheck::default();
         loop {
             let found = match shard.next_objects(&mut scan)? {
                 Next::Objects(found) => found,
@@ -153,30 +148,23 @@ impl Fsck {
             };
             for (o, info) in found {
                 self.large_values(shard, &o)?;
-                for offset in (0..info.size).step_by(READ_BYTES as usize) {
-                    shard.begin_read(&o, offset, READ_BYTES, token);
-                    under_way.insert(token, (o.clone(), offset));
-                    token += 1;
-                    while under_way.len() >= READS {
-                        self.take(shard, &mut under_way, &mut damaged)?;
-                    }
-                    self.progress.bar(&format!("{of}: data"), self.data_bytes - before, all);
-                }
+                check.read(shard, o, info.size, |bytes| {
+                    self.progress.bar(&format!("{of}: data"), bytes, all)
+                })?;
             }
-            while !damaged.is_empty() && !under_way.is_empty() {
-                self.take(shard, &mut under_way, &mut damaged)?;
-            }
-            for (o, offset) in std::mem::take(&mut damaged) {
-                self.name_blocks(shard, &o, offset)?;
+            if check.has_failed_reads() {
+                self.name_damage(shard, &mut check)?;
             }
         }
-        while !under_way.is_empty() {
-            self.take(shard, &mut under_way, &mut damaged)?;
-        }
-        for (o, offset) in damaged {
-            self.name_blocks(shard, &o, offset)?;
-        }
+
+        self.name_damage(shard, &mut check)?;
+        self.data_bytes += check.bytes();
         Ok(())
+    }
+
+    fn name_damage(&mut self, shard: &mut Shard<'_>, check: &mut DataCheck) -> Result<()> {
+        let damaged = check.take_damaged(shard)?;
+        damaged.into_iter().try_for_each(|(o, range)| self.name_blocks(shard, &o, range))
     }
 
     /// Reads the xattrs and omap values of `o` that are stored as data blocks.
@@ -201,31 +189,15 @@ impl Fsck {
         Ok(())
     }
 
-    fn take(
+    /// Reads block by block what could not be read as one.
+    fn name_blocks(
         &mut self,
         shard: &mut Shard<'_>,
-        under_way: &mut BTreeMap<u64, (ObjectName, u64)>,
-        damaged: &mut Vec<(ObjectName, u64)>,
+        o: &ObjectName,
+        range: Range<u64>,
     ) -> Result<()> {
-        let done = shard.next_read()?;
-        let read = under_way.remove(&done.token).expect("a read of ours");
-        match done.result {
-            Ok(data) => {
-                let data = data.pieces.iter().map(|p| match p {
-                    seastore::Piece::Data(d) => d.len() as u64,
-                    seastore::Piece::Zeros(_) => 0,
-                });
-                self.data_bytes += data.sum::<u64>();
-            }
-            Err(_) => damaged.push(read),
-        }
-        Ok(())
-    }
-
-    /// Reads block by block what could not be read as one.
-    fn name_blocks(&mut self, shard: &mut Shard<'_>, o: &ObjectName, from: u64) -> Result<()> {
         let mut last = None;
-        for offset in (from..from + READ_BYTES).step_by(BLOCK_SIZE) {
+        for offset in range.step_by(BLOCK_SIZE) {
             let Err(error) = shard.read(o, offset, BLOCK_SIZE as u64)?.result else { continue };
             let finding = finding_of(o, offset, &error);
             // Metadata that are lost concern many blocks; the check has named their page.
