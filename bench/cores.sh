@@ -13,7 +13,7 @@ period_ns=4000000
 
 # Every core gets the same queue depth, so that its batches are of the same size.
 iops_of() {
-    CEPH_CONF=$dir/$1/ceph.conf "$kermes" bench rados --pool rbd --objects 128 --workload "$2" --depth $((32 * $1)) --seconds 2 \
+    CEPH_CONF=$dir/$1/ceph.conf "$kermes" bench rados --pool rbd --settle 0 --objects 128 --workload "$2" --depth $((32 * $1)) --seconds 2 \
         --json 2> /dev/null | jq '.iops | round'
 }
 

@@ -8,7 +8,7 @@ set -euo pipefail
 kermes=${1:?the kermes program} seconds=${2:-60} objects=${3:-256}
 
 write_for() {
-    "$kermes" bench rados --pool coded --objects "$objects" --workload randwrite --warm-up 0 --seconds "$1" --json 2> /dev/null
+    "$kermes" bench rados --pool coded --settle 0 --objects "$objects" --workload randwrite --warm-up 0 --seconds "$1" --json 2> /dev/null
 }
 
 # Reports lag behind the map, so a PG that is clean on the OSD in $1 does not count.

@@ -48,7 +48,7 @@ for _ in $(seq "$rounds"); do
         ceph osd pool set p replication "$scheme" 2> /dev/null
         for load in "${loads[@]}"; do
             read -r workload bs depth <<< "$load"
-            "$kermes" bench rados --pool p --objects 32 --workload "$workload" --bs "$bs" --depth "$depth" \
+            "$kermes" bench rados --pool p --settle 0 --objects 32 --workload "$workload" --bs "$bs" --depth "$depth" \
                 --seconds "$seconds" --json | jq .iops >> "$scheme $load"
         done
     done

@@ -1,5 +1,6 @@
 //! Two results side by side, and whether the second is better, worse or neither.
 
+use crate::report::object;
 use anyhow::{Context, ensure};
 use clap::Args;
 use serde_json::Value;
@@ -13,6 +14,8 @@ use std::path::{Path, PathBuf};
 /// medians differ by more than --least. CPU has one value per run, so only --least applies to it. p99.99
 /// and the maximum latency are shown but not judged, because a single stall decides them.
 ///
+/// Two results of `kermes bench rig` are compared load by load, with the samples of all rounds.
+///
 /// Exit code: 0 if nothing is worse; 1 if something is, or if the files cannot be compared.
 #[derive(Debug, Args)]
 pub struct CompareArgs {
@@ -25,7 +28,7 @@ pub struct CompareArgs {
 }
 
 /// A figure, and whether more of it is better.
-const FIGURES: [(&str, bool); 11] = [
+const FIGURES: [(&str, bool); 13] = [
     ("iops", true),
     ("messages_per_s", true),
     ("cpu_us_per_op", false),
@@ -37,13 +40,19 @@ const FIGURES: [(&str, bool); 11] = [
     ("p99_us", false),
     ("p999_us", false),
     ("write_amplification", false),
+    ("device_read_bytes_per_op", false),
+    ("device_written_bytes_per_op", false),
 ];
 /// Figures that say nothing of what the next run will do.
 const SHOWN: [&str; 2] = ["p9999_us", "max_us"];
 /// Standard deviations of the rank sum: of a hundred figures that do not differ one is called worse.
 const STANDS_OUT: f64 = 2.33;
+/// Fewer bytes of a device for each operation are housekeeping, whose changes mean nothing.
+const DEVICE_BYTES_MIN: f64 = 512.0;
 /// What makes two runs comparable.
-const SETTINGS: [&str; 14] = [
+const SETTINGS: [&str; 16] = [
+    "poisson",
+    "is_deferred_complete",
     "workload",
     "transport",
     "mode",
@@ -75,6 +84,56 @@ pub fn run(args: &CompareArgs) -> anyhow::Result<i32> {
         a["bench"],
         b["bench"]
     );
+    let worse = match a["bench"] == "rig" {
+        true => compare_rigs(&a, &b, args.least)?,
+        false => compare_runs(&a, &b, args.least),
+    };
+    println!("{}", if worse { "worse" } else { "nothing is worse" });
+    Ok(worse as i32)
+}
+
+/// Prints the figures of the loads that both have run, and returns whether one has become worse.
+fn compare_rigs(a: &Value, b: &Value, least: f64) -> anyhow::Result<bool> {
+    for (name, rig) in [("before", a), ("after", b)] {
+        let warnings = items(&rig["warnings"]).iter().filter_map(Value::as_str);
+        warnings.for_each(|warning| println!("{name}: {warning}"));
+    }
+
+    let (mut left, mut verdicts) = (items(&b["loads"]).to_vec(), Vec::new());
+    for before in items(&a["loads"]) {
+        let name =
+            |load: &Value| ["stage", "title"].map(|key| load[key].as_str().map(String::from));
+        println!("\n{}", name(before).map(Option::unwrap_or_default).join(": "));
+        match left.iter().position(|after| name(after) == name(before)) {
+            Some(at) => {
+                verdicts.push(compare_runs(&pooled(before), &pooled(&left.remove(at)), least))
+            }
+            None => println!("it has run only before"),
+        }
+    }
+    ensure!(!verdicts.is_empty(), "the two results have no load in common");
+    Ok(verdicts.contains(&true))
+}
+
+fn items(array: &Value) -> &[Value] {
+    array.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// The rounds of a rig's load as one run: the median of each figure, and the seconds of all.
+fn pooled(load: &Value) -> Value {
+    let rounds = items(&load["rounds"]);
+    let mut run = rounds.first().cloned().map(object).unwrap_or_default();
+    for name in FIGURES.map(|(name, _)| name).into_iter().chain(SHOWN) {
+        let values = sorted(rounds, name);
+        run.insert(name.into(), values.get(values.len() / 2).copied().into());
+    }
+    let series = rounds.iter().flat_map(|round| items(&round["series"])).cloned();
+    run.insert("series".into(), series.collect());
+    run.into()
+}
+
+/// Prints the figures of two runs, and returns whether one has become worse.
+fn compare_runs(a: &Value, b: &Value, least: f64) -> bool {
     // The results of earlier releases lack some settings.
     let different = |name: &&&str| a.get(**name).zip(b.get(**name)).is_some_and(|(a, b)| a != b);
     let different: Vec<String> = SETTINGS
@@ -85,39 +144,45 @@ pub fn run(args: &CompareArgs) -> anyhow::Result<i32> {
     if !different.is_empty() {
         println!("settings differ: {}", different.join(", "));
     }
-    println!("{:<26} {:>12} {:>12} {:>8}", "", "before", "after", "ratio");
+    println!("{:<27} {:>12} {:>12} {:>8}", "", "before", "after", "ratio");
     let mut worse = false;
     for (name, more_is_better) in FIGURES {
         let (Some(before), Some(after)) = (a[name].as_f64(), b[name].as_f64()) else { continue };
-        let verdict = judge(name, more_is_better, &a, &b, args.least / 100.0);
+        if name.starts_with("device_") && before.max(after) < DEVICE_BYTES_MIN {
+            continue;
+        }
+        let verdict = judge(name, more_is_better, a, b, least / 100.0);
         worse |= verdict == Verdict::Worse;
         let word = match verdict {
             Verdict::Better => "better",
             Verdict::Worse => "worse",
             Verdict::Same => "",
         };
-        println!("{name:<26} {before:>12.2} {after:>12.2} {:>8.3}  {word}", after / before);
+        println!("{name:<27} {before:>12.2} {after:>12.2} {:>8.3}  {word}", after / before);
     }
     for name in SHOWN {
         let (Some(before), Some(after)) = (a[name].as_f64(), b[name].as_f64()) else { continue };
-        println!("{name:<26} {before:>12.2} {after:>12.2} {:>8.3}", after / before);
+        println!("{name:<27} {before:>12.2} {after:>12.2} {:>8.3}", after / before);
     }
-    println!("{}", if worse { "worse" } else { "nothing is worse" });
-    Ok(worse as i32)
+    worse
 }
 
 fn read(path: &Path) -> anyhow::Result<Value> {
     let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
     let what = || format!("{}: not a result of `kermes bench .. --json`", path.display());
     let value: Value = serde_json::from_str(text.trim()).with_context(what)?;
-    ensure!(value["bench"].is_string() && value["mb_per_s"].is_f64(), what());
+    let has_figures = value["mb_per_s"].is_f64() || value["loads"].is_array();
+    ensure!(value["bench"].is_string() && has_figures, what());
     Ok(value)
 }
 
 /// The figure of each second, sorted.
 fn seconds(run: &Value, name: &str) -> Vec<f64> {
-    let seconds = run["series"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let mut all: Vec<f64> = seconds.iter().filter_map(|second| second[name].as_f64()).collect();
+    sorted(items(&run["series"]), name)
+}
+
+fn sorted(parts: &[Value], name: &str) -> Vec<f64> {
+    let mut all: Vec<f64> = parts.iter().filter_map(|part| part[name].as_f64()).collect();
     all.sort_by(f64::total_cmp);
     all
 }
@@ -210,6 +275,24 @@ mod tests {
                     "p9999_us": max_us, "series": vec![second; 10] })
         };
         assert_eq!(compare(run(1000.0), run(90_000.0)), Ok(0));
+    }
+
+    #[test]
+    fn rigs_are_compared_by_the_median_round_of_each_load() {
+        let rig = |title: &str, rounds: [f64; 3]| {
+            let rounds = rounds.map(|us| json!({ "cpu_us_per_op": us }));
+            json!({ "bench": "rig", "loads": [{ "stage": "new", "title": title, "rounds": rounds }] })
+        };
+        let before = || rig("reads", [10.0; 3]);
+        assert_eq!(compare(before(), rig("reads", [30.0, 10.0, 9.0])), Ok(0));
+        assert_eq!(compare(before(), rig("reads", [9.0, 30.0, 20.0])), Ok(1));
+        assert!(compare(before(), rig("writes", [10.0; 3])).unwrap_err().contains("no load"));
+    }
+
+    #[test]
+    fn only_more_than_housekeeping_of_the_device_is_judged() {
+        let run = |read: f64| json!({ "bench": "rados", "mb_per_s": 1.0, "device_read_bytes_per_op": read });
+        assert_eq!([511.0, 512.0].map(|read| compare(run(1.0), run(read))), [Ok(0), Ok(1)]);
     }
 
     #[test]

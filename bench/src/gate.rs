@@ -40,14 +40,23 @@ impl Gate {
         hosts: &mut Hosts,
         stopper: &Stopper,
     ) -> anyhow::Result<()> {
+        self.open_after(threads, stopper, || hosts.start_together()).map(drop)
+    }
+
+    /// Runs `work` when all threads have arrived, and then opens the gate. If a thread has ended,
+    /// it only does the latter, and returns `None`.
+    pub fn open_after<T, R>(
+        &self,
+        threads: &[JoinHandle<T>],
+        stopper: &Stopper,
+        work: impl FnOnce() -> anyhow::Result<R>,
+    ) -> anyhow::Result<Option<R>> {
         let has_failed = || threads.iter().any(JoinHandle::is_finished);
         while !self.is_complete() && !has_failed() {
             std::thread::sleep(GATE_EVERY);
         }
-        if !has_failed() {
-            hosts.start_together().inspect_err(|_| stopper.stop())?;
-        }
+        let result = (!has_failed()).then(work).transpose().inspect_err(|_| stopper.stop())?;
         self.is_open.store(true, Ordering::SeqCst);
-        Ok(())
+        Ok(result)
     }
 }

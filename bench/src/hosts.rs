@@ -228,6 +228,12 @@ impl Hosts {
         &self.machines
     }
 
+    /// The connections to the followers, or that to the leader. Both ends must read all that the
+    /// other sends on one, before the next message.
+    pub fn streams(&mut self) -> impl Iterator<Item = &mut BufReader<TcpStream>> {
+        self.leader.iter_mut().chain(&mut self.followers).map(|peer| &mut peer.stream)
+    }
+
     /// Returns when every host has called it.
     pub fn start_together(&mut self) -> Result<()> {
         if let Some(leader) = &mut self.leader {

@@ -30,6 +30,7 @@ mod store;
 mod sweep;
 mod tally;
 mod transport;
+pub mod usage;
 
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
@@ -65,7 +66,7 @@ pub fn run(args: &BenchArgs) -> anyhow::Result<i32> {
         BenchCommand::Msgr(args) => msgr::run(args),
         BenchCommand::Nvmeof(args) => runner::run(&**args).map(|()| 0),
         BenchCommand::Compare(args) => compare::run(args),
-        BenchCommand::Rig(args) => rig::run(args).map(|()| 0),
+        BenchCommand::Rig(args) => rig::run(args),
     }
 }
 

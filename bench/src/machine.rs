@@ -68,6 +68,33 @@ impl fmt::Display for Machine {
     }
 }
 
+/// The time of all CPUs of this machine since its start, from /proc/stat.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct CpuTicks {
+    all: u64,
+    idle: u64,
+}
+
+impl CpuTicks {
+    pub fn read() -> Self {
+        Self::parse(&read("/proc/stat"))
+    }
+
+    fn parse(stat: &str) -> Self {
+        // The fields after the eighth repeat the time of guests.
+        let ticks =
+            || stat.split_whitespace().skip(1).take(8).filter_map(|n| n.parse::<u64>().ok());
+        // A CPU that waits for I/O is idle too.
+        Self { all: ticks().sum(), idle: ticks().skip(3).take(2).sum() }
+    }
+
+    pub fn busy_share_since(self, before: Self) -> f64 {
+        let (all, idle) =
+            (self.all.saturating_sub(before.all), self.idle.saturating_sub(before.idle));
+        all.saturating_sub(idle) as f64 / all.max(1) as f64
+    }
+}
+
 fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default().trim().to_owned()
 }
@@ -84,4 +111,16 @@ fn entries(directory: &str) -> Vec<String> {
 fn field<'a>(text: &'a str, name: &str) -> &'a str {
     let mut fields = text.lines().filter_map(|line| line.split_once(':'));
     fields.find(|(key, _)| key.trim() == name).map_or("", |(_, value)| value.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cpu_that_waits_for_a_disk_is_idle() {
+        let before = CpuTicks::parse("cpu  100 0 100 500 0 0 0 0 0 0\ncpu0 1 2 3");
+        let after = CpuTicks::parse("cpu  150 0 120 510 15 0 4 1 30 0\ncpu0 1 2 3");
+        assert_eq!((after.busy_share_since(before), after.busy_share_since(after)), (0.75, 0.0));
+    }
 }

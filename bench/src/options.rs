@@ -8,7 +8,7 @@ use runtime::cpu_latency::{CpuLatency, Wanted};
 use runtime::uring::Polling;
 use std::path::PathBuf;
 use std::time::Duration;
-use types::Instant;
+use types::{Instant, Xorshift};
 
 /// The load and its duration.
 #[derive(Debug, Clone, Args)]
@@ -152,12 +152,20 @@ pub struct Pace {
     /// Between two operations; `None` without a rate.
     step: Option<Duration>,
     next: Instant,
+    /// It draws the time between two operations, whose mean `step` then is.
+    random: Option<Xorshift>,
 }
 
 impl Pace {
     /// `rate`: operations each second.
     pub fn new(rate: Option<f64>) -> Self {
-        Self { step: rate.map(|rate| Duration::from_secs_f64(1.0 / rate)), next: Instant::ZERO }
+        let step = rate.map(|rate| Duration::from_secs_f64(1.0 / rate));
+        Self { step, next: Instant::ZERO, random: None }
+    }
+
+    /// The same with operations that are independent of each other: a Poisson process.
+    pub fn poisson(rate: Option<f64>, seed: u64) -> Self {
+        Self { random: Some(Xorshift::new(seed)), ..Self::new(rate) }
     }
 
     /// The first one is due at `now`.
@@ -170,7 +178,10 @@ impl Pace {
         let Some(step) = self.step else { return Some(now) };
         let due = self.next;
         (due <= now).then(|| {
-            self.next = due + step;
+            const DRAWS: u64 = 1 << 32;
+            let gap =
+                |random: &mut Xorshift| (DRAWS as f64 / (random.below(DRAWS) + 1) as f64).ln();
+            self.next = due + self.random.as_mut().map_or(step, |it| step.mul_f64(gap(it)));
             due
         })
     }
@@ -184,6 +195,16 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn poisson_times_have_the_rate_and_exponential_gaps() {
+        let mut pace = Pace::poisson(Some(100.0), 7);
+        let end = Instant::ZERO + Duration::from_secs(100);
+        let times = Vec::from_iter(std::iter::from_fn(|| pace.take(end)));
+        let long = times.windows(2).filter(|pair| pair[1] - pair[0] > Duration::from_millis(10));
+        assert!(times.len().abs_diff(10_000) < 300, "{}", times.len());
+        assert!(long.count().abs_diff(3_679) < 200);
+    }
 
     #[test]
     fn a_pause_is_made_up_for_and_counts_from_when_it_was_due() {

@@ -61,6 +61,11 @@ pub fn object(value: Value) -> Map<String, Value> {
     }
 }
 
+/// A figure as a table shows it.
+pub fn cell(value: Option<f64>) -> String {
+    value.map_or("-".to_owned(), |value| format!("{value:.1}"))
+}
+
 impl Report<'_> {
     /// Operations each second.
     pub fn rate(&self) -> f64 {
@@ -82,7 +87,6 @@ impl Report<'_> {
 
     /// Returns the main figures as the headings and cells of one row of a table.
     pub fn summary(&self) -> Vec<(String, String)> {
-        let cell = |value: Option<f64>| value.map_or("-".to_owned(), |value| format!("{value:.1}"));
         let mut columns = vec![(self.unit.rate_name().to_owned(), format!("{:.0}", self.rate()))];
         let figures = [
             ("MB/s", Some(self.mb_per_s())),

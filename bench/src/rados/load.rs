@@ -1,10 +1,12 @@
 //! The asking end of a bench of a cluster, one core of it.
 //!
 //! Phases: connect, prepare (look for the objects and write those that are not there), precondition,
-//! warm up, measure, drain, check what was written, remove. A [`Load`] is a node with a client inside, so what is measured
+//! warm up, measure, drain, settle, check what was written, remove.
+//! A [`Load`] is a node with a client inside, so what is measured
 //! is the client that every command uses, without a task or a channel for each operation.
 
 use super::capacity::PREFIX;
+use super::cost::{Cost, Meter};
 use super::generations::Generations;
 use super::osds::Osds;
 use crate::access::{Access, Chooser};
@@ -22,7 +24,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use types::PoolId;
 use types::errno::ENOENT;
@@ -65,7 +67,19 @@ pub struct Plan {
     pub generation: u64,
     /// Processes of the OSDs; `None`: to be found.
     pub pids: Option<Vec<u32>>,
-    pub gate: Arc<Gate>,
+    pub is_poisson: bool,
+    pub shared: Arc<Shared>,
+}
+
+/// What the cores of a run have in common.
+#[derive(Debug)]
+pub struct Shared {
+    /// It opens when the load begins.
+    pub start: Gate,
+    /// It opens when the OSDs have settled after the load.
+    pub end: Gate,
+    /// The first core that passes `start` finds them.
+    pub osds: OnceLock<Osds>,
 }
 
 /// What the measured phase of one core counted.
@@ -73,7 +87,7 @@ pub struct Plan {
 pub struct Outcome {
     pub measured: Measured,
     /// Of the OSDs on this host, while this core measured.
-    pub osd_cpu: Option<Duration>,
+    pub cost: Cost,
     pub osds: Osds,
     pub pool_size: u8,
     /// Objects that had to be written first.
@@ -82,10 +96,9 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// What another core counted at the same time; the OSDs' CPU of one stands for all.
+    /// What another core counted at the same time; the cost that one has seen stands for all.
     pub fn add(&mut self, other: &Self) {
         self.measured.add(&other.measured);
-        self.osd_cpu = self.osd_cpu.max(other.osd_cpu);
         self.prepared += other.prepared;
         self.verified_bytes += other.verified_bytes;
     }
@@ -104,6 +117,8 @@ enum Phase {
     WarmUp,
     Measure,
     Drain,
+    /// For the work that the OSDs have put off.
+    Settle,
     Check,
     Remove,
     Over,
@@ -174,9 +189,9 @@ pub struct Load {
     tally: Tally,
     outcome: Option<Outcome>,
     osds: Osds,
-    osd_cpu_begun: Option<Duration>,
+    meter: Meter,
     /// Of the measured phase.
-    osd_cpu: Option<Duration>,
+    cost: Cost,
     prepared: u64,
     verified_bytes: u64,
     until: Instant,
@@ -199,7 +214,10 @@ impl Load {
             generations: Generations::new(plan.generation, blocks as usize),
             chooser: Chooser::new(plan.access, plan.seed),
             preconditioning: Preconditioning::new(&plan.age, plan.objects, plan.seed),
-            pace: Pace::new(plan.load.rate),
+            pace: match plan.is_poisson {
+                true => Pace::poisson(plan.load.rate, !plan.seed),
+                false => Pace::new(plan.load.rate),
+            },
             census: Census::default(),
             tally: Tally::new(plan.load.interval()),
             plan,
@@ -214,8 +232,8 @@ impl Load {
             depth: 0,
             outcome: None,
             osds: Osds::default(),
-            osd_cpu_begun: None,
-            osd_cpu: None,
+            meter: Meter::default(),
+            cost: Cost::default(),
             prepared: 0,
             verified_bytes: 0,
             until: Instant::NEVER,
@@ -270,7 +288,8 @@ impl Load {
                 self.cursor += OBJECT_BYTES;
                 Some(Task::Remove { object })
             }
-            Phase::Connect | Phase::Wait | Phase::Drain | Phase::Remove | Phase::Over => None,
+            Phase::Connect | Phase::Wait | Phase::Drain | Phase::Settle => None,
+            Phase::Remove | Phase::Over => None,
         };
         task.map(|task| (task, now.mono))
     }
@@ -494,24 +513,32 @@ impl Load {
                     self.generations.begin_run();
                 }
                 self.begin_phase(now, Phase::Wait, 0);
-                self.plan.gate.arrive();
+                self.plan.shared.start.arrive();
                 self.on_wait(now);
             }
             Phase::Drain => {
                 self.end_measured();
-                let check = self.plan.verify && self.plan.access.writes();
-                self.begin_phase(
-                    now,
-                    if check { Phase::Check } else { Phase::Remove },
-                    WHOLE_DEPTH,
-                );
-                if !check {
-                    self.on_checked(now, fx);
-                }
+                self.begin_phase(now, Phase::Settle, 0);
+                self.plan.shared.end.arrive();
+                self.until = now.mono;
             }
             Phase::Check => self.on_checked(now, fx),
             Phase::Remove => self.end(fx),
-            Phase::Connect | Phase::Wait | Phase::WarmUp | Phase::Measure | Phase::Over => {}
+            Phase::Connect | Phase::Wait | Phase::WarmUp | Phase::Measure => {}
+            Phase::Settle | Phase::Over => {}
+        }
+    }
+
+    fn on_settle(&mut self, now: Now, fx: &mut Fx) {
+        if !self.plan.shared.end.is_open() {
+            self.until = now.mono + GATE_EVERY;
+            return;
+        }
+
+        self.until = Instant::NEVER;
+        match self.plan.verify && self.plan.access.writes() {
+            true => self.begin_phase(now, Phase::Check, WHOLE_DEPTH),
+            false => self.on_checked(now, fx),
         }
     }
 
@@ -525,12 +552,13 @@ impl Load {
     }
 
     fn on_wait(&mut self, now: Now) {
-        if !self.plan.gate.is_open() {
+        if !self.plan.shared.start.is_open() {
             self.until = now.mono + GATE_EVERY;
             return;
         }
         if let Some(map) = self.client.map() {
-            self.osds = Osds::find(map, self.plan.pids.as_deref());
+            let find = || Osds::find(map, self.plan.pids.as_deref());
+            self.osds = self.plan.shared.osds.get_or_init(find).clone();
         }
         self.begin_phase(now, Phase::WarmUp, self.plan.load.depth);
         self.pace.begin(now.mono);
@@ -543,15 +571,14 @@ impl Load {
     fn on_warm(&mut self, now: Now) {
         self.phase = Phase::Measure;
         self.until = now.mono + self.plan.load.duration();
-        self.osd_cpu_begun = self.osds.cpu();
+        self.meter = Meter::start(&self.osds);
         self.tally.begin(now.mono);
     }
 
     fn on_measured(&mut self, now: Now) {
         self.tally.end(now.mono);
         self.until = Instant::NEVER;
-        let cpu = self.osds.cpu().zip(self.osd_cpu_begun);
-        self.osd_cpu = cpu.map(|(now, begun)| now.saturating_sub(begun));
+        self.cost = self.meter.stop(&self.osds);
         self.phase = Phase::Drain;
     }
 
@@ -559,7 +586,7 @@ impl Load {
         let pool = self.client.map().and_then(|map| map.pool(self.pool));
         self.outcome = Some(Outcome {
             measured: self.tally.measured().clone(),
-            osd_cpu: self.osd_cpu,
+            cost: self.cost,
             osds: self.osds.clone(),
             pool_size: pool.map_or(0, |pool| pool.size),
             prepared: self.prepared,
@@ -592,6 +619,7 @@ impl Load {
                 Phase::Wait => self.on_wait(now),
                 Phase::WarmUp => self.on_warm(now),
                 Phase::Measure => self.on_measured(now),
+                Phase::Settle => self.on_settle(now, fx),
                 _ => self.until = Instant::NEVER,
             }
         }
@@ -605,7 +633,7 @@ impl Load {
             let text = self.progress(now, since);
             self.progress_at = now.mono + PROGRESS_EVERY;
             self.progress_ops = 0;
-            if self.plan.shows_progress {
+            if self.plan.shows_progress && !text.is_empty() {
                 fx.push(Effect::Log { level: LogLevel::Info, text });
             }
         }
@@ -631,7 +659,7 @@ impl Load {
             Phase::Drain => "waiting for operations in flight".to_owned(),
             Phase::Check => format!("comparing: object {object} of {objects}"),
             Phase::Remove => format!("removing: object {object} of {objects}"),
-            Phase::Over => String::new(),
+            Phase::Settle | Phase::Over => String::new(),
         }
     }
 

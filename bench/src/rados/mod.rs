@@ -1,6 +1,7 @@
 //! `kermes bench rados`: the whole path, from a client through OSDs to stable media and back.
 
 pub mod capacity;
+pub mod cost;
 mod fleet;
 mod generations;
 mod load;
@@ -22,12 +23,14 @@ use anyhow::{Context, anyhow, ensure};
 use clap::{Args, ValueEnum};
 use cli::connect::{ConnectArgs, client_config, human_bytes, parse_bytes};
 use client::{ClientConfig, ClientNode};
+use cost::SettleArgs;
 use fleet::Fleet;
-use load::{Load, Outcome, Plan, Verdict};
+use load::{Load, Outcome, Plan, Shared, Verdict};
+use runtime::hop::Stopper;
 use runtime::uring::Resources;
 use serde_json::json;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use types::node::LogLevel;
 
 /// Benchmark a Kermes or Ceph cluster with block I/O to 4 MiB objects
@@ -36,8 +39,9 @@ use types::node::LogLevel;
 /// kept in flight for --seconds, by the same client as `kermes rados` uses. A write completes when it is
 /// durable on all replicas.
 ///
-/// If the OSDs run on this machine, their total CPU time per operation is measured too. On a shared
-/// machine it is far steadier than IOPS.
+/// If the OSDs run on this machine, their CPU time and device bytes per operation are measured too,
+/// with the work that they put off until after the load. On a shared machine these are far steadier
+/// than IOPS.
 ///
 /// With --verify, every byte read must match the last acknowledged write or a write in flight. After a
 /// run that wrote, all the data it wrote is read back and compared.
@@ -45,6 +49,7 @@ use types::node::LogLevel;
 ///   kermes dev up --dir d --osds 1 --pool p1:1:32
 ///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randwrite --verify
 ///   kermes bench rados --conf d/ceph.conf --pool p1 --workload randread --fill 80 --precondition
+///   kermes bench rados --conf d/ceph.conf --pool p1 --workload mixed --jobs 8 --rate 400 --poisson
 #[derive(Debug, Clone, Args)]
 #[command(verbatim_doc_comment)]
 pub struct RadosArgs {
@@ -59,6 +64,11 @@ pub struct RadosArgs {
     workload: Access,
     #[command(flatten)]
     load: LoadArgs,
+    /// Start the operations of --rate at random times, as independent guests do
+    #[arg(long, requires = "rate")]
+    poisson: bool,
+    #[command(flatten)]
+    settle: SettleArgs,
     /// Number of 4 MiB objects
     #[arg(long, value_name = "N", conflicts_with_all = ["size", "fill"], default_value_t = 256)]
     objects: u64,
@@ -119,6 +129,16 @@ impl RadosArgs {
         self.size.map_or(self.objects, |size| size / OBJECT_BYTES)
     }
 
+    /// `--poisson` in words.
+    fn random_times(&self) -> &'static str {
+        if self.poisson { " at random times" } else { "" }
+    }
+
+    /// Returns what follows the load. Reads leave no work behind.
+    fn settling(&self) -> SettleArgs {
+        if self.workload.writes() { self.settle } else { SettleArgs::NEVER }
+    }
+
     /// Returns the number of threads, each of which runs a client.
     fn threads(&self) -> usize {
         self.cores.count() * usize::from(self.jobs)
@@ -148,6 +168,10 @@ impl Benchmark for RadosArgs {
 
     fn place_in_sweep(&mut self, is_first: bool, is_last: bool) {
         self.prefill &= is_first;
+        // A rest would undo the preconditioning for the later runs.
+        if self.age.precondition.is_some() && !self.load.sweep.is_empty() {
+            self.settle = SettleArgs::NEVER;
+        }
         self.age.precondition = self.age.precondition.filter(|_| is_first);
         self.cleanup &= is_last;
     }
@@ -174,14 +198,17 @@ impl Benchmark for RadosArgs {
     fn signature(&self) -> String {
         let Self { pool, workload, jobs, .. } = self;
         let (objects, load) = (self.objects(), self.load.signature());
-        format!("rados {workload:?} on {objects} objects of pool {pool}, {jobs} jobs, {load}")
+        let times = self.random_times();
+        format!(
+            "rados {workload:?} on {objects} objects of pool {pool}, {jobs} jobs, {load}{times}"
+        )
     }
 
     fn measure(&self, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         let outcome = measure(self, hosts)?;
         // The OSDs' CPU time is spent on the operations of all hosts, which only the leader knows.
         let is_known = hosts.index() == 0 && outcome.osds.are_all_local();
-        Ok(Outcome { osd_cpu: outcome.osd_cpu.filter(|_| is_known), ..outcome })
+        Ok(Outcome { cost: outcome.cost.known_if(is_known), ..outcome })
     }
 
     fn measured(outcome: &mut Outcome) -> &mut Measured {
@@ -203,7 +230,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         if args.jobs > 1 { format!(" in each of {} jobs", args.jobs) } else { String::new() };
     let transport = measured.connections.transport();
     let mut after = Vec::from_iter(measured.connections.line());
-    if outcome.osd_cpu.is_none() && processes < outcome.osds.up {
+    if outcome.cost.during.is_none() && processes < outcome.osds.up {
         let up = outcome.osds.up;
         after
             .push(format!("OSD CPU      not known: {processes} of {up} OSDs run here; see --pids"));
@@ -211,14 +238,14 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
     if outcome.verified_bytes > 0 {
         after.push(format!("verified     {:>12}", human_bytes(outcome.verified_bytes)));
     }
-    Report {
+    let mut report = Report {
         bench: "rados",
         unit: Unit::Operations,
         headline: format!(
             "{workload}, {} each, queue depth {}{}, {} objects of 4 MiB, {} OSDs, pool of size {}{}, over {transport}",
             human_bytes(args.load.bs),
             args.load.depth,
-            args.load.at_rate() + &in_jobs,
+            args.load.at_rate() + args.random_times() + &in_jobs,
             args.objects(),
             outcome.osds.up,
             outcome.pool_size,
@@ -227,20 +254,12 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
         load: &args.load,
         measured,
         has_latencies: true,
-        cpu: vec![
-            Cpu {
-                name: "OSD CPU",
-                key: "cpu_us_per_op",
-                us_per_op: outcome.osd_cpu.map(|cpu| measured.us_per_op(cpu)),
-                of: format!("per operation, sum of {processes} processes"),
-            },
-            Cpu {
-                name: "client CPU",
-                key: "client_cpu_us_per_op",
-                us_per_op: Some(measured.us_per_op(measured.cpu)),
-                of: "per operation".into(),
-            },
-        ],
+        cpu: vec![Cpu {
+            name: "client CPU",
+            key: "client_cpu_us_per_op",
+            us_per_op: Some(measured.us_per_op(measured.cpu)),
+            of: "per operation".into(),
+        }],
         settings: args.age.add_to(object(json!({
             "workload": workload,
             "transport": transport,
@@ -250,6 +269,7 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
             "objects": args.objects(),
             "cores": args.cores.count(),
             "jobs": args.jobs,
+            "poisson": args.poisson,
             "map_addresses": args.map_addresses,
             "verify": args.verify,
         }))),
@@ -260,14 +280,17 @@ fn report<'a>(args: &'a RadosArgs, outcome: &'a Outcome) -> Report<'a> {
             "objects_prepared": outcome.prepared,
             "verified_bytes": outcome.verified_bytes,
         })),
-    }
+    };
+    outcome.cost.add_to(&mut report, processes);
+    report
 }
 
 /// Runs a client on each core, each with its share of the objects; what they counted together.
 fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
     let (cores, clients) = (args.cores.count(), args.threads());
     let (ports, stopper) = runtime::hop::mesh::<Infallible>(clients)?;
-    let gate = Arc::new(Gate::new(clients));
+    let (start, end) = (Gate::new(clients), Gate::new(clients));
+    let shared = Arc::new(Shared { start, end, osds: OnceLock::new() });
     let cpu_latency = args.load.cpu_latency.open()?;
     let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
     let first_generation = u64::try_from(since_epoch.as_nanos())?;
@@ -304,7 +327,8 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
             seed: u64::from_le_bytes(seed[..8].try_into().expect("8 bytes")),
             generation: first_generation,
             pids: args.pids.clone(),
-            gate: gate.clone(),
+            is_poisson: args.poisson || args.fleet.is_some(),
+            shared: shared.clone(),
         };
         let cpu = args.cores.cpu_first.map(|first| first.saturating_add(core));
         let (stopper, verbose) = (stopper.clone(), args.connect.verbose);
@@ -339,9 +363,33 @@ fn measure(args: &RadosArgs, hosts: &mut Hosts) -> anyhow::Result<Outcome> {
         };
         threads.push(std::thread::Builder::new().name(format!("core-{core}")).spawn(body)?);
     }
-    let started = gate.open_when_complete(&threads, hosts, &stopper);
+    conduct(args, hosts, &shared, &stopper, threads)
+}
+
+/// Starts the load of the threads, lets the OSDs settle after it, and collects the results.
+fn conduct(
+    args: &RadosArgs,
+    hosts: &mut Hosts,
+    shared: &Shared,
+    stopper: &Stopper,
+    threads: Vec<super::CoreThread<Outcome>>,
+) -> anyhow::Result<Outcome> {
+    let deferred = shared.start.open_when_complete(&threads, hosts, stopper).and_then(|()| {
+        shared.end.open_after(&threads, stopper, || {
+            let goes_on = || !threads.iter().any(|thread| thread.is_finished());
+            let settle = |osds| args.settling().wait_for(osds, goes_on);
+            let deferred = shared.osds.get().and_then(settle);
+            // No host may remove its objects while the OSDs of another work on them.
+            hosts.start_together()?;
+            Ok(deferred)
+        })
+    });
+
     let outcome = super::join_cores(threads, Outcome::add);
-    started.and(outcome.with_context(|| format!("pool {}", args.pool)))
+    let deferred = deferred?.flatten();
+    let mut outcome = outcome.with_context(|| format!("pool {}", args.pool))?;
+    outcome.cost.deferred = deferred;
+    Ok(outcome)
 }
 
 fn client_log(verbose: bool) -> runtime::LogSink {

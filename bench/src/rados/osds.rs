@@ -1,11 +1,10 @@
 //! The OSD processes of this machine, and the CPU that they use.
 
+use crate::usage::Usage;
 use maps::OsdMap;
-use runtime::process::cpu_time_of;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::Path;
-use std::time::Duration;
 use types::OsdId;
 
 /// Of a listening socket (proc_pid_net(5), field `st` of /proc/net/tcp).
@@ -39,9 +38,9 @@ impl Osds {
         !self.pids.is_empty() && self.pids.len() >= self.up
     }
 
-    /// Returns the CPU time of the processes so far, or `None` if one is gone.
-    pub fn cpu(&self) -> Option<Duration> {
-        self.pids.iter().map(|pid| cpu_time_of(*pid).ok()).sum()
+    /// Returns what the processes have used so far, or `None` if one is gone.
+    pub fn usage(&self) -> Option<Usage> {
+        Usage::of(&self.pids).ok()
     }
 }
 
@@ -133,10 +132,10 @@ mod tests {
     #[test]
     fn cpu_is_known_only_of_all_osds() {
         let own = std::process::id();
-        assert!(Osds { pids: vec![own], up: 1 }.cpu().is_some());
+        assert!(Osds { pids: vec![own], up: 1 }.usage().is_some());
         assert!(Osds { pids: vec![own], up: 1 }.are_all_local());
         assert!(!Osds { pids: vec![own], up: 2 }.are_all_local());
         assert!(!Osds { pids: vec![], up: 0 }.are_all_local());
-        assert!(Osds { pids: vec![u32::MAX], up: 1 }.cpu().is_none());
+        assert!(Osds { pids: vec![u32::MAX], up: 1 }.usage().is_none());
     }
 }

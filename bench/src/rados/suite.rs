@@ -1,7 +1,8 @@
 //! The standard suite: the loads of docs/performance.md, first on a new pool, then with many images, and last on a full
 //! and overwritten pool.
 
-use super::fleet::{BUSY_IMAGES, Fleet, IMAGES};
+use super::cost::{Cost, Meter, SettleArgs};
+use super::fleet::{BUSY_IMAGES, Fleet, GUEST_IOPS, IMAGES};
 use super::load::Outcome;
 use super::osds::Osds;
 use super::{RadosArgs, measure, report};
@@ -11,12 +12,15 @@ use crate::content::OBJECT_BYTES;
 use crate::hosts::{Hosts, HostsArgs};
 use crate::options::{CoresArgs, CpuLatencyArgs, LoadArgs, OutputArgs};
 use crate::plot::Image;
+use crate::report::{Report, cell, object};
 use crate::runner::Benchmark;
 use crate::tally::Tally;
 use anyhow::ensure;
 use clap::Args;
 use cli::connect::{ConnectArgs, human_bytes, parse_bytes};
 use cli::rdma::TransportArgs;
+use serde::Serialize;
+use serde_json::Value;
 use std::time::Duration;
 
 /// The new pool holds this fraction of the aged pool's data, which is 17% of its capacity by default.
@@ -49,10 +53,16 @@ pub struct SuiteArgs {
     #[arg(long, value_name = "N", default_value_t = 300)]
     pub rest: u64,
     #[command(flatten)]
+    pub settle: SettleArgs,
+    /// Run the whole suite N times, and report the median and the range of each figure
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    pub rounds: u16,
+    #[command(flatten)]
     pub cpu_latency: CpuLatencyArgs,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Stage {
     New,
     /// Many images on a new pool.
@@ -95,7 +105,7 @@ const fn fleet(fleet: Fleet, access: Access, depth: usize, after: After) -> Step
 }
 
 /// Small writes come last in the new stage because they age it, and large writes in the aged one because they undo that.
-pub const STEPS: [Step; 19] = [
+pub const STEPS: [Step; 20] = [
     step(Stage::New, Access::Seqread, 4 * MIB, 4, After::Preparation),
     step(Stage::New, Access::Randread, 64 * KIB, 16, After::Anything),
     step(Stage::New, Access::Randread, 4 * KIB, 32, After::Anything),
@@ -104,6 +114,7 @@ pub const STEPS: [Step; 19] = [
     step(Stage::New, Access::Randwrite, 4 * KIB, 1, After::Anything),
     step(Stage::New, Access::Randwrite, 4 * KIB, 32, After::Anything),
     fleet(Fleet::Equal, Access::Randread, 8, After::Preparation),
+    fleet(Fleet::Light, Access::Mixed, 8, After::Anything),
     fleet(Fleet::Equal, Access::Mixed, 8, After::Anything),
     fleet(Fleet::BusyAmongLight, Access::Mixed, 128, After::Anything),
     fleet(Fleet::LightBesideBusy, Access::Mixed, 128, After::Anything),
@@ -137,6 +148,7 @@ impl Step {
         match self.fleet {
             None => format!("{size} {access}, depth {depth}{after}"),
             Some(Fleet::Equal) => format!("{size} {access}, {IMAGES} images at depth {depth}"),
+            Some(Fleet::Light) => format!("{size} {access}, {IMAGES} images of {GUEST_IOPS} IOPS"),
             Some(Fleet::BusyAmongLight) => {
                 format!("{size} {access}, {BUSY_IMAGES} images at depth {depth}")
             }
@@ -155,6 +167,34 @@ pub struct Row {
     pub figures: Vec<(String, String)>,
     /// The charts, as SVG.
     pub image: String,
+    /// Its charts are shown without a click.
+    pub is_main: bool,
+    pub cost: Cost,
+    /// What `kermes bench rados --json` prints, without the pool's name.
+    pub json: Value,
+}
+
+impl Row {
+    pub fn new(
+        stage: Stage,
+        title: String,
+        report: &Report<'_>,
+        cost: Cost,
+    ) -> anyhow::Result<Self> {
+        let device_kib = cost.device_bytes_per_op(report.measured).map(|bytes| bytes / 1024.0);
+        let more = [
+            ("p50 us", report.us(0.5)),
+            ("device KiB", device_kib),
+            ("CPUs busy %", Some(100.0 * cost.cpus_busy)),
+        ];
+        let mut figures = report.summary();
+        figures.extend(more.map(|(heading, value)| (heading.to_owned(), cell(value))));
+
+        let mut json = object(report.json());
+        json.remove("pool");
+        let image = Image { title: &title, ..report.image() }.draw()?;
+        Ok(Self { stage, title, figures, image, is_main: false, cost, json: json.into() })
+    }
 }
 
 /// The suite as one host runs it.
@@ -195,10 +235,12 @@ impl SuiteArgs {
 
     /// Describes the options that must be the same on all hosts.
     pub fn signature(&self) -> String {
-        let Self { fill, size, precondition, jobs, seconds, rest, .. } = self;
+        let Self { fill, size, precondition, jobs, seconds, rest, rounds, .. } = self;
         let size = size.map_or(format!("--fill {fill}"), |size| format!("--size {size}"));
         format!(
-            "{size} --precondition {precondition} --jobs {jobs} --seconds {seconds} --rest {rest}"
+            "{size} --precondition {precondition} --jobs {jobs} --seconds {seconds} --rest {rest} \
+             --settle {} --rounds {rounds}",
+            self.settle.settle
         )
     }
 }
@@ -239,7 +281,11 @@ impl<'a> Suite<'a> {
         let Step { stage, access, bs, depth, after, fleet } = STEPS[index];
         let is_first = after == After::Preparation;
         let precondition = (is_first && stage == Stage::Aged).then_some(self.args.precondition);
+        // The next load needs the steady state, in which a load leaves as much work as it finds.
+        let is_steady = STEPS.get(index + 1).is_some_and(|next| next.after == After::RandomWrites);
         RadosArgs {
+            poisson: false,
+            settle: if is_steady { SettleArgs::NEVER } else { self.args.settle },
             connect: self.args.connect.clone(),
             transport: self.args.transport.clone(),
             pool: self.pool.to_owned(),
@@ -271,36 +317,28 @@ impl<'a> Suite<'a> {
         let mut outcome = measure(&options, hosts)?;
         crate::clear_line();
         hosts.merge(&mut outcome.measured)?;
-        let osd_cpu = total_osd_cpu(hosts, &outcome.osds, outcome.osd_cpu)?;
+        let cost = outcome.cost.of_all_hosts(hosts, &outcome.osds)?;
         // The OSDs work for all hosts, whose operations only the leader has counted.
-        let has_all = hosts.index() == 0 && step.fleet.is_none_or(|fleet| fleet == Fleet::Equal);
-        let outcome = Outcome { osd_cpu: osd_cpu.filter(|_| has_all), ..outcome };
-        let (title, report) = (step.title(), report(&options, &outcome));
-        let image = Image { title: &title, ..report.image() }.draw()?;
-        Ok(Row { stage: step.stage, figures: report.summary(), title, image })
+        let has_all = hosts.index() == 0 && step.fleet.is_none_or(Fleet::reports_all);
+        let outcome = Outcome { cost: cost.known_if(has_all), ..outcome };
+        let row = Row::new(step.stage, step.title(), &report(&options, &outcome), outcome.cost)?;
+        let is_small_and_deep = (step.bs, step.depth) == (4 * KIB, 32);
+        Ok(Row { is_main: is_small_and_deep || step.fleet == Some(Fleet::Light), ..row })
     }
 
-    /// Follows a step on a host without load, and contributes the CPU time of its OSDs.
+    /// Follows a step on a host without load, and contributes its cost there.
     pub fn observe(&self, index: usize, hosts: &mut Hosts, osds: &Osds) -> anyhow::Result<()> {
-        let load = self.options(index).load;
+        let options = self.options(index);
+        let load = &options.load;
         hosts.start_together()?;
         std::thread::sleep(load.warm_up());
-        let before = osds.cpu();
+        let meter = Meter::start(osds);
         std::thread::sleep(load.duration());
-        let cpu = osds.cpu().zip(before).map(|(after, before)| after.saturating_sub(before));
-        hosts.merge(&mut Tally::new(load.interval()).measured().clone())?;
-        total_osd_cpu(hosts, osds, cpu).map(drop)
-    }
-}
+        let mut cost = meter.stop(osds);
+        cost.deferred = options.settling().wait_for(osds, || true);
 
-/// Adds up the CPU time of the OSDs of all hosts. It is unknown unless they have found each OSD exactly once.
-pub fn total_osd_cpu(
-    hosts: &mut Hosts,
-    osds: &Osds,
-    own: Option<Duration>,
-) -> anyhow::Result<Option<Duration>> {
-    let shares = hosts.exchange(&(osds.pids.len() as u32, own))?;
-    let found: u64 = shares.iter().map(|(processes, _)| u64::from(*processes)).sum();
-    let total = shares.iter().try_fold(Duration::ZERO, |sum, (_, cpu)| sum.checked_add((*cpu)?));
-    Ok(total.filter(|_| found == osds.up as u64))
+        hosts.start_together()?;
+        hosts.merge(&mut Tally::new(load.interval()).measured().clone())?;
+        cost.of_all_hosts(hosts, osds).map(drop)
+    }
 }

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::tally::Tally;
+use crate::usage::{Deferred, DeviceBytes, Usage};
 use std::time::Duration;
 use types::Instant;
 
@@ -52,9 +53,15 @@ fn cpu_is_that_of_the_osds_and_of_the_client_for_each_operation() {
     tally.end(Instant::ZERO + Duration::from_secs(1));
     let mut measured = tally.measured().clone();
     measured.cpu = Duration::from_millis(7);
+    let usage = |millis, read, written| {
+        let device = Some(DeviceBytes { read, written });
+        Usage { cpu: Duration::from_millis(millis), device }
+    };
+    let deferred = Deferred { usage: usage(10, 1_024_000, 2_048_000), ..Deferred::NONE };
+    let (during, deferred) = (Some(usage(20, 0, 5_120_000)), Some(deferred));
     let mut outcome = Outcome {
         measured,
-        osd_cpu: Some(Duration::from_millis(30)),
+        cost: cost::Cost { during, deferred, cpus_busy: 0.5 },
         osds: osds::Osds { pids: vec![1, 2, 3], up: 3 },
         pool_size: 3,
         prepared: 0,
@@ -75,7 +82,12 @@ fn cpu_is_that_of_the_osds_and_of_the_client_for_each_operation() {
         (&json!(1000.0), &json!(3), &json!(3))
     );
     assert!(text.contains("sum of 3 processes") && text.contains("verified"), "{text}");
-    outcome.osd_cpu = None;
+    assert_eq!(
+        (&json["deferred_cpu_us_per_op"], &json["device_written_bytes_per_op"]),
+        (&json!(10.0), &json!(7168.0))
+    );
+    assert!(text.contains("7.00 KiB per operation, of which 2.00 deferred"), "{text}");
+    outcome.cost = outcome.cost.known_if(false);
     outcome.osds.pids.pop();
     let (json, text) = report_of(&outcome);
     assert!(json["cpu_us_per_op"].is_null(), "{json}");

@@ -61,7 +61,7 @@ impl Load {
         if self == Self::CloneWrite { 64 << 10 } else { 4 << 10 }
     }
 
-    fn is_read(self) -> bool {
+    pub fn is_read(self) -> bool {
         matches!(self, Self::Read | Self::CloneRead | Self::ChainRead)
     }
 

@@ -7,8 +7,9 @@ use super::guest_job::{DEPTH, Job, LOADS, Load};
 use crate::content::OBJECT_BYTES;
 use crate::hosts::Hosts;
 use crate::options::LoadArgs;
+use crate::rados::cost::{Cost, Meter};
 use crate::rados::osds::Osds;
-use crate::rados::suite::{Row, Stage, SuiteArgs, total_osd_cpu};
+use crate::rados::suite::{Row, Stage, SuiteArgs};
 use crate::report::{Cpu, Report};
 use crate::tally::{Measured, Tally, Unit};
 use anyhow::{Context, Result, anyhow};
@@ -62,18 +63,22 @@ impl Guests<'_> {
         let options = self.args.load(load.block_bytes(), DEPTH, 0);
         self.on_each_job(hosts, async |job| job.create_images(load).await)?;
         hosts.start_together()?;
-        let before = self.osds.cpu();
+        let meter = Meter::start(self.osds);
         let counted = self.on_each_job(hosts, async |job| job.measure(load, &options).await)?;
         // The OSDs work until the last host has finished.
         hosts.exchange(&())?;
-        let cpu = self.osds.cpu().zip(before).map(|(after, before)| after.saturating_sub(before));
+        let mut cost = meter.stop(self.osds);
+        if !load.is_read() {
+            cost.deferred = self.args.settle.wait_for(self.osds, || true);
+        }
+
         let idle = Tally::new(options.interval());
         let mut measured = counted.first().unwrap_or(idle.measured()).clone();
         counted.iter().skip(1).for_each(|other| measured.add(other));
         hosts.merge(&mut measured)?;
-        let osd_cpu = total_osd_cpu(hosts, self.osds, cpu)?.filter(|_| hosts.index() == 0);
+        let cost = cost.of_all_hosts(hosts, self.osds)?.known_if(hosts.index() == 0);
         self.on_each_job(hosts, async |job| job.remove_images(load).await)?;
-        row(load, &options, &measured, osd_cpu)
+        self.row(load, &options, &measured, cost)
     }
 
     /// Runs `work` for all jobs at once, each on a thread with a new client.
@@ -117,34 +122,24 @@ impl Guests<'_> {
         cluster.set_local_options(connect.local_options()?);
         Ok(cluster)
     }
-}
 
-fn row(
-    load: Load,
-    options: &LoadArgs,
-    measured: &Measured,
-    osd_cpu: Option<Duration>,
-) -> Result<Row> {
-    let cpu = |name, key, used: Option<Duration>| {
-        let us_per_op = used.map(|used| measured.us_per_op(used));
-        Cpu { name, key, us_per_op, of: String::new() }
-    };
-    let report = Report {
-        bench: "rig",
-        unit: Unit::Operations,
-        headline: format!("{}, depth {DEPTH}", load.title()),
-        load: options,
-        measured,
-        has_latencies: true,
-        cpu: vec![
-            cpu("OSD CPU", "cpu_us_per_op", osd_cpu),
-            cpu("client CPU", "client_cpu_us_per_op", Some(measured.cpu)),
-        ],
-        settings: Map::new(),
-        before: Vec::new(),
-        after: Vec::new(),
-        more: Map::new(),
-    };
-    let image = report.image().draw()?;
-    Ok(Row { stage: Stage::Guests, figures: report.summary(), title: report.headline, image })
+    fn row(&self, load: Load, options: &LoadArgs, measured: &Measured, cost: Cost) -> Result<Row> {
+        let us_per_op = Some(measured.us_per_op(measured.cpu));
+        let (name, key) = ("client CPU", "client_cpu_us_per_op");
+        let mut report = Report {
+            bench: "rig",
+            unit: Unit::Operations,
+            headline: format!("{}, depth {DEPTH}", load.title()),
+            load: options,
+            measured,
+            has_latencies: true,
+            cpu: vec![Cpu { name, key, us_per_op, of: String::new() }],
+            settings: Map::new(),
+            before: Vec::new(),
+            after: Vec::new(),
+            more: Map::new(),
+        };
+        cost.add_to(&mut report, self.osds.up);
+        Row::new(Stage::Guests, report.headline.clone(), &report, cost)
+    }
 }

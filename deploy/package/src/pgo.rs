@@ -119,7 +119,7 @@ pub fn train(directory: &Path) -> anyhow::Result<()> {
         "seqread --bs 4M --depth 4",
     ] {
         cluster.ok(&format!(
-            "$KERMES bench rados --pool rbd --size 128M --seconds 3 --workload {load}"
+            "$KERMES bench rados --pool rbd --settle 0 --size 128M --seconds 3 --workload {load}"
         ))?;
     }
     cluster.ok(

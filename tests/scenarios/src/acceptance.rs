@@ -114,7 +114,7 @@ fn core_ports(c: &Cluster, cores: &str) -> anyhow::Result<()> {
     c.ok(&format!(
         "for p in $({ports}); do ss -Hltn sport = :$p | grep -q LISTEN || exit 1; done"
     ))?;
-    let bench = "ceph daemon osd.0 perf reset all && $KERMES bench rados --pool p1 --seconds 1 --bs 4k \
+    let bench = "ceph daemon osd.0 perf reset all && $KERMES bench rados --pool p1 --settle 0 --seconds 1 --bs 4k \
                  --objects 4 --workload mixed --verify --cleanup";
     let op_hop = "ceph daemon osd.0 perf dump | jq -e .osd.op_hop";
     c.ok(bench)?;

@@ -9,7 +9,7 @@ use std::time::Instant;
 pub fn check(c: &impl Shell, pool: &str) -> anyhow::Result<()> {
     let bench = |more: &str| {
         format!(
-            "$KERMES bench rados --pool {pool} --seconds 1 --warm-up 0 --objects 4 {more} --json"
+            "$KERMES bench rados --pool {pool} --settle 0 --seconds 1 --warm-up 0 --objects 4 {more} --json"
         )
     };
     // Every run must succeed. A busy machine may complete too few operations in a second for the rule

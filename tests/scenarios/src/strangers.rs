@@ -78,7 +78,7 @@ pub fn run(seconds: u64) -> anyhow::Result<Outcome> {
     let bench = |workload: &str, seconds: u64| {
         // What is read meanwhile, and at the end all of the eight objects of 4 MiB.
         format!(
-            "$KERMES bench rados --pool p1 --workload {workload} --verify --objects 8 --depth 4 \
+            "$KERMES bench rados --pool p1 --settle 0 --workload {workload} --verify --objects 8 --depth 4 \
              --warm-up 0 --seconds {seconds} --json \
              | jq -e '.verified_bytes >= .reads * .bs + 8 * 4194304'"
         )

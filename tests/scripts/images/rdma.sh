@@ -58,7 +58,7 @@ verified_by_nbd() {
     server=
 }
 verified_by_bench() {
-    "$kermes" bench rados --pool rbd --workload randwrite --bs 64k --objects 1 --depth 4 --seconds 2 \
+    "$kermes" bench rados --pool rbd --settle 0 --workload randwrite --bs 64k --objects 1 --depth 4 --seconds 2 \
         --verify --cpu-latency off --transport rdma --rdma-device "$device" > /dev/null
 }
 

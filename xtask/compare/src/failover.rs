@@ -93,7 +93,7 @@ struct Load(JoinHandle<anyhow::Result<std::process::Output>>);
 impl Load {
     fn start(args: &FailoverArgs, at: &Folder, seconds: usize) -> anyhow::Result<Self> {
         let bench = format!(
-            "$KERMES bench rados --pool p1 --workload randwrite --depth 16 --warm-up 0 --objects {}",
+            "$KERMES bench rados --pool p1 --settle 0 --workload randwrite --depth 16 --warm-up 0 --objects {}",
             args.objects
         );
         // The first run makes the objects.

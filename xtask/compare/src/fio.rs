@@ -2,6 +2,7 @@
 
 use super::{Sample, cpu_us, json_of};
 use anyhow::Context;
+use bench::usage::{Deferred, QUIET_WAIT_MAX, Quiet};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -78,7 +79,11 @@ fn with_cpu_of(mut command: Command, osds: &[u32]) -> anyhow::Result<Sample> {
     command.arg("--name=fio");
     let before = cpu_us(osds)?;
     let all = json_of(command)?;
-    let used = cpu_us(osds)? - before;
+    let mut used = cpu_us(osds)? - before;
+    if all["jobs"][0]["write"]["total_ios"].as_u64() > Some(0) {
+        let deferred = Deferred::wait_for(osds, Quiet::AfterWrites, QUIET_WAIT_MAX, |_| true)?;
+        used += deferred.usage.cpu.as_secs_f64() * 1e6;
+    }
     let (sample, ops) = sample(&all)?;
     Ok(Sample { cpu_us_per_op: used / ops.max(1.0), ..sample })
 }

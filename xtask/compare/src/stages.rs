@@ -115,7 +115,7 @@ impl Load {
         let depth = args.depth.to_string();
         let child = Command::new(kermes())
             .args(["bench", "rados", "--pool", "p1", "--workload", workload, "--bs", "4k"])
-            .args(["--depth", &depth, "--objects", "64", "--seconds", &seconds])
+            .args(["--depth", &depth, "--objects", "64", "--seconds", &seconds, "--settle", "0"])
             .env("CEPH_CONF", dir.join("ceph.conf"))
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -184,7 +184,7 @@ fn choose(
 
 /// Clients that run for `$TIME` seconds of each round. The first compares each byte that it reads.
 const LOADS: [&str; 2] = [
-    "$KERMES bench rados --pool p1 --workload mixed --verify --objects 16 --depth 8 --seconds $TIME",
+    "$KERMES bench rados --pool p1 --settle 0 --workload mixed --verify --objects 16 --depth 8 --seconds $TIME",
     "rados -p p1 bench $TIME write -b 4096 -O 1048576 -t 2",
 ];
 

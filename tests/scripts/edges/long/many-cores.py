@@ -46,7 +46,7 @@ layout = ["--osds", OSDS, "--cores-per-osd", CORES, "--osd-size", "2GiB", "--poo
 with Cluster(DIR, "--port", PORT, "--web-port", PORT + 90, *layout):
     bench = [KERMES, "bench", "rados", "--pool", "many", "--objects", 96, "--depth", 64, "--warm-up", 0]
     for workload in ["randwrite", "randread"]:
-        operations, hops = growth([*bench, "--workload", workload, "--seconds", 1], 2000)
+        operations, hops = growth([*bench, "--workload", workload, "--seconds", 1, "--settle", 0], 2000)
         assert hops == 0, (workload, operations, hops)
     # Ceph's client knows one address for each OSD, which shows that the counters see hops.
     operations, hops = growth(["rados", "-p", "many", "bench", 1, "write", "-b", 4096, "-t", 16], 100)

@@ -3,6 +3,7 @@
 It refuses to touch data, fills the pool with a restricted key, leaves it empty, and writes a report without names or keys.
 """
 
+import json
 import os
 import re
 import socket
@@ -17,9 +18,11 @@ PORT = int(os.environ["PORT"])
 # Addresses for benchmarks of networks (RFC 2544).
 NETWORK = "198.18.79"
 POOL = "secretpool"
-LOADS = 25
+LOADS = 26
+# The exit codes of a complete run. The second says that the CPUs were saturated.
+COMPLETE = (0, 3)
 RIG = [KERMES, "bench", "rig", "--pool", POOL, "--name", "client.rig", "--keyring", "rig.keyring"]
-RIG += ["--precondition", "0.1", "--seconds", "1", "--rest", "1", "--jobs", "2"]
+RIG += ["--precondition", "0.1", "--seconds", "1", "--rest", "1", "--jobs", "2", "--settle", "1"]
 
 
 def shell(line):
@@ -84,13 +87,16 @@ def check_report(html):
     table = [re.findall(r"<td>(.*?)</td>", cells) for _, cells in rows]
     # The OSDs' CPU time is a number only if each of the three hosts has contributed that of its OSD.
     # It cannot be divided between the busy and the light images of one load.
-    unknown = [number for number, figures in enumerate(table) if "-" in figures]
-    assert unknown == [9, 10], table
-    table = table[:9] + table[11:]
+    headings = re.findall(r"<th>(.*?)</th>", html)[1:]
+    cpu, deferred = headings.index("OSD CPU us"), headings.index("deferred us")
+    assert [number for number, figures in enumerate(table) if figures[cpu] == "-"] == [10, 11], table
+    assert [figures.pop(deferred) != "-" for figures in table[:7]] == [False] * 4 + [True] * 3, table
+    table = table[:7]
     # On a busy machine a load may complete nothing within its second.
     assert all(any(float(figure) > 0 for figure in column) for column in zip(*table, strict=True)), table
     assert (html.count("OSDs: 1; a client"), html.count("OSDs: 1; no load")) == (2, 1)
     assert html.count("<td>sleep states</td>") == 3
+    assert (html.count("one OSD's drive"), html.count("one TCP connection"), html.count("<details open>")) == (3, 2, 6)
     assert re.search(r"these cores need a pool of \d+ PGs", html)
     least, most = re.search(r"aged OSDs were (\d+) to (\d+)% full", html).groups()
     assert 70 <= int(least) <= int(most) < 95, (least, most)
@@ -130,9 +136,15 @@ with ExitStack() as cleanup:
     run("ceph", "auth", "get-or-create", "client.rig", "mon", "allow r", "osd", f"allow rw pool={POOL}", "-o", "rig.keyring")
     check_refusals()
     # A key that may not call object classes runs all loads but those of guests.
-    run(*RIG, "--size", "64M", "--html", "plain.html")
+    options = ["--size", "64M", "--rounds", "2", "--json", "--html", "plain.html"]
+    done = subprocess.run([*RIG, *options], stdout=subprocess.PIPE, text=True, check=False)
     plain = Path("plain.html").read_text()
-    assert "guests were left out" in plain and "Incomplete" not in plain
+    assert "guests were left out" in plain and "Incomplete" not in plain and re.search(r"\d \(\d+ to \d+\)", plain)
+    assert done.returncode == (3 if "% busy" in plain else 0), done
+    assert [len(load["rounds"]) for load in json.loads(done.stdout)["loads"]] == [2] * (LOADS - 6)
+    assert not any(secret in done.stdout for secret in (POOL, "secrethost", fsid, NETWORK))
+    Path("rig.json").write_text(done.stdout)
+    assert "nothing is worse" in run(KERMES, "bench", "compare", "rig.json", "rig.json")
     run("ceph", "auth", "caps", "client.rig", "mon", "allow r", "osd", f"allow rwx pool={POOL}")
     until("df shows no object", lambda: objects_in_df() == 0)
 
@@ -142,7 +154,7 @@ with ExitStack() as cleanup:
         on_host(1, *RIG, "--follow", leader, stdout=subprocess.DEVNULL),
         on_host(2, *RIG, "--follow", leader, "--no-load", stdout=subprocess.DEVNULL),
     ]
-    assert [benchmark.wait(timeout=PATIENCE) for benchmark in benchmarks] == [0, 0, 0]
+    assert all(benchmark.wait(timeout=PATIENCE) in COMPLETE for benchmark in benchmarks)
     report = Path("rig.html").read_text()
     check_report(report)
     assert "secrethost" not in report

@@ -5,6 +5,7 @@ use super::job::Subject;
 use super::load::Extent;
 use super::system::System;
 use anyhow::{Context, ensure};
+use bench::usage::Quiet;
 use clap::ValueEnum;
 use serde_json::Value;
 
@@ -53,6 +54,11 @@ const LIGHT: Group = Group {
     has_own_disks: true,
     options: "--rw=randrw --rwmixread=70 --iodepth=1 --rate_iops=70,30 --rate_process=poisson",
 };
+const GUESTS: Group = Group {
+    title: "8 images of 400 IOPS, 70% reads",
+    options: "--rw=randrw --rwmixread=70 --iodepth=1 --rate_iops=280,120 --rate_process=poisson",
+    ..LIGHT
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mix {
@@ -70,6 +76,8 @@ pub enum Mix {
     WriterAmongLight,
     /// 16 images, 70% reads at queue depth 8 each
     Mixed,
+    /// 8 images of 400 IOPS, and nothing else
+    LightGuests,
 }
 
 impl Mix {
@@ -82,12 +90,24 @@ impl Mix {
             Self::OneWriter => &[WRITER],
             Self::WriterAmongLight => &[WRITER, LIGHT],
             Self::Mixed => &[MIXED],
+            Self::LightGuests => &[GUESTS],
         }
     }
 }
 
-/// The IOPS of a group, the p99 of its reads and of its writes in microseconds, and the daemons' CPU time per operation of all groups.
-type Figures = [Option<f64>; 4];
+/// The figures of a group. CPU time is per operation of all groups, until the daemons are quiet.
+const HEADINGS: [&str; 9] = [
+    "IOPS",
+    "reads, us: median",
+    "p99",
+    "p99.9",
+    "writes, us: median",
+    "p99",
+    "p99.9",
+    "daemon CPU, us",
+    "of that deferred",
+];
+type Figures = [Option<f64>; HEADINGS.len()];
 
 /// Returns the size of a small disk.
 pub fn small_mib(extent: Extent) -> u64 {
@@ -100,7 +120,6 @@ pub fn compare(
     mixes: &[Mix],
     (extent, prefill, rounds): (Extent, bool, u32),
 ) -> anyhow::Result<String> {
-    let mut subjects = Vec::new();
     for system in systems {
         ensure!(!system.fleet.is_empty(), "{} has no small disks: add `fleet`", system.name);
         eprintln!("preparing {}", system.name);
@@ -108,7 +127,7 @@ pub fn compare(
             let disk = System { fio: system.small_disk(number), ..system.clone() };
             Subject::prepare(disk, Extent { mib: small_mib(extent), ..extent }, prefill)?;
         }
-        subjects.push(Subject::prepare(system.clone(), extent, prefill)?);
+        Subject::prepare(system.clone(), extent, prefill)?.wait_until_quiet(Quiet::AfterWrites)?;
     }
     let mut results = vec![vec![Vec::new(); systems.len()]; mixes.len()];
     for round in 0..rounds as usize {
@@ -117,14 +136,14 @@ pub fn compare(
                 let system = &systems[index];
                 eprintln!("round {} {mix:?} {}", round + 1, system.name);
                 results[index].push(run(system, *mix, extent).context(system.name.clone())?);
-                subjects[index].wait_until_quiet()?;
             }
         }
     }
     let mut text = format!(
-        "| load | beside | system | IOPS | p99 of reads, us | p99 of writes, us | daemon CPU, us | IOPS of {} ÷ these |\n|{}\n",
+        "| load | beside | system | {} | IOPS of {} ÷ these |\n|{}\n",
+        HEADINGS.join(" | "),
         systems[0].name,
-        " --- |".repeat(8)
+        " --- |".repeat(HEADINGS.len() + 4)
     );
     for (mix, results) in mixes.iter().zip(&results) {
         text += &rows(systems, mix.groups(), results);
@@ -143,7 +162,7 @@ fn rows(systems: &[System], groups: &[Group], results: &[Vec<Vec<Figures>>]) -> 
         for (system, rounds) in systems.iter().zip(results) {
             let column =
                 |column: usize| rounds.iter().filter_map(|round| round[at][column]).collect();
-            let cells = [0, 1, 2, 3].map(column).map(cell).join(" | ");
+            let cells = Vec::from_iter((0..HEADINGS.len()).map(column).map(cell)).join(" | ");
             let ratio =
                 |(first, own): (&Vec<Figures>, &Vec<Figures>)| Some(first[at][0]? / own[at][0]?);
             let ratio = cell(results[0].iter().zip(rounds).filter_map(ratio).collect());
@@ -175,7 +194,11 @@ fn run(system: &System, mix: Mix, extent: Extent) -> anyhow::Result<Vec<Figures>
     }
     let before = system.usage()?;
     let (_, report) = preamble_and_json_of(command)?;
-    let cpu_us = system.usage()?.zip(before).map(|(after, before)| after.since(before).cpu_us);
+    let during = system.usage()?.zip(before).map(|(after, before)| after.since(before).cpu);
+    let writes = mix.groups().iter().any(|group| !group.options.contains("--rw=randread"));
+    let quiet = if writes { Quiet::AfterWrites } else { Quiet::Briefly };
+    let deferred = system.wait_until_quiet(quiet)?.map(|usage| usage.cpu);
+
     let groups = report["jobs"].as_array().filter(|groups| groups.len() == mix.groups().len());
     let groups = groups.context("fio has not reported each group of jobs")?;
     ensure!(groups.iter().all(|group| group["error"] == 0), "fio reports an error");
@@ -185,8 +208,14 @@ fn run(system: &System, mix: Mix, extent: Extent) -> anyhow::Result<Vec<Figures>
     let operations =
         groups.iter().map(iops).sum::<f64>() * f64::from(RAMP_SECONDS + extent.seconds);
     let figures = |group: &Value| {
-        let p99 = |way: &str| Some(group[way]["lat_ns"]["percentile"]["99.000000"].as_f64()? / 1e3);
-        [Some(iops(group)), p99("read"), p99("write"), cpu_us.map(|us| us / operations)]
+        let us =
+            |way: &str, key: &str| Some(group[way]["lat_ns"]["percentile"][key].as_f64()? / 1e3);
+        let [reads, writes] = ["read", "write"]
+            .map(|way| ["50.000000", "99.000000", "99.900000"].map(|key| us(way, key)));
+        let cpu = [during.map(|cpu| cpu + deferred.unwrap_or_default()), during.and(deferred)];
+        let cpu = cpu.map(|cpu| Some(cpu?.as_secs_f64() * 1e6 / operations));
+        let all = [&[Some(iops(group))][..], &reads, &writes, &cpu].concat();
+        all.try_into().expect("there is a figure for each heading")
     };
     Ok(groups.iter().map(figures).collect())
 }

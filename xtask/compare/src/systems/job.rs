@@ -4,19 +4,13 @@ use super::super::preamble_and_json_of;
 use super::client_cpu;
 use super::images::{Chain, Content};
 use super::load::{Extent, Load};
-use super::system::{System, Usage};
+use super::system::System;
 use super::trace::Trace;
 use anyhow::{Context, ensure};
+use bench::usage::{DeviceBytes, Quiet, Usage};
 use harness::directory;
 use serde::Serialize;
 use serde_json::Value;
-use std::time::{Duration, Instant};
-
-/// A system is quiet when its daemons together use less than this share of one CPU for one period.
-const QUIET_CPU_SHARE: f64 = 0.05;
-const QUIET_PERIOD: Duration = Duration::from_millis(400);
-/// Daemons that poll never become quiet.
-const QUIET_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The figures of one run. Latency is from submission to completion.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
@@ -26,12 +20,16 @@ pub struct Figures {
     pub mean_us: f64,
     pub p99_us: f64,
     pub max_us: f64,
-    /// Per operation, summed over all daemons. `None` if the system names no daemon.
+    /// Per operation, summed over all daemons, until they are quiet. `None` if none is named.
     pub daemon_cpu_us: Option<f64>,
+    /// The part of that which follows the end of fio.
+    pub deferred_cpu_us: Option<f64>,
     /// The bytes that the daemons wrote to their devices, per byte of the load.
     pub device_written: Option<f64>,
     /// The same for the bytes that they read.
     pub device_read: Option<f64>,
+    /// The part of both which follows the end of fio.
+    pub deferred_bytes: Option<f64>,
     /// Per operation, of all of fio's threads, without the cost of starting and connecting.
     pub client_cpu_us: f64,
     /// The IOPS in the last tenth of a sustained run, divided by those in its first tenth.
@@ -46,11 +44,18 @@ pub struct Subject {
     is_scattered: bool,
 }
 
+/// One figure of what daemons have used.
+type Part = fn(Usage) -> Option<f64>;
+
 /// What fio reported of a job, and the CPU time that was used meanwhile.
 struct Run {
     report: Value,
     client_cpu_us: f64,
     daemons: Option<Usage>,
+    /// What the daemons have used afterwards, if that was awaited.
+    deferred: Option<Usage>,
+    /// The writes just before the job, to which the deferred work belongs too.
+    earlier_writes: u64,
 }
 
 impl Subject {
@@ -80,18 +85,21 @@ impl Subject {
             self.is_scattered = false;
         }
         // A system that has rested absorbs the first writes more cheaply than those of its steady state.
-        if load.follows_scatter() || (is_aged && load.writes_small()) {
+        let scatters = load.follows_scatter() || (is_aged && load.writes_small());
+        if scatters {
             self.run(&seeded(self.extent.scatter_job()))?;
         }
         if load == Load::RestedPass {
-            self.wait_until_quiet()?;
+            self.wait_until_quiet(Quiet::AfterWrites)?;
         }
         self.is_scattered |= load.follows_scatter() || load.writes_small();
         let job = seeded(load.job(self.extent));
-        match load {
-            Load::Sustained => self.measure_with_log(job),
-            _ => self.measure_job(&job, load.writes()),
-        }
+        let earlier_writes = if scatters { self.extent.scatter } else { 0 };
+        let measure = |job: &[String]| {
+            let run = Run { earlier_writes, ..self.run(job)? };
+            self.figures(&self.settled(run, load)?, load.writes())
+        };
+        if load == Load::Sustained { self.with_log(job, measure) } else { measure(&job) }
     }
 
     /// Runs a load on an image that is made for this run. `trace` is what the load replays, if anything.
@@ -113,46 +121,44 @@ impl Subject {
         if let Content::Filled { clones } = content {
             subject_of(chain.top()).run(&extent.fill_job())?;
             (0..clones).try_for_each(|_| chain.add_clone())?;
-            self.wait_until_quiet()?;
+            self.wait_until_quiet(Quiet::Briefly)?;
         }
         let mut job = seeded(load.job(extent), load, round);
         job.extend(trace.into_iter().flat_map(Trace::fio_options));
-        let measure = || subject_of(chain.top()).measure_job(&job, load.writes());
-        if load == Load::SnapshotWrite { chain.with_snapshots(measure) } else { measure() }
+        let run = || subject_of(chain.top()).run(&job);
+        let run = if load == Load::SnapshotWrite { chain.with_snapshots(run) } else { run() };
+        self.figures(&self.settled(run?, load)?, load.writes())
     }
 
+    /// Adds the work that the daemons do after a load that writes.
+    fn settled(&self, run: Run, load: Load) -> anyhow::Result<Run> {
+        let wait = || self.system.wait_until_quiet(Quiet::AfterWrites);
+        let deferred = run.daemons.filter(|_| load.writes()).map(|_| wait()).transpose()?;
+        Ok(Run { deferred: deferred.flatten(), ..run })
+    }
+
+    /// Runs a job, and does not wait for the daemons.
     pub fn measure_job(&self, job: &[String], is_write: bool) -> anyhow::Result<Figures> {
         self.figures(&self.run(job)?, is_write)
     }
 
-    /// Waits until the daemons have finished their background work, which would slow down the next run.
-    pub fn wait_until_quiet(&self) -> anyhow::Result<()> {
-        let start = Instant::now();
-        while let Some(before) = self.system.usage()? {
-            std::thread::sleep(QUIET_PERIOD);
-            let used_us = self.system.usage()?.unwrap_or(before).since(before).cpu_us;
-            let is_quiet = used_us < QUIET_CPU_SHARE * QUIET_PERIOD.as_micros() as f64;
-            let waited = start.elapsed();
-            if is_quiet || waited >= QUIET_WAIT_MAX {
-                if waited >= 2 * QUIET_PERIOD {
-                    let state = if is_quiet { "quiet" } else { "still busy" };
-                    eprintln!("{} is {state} after {:.1} s", self.name(), waited.as_secs_f64());
-                }
-                break;
-            }
-        }
-        Ok(())
+    pub fn wait_until_quiet(&self, quiet: Quiet) -> anyhow::Result<()> {
+        self.system.wait_until_quiet(quiet).map(drop)
     }
 
-    fn measure_with_log(&self, mut job: Vec<String>) -> anyhow::Result<Figures> {
+    fn with_log(
+        &self,
+        mut job: Vec<String>,
+        measure: impl FnOnce(&[String]) -> anyhow::Result<Figures>,
+    ) -> anyhow::Result<Figures> {
         let stem = directory("compare-fio").display().to_string();
         job.extend([format!("--write_iops_log={stem}"), "--log_avg_msec=100".into()]);
         job.push("--per_job_logs=0".into());
-        let run = self.run(&job);
+        let figures = measure(&job);
         let file = format!("{stem}_iops.log");
         let log = std::fs::read_to_string(&file);
         let _ = std::fs::remove_file(&file);
-        let figures = self.figures(&run?, true)?;
+        let figures = figures?;
         let duration_ms = f64::from(self.extent.sustained_seconds) * 1e3;
         Ok(Figures { retained: retained(&log.context(file)?, duration_ms), ..figures })
     }
@@ -168,6 +174,8 @@ impl Subject {
             report,
             client_cpu_us: client_cpu::used_us(&preamble).with_context(name)?,
             daemons: daemons.map(|(after, before)| after.since(before)),
+            deferred: None,
+            earlier_writes: 0,
         })
     }
 
@@ -181,15 +189,25 @@ impl Subject {
         let operations = number("/total_ios")?;
         ensure!(operations > 0.0, "{}: fio completed no operation", self.name());
         let bytes = number("/io_bytes")?;
+
+        let share = operations / (operations + run.earlier_writes as f64);
+        let deferred = |part: Part| Some(part(run.deferred?)? * share);
+        let total = |part: Part| Some(part(run.daemons?)? + deferred(part).unwrap_or(0.0));
+        let cpu_us: Part = |used| Some(used.cpu.as_secs_f64() * 1e6);
+        let per_byte = |count: Option<f64>| Some(count? / bytes);
         Ok(Figures {
             iops: number("/iops")?,
             mib_per_s: number("/bw_bytes")? / f64::from(1 << 20),
             mean_us: number("/lat_ns/mean")? / 1e3,
             p99_us: number("/lat_ns/percentile/99.000000")? / 1e3,
             max_us: number("/lat_ns/max")? / 1e3,
-            daemon_cpu_us: run.daemons.map(|used| used.cpu_us / operations),
-            device_written: run.daemons.and_then(|used| Some(used.written? / bytes)),
-            device_read: run.daemons.and_then(|used| Some(used.read? / bytes)),
+            daemon_cpu_us: total(cpu_us).map(|us| us / operations),
+            deferred_cpu_us: deferred(cpu_us).map(|us| us / operations),
+            device_written: per_byte(total(|used| Some(used.device?.written as f64))),
+            device_read: per_byte(total(|used| Some(used.device?.read as f64))),
+            deferred_bytes: per_byte(deferred(
+                |used| Some(DeviceBytes::total(used.device?) as f64),
+            )),
             client_cpu_us: run.client_cpu_us / operations,
             retained: None,
         })

@@ -24,6 +24,7 @@ pub use nvmeof::{NvmeofArgs, compare as compare_nvmeof};
 
 use super::short;
 use anyhow::{Context, ensure};
+use bench::usage::Quiet;
 use clap::{Args, ValueEnum};
 use job::{Figures, Subject};
 use load::{Extent, Load};
@@ -59,8 +60,7 @@ pub struct SystemsArgs {
     /// Do not write the disks once before the first load: they have been written already
     #[arg(long)]
     no_prefill: bool,
-    /// Seconds of rest after each run that writes, in which a system finishes its background work. The
-    /// rest lasts up to 30 seconds longer while its daemons are busy
+    /// Seconds of rest after each run that writes, once the system's daemons have become quiet
     #[arg(long, value_name = "N", default_value_t = 1)]
     rest: u64,
     /// Limit the wake-up latency of idle CPUs for the whole comparison, so that all systems have the same
@@ -167,10 +167,7 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
             };
             print_progress(round, load, subjects[index].name(), &figures);
             results.add(load, index, figures);
-            if load.writes() || load.follows_scatter() || load.own_image().is_some() {
-                std::thread::sleep(Duration::from_secs(args.rest));
-                subjects[index].wait_until_quiet()?;
-            }
+            rest_after(load, &subjects[index], args)?;
         }
         // A later failure must not cost the runs that are complete.
         if let Some(out) = &args.out {
@@ -179,6 +176,16 @@ pub fn compare(args: &SystemsArgs) -> anyhow::Result<()> {
     }
     print!("{}", results.markdown());
     Ok(())
+}
+
+/// Keeps what a run has left to do out of the next one. A load that writes has waited for its own.
+fn rest_after(load: Load, subject: &Subject, args: &SystemsArgs) -> anyhow::Result<()> {
+    if !load.writes() && !load.follows_scatter() && load.own_image().is_none() {
+        return Ok(());
+    }
+    std::thread::sleep(Duration::from_secs(args.rest));
+    let quiet = if load.follows_scatter() { Quiet::AfterWrites } else { Quiet::Briefly };
+    subject.wait_until_quiet(quiet)
 }
 
 fn print_progress(round: u32, load: Load, system: &str, figures: &Figures) {

@@ -5,6 +5,7 @@ use super::job::{Figures, Subject};
 use super::load::Extent;
 use super::system::System;
 use anyhow::ensure;
+use bench::usage::Quiet;
 use clap::ValueEnum;
 
 /// fio's pattern, block size and queue depth.
@@ -62,7 +63,7 @@ pub fn compare(
         for (jobs, results) in runs.iter().zip(&mut results) {
             for index in (0..subjects.len()).map(|step| (step + round) % subjects.len()) {
                 results[index].push(run(&subjects[index], *jobs, extent)?);
-                subjects[index][0].wait_until_quiet()?;
+                subjects[index][0].wait_until_quiet(Quiet::AfterWrites)?;
             }
         }
     }

@@ -31,11 +31,14 @@ const WRITTEN: Metric =
     Metric { key: "device_written", heading: "bytes written per byte", of: |f| f.device_written };
 const READ: Metric =
     Metric { key: "device_read", heading: "bytes read per byte", of: |f| f.device_read };
+const DEFERRED_CPU: Metric =
+    Metric { key: "deferred_cpu_us", heading: "of that deferred", of: |f| f.deferred_cpu_us };
+const DEFERRED_BYTES: Metric =
+    Metric { key: "deferred_bytes", heading: "of those deferred", of: |f| f.deferred_bytes };
 /// Fewer device bytes per byte than this are a daemon's housekeeping, and dividing by them would give noise.
 const BYTES_PER_BYTE_MIN: f64 = 0.05;
-const COLUMNS: [Metric; 5] = [IOPS, MEAN, P99, DAEMON_CPU, CLIENT_CPU];
-/// On an aged disk, what matters is the work that a load causes in the background.
-const AGED_COLUMNS: [Metric; 5] = [IOPS, P99, DAEMON_CPU, WRITTEN, READ];
+const COLUMNS: [Metric; 9] =
+    [IOPS, MEAN, P99, DAEMON_CPU, DEFERRED_CPU, CLIENT_CPU, WRITTEN, READ, DEFERRED_BYTES];
 
 /// The panels of the chart. Those whose load was not run are left out.
 const HEADLINES: [(Load, Metric); 21] = [
@@ -75,7 +78,7 @@ impl Runs {
 
     fn ratio(&self, system: usize, metric: &Metric) -> Option<Range> {
         let rounds = self.by_system[0].iter().zip(&self.by_system[system]);
-        let is_bytes = [WRITTEN.key, READ.key].contains(&metric.key);
+        let is_bytes = [WRITTEN.key, READ.key, DEFERRED_BYTES.key].contains(&metric.key);
         let ratio = |(a, b): (&Figures, &Figures)| {
             let divisor = (metric.of)(b).filter(|b| !is_bytes || *b >= BYTES_PER_BYTE_MIN)?;
             Some((metric.of)(a)? / divisor)
@@ -119,7 +122,7 @@ impl Results {
         let rounds = self.loads.iter().map(|runs| runs.by_system[0].len()).max().unwrap_or(0);
         let mut text = format!(
             "{}.\nMedians and ranges of {rounds} interleaved rounds of {} s on {} MiB{}. \
-             CPU time is per operation.{}\n\n",
+             CPU time is per operation, and counts until the daemons are quiet.{}\n\n",
             self.machine,
             self.extent.seconds,
             self.extent.mib,
@@ -154,7 +157,7 @@ impl Results {
         first: usize,
         cell: fn(&Runs, usize, &Metric) -> Option<Range>,
     ) -> String {
-        let columns = if self.extent.precondition.is_some() { &AGED_COLUMNS } else { &COLUMNS };
+        let columns = &COLUMNS;
         let headings = columns.each_ref().map(|metric| metric.heading).join(" | ");
         let rule = " --- |".repeat(columns.len() + 2);
         let mut text = format!("| load | {heading} | {headings} |\n|{rule}\n");
@@ -178,7 +181,7 @@ impl Results {
                 let Range { median, least, most } = cell(metric)?;
                 Some((metric.key.into(), json!({ "median": median, "min": least, "max": most })))
             };
-            COLUMNS.iter().chain([&BANDWIDTH, &WRITTEN, &READ]).filter_map(entry).collect()
+            COLUMNS.iter().chain([&BANDWIDTH]).filter_map(entry).collect()
         };
         let load = |runs: &Runs| {
             let systems = self.systems.iter().enumerate().map(|(system, name)| {

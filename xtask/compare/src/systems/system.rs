@@ -2,6 +2,7 @@
 
 use super::client_cpu;
 use anyhow::{Context, ensure};
+use bench::usage::{Deferred, QUIET_WAIT_MAX, Quiet, Usage};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,36 +53,6 @@ pub struct ImageCommands {
     pub remove: String,
 }
 
-/// What the daemons of a system have used.
-#[derive(Debug, Clone, Copy)]
-pub struct Usage {
-    pub cpu_us: f64,
-    /// The bytes written to block devices. `None` if /proc/PID/io cannot be read, as for another user's process.
-    pub written: Option<f64>,
-    /// The same for the bytes read.
-    pub read: Option<f64>,
-}
-
-impl Usage {
-    pub fn since(self, before: Self) -> Self {
-        let less = |after: Option<f64>, before: Option<f64>| Some(after? - before?);
-        Self {
-            cpu_us: self.cpu_us - before.cpu_us,
-            written: less(self.written, before.written),
-            read: less(self.read, before.read),
-        }
-    }
-}
-
-/// Returns the sum of one field of /proc/PID/io.
-fn device_bytes(pids: &[u32], field: &str) -> Option<f64> {
-    let of = |pid: &u32| {
-        let text = std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
-        text.lines().find_map(|line| line.strip_prefix(field))?.trim().parse::<f64>().ok()
-    };
-    pids.iter().map(of).sum()
-}
-
 /// Reads a file with a JSON array of systems.
 pub fn read(file: &Path) -> anyhow::Result<Vec<System>> {
     let read = || -> anyhow::Result<Vec<System>> {
@@ -123,8 +94,7 @@ impl System {
         self.fleet.iter().map(|option| option.replace("{}", &number.to_string())).collect()
     }
 
-    /// Returns what the daemons have used so far, or `None` if no daemon is named.
-    pub fn usage(&self) -> anyhow::Result<Option<Usage>> {
+    fn all_pids(&self) -> anyhow::Result<Vec<u32>> {
         let mut pids = self.pids.clone();
         for file in &self.pid_files {
             let name = || file.display().to_string();
@@ -132,10 +102,26 @@ impl System {
                 pids.push(word.parse().with_context(name)?);
             }
         }
-        let cpu_us = crate::cpu_us(&pids)
+        Ok(pids)
+    }
+
+    /// Returns what the daemons have used so far, or `None` if no daemon is named.
+    pub fn usage(&self) -> anyhow::Result<Option<Usage>> {
+        let pids = self.all_pids()?;
+        let usage = Usage::of(&pids)
             .with_context(|| format!("a daemon of {} is not running: {pids:?}", self.name))?;
-        let (written, read) =
-            (device_bytes(&pids, "write_bytes:"), device_bytes(&pids, "read_bytes:"));
-        Ok((!pids.is_empty()).then_some(Usage { cpu_us, written, read }))
+        Ok((!pids.is_empty()).then_some(usage))
+    }
+
+    /// Waits until the daemons have finished their background work, which would slow down the next
+    /// run. Returns that work, or `None` if it has not ended and may just be polling.
+    pub fn wait_until_quiet(&self, quiet: Quiet) -> anyhow::Result<Option<Usage>> {
+        let deferred = Deferred::wait_for(&self.all_pids()?, quiet, QUIET_WAIT_MAX, |_| true)
+            .with_context(|| format!("a daemon of {} is not running", self.name))?;
+        if !deferred.duration.is_zero() {
+            let state = if deferred.is_complete { "quiet" } else { "still busy" };
+            eprintln!("{} is {state} after {:.1} s", self.name, deferred.duration.as_secs_f64());
+        }
+        Ok(deferred.is_complete.then_some(deferred.usage))
     }
 }
