@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 /// The usual limit of a wait. Daemons that poll never become quiet.
 pub const QUIET_WAIT_MAX: Duration = Duration::from_secs(120);
 const PERIOD: Duration = Duration::from_millis(400);
+/// An OSD's own transactions follow a load within two of its ticks, and put the rest off again.
+const HOUSEKEEPING: Duration = Duration::from_secs(5);
 /// Daemons are busy in a period in which they use this much, on average. Less is housekeeping.
 const BUSY_CPU: Duration = Duration::from_millis(40);
 const BUSY_BYTES: u64 = 256 << 10;
@@ -77,7 +79,7 @@ pub enum Quiet {
 impl Quiet {
     fn duration(self) -> Duration {
         match self {
-            Self::AfterWrites => seastore::REST_DELAY_MAX + PERIOD,
+            Self::AfterWrites => seastore::REST_DELAY_MAX + HOUSEKEEPING,
             Self::Briefly => PERIOD,
         }
     }
@@ -157,14 +159,14 @@ mod tests {
             (work.usage.cpu.as_millis(), work.usage.device.unwrap().written),
             (120, 4 << 20)
         );
-        assert_eq!((work.duration, periods), (PERIOD * 29, 29 + 27));
+        assert_eq!((work.duration, periods), (PERIOD * 29, 29 + 38));
     }
 
     #[test]
     fn housekeeping_is_no_work() {
-        assert_eq!(deferred(|_| (79, (512 << 10) - 1)), (Deferred::NONE, 27));
+        assert_eq!(deferred(|_| (79, (512 << 10) - 1)), (Deferred::NONE, 38));
         for used in [(80, 0), (0, 512 << 10)] {
-            assert_eq!(deferred(|period| if period == 1 { used } else { (0, 0) }).1, 28);
+            assert_eq!(deferred(|period| if period == 1 { used } else { (0, 0) }).1, 39);
         }
     }
 

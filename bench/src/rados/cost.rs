@@ -15,7 +15,7 @@ use types::node::LogLevel;
 #[derive(Debug, Clone, Copy, Args)]
 pub struct SettleArgs {
     /// After a load that writes, wait up to N seconds until the OSDs on this machine are quiet, and
-    /// count the work that they have put off. That takes at least 11 s. 0 leaves it out
+    /// count the work that they have put off. That takes at least 15 s. 0 leaves it out
     #[arg(long, value_name = "N", default_value_t = QUIET_WAIT_MAX.as_secs())]
     pub settle: u64,
 }
