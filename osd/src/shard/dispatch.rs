@@ -81,7 +81,8 @@ impl Parts {
     fn dispatch(&mut self, cx: &mut Context<'_>, action: Action) {
         match action {
             Action::PgEffect(pg, effect) if matches!(*effect, PgEffect::Gone) => {
-                cx.tasks.cancel(pg);
+                // Requests wait here if a map has made this OSD the primary during the wipe.
+                cx.with_pg(pg, |cx| self.end_interval(cx));
                 reshape::remove(cx, pg)
             }
             Action::PgEffect(pg, effect) => cx.with_pg(pg, |cx| self.on_pg_effect(cx, *effect)),
