@@ -186,6 +186,11 @@ impl Trial<'_> {
             costs::check_cost_of_repair(self)?;
         }
         self.come_to_rest();
+        // The monitors act on a slow drive some seconds after its last slow request.
+        if self.restart_osds_set_aside() {
+            self.settle();
+            self.come_to_rest();
+        }
         Ok(())
     }
 
@@ -307,11 +312,7 @@ impl Trial<'_> {
         self.wait(HEAL_PATIENCE, |trial| trial.cluster.world.now() >= ended);
         self.oracle.forget_exits();
 
-        // An OSD that was set aside for its slow drive returns in stages otherwise, which takes minutes.
-        self.wait(PATIENCE, |trial| status::map(&trial.cluster).is_some());
-        let map = crate::erasure::map_of(&self.cluster);
-        let aside = self.cluster.osds.iter().filter(|osd| map.is_aside(OsdId(osd.id)));
-        self.restart(&Vec::from_iter(aside.map(|osd| osd.host)));
+        self.restart_osds_set_aside();
         self.settle();
         // Their errors are judged by the faults that they have met.
         self.wait(PATIENCE / 5, |trial| trial.oracle.model.borrow().waiting().is_empty());
@@ -320,6 +321,17 @@ impl Trial<'_> {
             self.oracle.ledger.on_write(self.cluster.world.now(), &write);
         }
         self.oracle.ledger.forget_passing_faults();
+    }
+
+    /// An OSD that was set aside for its slow drive returns in stages otherwise, which takes
+    /// minutes. Returns whether there was one.
+    fn restart_osds_set_aside(&mut self) -> bool {
+        self.wait(PATIENCE, |trial| status::map(&trial.cluster).is_some());
+        let map = crate::erasure::map_of(&self.cluster);
+        let aside = self.cluster.osds.iter().filter(|osd| map.is_aside(OsdId(osd.id)));
+        let hosts = Vec::from_iter(aside.map(|osd| osd.host));
+        self.restart(&hosts);
+        !hosts.is_empty()
     }
 
     /// Checks the second and the third rule. The oracle judges the errors.
