@@ -250,7 +250,7 @@ impl Work {
                     vec![Op::omap_get_vals_by_keys(std::slice::from_ref(&OMAP_KEY))]
                 }
                 Pattern::Write => {
-                    vec![Op::set_alloc_hint(size, size), Op::write(0, self.data.clone())]
+                    vec![Op::set_alloc_hint(size, size, 0), Op::write(0, self.data.clone())]
                 }
                 _ => vec![Op::read(0, size)],
             };

@@ -1,6 +1,7 @@
 //! What OSDs report of themselves and of the PGs they lead. Soft state: a monitor that starts knows of no
 //! PG and no OSD how it is until it reports again, only how much there was ([`kept`]).
 
+mod compressed;
 mod counts;
 pub mod history;
 pub mod images;
@@ -17,6 +18,7 @@ use history::{Filling, History};
 use kept::Kept;
 use maps::{Mapping, OSD_NONE, OsdMap};
 use messenger::messages::ObjectStatSum;
+use messenger::messages::compressed::CompressedBytes;
 pub use messenger::messages::internal::pg_state::{self, state_name};
 pub use messenger::messages::internal::{PgStat, SlowOps};
 use messenger::messages::op_totals::OpsDone;
@@ -106,6 +108,7 @@ pub struct PgStats {
     rates: Rates,
     pub history: History,
     pub images: images::Images,
+    pub compressed: compressed::Compressed,
     /// What clients did and what was copied at the PGs that each OSD leads, since this monitor started.
     led: BTreeMap<u32, ClientIo>,
     /// While objects are copied to members that lack them.
@@ -341,6 +344,7 @@ impl PgStats {
         self.of_map = Some(extent);
         self.osds.retain(|osd, _| map.exists(OsdId(*osd)));
         self.led.retain(|osd, _| map.exists(OsdId(*osd)));
+        self.compressed.on_map(map);
         self.kept.on_map(map);
     }
 
@@ -470,7 +474,8 @@ impl PgStats {
         // Each position of an erasure-coded PG holds one k-th of its bytes.
         let k = settings.data_chunk_count() as u64;
         let bytes_raw = sum.bytes_raw.saturating_mul(settings.size.into()) / k;
-        PoolSum { bytes_raw, stored_raw: sum.stored_raw / k, ..sum }
+        let compressed = self.compressed.of_pool(map, pool);
+        PoolSum { bytes_raw, stored_raw: sum.stored_raw / k, compressed, ..sum }
     }
 
     /// Space of each OSD as it said last, perhaps when this monitor ran before.
@@ -532,6 +537,8 @@ pub struct PoolSum {
     pub stored_raw: u64,
     /// Bytes of objects times copies.
     pub bytes_raw: u64,
+    /// The part of those that is compressed.
+    pub compressed: CompressedBytes,
 }
 
 impl PoolSum {
@@ -543,10 +550,12 @@ impl PoolSum {
             acting: stat.acting.len() as u64,
             stored_raw: stat.stored_bytes.saturating_mul(stat.acting.len().max(1) as u64),
             bytes_raw: stat.sum.num_bytes.max(0) as u64,
+            compressed: CompressedBytes::default(),
         }
     }
     fn add(&mut self, other: Self) {
         self.counts.add(&other.counts);
+        self.compressed = self.compressed.plus(other.compressed);
         self.combine(other, u64::wrapping_add);
     }
     fn subtract(&mut self, other: Self) {
@@ -562,6 +571,13 @@ impl PoolSum {
     }
 
     /// Best estimate of bytes on devices.
+    pub fn allocated(&self) -> u64 {
+        self.raw()
+            .saturating_sub(self.compressed.original)
+            .saturating_add(self.compressed.allocated)
+    }
+
+    /// The same without compression.
     pub fn raw(&self) -> u64 {
         if self.stored_raw > 0 { self.stored_raw } else { self.bytes_raw }
     }

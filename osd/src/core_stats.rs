@@ -2,6 +2,7 @@
 
 use crate::observe::Average;
 use maps::fullness::FullRatios;
+use messenger::messages::compressed::CompressedPools;
 use messenger::messages::internal::{SlowOps, Space};
 use messenger::messages::op_totals::OpsDone;
 use types::node::Fallbacks;
@@ -15,7 +16,7 @@ pub fn fullness_ppm(usage: seastore::Usage) -> u64 {
 }
 
 /// One core's, or the sum of several.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CoreStats {
     pub space: Space,
     /// Millionths of its space that are not available to the fullest shard.
@@ -26,6 +27,7 @@ pub struct CoreStats {
     pub lost_metadata: u32,
     /// The bytes of metadata that get no second copy, because the store lacks the space.
     pub uncopied_bytes: u64,
+    pub compressed: CompressedPools,
     /// Writes that became durable since the core's last report, and for how long the device had them.
     pub commits: Average,
     /// Since the core's start.
@@ -42,6 +44,7 @@ impl CoreStats {
         self.fallbacks = self.fallbacks.with(other.fallbacks);
         self.lost_metadata += other.lost_metadata;
         self.uncopied_bytes += other.uncopied_bytes;
+        other.compressed.0.iter().for_each(|(pool, bytes)| self.compressed.add(*pool, *bytes));
         self.commits.merge(&other.commits);
         self.done = self.done.plus(other.done);
     }
@@ -91,6 +94,7 @@ mod tests {
             fallbacks: Fallbacks::PEERS,
             lost_metadata: 1,
             uncopied_bytes: 1 << 32,
+            compressed: CompressedPools::default(),
             commits: Average { count: 3, sum_ns: 300_000 },
             done: OpsDone::default(),
         };

@@ -9,6 +9,7 @@ mod audit;
 pub mod auth;
 pub mod backend;
 pub mod client_op;
+pub mod compression;
 pub mod config;
 mod context;
 pub mod core_stats;

@@ -11,6 +11,7 @@
 
 pub(crate) mod walk;
 
+use crate::compression::Accounts;
 use crate::core::{Core, no_object};
 use crate::event::ReadError;
 use crate::format::BLOCK;
@@ -19,7 +20,7 @@ use crate::meta::group::homes::Places;
 use crate::meta::group::{BlockRef, GroupRef};
 use crate::meta::key;
 use crate::meta::onode::OnodeRef;
-use crate::meta::{GROUP, group_of};
+use crate::meta::{GROUP, Holding, group_of};
 use crate::miss::{Miss, MissKind};
 use crate::root::Garbage;
 use crate::segments::Use;
@@ -156,6 +157,7 @@ pub struct Check {
     places: Bits,
     live: Vec<u32>,
     blocks: u64,
+    compressed: Accounts,
     objects: u64,
     shares: Vec<Shares>,
     more: Vec<SharedBlock>,
@@ -203,6 +205,7 @@ impl Check {
             places: Bits::new(core.segments.end() as u64),
             live: vec![0; core.segments.count()],
             blocks: 0,
+            compressed: Accounts::default(),
             objects: 0,
             shares: Vec::new(),
             more: Vec::new(),
@@ -341,13 +344,17 @@ impl Check {
             }
         };
         let (mut present, first) = (0u64, self.more.len());
-        for (slot, BlockRef { place, refs, .. }) in stored.iter() {
+        for (slot, BlockRef { refs, .. }) in stored.iter() {
             let laddr = slot.laddr_in(group);
             present |= u64::from(slot.version == 0) << slot.index;
             let left = refs - u16::from(slot.version == 0);
             if left > 0 {
                 self.more.push(SharedBlock { laddr, left, stuck: refs == u16::MAX });
             }
+        }
+        Holding::of(&stored).iter().for_each(|it| self.compressed.add(it.pool, it.blocks));
+        for (index, place) in stored.places() {
+            let laddr = group * GROUP + u64::from(index);
             if core.segments.holes.contains(place) {
                 let finding = Finding::new(format!("block {laddr:#x} is in a hole"));
                 self.report(finding.at(core.device_offset(place)));
@@ -584,6 +591,11 @@ impl Check {
         }
         if self.blocks != core.meta.data_blocks {
             let what = format!("{} blocks of data, not {}", self.blocks, core.meta.data_blocks);
+            self.report(Finding::new(what));
+        }
+        let [found, counted] = [&self.compressed, &core.meta.compressed].map(Accounts::blocks);
+        if found != counted {
+            let what = format!("the compressed blocks of the pools are {found:?}, not {counted:?}");
             self.report(Finding::new(what));
         }
         for (i, s) in core.segments.iter().enumerate() {

@@ -308,6 +308,7 @@ fn root_of(core: &Core) -> Root {
         data_blocks: meta.data_blocks,
         collections: meta.collections.iter().map(|(pg, bits)| (*pg, *bits)).collect(),
         garbage: meta.garbage.iter().cloned().collect(),
+        compressed: meta.compressed.clone(),
         cursor: Default::default(),
         log: Vec::new(),
         listed: None,

@@ -612,7 +612,7 @@ mod tests {
                     complete(&mut cleaner, &mut rig, done);
                     continue;
                 };
-                rig.core.on_fetched(key, done.result);
+                rig.core.on_fetched(key, done.offset, done.result);
                 cleaner.on_fetched(&mut rig.core);
             }
         }
@@ -738,7 +738,7 @@ mod tests {
                     complete(&mut cleaner, &mut rig, done);
                     continue;
                 };
-                rig.core.on_fetched(key, done.result);
+                rig.core.on_fetched(key, done.offset, done.result);
                 cleaner.on_fetched(&mut rig.core);
             }
             rig.core.reap_segments();

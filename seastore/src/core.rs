@@ -12,12 +12,14 @@ mod evacuation;
 mod fetch;
 mod space;
 
+pub(crate) use crate::meta::stored_block::StoredBlock;
 pub(crate) use checkpoint::{COPIES_APART, CheckpointState, Progress, Shortage};
 pub(crate) use claims::Claims;
 pub(crate) use credit::EXACT_SEGMENTS;
-pub(crate) use fetch::{Arrival, FetchError, Staged, StoredBlock, Waiter, no_object};
+pub(crate) use fetch::{Arrival, FetchError, Staged, Waiter, no_object};
 pub(crate) use space::{RESERVE_CLEANER, RESERVE_FREEING};
 
+use crate::codec::Codec;
 use crate::config::{StoreConfig, StoreCounters};
 use crate::data_cache::DataCache;
 use crate::device::{Completion, Device, Io};
@@ -57,6 +59,7 @@ pub(crate) struct Core {
     pub fetcher: Fetcher,
     pub evacuation: Evacuation,
     pub data_cache: DataCache,
+    pub codec: Codec,
     pub table_log: TableLog,
     pub checkpoint: CheckpointState,
     pub claims: Claims,
@@ -102,6 +105,7 @@ impl Core {
             fetcher: Fetcher::default(),
             evacuation: Evacuation::default(),
             data_cache: DataCache::new(config.cache_budget() / 2),
+            codec: Codec::default(),
             table_log: TableLog::default(),
             checkpoint: CheckpointState::default(),
             claims: Claims::new(&config),
@@ -261,8 +265,8 @@ impl Core {
     }
 
     /// Caches a verified block of the object with the hash `owner`. The data cache shares its budget with the pages.
-    pub fn cache_block(&mut self, owner: u32, place: u32, crc: u32, block: &[u8]) {
-        self.data_cache.insert(owner, place, crc, block);
+    pub fn cache_block(&mut self, owner: u32, stored: StoredBlock, block: &[u8]) {
+        self.data_cache.insert(owner, stored, block);
         self.meta.pager.set_budget(self.config.cache_budget() - self.data_cache.bytes());
     }
 

@@ -6,6 +6,7 @@
 //! for. The checksum that the block must have is compared all the same. A write
 //! to cached blocks replaces them, so an object map stays here while it is updated.
 
+use crate::meta::stored_block::StoredBlock;
 use crate::tree::pages::PageId;
 use crate::tree::s3fifo::S3Fifo;
 use bytes::Bytes;
@@ -16,8 +17,15 @@ use types::node::BLOCK_SIZE;
 /// Memory of one block, with what is needed to find it.
 const ENTRY_BYTES: usize = BLOCK_SIZE + 96;
 
+/// A place, and the offset in it of a block that is compressed.
+type Key = (u32, u16);
+
+fn key_of(stored: StoredBlock) -> Key {
+    (stored.place, stored.member.map_or(0, |member| member.offset))
+}
+
 struct Block {
-    place: u32,
+    key: Key,
     crc: u32,
     /// The hash of its object.
     owner: u32,
@@ -27,7 +35,7 @@ struct Block {
 #[derive(Default)]
 pub(crate) struct DataCache {
     /// Slots by place.
-    index: BTreeMap<u32, PageId>,
+    index: BTreeMap<Key, PageId>,
     /// The number of blocks of each owner, so that writes to other objects need not look for theirs.
     owners: BTreeMap<u32, u32>,
     slots: Vec<Option<Block>>,
@@ -47,38 +55,39 @@ impl DataCache {
         self.order.bytes()
     }
 
-    /// The block at `place`, if its checksum is `crc`.
-    pub fn get(&self, place: u32, crc: u32) -> Option<Bytes> {
-        let id = *self.index.get(&place)?;
+    /// The block at that place, if it has that checksum.
+    pub fn get(&self, stored: StoredBlock) -> Option<Bytes> {
+        let id = *self.index.get(&key_of(stored))?;
         self.order.touch(id);
         let block = self.slots[id.0 as usize].as_ref()?;
-        (block.crc == crc).then(|| block.data.clone())
+        (block.crc == stored.crc).then(|| block.data.clone())
     }
 
     pub fn has_blocks_of(&self, owner: u32) -> bool {
         self.owners.contains_key(&owner)
     }
 
-    /// Makes the block at `from`, if there is one, the block at `to`.
+    /// Makes the plain block at `from`, if there is one, the block at `to`.
     pub fn rename(&mut self, from: u32, to: u32) {
-        let Some(id) = self.index.remove(&from) else { return };
+        let Some(id) = self.index.remove(&(from, 0)) else { return };
         self.forget(to..to + 1);
-        self.slots[id.0 as usize].as_mut().expect("it was in the index").place = to;
-        self.index.insert(to, id);
+        self.slots[id.0 as usize].as_mut().expect("it was in the index").key = (to, 0);
+        self.index.insert((to, 0), id);
     }
 
-    /// Keeps a copy of a block, whose checksum was found to be `crc`.
-    pub fn insert(&mut self, owner: u32, place: u32, crc: u32, data: &[u8]) {
+    /// Keeps a copy of a block, which has been verified.
+    pub fn insert(&mut self, owner: u32, stored: StoredBlock, data: &[u8]) {
         if self.budget < ENTRY_BYTES {
             return;
         }
-        self.forget(place..place + 1);
+        self.remove(stored);
         while self.order.bytes() + ENTRY_BYTES > self.budget {
             let Some(id) = self.order.evict_next(|_| false) else { return };
             self.release(id);
         }
         // A copy, as the buffer that it was read into is worth more to the next read.
-        let content = Some(Block { place, crc, owner, data: Bytes::copy_from_slice(data) });
+        let (key, crc) = (key_of(stored), stored.crc);
+        let content = Some(Block { key, crc, owner, data: Bytes::copy_from_slice(data) });
         let id = match self.free.pop() {
             Some(id) => {
                 self.slots[id.0 as usize] = content;
@@ -89,14 +98,21 @@ impl DataCache {
                 PageId(self.slots.len() as u32 - 1)
             }
         };
-        self.index.insert(place, id);
+        self.index.insert(key, id);
         *self.owners.entry(owner).or_default() += 1;
         self.order.insert(id, ENTRY_BYTES);
     }
 
+    pub fn remove(&mut self, stored: StoredBlock) {
+        if let Some(&id) = self.index.get(&key_of(stored)) {
+            self.order.remove(id);
+            self.release(id);
+        }
+    }
+
     /// Forgets blocks at these places.
     pub fn forget(&mut self, places: Range<u32>) {
-        while let Some((_, id)) = self.index.range(places.clone()).next() {
+        while let Some((_, id)) = self.index.range((places.start, 0)..(places.end, 0)).next() {
             let id = *id;
             self.order.remove(id);
             self.release(id);
@@ -105,7 +121,7 @@ impl DataCache {
 
     fn release(&mut self, id: PageId) {
         if let Some(block) = self.slots[id.0 as usize].take() {
-            self.index.remove(&block.place);
+            self.index.remove(&block.key);
             match self.owners.get_mut(&block.owner) {
                 Some(count) if *count > 1 => *count -= 1,
                 _ => drop(self.owners.remove(&block.owner)),
@@ -124,29 +140,41 @@ mod tests {
         let mut cache = DataCache::new(10 * ENTRY_BYTES);
         let block = |place: u32| [place as u8; BLOCK_SIZE];
         for place in 0..100 {
-            cache.insert(0, place, place, &block(place));
+            cache.insert(0, StoredBlock::plain(place, place), &block(place));
             assert!(cache.bytes() <= 10 * ENTRY_BYTES);
         }
-        let kept: Vec<u32> = (0..100).filter(|place| cache.get(*place, *place).is_some()).collect();
+        let kept: Vec<u32> = (0..100)
+            .filter(|place| cache.get(StoredBlock::plain(*place, *place)).is_some())
+            .collect();
         assert_eq!(kept.len(), 10);
         for place in &kept {
-            assert_eq!(cache.get(*place, *place).unwrap(), block(*place)[..]);
+            assert_eq!(cache.get(StoredBlock::plain(*place, *place)).unwrap(), block(*place)[..]);
         }
         let (low, high) = (kept[3], kept[6]);
         cache.forget(low..high);
-        let left: Vec<u32> = (0..100).filter(|place| cache.get(*place, *place).is_some()).collect();
+        let left: Vec<u32> = (0..100)
+            .filter(|place| cache.get(StoredBlock::plain(*place, *place)).is_some())
+            .collect();
         assert_eq!(left, [&kept[..3], &kept[6..]].concat());
         assert_eq!(cache.bytes(), 7 * ENTRY_BYTES);
         cache.forget(0..u32::MAX);
         assert_eq!((cache.bytes(), cache.index.len()), (0, 0));
-        cache.insert(0, 5, 5, &block(5));
-        assert_eq!(cache.get(5, 5).unwrap(), block(5)[..]);
-        assert_eq!(cache.get(5, 6), None, "another block has come to this place");
-        cache.insert(0, 5, 6, &block(6));
-        assert_eq!(cache.get(5, 6).unwrap(), block(6)[..]);
+        cache.insert(0, StoredBlock::plain(5, 5), &block(5));
+        assert_eq!(cache.get(StoredBlock::plain(5, 5)).unwrap(), block(5)[..]);
+        assert_eq!(
+            cache.get(StoredBlock::plain(5, 6)),
+            None,
+            "another block has come to this place"
+        );
+        cache.insert(0, StoredBlock::plain(5, 6), &block(6));
+        assert_eq!(cache.get(StoredBlock::plain(5, 6)).unwrap(), block(6)[..]);
         assert_eq!(cache.bytes(), ENTRY_BYTES);
         cache.rename(5, 9);
-        assert!(cache.get(5, 6).is_none() && cache.get(9, 6).is_some() && cache.has_blocks_of(0));
+        assert!(
+            cache.get(StoredBlock::plain(5, 6)).is_none()
+                && cache.get(StoredBlock::plain(9, 6)).is_some()
+                && cache.has_blocks_of(0)
+        );
         cache.forget(9..10);
         assert!(!cache.has_blocks_of(0));
     }
@@ -157,15 +185,15 @@ mod tests {
         let mut cache = DataCache::new(20 * ENTRY_BYTES);
         for round in 0..30 {
             for place in 0..5 {
-                if cache.get(place, 1).is_none() {
-                    cache.insert(0, place, 1, &[1; BLOCK_SIZE]);
+                if cache.get(StoredBlock::plain(place, 1)).is_none() {
+                    cache.insert(0, StoredBlock::plain(place, 1), &[1; BLOCK_SIZE]);
                 }
-                cache.get(place, 1);
+                cache.get(StoredBlock::plain(place, 1));
             }
             for place in 0..10 {
-                cache.insert(0, 1000 + round * 10 + place, 2, &[2; BLOCK_SIZE]);
+                cache.insert(0, StoredBlock::plain(1000 + round * 10 + place, 2), &[2; BLOCK_SIZE]);
             }
         }
-        assert!((0..5).all(|place| cache.get(place, 1).is_some()));
+        assert!((0..5).all(|place| cache.get(StoredBlock::plain(place, 1)).is_some()));
     }
 }

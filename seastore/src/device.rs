@@ -13,6 +13,7 @@ pub(crate) use zones::Zones;
 
 use crate::event::{IoCompletion, StoreEffect, StoreError};
 use crate::format::{ANCHOR_ZONES, Superblock};
+use crate::meta::stored_block::StoredBlock;
 use crate::segments::ZoneEvent;
 use crate::tree::pages::PageId;
 use bulk::BulkQueue;
@@ -30,8 +31,7 @@ const READ_TRIES: u8 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FetchKey {
     Page(PageId),
-    /// A data block, by its place and its checksum.
-    Block(u32, u32),
+    Block(StoredBlock),
 }
 
 /// What a request is for, which decides the part that gets its completion.
@@ -87,6 +87,11 @@ pub(crate) enum RelocationIo {
     /// A write of a record of gathered blocks.
     SweepAppend,
     SweepFlush,
+    CompressorRead {
+        place: u32,
+    },
+    /// A write of carriers, or of the superblock before the first.
+    CompressorWrite,
 }
 
 impl Io {
@@ -95,7 +100,11 @@ impl Io {
         matches!(
             self,
             Self::Read { is_bulk: true, .. }
-                | Self::Relocation(RelocationIo::SweepRead { .. } | RelocationIo::HomeWrite)
+                | Self::Relocation(
+                    RelocationIo::SweepRead { .. }
+                        | RelocationIo::HomeWrite
+                        | RelocationIo::CompressorRead { .. }
+                )
         )
     }
 }

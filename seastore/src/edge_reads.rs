@@ -39,7 +39,9 @@ pub(crate) struct EdgeReads {
 impl EdgeReads {
     /// Fetches a block for `waiter`, as [`Core::fetch`] does.
     pub fn fetch(&mut self, core: &mut Core, block: StoredBlock, waiter: Waiter) {
-        if core.join_fetch(FetchKey::Block(block.place, block.crc), block.place, waiter) {
+        if block.second_place().is_some() {
+            core.fetch(FetchKey::Block(block), waiter);
+        } else if core.join_fetch(FetchKey::Block(block), block.place, waiter) {
             self.wanted.push(block);
         }
     }
@@ -64,7 +66,7 @@ impl EdgeReads {
             }
             if !core.has_block(block) {
                 self.fetch(core, block, Waiter::Nobody);
-                result = Err(EdgeMiss::Unread(Miss(MissKind::Edge(block))));
+                result = Err(EdgeMiss::Unread(Miss(MissKind::Edge(block.into()))));
             }
         }
         result
@@ -93,12 +95,12 @@ impl EdgeReads {
         &mut self,
         request: u64,
         result: Result<Bytes, IoError>,
-    ) -> impl Iterator<Item = (FetchKey, Result<Bytes, IoError>)> + use<> {
+    ) -> impl Iterator<Item = (StoredBlock, Result<Bytes, IoError>)> + use<> {
         let blocks = self.requests.remove(request).expect("the request was in flight");
         let first = blocks[0].place;
-        blocks.into_iter().map(move |StoredBlock { place, crc }| {
-            let at = (place - first) as usize * BLOCK_SIZE;
-            (FetchKey::Block(place, crc), result.clone().map(|buf| buf.slice(at..at + BLOCK_SIZE)))
+        blocks.into_iter().map(move |block| {
+            let at = (block.place - first) as usize * BLOCK_SIZE;
+            (block, result.clone().map(|buf| buf.slice(at..at + BLOCK_SIZE)))
         })
     }
 }
@@ -113,8 +115,7 @@ fn kept_blocks(
     let block_with = |edge: u64, first_kept: u64| {
         let is_kept = !edge.is_multiple_of(BLOCK) && first_kept < onode.size();
         let laddr = is_kept.then(|| onode.laddr_of((edge / BLOCK) as u32)).flatten();
-        let block = laddr.map(|laddr| core.meta.block(laddr)).transpose()?.flatten();
-        Ok::<_, Miss>(block.map(|(place, crc, _)| StoredBlock { place, crc }))
+        Ok::<_, Miss>(laddr.map(|laddr| core.meta.stored_block(laddr)).transpose()?.flatten())
     };
     Ok([block_with(range.start, range.start / BLOCK * BLOCK)?, block_with(range.end, range.end)?])
 }

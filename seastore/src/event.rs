@@ -474,6 +474,8 @@ pub struct StatFs {
     pub available: u64,
     /// Data of objects alone.
     pub data: u64,
+    /// The bytes that compression has taken off `data`.
+    pub saved: u64,
     /// xattrs, omap and object records, as a checkpoint holds them.
     pub metadata: u64,
     pub objects: u64,

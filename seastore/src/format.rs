@@ -14,7 +14,7 @@ pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
-use features::{ALIGNED, EXTENDED, GROWN, HASHED, RESHARDED, SHARED, VERSIONED, ZONED};
+use features::{ALIGNED, BUNDLED, EXTENDED, GROWN, HASHED, RESHARDED, SHARED, VERSIONED, ZONED};
 use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
@@ -112,6 +112,9 @@ pub struct Superblock {
     pub has_hashes: bool,
     /// Its segments begin at multiples of 64 KiB. Only `mkfs` sets this, and not on a zoned device.
     pub is_aligned: bool,
+    /// The store may hold compressed data, which releases up to 0.6.0 cannot read. A shard sets
+    /// this with its first bundle, and reads bundles whatever this says.
+    pub has_bundles: bool,
 }
 
 /// What a root of a release up to 0.5.0 has for each segment. It limits the size of a group.
@@ -330,6 +333,7 @@ impl Superblock {
         }
         extended
             | bit(self.is_aligned, ALIGNED)
+            | bit(self.has_bundles, BUNDLED)
             | bit(self.shares_segments(), SHARED)
             | bit(self.resharded.is_some(), RESHARDED)
             | bit(self.added_segments > 0, GROWN | EXTENDED)
@@ -517,6 +521,7 @@ impl Superblock {
             has_versions: features & VERSIONED != 0,
             has_hashes: features & HASHED != 0,
             is_aligned: features & ALIGNED != 0,
+            has_bundles: features & BUNDLED != 0,
         };
         let segments_sane = match &sb.zones {
             None => {
@@ -640,6 +645,7 @@ pub fn superblock_for(params: &MkfsParams) -> Result<Superblock, MkfsError> {
         has_versions: false,
         has_hashes: false,
         is_aligned: false,
+        has_bundles: false,
     };
     Ok(aligned(superblock).unwrap_or(superblock).upgraded())
 }

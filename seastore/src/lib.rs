@@ -15,11 +15,11 @@
 //! The modules form four layers, and none imports from a later one:
 //!
 //! 1. Data structures: `format`, `tree`, `meta`, `journal`, `segments`, `table_log`, `device`,
-//!    `migrate`.
+//!    `codec`, `migrate`.
 //! 2. `core`, which holds one of each for a shard, with the space accounting and the fetching of pages.
 //! 3. The parts, each with state of its own and a step that takes the core: `mount`, `write_queue`, `reads`,
-//!    `checkpointer`, `page_sweep`, `relocator` (over `cleaner` and `sweep`), [`sharing`], `garbage`,
-//!    `discard` and `check`.
+//!    `checkpointer`, `page_sweep`, `empty_leaves`, `relocator` (over `cleaner`, `sweep` and
+//!    `compressor`), [`sharing`], `garbage`, `discard` and `check`.
 //! 4. `store`, which owns the core and the parts, and calls them in order.
 
 mod backoff;
@@ -28,7 +28,10 @@ mod check;
 mod checkpointer;
 pub mod checksum;
 mod cleaner;
+mod codec;
 mod cold_stream;
+pub mod compression;
+mod compressor;
 mod config;
 mod core;
 mod data_cache;
@@ -36,6 +39,7 @@ mod device;
 mod discard;
 mod driver;
 mod edge_reads;
+mod empty_leaves;
 pub mod event;
 pub mod format;
 mod garbage;

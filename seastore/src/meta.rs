@@ -6,6 +6,7 @@
 pub(crate) mod address;
 mod allocator;
 pub(crate) mod block_map;
+mod bundles;
 pub(crate) mod change;
 pub(crate) mod group;
 mod handle;
@@ -13,12 +14,15 @@ pub(crate) mod key;
 pub(crate) mod large;
 mod lba;
 pub(crate) mod onode;
+pub(crate) mod stored_block;
 pub(crate) mod touch;
 mod xattrs;
 
+pub(crate) use bundles::Holding;
 pub(crate) use handle::number_of;
 pub(crate) use lba::{group_of, has_old_groups, is_group};
 
+use crate::compression::Accounts;
 use crate::format::BLOCK;
 use crate::meta::address::{base_of, version_of};
 use crate::meta::allocator::{Allocator, has_addresses};
@@ -67,8 +71,9 @@ pub(crate) struct Meta {
     pub next_laddr: u64,
     pub next_omap: u64,
     pub objects: u64,
-    /// Blocks of data that are live; a shared one counts once.
+    /// The places of live data: plain blocks and carriers. A shared one counts once.
     pub data_blocks: u64,
+    pub compressed: Accounts,
     pub collections: BTreeMap<PgId, u8>,
     /// What is removed in the background, oldest first.
     pub garbage: VecDeque<Garbage>,
@@ -108,6 +113,7 @@ impl Meta {
             next_omap: 1,
             objects: 0,
             data_blocks: 0,
+            compressed: Accounts::default(),
             collections: BTreeMap::new(),
             garbage: VecDeque::new(),
             steps: 0,
@@ -150,7 +156,7 @@ impl Meta {
     /// Sizes the tables of spots for the objects and blocks that are stored, within `bytes_max` of memory each.
     pub fn fit_spots(&mut self, bytes_max: usize) {
         self.onode_spots.fit(self.objects, bytes_max);
-        self.lba_spots.fit(self.data_blocks / GROUP, bytes_max);
+        self.lba_spots.fit((self.data_blocks + self.compressed.saved_blocks()) / GROUP, bytes_max);
     }
 
     /// What a replay from the newest durable checkpoint on would take, in steps of about the same
@@ -589,6 +595,9 @@ impl Meta {
                 self.grow(*end);
             }
             Change::Move { to, moves } => self.move_blocks(*to, moves, segments),
+            Change::Bundle { group, bundle, blocks } => {
+                self.put_bundle(*group, bundle, blocks, segments)
+            }
             Change::Collect { index, steps } => self.collect(*index as usize, *steps, segments),
             Change::Release { starts } => segments.record_owned(starts, false),
             Change::Acquire { starts } => segments.record_owned(starts, true),

@@ -51,7 +51,7 @@ pub(crate) enum MissKind {
     Copies(PageId),
     Value(Box<MissingValue>),
     /// An edge block of a write.
-    Edge(StoredBlock),
+    Edge(Box<StoredBlock>),
     /// A transaction on the object is in the write queue.
     Queue,
     /// The page does not fit into its tree.

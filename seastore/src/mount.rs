@@ -134,9 +134,9 @@ impl Mount {
     fn on_completion(&mut self, done: Completion) -> Result<(), StoreError> {
         let core = &mut self.core;
         match (done.io, &mut self.stage) {
-            (Io::Fetch { key }, _) => {
-                core.on_fetched(key, done.result).map_or(Ok(()), |page| self.on_page(page))
-            }
+            (Io::Fetch { key }, _) => core
+                .on_fetched(key, done.offset, done.result)
+                .map_or(Ok(()), |page| self.on_page(page)),
             (Io::Mount { index }, Stage::Anchors(reads)) => {
                 reads.on_read(index, done.result.ok());
                 self.use_anchors()

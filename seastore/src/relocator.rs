@@ -1,15 +1,20 @@
 //! All background movement of data blocks, behind one interface.
 //!
 //! The [`Sweeper`] moves the blocks of objects, to keep those contiguous. The [`Cleaner`] moves the blocks of segments, to
-//! free those. They do not know each other, and the rest of the store knows only the [`Relocator`]. It reports writes
-//! and large reads here, and calls two steps in each loop iteration. The relocator also decides which writes go to
-//! [holes](crate::holes), so that the cleaner need not reclaim those.
+//! free those. The [`Compressor`] shrinks them, and takes turns with the sweep, whose stream it
+//! shares.
+//!
+//! They do not know each other, and the rest of the store knows only the [`Relocator`]. It reports
+//! writes and large reads here, and calls two steps in each loop iteration. The relocator also
+//! decides which writes go to [holes](crate::holes), so that the cleaner need not reclaim those.
 //!
 //! A zoned device has no homes, and no active zone to spare. There the sweep only gathers what is read repeatedly, into a
 //! stream of the cleaner, which pauses meanwhile.
 
 use crate::cleaner::Cleaner;
 use crate::cold_stream::ColdStream;
+use crate::compression::Policy;
+use crate::compressor::{Compressor, Watched};
 use crate::config::StoreConfig;
 use crate::core::Core;
 use crate::device::{Completion, FetchKey, RelocationIo};
@@ -17,6 +22,7 @@ use crate::format::BLOCK;
 use crate::holes::FILL_BLOCKS_MIN;
 use crate::reads::{DeviceRead, Reads};
 use crate::sweep::{self, RewriteInPlace, Sweeper};
+use crate::txn::TxnOp;
 use std::ops::Range;
 use types::{HObject, Instant};
 
@@ -26,6 +32,7 @@ const HOLES_LEAD: u64 = 3;
 pub(crate) struct Relocator {
     cleaner: Cleaner,
     sweeper: Sweeper,
+    compressor: Compressor,
     /// For gathered blocks, which outlive those that the cleaner moves. `None` on a zoned device.
     stream: Option<ColdStream>,
 }
@@ -36,7 +43,7 @@ impl Relocator {
         let sweeps = stream.is_some() && !config.salvage;
         let sweeper =
             Sweeper::new(if sweeps { RewriteInPlace::default() } else { RewriteInPlace::Never });
-        Self { cleaner: Cleaner::default(), sweeper, stream }
+        Self { cleaner: Cleaner::default(), sweeper, compressor: Compressor::default(), stream }
     }
 
     pub fn set_policy(&mut self, policy: RewriteInPlace) {
@@ -45,7 +52,34 @@ impl Relocator {
         }
     }
 
+    /// A zoned device has no stream for bundles, and an earlier format no groups for them.
+    pub fn set_compression(&mut self, core: &Core, policy: Policy) {
+        if self.stream.is_some() && core.config.superblock.has_hashes && !core.config.salvage {
+            self.compressor.set_policy(policy);
+        }
+    }
+
+    pub fn is_compressing(&self) -> bool {
+        self.compressor.is_busy()
+    }
+
+    /// The blocks that wait for the compressor.
+    pub fn uncompressed_blocks(&self) -> u64 {
+        self.compressor.waiting_blocks()
+    }
+
+    /// Called before an operation is applied. [`Self::on_applied`] must follow.
+    #[inline]
+    pub fn watch(&self, core: &Core, op: &TxnOp) -> Option<Watched> {
+        self.compressor.watch(core, op)
+    }
+
+    pub fn on_applied(&mut self, core: &mut Core, watched: Watched) {
+        self.compressor.on_applied(core, watched);
+    }
+
     pub fn on_time(&mut self, core: &Core, now: Instant) {
+        self.compressor.on_time(now);
         self.sweeper.on_time(core, now);
     }
 
@@ -56,7 +90,7 @@ impl Relocator {
 
     /// When a step is due even if nothing else happens.
     pub fn wake_at(&self) -> Instant {
-        self.sweeper.wake_at()
+        if self.compressor.has_work() { self.period_end() } else { self.sweeper.wake_at() }
     }
 
     /// When the cleaner tries again what has failed.
@@ -113,7 +147,10 @@ impl Relocator {
     }
 
     pub fn is_at_rest(&self, core: &Core) -> bool {
-        !self.depends_on_reads() && !self.sweeper.holds_pages() && self.cleaner.is_at_rest(core)
+        !self.depends_on_reads()
+            && !self.sweeper.holds_pages()
+            && !self.compressor.is_busy()
+            && self.cleaner.is_at_rest(core)
     }
 
     /// The step before the journal record of a loop iteration is written, so that its moves share that record.
@@ -125,9 +162,17 @@ impl Relocator {
             stream.close(&mut core.segments);
         }
         self.sweeper.commit(core);
+        self.compressor.commit(core);
         self.step_cleaner(core);
+
+        // The compressor goes first, because it leaves the sweep nothing to do for a group.
         let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
-        self.sweeper.start_batch(core, stream, || reads.in_flight());
+        if !self.sweeper.has_batch() {
+            self.compressor.start_job(core, stream, self.sweeper.is_shard_resting(core));
+        }
+        if !self.compressor.is_busy() {
+            self.sweeper.start_batch(core, stream, || reads.in_flight());
+        }
         if core.segments.has_fills() {
             core.request_confirmation();
         }
@@ -138,6 +183,7 @@ impl Relocator {
         if core.is_ready() {
             let stream = self.stream.as_mut().unwrap_or(self.cleaner.first_stream());
             self.sweeper.submit(core, stream, |read| reads.is_pending(read));
+            self.compressor.advance(core, stream);
         }
     }
 
@@ -149,7 +195,7 @@ impl Relocator {
 
     /// Trims the page cache, unless some step is collecting its pages.
     pub fn evict_pages(&self, core: &mut Core) {
-        if !self.sweeper.holds_pages() {
+        if !self.sweeper.holds_pages() && !self.compressor.holds_pages() {
             self.cleaner.evict_pages(core);
         }
     }
@@ -163,6 +209,7 @@ impl Relocator {
     pub fn on_sweep_page(&mut self, key: FetchKey, is_readable: bool) {
         if let (FetchKey::Page(id), false) = (key, is_readable) {
             self.sweeper.on_unreadable_page(id);
+            self.compressor.on_unreadable_page(id);
         }
     }
 
@@ -175,6 +222,10 @@ impl Relocator {
                 self.cleaner.on_cold_written(core, stream, to, &done)
             }
             RelocationIo::SweepRead { first } => self.sweeper.on_read(first, done.result.ok()),
+            RelocationIo::CompressorRead { place } => {
+                self.compressor.on_read(place, done.result.ok())
+            }
+            RelocationIo::CompressorWrite => self.compressor.on_written(core, &done),
             RelocationIo::HomeWrite | RelocationIo::SweepAppend | RelocationIo::SweepFlush => {
                 self.sweeper.on_written(core, &done)
             }

@@ -138,6 +138,7 @@ pub(crate) fn statfs(core: &Core) -> StatFs {
         used,
         available: total - used,
         data,
+        saved: core.meta.compressed.saved_blocks() * BLOCK,
         metadata: core.meta.pager.placed_blocks() * BLOCK,
         objects: core.meta.objects,
     }

@@ -1,5 +1,6 @@
 //! Root: everything of a checkpoint that is not in pages. docs/formats.md#root
 
+use crate::compression::{Accounts, Algorithm, Compressed};
 use crate::migrate::listed::{ListedTables, MAGICS_LISTED};
 use crate::page_chains::PageChains;
 use crate::table_log::{Cursor, LogPage};
@@ -12,11 +13,14 @@ use types::node::BLOCK_SIZE;
 use types::{Fsid, PgId, PoolId};
 
 const MAGIC: u32 = u32::from_le_bytes(*b"KSrl");
+/// A root with accounts of compressed data, which releases up to 0.6.0 refuse.
+const MAGIC_COMPRESSED: u32 = u32::from_le_bytes(*b"KSrb");
 /// Bytes of what every root has, and of each item of its lists.
 const FIXED: usize = 12 + 16 + 2 + 8 + 3 * 4 + 4 * 8 + 8 + 3 * 4;
 const LOG_PAGE: usize = 26;
 const COLLECTION: usize = 13;
 const GARBAGE: usize = 17;
+const ACCOUNT: usize = 25;
 
 /// What is removed in the background.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +32,15 @@ pub(crate) enum Garbage {
 }
 
 /// Of a root with lists of these lengths.
-pub(crate) fn blocks_of(log_pages: usize, pgs: usize, garbage: usize, chains: &PageChains) -> u32 {
-    let lists = LOG_PAGE * log_pages + COLLECTION * pgs + GARBAGE * garbage;
+pub(crate) fn blocks_of(
+    log_pages: usize,
+    pgs: usize,
+    garbage: usize,
+    compressed: &Accounts,
+    chains: &PageChains,
+) -> u32 {
+    let accounts = if compressed.0.is_empty() { 0 } else { 4 + ACCOUNT * compressed.0.len() };
+    let lists = LOG_PAGE * log_pages + COLLECTION * pgs + GARBAGE * garbage + accounts;
     (FIXED + lists + chains.encoded_bytes()).div_ceil(BLOCK_SIZE) as u32
 }
 
@@ -52,13 +63,20 @@ pub(crate) struct Root {
     pub listed: Option<ListedTables>,
     pub collections: Vec<(PgId, u8)>,
     pub garbage: Vec<Garbage>,
+    pub compressed: Accounts,
     pub chains: PageChains,
 }
 
 impl Root {
     /// The encoded length in blocks, if the table log has this number of pages.
     pub fn blocks(&self, log_pages: usize) -> u32 {
-        blocks_of(log_pages, self.collections.len(), self.garbage.len(), &self.chains)
+        blocks_of(
+            log_pages,
+            self.collections.len(),
+            self.garbage.len(),
+            &self.compressed,
+            &self.chains,
+        )
     }
 
     /// A multiple of the block size.
@@ -99,13 +117,17 @@ impl Root {
             out.extend_from_slice(&a.to_le_bytes());
             out.extend_from_slice(&b.to_le_bytes());
         }
+        let magic = if self.compressed.0.is_empty() { MAGIC } else { MAGIC_COMPRESSED };
+        if magic == MAGIC_COMPRESSED {
+            put_accounts(&mut out, &self.compressed);
+        }
         for starts in self.chains.iter() {
             out.extend_from_slice(&(starts.len() as u32).to_le_bytes());
             out.extend(starts.iter().flat_map(|start| start.to_le_bytes()));
         }
         let len = (out.len() - 12) as u32;
         let crc = crc32c(!0, &out[12..]);
-        out[0..4].copy_from_slice(&MAGIC.to_le_bytes());
+        out[0..4].copy_from_slice(&magic.to_le_bytes());
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         out[8..12].copy_from_slice(&len.to_le_bytes());
         out.resize(out.len().next_multiple_of(BLOCK_SIZE), 0);
@@ -116,7 +138,8 @@ impl Root {
         let mut r = Reader::new(bytes);
         let bad = |what, value| DecodeError::Invalid { what, value };
         let magic = r.u32()?;
-        if magic != MAGIC && !MAGICS_LISTED.contains(&magic) {
+        let is_listed = MAGICS_LISTED.contains(&magic);
+        if ![MAGIC, MAGIC_COMPRESSED].contains(&magic) && !is_listed {
             return Err(bad("magic of a root", magic as u64));
         }
         let (crc, len) = (r.u32()?, r.u32()? as usize);
@@ -135,7 +158,7 @@ impl Root {
         let (onodes, lba, omap) = (PageId(r.u32()?), PageId(r.u32()?), PageId(r.u32()?));
         let (next_laddr, next_omap) = (r.u64()?, r.u64()?);
         let (objects, data_blocks) = (r.u64()?, r.u64()?);
-        let listed = (magic != MAGIC).then(|| ListedTables::decode(&mut r)).transpose()?;
+        let listed = is_listed.then(|| ListedTables::decode(&mut r)).transpose()?;
         let (mut cursor, mut log) = (Cursor::default(), Vec::new());
         if listed.is_none() {
             cursor = Cursor(r.u64()?);
@@ -159,6 +182,7 @@ impl Root {
                 _ => return Err(bad("kind of garbage", tag as u64)),
             });
         }
+        let compressed = (magic == MAGIC_COMPRESSED).then(|| get_accounts(&mut r)).transpose()?;
         let mut chains = PageChains::default();
         while !r.is_empty() {
             match r.count("segments of a chain", 4)? {
@@ -182,9 +206,32 @@ impl Root {
             listed,
             collections,
             garbage,
+            compressed: compressed.unwrap_or_default(),
             chains,
         })
     }
+}
+
+fn put_accounts(out: &mut Vec<u8>, accounts: &Accounts) {
+    out.extend_from_slice(&(accounts.0.len() as u32).to_le_bytes());
+    for (pool, account) in &accounts.0 {
+        out.extend_from_slice(&pool.0.to_le_bytes());
+        out.push(account.algorithm as u8);
+        out.extend_from_slice(&account.original_blocks.to_le_bytes());
+        out.extend_from_slice(&account.allocated_blocks.to_le_bytes());
+    }
+}
+
+fn get_accounts(r: &mut Reader<'_>) -> Result<Accounts> {
+    let mut accounts = Accounts::default();
+    for _ in 0..r.count("accounts of compressed data", ACCOUNT)? {
+        let (pool, number) = (PoolId(r.i64()?), r.u8()?);
+        let unknown = DecodeError::Invalid { what: "algorithm", value: number.into() };
+        let algorithm = Algorithm::decode(number).ok_or(unknown)?;
+        let (original_blocks, allocated_blocks) = (r.u64()?, r.u64()?);
+        accounts.0.insert(pool, Compressed { algorithm, original_blocks, allocated_blocks });
+    }
+    Ok(accounts)
 }
 
 #[cfg(test)]
@@ -197,6 +244,17 @@ mod tests {
         chains.insert(vec![512, 0, 1024]);
         let root = Root {
             chains,
+            compressed: Accounts(
+                [(
+                    PoolId(3),
+                    Compressed {
+                        algorithm: Algorithm::Zstd,
+                        original_blocks: 9,
+                        allocated_blocks: 4,
+                    },
+                )]
+                .into(),
+            ),
             checkpoint: 9,
             store: Fsid([4; 16]),
             shard: 1,

@@ -16,10 +16,12 @@ pub use objects::{Apart, LargeValue};
 pub use old_blocks::Contents;
 
 use crate::checkpointer::Checkpointer;
+use crate::compression::Policy;
 use crate::config::{StoreConfig, StoreCounters};
-use crate::core::{Arrival, Core, FetchError, Status, StoredBlock, Waiter};
+use crate::core::{Arrival, Core, FetchError, Staged, Status, StoredBlock, Waiter};
 use crate::device::{Completion, FetchKey, Io};
 use crate::edge_reads::{EdgeMiss, EdgeReads};
+use crate::empty_leaves::EmptyLeaves;
 use crate::event::{
     IoCompletion, ReadError, ReadStart, StoreEffect, StoreError, StoreEvent, SubmitError,
 };
@@ -131,6 +133,7 @@ pub struct Store {
     activity: Activity,
     relocator: Relocator,
     page_sweep: PageSweep,
+    empty_leaves: EmptyLeaves,
     checkpointer: Checkpointer,
     garbage_retry: garbage::RetryTimer,
     exchange: Exchange,
@@ -154,6 +157,7 @@ impl Store {
             activity: Activity::default(),
             relocator: Relocator::new(&config),
             page_sweep: PageSweep::default(),
+            empty_leaves: EmptyLeaves::default(),
             checkpointer: Checkpointer::default(),
             garbage_retry: garbage::RetryTimer::default(),
             exchange: Exchange::new(&core),
@@ -191,6 +195,22 @@ impl Store {
     pub fn set_rewrite_in_place(&mut self, policy: RewriteInPlace) {
         self.relocator.set_policy(policy);
         self.phase.core_mut().has_changed = true;
+    }
+
+    /// Changes what is compressed from now on. Data that is compressed stays so, and a zoned device
+    /// compresses nothing.
+    pub fn set_compression(&mut self, policy: Policy) {
+        self.relocator.set_compression(self.phase.core_mut(), policy);
+    }
+
+    /// Whether further turns will compress more, without time passing.
+    pub fn is_compressing(&self) -> bool {
+        self.relocator.is_compressing()
+    }
+
+    /// The bytes that have been written, and wait to be compressed.
+    pub fn uncompressed_bytes(&self) -> u64 {
+        self.relocator.uncompressed_blocks() * BLOCK
     }
 
     /// Makes the store assemble its writes in `memory`.
@@ -393,7 +413,7 @@ impl Store {
                 && let Some(block) = block_at(core, o, edge).filter(|block| !core.has_block(*block))
             {
                 self.edge_reads.fetch(core, block, Waiter::Nobody);
-                miss = Some(Miss(MissKind::Edge(block)));
+                miss = Some(Miss(MissKind::Edge(block.into())));
             }
         }
         miss
@@ -416,7 +436,7 @@ impl Store {
         if let Some(stored) = block_at(core, o, offset)
             && crate::checksum::matches(&block, stored.crc)
         {
-            core.stage_block(stored.place, stored.crc, Ok(block.into()));
+            core.fetcher.staged.insert(stored, Staged { block: block.into(), error: None });
         }
     }
 
@@ -425,7 +445,7 @@ impl Store {
     pub fn give_up_edge(&mut self, o: &HObject, offset: u64) {
         let core = self.phase.core_mut();
         if let Some(stored) = block_at(core, o, offset) {
-            core.stage_block(stored.place, stored.crc, Err(types::node::IoError::Os(5)));
+            core.give_up_block(stored);
         }
     }
 
@@ -451,8 +471,8 @@ impl Store {
             MissKind::Value(ref value) if self.reads.value(value.id).is_none() => {
                 self.reads.fetch_value(core, value, token)
             }
-            MissKind::Edge(block) if core.fetcher.is_reading_block(block.place) => {
-                self.edge_reads.fetch(core, block, Waiter::Caller(token))
+            MissKind::Edge(ref block) if core.fetcher.is_reading_block(block.place) => {
+                self.edge_reads.fetch(core, **block, Waiter::Caller(token))
             }
             MissKind::Queue if !self.queue.is_empty() => self.queue.push_caller(core, token),
             MissKind::Injected(key) => self.injected_misses.fetch(core, key, token),
@@ -522,6 +542,7 @@ impl Store {
             && self.relocator.is_at_rest(core)
             && self.checkpointer.is_at_rest(core)
             && self.page_sweep.is_at_rest(core)
+            && self.empty_leaves.is_at_rest()
             && self.exchange.is_at_rest()
     }
 
@@ -584,6 +605,7 @@ impl Store {
         core.submit_records();
         self.relocator.step_after_commit(core, &self.reads);
         self.page_sweep.step(core);
+        self.empty_leaves.step(core);
         if self.checkpointer.step(core) || core.checkpoint.shortage != shortage {
             return true;
         }
@@ -676,12 +698,13 @@ impl Store {
                     .on_io(core, (read, index), done.result, |read| self.relocator.on_read(read));
             }
             Io::Fetch { key } => core
-                .on_fetched(key, done.result)
+                .on_fetched(key, done.offset, done.result)
                 .into_iter()
                 .for_each(|arrival| self.resume(arrival)),
             Io::Edges { request } => {
-                for (key, result) in self.edge_reads.on_read(request, done.result) {
-                    let arrival = self.phase.core_mut().on_fetched(key, result);
+                for (block, result) in self.edge_reads.on_read(request, done.result) {
+                    let (core, key) = (self.phase.core_mut(), FetchKey::Block(block));
+                    let arrival = core.on_fetched(key, core.device_offset(block.place), result);
                     arrival.into_iter().for_each(|arrival| self.resume(arrival));
                 }
             }
@@ -825,6 +848,5 @@ fn may_close_record(core: &Core) -> bool {
 fn block_at(core: &Core, o: &HObject, offset: u64) -> Option<StoredBlock> {
     let onode = core.meta.onode_ref(o).ok()??;
     let index = Some(offset / BLOCK).filter(|index| index * BLOCK < onode.size())?;
-    let (place, crc, _) = core.meta.block(onode.laddr_of(index as u32)?).ok()??;
-    Some(StoredBlock { place, crc })
+    core.meta.stored_block(onode.laddr_of(index as u32)?).ok()?
 }

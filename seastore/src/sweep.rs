@@ -12,6 +12,7 @@ mod agenda;
 mod backlog;
 mod batch;
 mod pacer;
+mod pages;
 mod plan;
 mod policy;
 mod rest;
@@ -19,25 +20,26 @@ mod scattered;
 mod walk;
 
 use crate::cold_stream::ColdStream;
-use crate::core::{Core, Waiter};
-use crate::device::{Completion, FetchKey};
+use crate::core::Core;
+use crate::device::Completion;
 use crate::format::BLOCK;
 use crate::meta::{GROUP, number_of};
-use crate::tree::TreeError;
-use crate::tree::pages::{MissingPage, PageId};
+use crate::tree::pages::PageId;
 use agenda::{Agenda, Reason};
+pub(crate) use backlog::Backlog;
 use batch::{Batch, Move};
+pub(crate) use batch::{pack_leaves, requests};
 use bytes::Bytes;
 use pacer::Pacer;
+pub(crate) use pages::Pages;
 use plan::Plan;
 pub use policy::RewriteInPlace;
 use policy::{BACKLOG_MIN, Fill, LOAD_BATCH, Policy, REST_BATCH};
 pub use rest::REST_DELAY_MAX;
 use scattered::ScatteredReads;
-use std::collections::BTreeSet;
 use std::ops::Range;
 use types::{HObject, Instant, SnapId};
-use walk::{Found, Walk, position_of};
+pub(crate) use walk::{Found, Position, Visited, Walk, pool_at, position_of};
 
 /// Writes of this many blocks leave an object contiguous enough.
 const LARGE_WRITE_BLOCKS: usize = 256;
@@ -45,39 +47,11 @@ const LARGE_WRITE_BLOCKS: usize = 256;
 const EFFORT_MAX: usize = 32 << 10;
 /// When a page is missing, those of this many following ranges are fetched with it.
 const PREFETCH: usize = 16;
-/// After this many fetches without progress, pages stay in memory until the sweep has used them.
-const FETCHES_MAX: u8 = 3;
 const REQUESTED_MAX: usize = 64;
 /// Overwrites that clients may make during one batch while the backlog is too long.
 const WRITES_PER_BATCH: u64 = LOAD_BATCH as u64 * 3 / 4;
 
 const SLACK_SEGMENTS_MIN: u64 = 3;
-
-/// The pages that the sweep has asked for.
-#[derive(Default)]
-struct Pages {
-    missing: BTreeSet<PageId>,
-    /// What depends on these is passed over.
-    unreadable: BTreeSet<PageId>,
-    /// Since the last progress.
-    fetches: u8,
-}
-
-impl Pages {
-    /// Fetches the pages that `errors` name. Returns `false` if one cannot be had.
-    fn fetch(&mut self, errors: &[TreeError], core: &mut Core) -> bool {
-        errors.iter().all(|error| match *error {
-            TreeError::Missing(MissingPage(id))
-                if !self.unreadable.contains(&id) && core.meta.pager.place_of(id).is_some() =>
-            {
-                core.fetch(FetchKey::Page(id), Waiter::Sweep);
-                self.missing.insert(id);
-                true
-            }
-            _ => false,
-        })
-    }
-}
 
 /// The sweep of one shard. One batch is in flight at a time, which orders the writes to each home.
 #[derive(Default)]
@@ -129,11 +103,16 @@ impl Sweeper {
 
     /// Whether no page may leave the cache, because the sweep needs more at once than it holds.
     pub fn holds_pages(&self) -> bool {
-        self.pages.fetches >= FETCHES_MAX && !self.pages.missing.is_empty()
+        self.pages.are_held()
     }
 
     pub fn on_time(&mut self, core: &Core, now: Instant) {
         self.policy.rest.on_time(now, core.client_blocks);
+    }
+
+    /// Whether no caller has needed the shard for a while.
+    pub fn is_shard_resting(&self, core: &Core) -> bool {
+        self.policy.rest.has_begun(core.client_blocks)
     }
 
     pub fn period_end(&self) -> Instant {
@@ -194,7 +173,7 @@ impl Sweeper {
     }
 
     pub fn on_unreadable_page(&mut self, id: PageId) {
-        self.pages.unreadable.insert(id);
+        self.pages.on_unreadable(id);
     }
 
     pub fn on_read(&mut self, first: usize, buf: Option<Bytes>) {
@@ -216,7 +195,7 @@ impl Sweeper {
         stream: &ColdStream,
         planned_reads: impl FnOnce() -> Vec<u64>,
     ) {
-        if self.batch.is_none() && self.pages.missing.is_empty() {
+        if self.batch.is_none() && !self.pages.is_fetching() {
             let Plan { moves, is_under_load, .. } = self.plan(core, stream);
             if !moves.is_empty() {
                 let is_paced = self.backlog_limit.is_some()
@@ -247,19 +226,19 @@ impl Sweeper {
 
     /// Journals the moves of a batch whose blocks are durable, and ends it.
     pub fn commit(&mut self, core: &mut Core) {
-        self.pages.missing.retain(|id| core.fetcher.is_reading_page(*id));
+        self.pages.take_arrived(core);
         let Some(batch) = self.batch.as_mut().filter(|batch| batch.is_durable()) else { return };
-        if !self.pages.missing.is_empty() {
+        if self.pages.is_fetching() {
             return;
         }
         let (errors, again) = batch.commit(core);
         again.into_iter().for_each(|position| self.agenda.backlog.add(position, 0));
         if !errors.is_empty() && self.pages.fetch(&errors, core) {
-            self.pages.fetches = self.pages.fetches.saturating_add(1);
-            return;
+            return self.pages.on_fetch();
         }
         self.batch.take().expect("it was there").finish(core);
-        (self.pages.fetches, self.backlog_limit) = (0, None);
+        self.pages.on_progress();
+        self.backlog_limit = None;
         core.claims.set_sweep_behind(false);
     }
 
@@ -317,7 +296,9 @@ impl Sweeper {
         while effort < EFFORT_MAX {
             effort += GROUP as usize;
             let may_gather = reason != Reason::Load || self.agenda.credit > 0;
-            let Some(walk) = self.agenda.walk(reason) else { return self.pages.unreadable.clear() };
+            let Some(walk) = self.agenda.walk(reason) else {
+                return self.pages.forget_unreadable();
+            };
             match walk.find(&core.meta) {
                 Found::Chunk(chunk) => {
                     let (blocks, before) =
@@ -326,7 +307,7 @@ impl Sweeper {
                     effort += blocks.len();
                     self.agenda.credit -=
                         (plan.gathered - before) as i64 * i64::from(plan.is_under_load);
-                    self.pages.fetches = 0;
+                    self.pages.on_progress();
                     if reason == Reason::Rest {
                         chunk.group_numbers().for_each(|group| batch::pack_leaves(core, group));
                     }
@@ -334,7 +315,7 @@ impl Sweeper {
                         return;
                     }
                 }
-                Found::Nothing => self.pages.fetches = 0,
+                Found::Nothing => self.pages.on_progress(),
                 Found::NoObject(errors) | Found::NoBlocks(errors)
                     if self.pages.fetch(&errors, core) =>
                 {
@@ -347,8 +328,8 @@ impl Sweeper {
     }
 
     fn prefetch(&mut self, core: &mut Core) {
-        self.pages.fetches = self.pages.fetches.saturating_add(1);
-        let count = if self.pages.fetches == 1 { PREFETCH } else { 0 };
+        self.pages.on_fetch();
+        let count = if self.pages.is_first_fetch() { PREFETCH } else { 0 };
         for mut walk in self.agenda.backlog.upcoming().take(count) {
             if let Found::NoObject(errors) | Found::NoBlocks(errors) = walk.find(&core.meta) {
                 self.pages.fetch(&errors, core);
@@ -360,6 +341,11 @@ impl Sweeper {
 fn fill(core: &Core) -> Fill {
     let spare = core.blocks_above_free_target();
     Fill { data: core.meta.data_blocks, capacity: core.data_blocks_max(), spare }
+}
+
+/// Whether background work is due even under load.
+pub(crate) fn is_fairly_full(core: &Core) -> bool {
+    fill(core).is_fairly_full()
 }
 
 /// Whether the shard can spare an open segment for gathering.

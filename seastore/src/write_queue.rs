@@ -14,7 +14,7 @@ mod class;
 mod omap_work;
 mod page_wait;
 
-use crate::core::{Core, FetchError, Status, StoredBlock};
+use crate::core::{Core, FetchError, Status};
 use crate::event::{ReadError, StoreEvent, SubmitError};
 use crate::format::BLOCK;
 use crate::meta::touch::{Needs, Takes, Toucher};
@@ -421,7 +421,7 @@ fn objects_of(ops: &[TxnOp]) -> Vec<ObjectName> {
 /// Finds what the operations need that is not in memory. It also counts what they take, with `counting` or if they
 /// may dirty more pages than the estimate leaves room for.
 fn touch(core: &Core, ops: &[TxnOp], admitted: &Admitted, counting: bool) -> (Needs, Touched) {
-    let at_hand = |place, crc| core.has_block_to_apply(StoredBlock { place, crc });
+    let at_hand = |block| core.has_block_to_apply(block);
     let mut toucher = Toucher::new(&core.meta, &at_hand);
     if counting {
         toucher = toucher.counting();
@@ -487,7 +487,10 @@ mod tests {
         assert!(rig.core.claims.queue().bytes > 2 * 4096 && rig.core.meta.objects == 1);
         let done = rig.run_device().remove(0);
         let Io::Fetch { key } = done.io else { panic!("not a fetch") };
-        assert_eq!(rig.core.on_fetched(key, done.result).unwrap().waiters, [Waiter::Queue]);
+        assert_eq!(
+            rig.core.on_fetched(key, done.offset, done.result).unwrap().waiters,
+            [Waiter::Queue]
+        );
         queue.drain(&mut rig.core, &mut Reads::default(), &mut rig.relocator);
         assert_eq!((rig.core.claims.queue().len, rig.core.claims.queue().bytes), (0, 0));
         rig.core.commit();

@@ -47,6 +47,20 @@ pub fn find(name: &str) -> Option<(i32, OptionKind)> {
     Some((at as i32, OPTIONS[at].1))
 }
 
+/// The value of the option called `name`, if it is set.
+pub fn value<'a>(options: &'a BTreeMap<i32, PoolOption>, name: &str) -> Option<&'a PoolOption> {
+    options.get(&find(name)?.0)
+}
+
+/// The value of `compression_algorithm` that Kermes uses for one of Ceph's.
+pub fn nearest_algorithm(name: &str) -> &str {
+    match name {
+        "snappy" => "lz4",
+        "zlib" => "zstd",
+        other => other,
+    }
+}
+
 /// The options that are set and have a name, by name.
 pub fn by_name(options: &BTreeMap<i32, PoolOption>) -> Vec<(&'static str, &PoolOption)> {
     let name = |key: &i32| OPTIONS.get(usize::try_from(*key).ok()?).map(|(name, _)| *name);

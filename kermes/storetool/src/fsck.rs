@@ -136,7 +136,7 @@ impl Fsck {
 
     /// Reads every block of every object, and one that clones share only once.
     fn data(&mut self, shard: &mut Shard<'_>, of: &str) -> Result<()> {
-        let all = shard.store.statfs().data;
+        let all = shard.store.statfs().data + shard.store.statfs().saved;
         let mut scan = ObjectScan::new(&shard.store, &HObject::min(), &HObject::max());
         let mut check = DataCheck::default();
         loop {

@@ -11,18 +11,20 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use cli::connect::{Format, human_bytes};
 use cli::progress::Progress;
-use osd::backend::erasure::chunk_of;
+use osd::backend::erasure::{chunk_of, chunk_pool};
 use osd::misplaced::StoredPg;
 use osd::ops::layout::STRIPE_BYTES_MAX;
 use osd::pg::doubt::{self, Doubt, Lack};
 use osd::pg::log_key;
 use osd::pg::meta_object;
+use seastore::compression::{Algorithm, Policy, PoolPolicy};
 use seastore::quarantine::LostBlock;
 use seastore::{ObjectName, ObjectScan, Superblock, TxnOp};
 use serde_json::json;
 use std::fs::File;
 use std::path::Path;
 use types::node::BLOCK_SIZE;
+use types::options::{By, Settings};
 use types::{HObject, PgId, PoolId, SnapId};
 
 /// Bytes that go into one transaction, about.
@@ -38,7 +40,12 @@ struct Verified {
     names: Vec<HObject>,
 }
 
-pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
+pub fn import(
+    args: &DeviceArgs,
+    path: &Path,
+    force: bool,
+    compress: Option<Algorithm>,
+) -> Result<i32> {
     let (device, sb) = args.open()?;
     crate::check_not_reused(&device, &sb)?;
     ensure!(!sb.is_resharding(), "resharding is unfinished; `kermes store reshard` continues it");
@@ -61,6 +68,8 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
     );
     let sb = crate::prepare_for_writing(&device, sb)?;
     let readers = Readers::new(device);
+    let pool = begin.pg.map(|(pg, _)| pg.pool).or(verified.names.first().map(|name| name.pool));
+    let policy = compression_policy(&readers, sb, pool.zip(compress));
     let mut import = match begin.pg {
         Some((pg, _)) if verified.chunks > 0 && verified.chunks == verified.objects => {
             Import::of_chunks(&readers, sb, shard_for(&readers, sb, pg, begin.root)?)?
@@ -74,6 +83,7 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
             Import::of_object(&readers, sb, name, force)?
         }
     };
+    import.writer.compress(policy);
     let (frames, _) = open().with_context(at)?;
     let result = import.take_all(frames, verified.objects, &mut progress);
     drop(progress);
@@ -99,6 +109,22 @@ pub fn import(args: &DeviceArgs, path: &Path, force: bool) -> Result<i32> {
         })),
     }
     Ok((verified.lost > 0) as i32)
+}
+
+/// What the OSD compresses by its stored map, and the pool for which the operator has asked.
+fn compression_policy(
+    readers: &Readers,
+    sb: Superblock,
+    asked: Option<(PoolId, Algorithm)>,
+) -> Policy {
+    // A single object can be imported although the shard with the map is damaged.
+    let map = stored_map(readers, sb).ok().flatten();
+    let defaults = Settings::new(By::OSD, &Default::default());
+    let mut policy = map.map(|map| osd::compression::policy(&map, &defaults)).unwrap_or_default();
+    if let Some((pool, algorithm)) = asked {
+        policy.pools.extend([pool, chunk_pool(pool)].map(|it| (it, PoolPolicy::forced(algorithm))));
+    }
+    policy
 }
 
 /// The shard in which an OSD will look for a PG, by the file's `root` or else by the stored map. With neither this may be

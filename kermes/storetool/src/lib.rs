@@ -148,6 +148,9 @@ enum StoreCommand {
         /// Replace an existing object or placement group, and accept a file from another cluster
         #[arg(long)]
         force: bool,
+        /// Compress the data, even if the store does not know that its pool is compressed
+        #[arg(long, value_name = "ALGORITHM", value_parser = ["lz4", "zstd"])]
+        compress: Option<String>,
     },
     /// Make an object's quarantined blocks readable
     ///
@@ -239,7 +242,10 @@ pub fn run(args: &StoreArgs) -> Result<i32> {
         StoreCommand::Export { device, what, shard, file, skip_damaged } => {
             export::export(device, what, *shard, file, *skip_damaged)
         }
-        StoreCommand::Import { device, file, force } => import::import(device, file, *force),
+        StoreCommand::Import { device, file, force, compress } => {
+            let algorithm = compress.as_deref().and_then(osd::compression::algorithm_named);
+            import::import(device, file, *force, algorithm)
+        }
         StoreCommand::AcceptBlocks { device, object } => accept::command(device, object),
         StoreCommand::Grow { device } => grow::command(device),
         StoreCommand::Reshard { device, shards } => reshard::command(device, *shards),

@@ -2,6 +2,7 @@
 
 use super::shard::{Mode, Readers, Shard, sentence};
 use anyhow::{Context, Result, bail};
+use seastore::compression::{Policy, PoolPolicy, Timing};
 use seastore::sharing::Broker;
 use seastore::{SubmitError, Superblock, Transaction, TxnOp};
 
@@ -51,6 +52,16 @@ impl<'a> Writer<'a> {
         Ok(this)
     }
 
+    /// Has what is written from now on compressed at once, so that it fits where it did before.
+    /// That concerns the pools of `policy`, and those that have compressed data in these shards.
+    pub fn compress(&mut self, mut policy: Policy) {
+        for (pool, compressed) in self.shards.iter().flat_map(|shard| shard.store.compressed()) {
+            policy.pools.entry(pool).or_insert(PoolPolicy::forced(compressed.algorithm));
+        }
+        policy.timing = Timing::AtOnce;
+        self.shards.iter_mut().for_each(|shard| shard.store.set_compression(policy.clone()));
+    }
+
     /// Returns a shard that has been mounted.
     pub fn shard(&mut self, index: u16) -> &mut Shard<'a> {
         let position = self.shards.partition_point(|shard| shard.index < index);
@@ -71,7 +82,7 @@ impl<'a> Writer<'a> {
             }
             self.turn()?;
         }
-        while !self.shard(index).is_durable(token) {
+        while !self.shard(index).is_durable(token) || self.shard(index).store.is_compressing() {
             self.turn()?;
             if let Some(error) = self.shard(index).take_refusal(token) {
                 return Err(sentence(&error));

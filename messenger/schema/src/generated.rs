@@ -2320,6 +2320,8 @@ mod root {
             pub lost_metadata: u32,
             /// The field `uncopied_bytes` in the table `OsdStats`
             pub uncopied_bytes: u64,
+            /// The field `compressed` in the table `OsdStats`
+            pub compressed: ::core::option::Option<::planus::alloc::vec::Vec<self::CompressedPool>>,
         }
 
         #[allow(clippy::derivable_impls)]
@@ -2345,6 +2347,7 @@ mod root {
                     rdma_fallbacks: 0,
                     lost_metadata: 0,
                     uncopied_bytes: 0,
+                    compressed: ::core::default::Default::default(),
                 }
             }
         }
@@ -2380,6 +2383,9 @@ mod root {
                 field_rdma_fallbacks: impl ::planus::WriteAsDefault<u8, u8>,
                 field_lost_metadata: impl ::planus::WriteAsDefault<u32, u32>,
                 field_uncopied_bytes: impl ::planus::WriteAsDefault<u64, u64>,
+                field_compressed: impl ::planus::WriteAsOptional<
+                    ::planus::Offset<[::planus::Offset<self::CompressedPool>]>,
+                >,
             ) -> ::planus::Offset<Self> {
                 let prepared_osd = field_osd.prepare(builder, &0);
                 let prepared_epoch = field_epoch.prepare(builder, &0);
@@ -2400,8 +2406,9 @@ mod root {
                 let prepared_rdma_fallbacks = field_rdma_fallbacks.prepare(builder, &0);
                 let prepared_lost_metadata = field_lost_metadata.prepare(builder, &0);
                 let prepared_uncopied_bytes = field_uncopied_bytes.prepare(builder, &0);
+                let prepared_compressed = field_compressed.prepare(builder);
 
-                let mut table_writer: ::planus::table_writer::TableWriter<42> =
+                let mut table_writer: ::planus::table_writer::TableWriter<44> =
                     ::core::default::Default::default();
                 if prepared_sequence.is_some() {
                     table_writer.write_entry::<u64>(3);
@@ -2457,6 +2464,12 @@ mod root {
                 }
                 if prepared_lost_metadata.is_some() {
                     table_writer.write_entry::<u32>(17);
+                }
+                if prepared_compressed.is_some() {
+                    table_writer
+                        .write_entry::<::planus::Offset<[::planus::Offset<self::CompressedPool>]>>(
+                            19,
+                        );
                 }
                 if prepared_rdma_fallbacks.is_some() {
                     table_writer.write_entry::<u8>(16);
@@ -2536,6 +2549,11 @@ mod root {
                         {
                             object_writer.write::<_, _, 4>(&prepared_lost_metadata);
                         }
+                        if let ::core::option::Option::Some(prepared_compressed) =
+                            prepared_compressed
+                        {
+                            object_writer.write::<_, _, 4>(&prepared_compressed);
+                        }
                         if let ::core::option::Option::Some(prepared_rdma_fallbacks) =
                             prepared_rdma_fallbacks
                         {
@@ -2592,6 +2610,7 @@ mod root {
                     self.rdma_fallbacks,
                     self.lost_metadata,
                     self.uncopied_bytes,
+                    &self.compressed,
                 )
             }
         }
@@ -3325,6 +3344,142 @@ mod root {
                 T18,
             )>
         {
+            /// Setter for the [`compressed` field](OsdStats#structfield.compressed).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn compressed<T19>(
+                self,
+                value: T19,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+            )>
+            where
+                T19: ::planus::WriteAsOptional<
+                        ::planus::Offset<[::planus::Offset<self::CompressedPool>]>,
+                    >,
+            {
+                let (
+                    v0,
+                    v1,
+                    v2,
+                    v3,
+                    v4,
+                    v5,
+                    v6,
+                    v7,
+                    v8,
+                    v9,
+                    v10,
+                    v11,
+                    v12,
+                    v13,
+                    v14,
+                    v15,
+                    v16,
+                    v17,
+                    v18,
+                ) = self.0;
+                OsdStatsBuilder((
+                    v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15, v16, v17,
+                    v18, value,
+                ))
+            }
+
+            /// Sets the [`compressed` field](OsdStats#structfield.compressed) to null.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn compressed_as_null(
+                self,
+            ) -> OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                (),
+            )> {
+                self.compressed(())
+            }
+        }
+
+        impl<
+            T0,
+            T1,
+            T2,
+            T3,
+            T4,
+            T5,
+            T6,
+            T7,
+            T8,
+            T9,
+            T10,
+            T11,
+            T12,
+            T13,
+            T14,
+            T15,
+            T16,
+            T17,
+            T18,
+            T19,
+        >
+            OsdStatsBuilder<(
+                T0,
+                T1,
+                T2,
+                T3,
+                T4,
+                T5,
+                T6,
+                T7,
+                T8,
+                T9,
+                T10,
+                T11,
+                T12,
+                T13,
+                T14,
+                T15,
+                T16,
+                T17,
+                T18,
+                T19,
+            )>
+        {
             /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [OsdStats].
             #[inline]
             pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<OsdStats>
@@ -3355,6 +3510,7 @@ mod root {
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
             T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::CompressedPool>]>>,
         > ::planus::WriteAs<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3376,6 +3532,7 @@ mod root {
                 T16,
                 T17,
                 T18,
+                T19,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3406,6 +3563,7 @@ mod root {
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
             T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::CompressedPool>]>>,
         > ::planus::WriteAsOptional<::planus::Offset<OsdStats>>
             for OsdStatsBuilder<(
                 T0,
@@ -3427,6 +3585,7 @@ mod root {
                 T16,
                 T17,
                 T18,
+                T19,
             )>
         {
             type Prepared = ::planus::Offset<OsdStats>;
@@ -3460,6 +3619,7 @@ mod root {
             T16: ::planus::WriteAsDefault<u8, u8>,
             T17: ::planus::WriteAsDefault<u32, u32>,
             T18: ::planus::WriteAsDefault<u64, u64>,
+            T19: ::planus::WriteAsOptional<::planus::Offset<[::planus::Offset<self::CompressedPool>]>>,
         > ::planus::WriteAsOffset<OsdStats>
             for OsdStatsBuilder<(
                 T0,
@@ -3481,6 +3641,7 @@ mod root {
                 T16,
                 T17,
                 T18,
+                T19,
             )>
         {
             #[inline]
@@ -3505,10 +3666,11 @@ mod root {
                     v16,
                     v17,
                     v18,
+                    v19,
                 ) = &self.0;
                 OsdStats::create(
                     builder, v0, v1, v2, v3, v4, v5, v6, v7, v8, v9, v10, v11, v12, v13, v14, v15,
-                    v16, v17, v18,
+                    v16, v17, v18, v19,
                 )
             }
         }
@@ -3657,6 +3819,18 @@ mod root {
                     self.0.access(18, "OsdStats", "uncopied_bytes")?.unwrap_or(0),
                 )
             }
+
+            /// Getter for the [`compressed` field](OsdStats#structfield.compressed).
+            #[inline]
+            pub fn compressed(
+                &self,
+            ) -> ::planus::Result<
+                ::core::option::Option<
+                    ::planus::Vector<'a, ::planus::Result<self::CompressedPoolRef<'a>>>,
+                >,
+            > {
+                self.0.access(19, "OsdStats", "compressed")
+            }
         }
 
         impl<'a> ::core::fmt::Debug for OsdStatsRef<'a> {
@@ -3693,6 +3867,11 @@ mod root {
                 f.field("rdma_fallbacks", &self.rdma_fallbacks());
                 f.field("lost_metadata", &self.lost_metadata());
                 f.field("uncopied_bytes", &self.uncopied_bytes());
+                if let ::core::option::Option::Some(field_compressed) =
+                    self.compressed().transpose()
+                {
+                    f.field("compressed", &field_compressed);
+                }
                 f.finish()
             }
         }
@@ -3758,6 +3937,13 @@ mod root {
                     rdma_fallbacks: ::core::convert::TryInto::try_into(value.rdma_fallbacks()?)?,
                     lost_metadata: ::core::convert::TryInto::try_into(value.lost_metadata()?)?,
                     uncopied_bytes: ::core::convert::TryInto::try_into(value.uncopied_bytes()?)?,
+                    compressed: if let ::core::option::Option::Some(compressed) =
+                        value.compressed()?
+                    {
+                        ::core::option::Option::Some(compressed.to_vec_result()?)
+                    } else {
+                        ::core::option::Option::None
+                    },
                 })
             }
         }
@@ -3828,10 +4014,373 @@ mod root {
             }
         }
 
+        /// The table `CompressedPool` in the namespace `kermes`
+        ///
+        /// Generated from these locations:
+        /// * Table `CompressedPool` in the file `messenger/schema/kermes.fbs:83`
+        #[derive(
+            Clone,
+            Debug,
+            PartialEq,
+            PartialOrd,
+            Eq,
+            Ord,
+            Hash,
+            ::serde::Serialize,
+            ::serde::Deserialize,
+        )]
+        pub struct CompressedPool {
+            /// The field `pool` in the table `CompressedPool`
+            pub pool: i64,
+            /// The field `original_bytes` in the table `CompressedPool`
+            pub original_bytes: u64,
+            /// The field `allocated_bytes` in the table `CompressedPool`
+            pub allocated_bytes: u64,
+        }
+
+        #[allow(clippy::derivable_impls)]
+        impl ::core::default::Default for CompressedPool {
+            fn default() -> Self {
+                Self { pool: 0, original_bytes: 0, allocated_bytes: 0 }
+            }
+        }
+
+        impl CompressedPool {
+            /// Creates a [CompressedPoolBuilder] for serializing an instance of this table.
+            #[inline]
+            pub fn builder() -> CompressedPoolBuilder<()> {
+                CompressedPoolBuilder(())
+            }
+
+            #[allow(clippy::too_many_arguments)]
+            pub fn create(
+                builder: &mut ::planus::Builder,
+                field_pool: impl ::planus::WriteAsDefault<i64, i64>,
+                field_original_bytes: impl ::planus::WriteAsDefault<u64, u64>,
+                field_allocated_bytes: impl ::planus::WriteAsDefault<u64, u64>,
+            ) -> ::planus::Offset<Self> {
+                let prepared_pool = field_pool.prepare(builder, &0);
+                let prepared_original_bytes = field_original_bytes.prepare(builder, &0);
+                let prepared_allocated_bytes = field_allocated_bytes.prepare(builder, &0);
+
+                let mut table_writer: ::planus::table_writer::TableWriter<10> =
+                    ::core::default::Default::default();
+                if prepared_pool.is_some() {
+                    table_writer.write_entry::<i64>(0);
+                }
+                if prepared_original_bytes.is_some() {
+                    table_writer.write_entry::<u64>(1);
+                }
+                if prepared_allocated_bytes.is_some() {
+                    table_writer.write_entry::<u64>(2);
+                }
+
+                unsafe {
+                    table_writer.finish(builder, |object_writer| {
+                        if let ::core::option::Option::Some(prepared_pool) = prepared_pool {
+                            object_writer.write::<_, _, 8>(&prepared_pool);
+                        }
+                        if let ::core::option::Option::Some(prepared_original_bytes) =
+                            prepared_original_bytes
+                        {
+                            object_writer.write::<_, _, 8>(&prepared_original_bytes);
+                        }
+                        if let ::core::option::Option::Some(prepared_allocated_bytes) =
+                            prepared_allocated_bytes
+                        {
+                            object_writer.write::<_, _, 8>(&prepared_allocated_bytes);
+                        }
+                    });
+                }
+                builder.current_offset()
+            }
+        }
+
+        impl ::planus::WriteAs<::planus::Offset<CompressedPool>> for CompressedPool {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CompressedPool> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl ::planus::WriteAsOptional<::planus::Offset<CompressedPool>> for CompressedPool {
+            type Prepared = ::planus::Offset<Self>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<CompressedPool>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl ::planus::WriteAsOffset<CompressedPool> for CompressedPool {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CompressedPool> {
+                CompressedPool::create(
+                    builder,
+                    self.pool,
+                    self.original_bytes,
+                    self.allocated_bytes,
+                )
+            }
+        }
+
+        /// Builder for serializing an instance of the [CompressedPool] type.
+        ///
+        /// Can be created using the [CompressedPool::builder] method.
+        #[derive(Debug)]
+        #[must_use]
+        pub struct CompressedPoolBuilder<State>(State);
+
+        impl CompressedPoolBuilder<()> {
+            /// Setter for the [`pool` field](CompressedPool#structfield.pool).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool<T0>(self, value: T0) -> CompressedPoolBuilder<(T0,)>
+            where
+                T0: ::planus::WriteAsDefault<i64, i64>,
+            {
+                CompressedPoolBuilder((value,))
+            }
+
+            /// Sets the [`pool` field](CompressedPool#structfield.pool) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn pool_as_default(self) -> CompressedPoolBuilder<(::planus::DefaultValue,)> {
+                self.pool(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0> CompressedPoolBuilder<(T0,)> {
+            /// Setter for the [`original_bytes` field](CompressedPool#structfield.original_bytes).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn original_bytes<T1>(self, value: T1) -> CompressedPoolBuilder<(T0, T1)>
+            where
+                T1: ::planus::WriteAsDefault<u64, u64>,
+            {
+                let (v0,) = self.0;
+                CompressedPoolBuilder((v0, value))
+            }
+
+            /// Sets the [`original_bytes` field](CompressedPool#structfield.original_bytes) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn original_bytes_as_default(
+                self,
+            ) -> CompressedPoolBuilder<(T0, ::planus::DefaultValue)> {
+                self.original_bytes(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1> CompressedPoolBuilder<(T0, T1)> {
+            /// Setter for the [`allocated_bytes` field](CompressedPool#structfield.allocated_bytes).
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn allocated_bytes<T2>(self, value: T2) -> CompressedPoolBuilder<(T0, T1, T2)>
+            where
+                T2: ::planus::WriteAsDefault<u64, u64>,
+            {
+                let (v0, v1) = self.0;
+                CompressedPoolBuilder((v0, v1, value))
+            }
+
+            /// Sets the [`allocated_bytes` field](CompressedPool#structfield.allocated_bytes) to the default value.
+            #[inline]
+            #[allow(clippy::type_complexity)]
+            pub fn allocated_bytes_as_default(
+                self,
+            ) -> CompressedPoolBuilder<(T0, T1, ::planus::DefaultValue)> {
+                self.allocated_bytes(::planus::DefaultValue)
+            }
+        }
+
+        impl<T0, T1, T2> CompressedPoolBuilder<(T0, T1, T2)> {
+            /// Finish writing the builder to get an [Offset](::planus::Offset) to a serialized [CompressedPool].
+            #[inline]
+            pub fn finish(self, builder: &mut ::planus::Builder) -> ::planus::Offset<CompressedPool>
+            where
+                Self: ::planus::WriteAsOffset<CompressedPool>,
+            {
+                ::planus::WriteAsOffset::prepare(&self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAs<::planus::Offset<CompressedPool>>
+            for CompressedPoolBuilder<(T0, T1, T2)>
+        {
+            type Prepared = ::planus::Offset<CompressedPool>;
+
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CompressedPool> {
+                ::planus::WriteAsOffset::prepare(self, builder)
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOptional<::planus::Offset<CompressedPool>>
+            for CompressedPoolBuilder<(T0, T1, T2)>
+        {
+            type Prepared = ::planus::Offset<CompressedPool>;
+
+            #[inline]
+            fn prepare(
+                &self,
+                builder: &mut ::planus::Builder,
+            ) -> ::core::option::Option<::planus::Offset<CompressedPool>> {
+                ::core::option::Option::Some(::planus::WriteAsOffset::prepare(self, builder))
+            }
+        }
+
+        impl<
+            T0: ::planus::WriteAsDefault<i64, i64>,
+            T1: ::planus::WriteAsDefault<u64, u64>,
+            T2: ::planus::WriteAsDefault<u64, u64>,
+        > ::planus::WriteAsOffset<CompressedPool> for CompressedPoolBuilder<(T0, T1, T2)>
+        {
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> ::planus::Offset<CompressedPool> {
+                let (v0, v1, v2) = &self.0;
+                CompressedPool::create(builder, v0, v1, v2)
+            }
+        }
+
+        /// Reference to a deserialized [CompressedPool].
+        #[derive(Copy, Clone)]
+        pub struct CompressedPoolRef<'a>(#[allow(dead_code)] ::planus::table_reader::Table<'a>);
+
+        impl<'a> CompressedPoolRef<'a> {
+            /// Getter for the [`pool` field](CompressedPool#structfield.pool).
+            #[inline]
+            pub fn pool(&self) -> ::planus::Result<i64> {
+                ::core::result::Result::Ok(self.0.access(0, "CompressedPool", "pool")?.unwrap_or(0))
+            }
+
+            /// Getter for the [`original_bytes` field](CompressedPool#structfield.original_bytes).
+            #[inline]
+            pub fn original_bytes(&self) -> ::planus::Result<u64> {
+                ::core::result::Result::Ok(
+                    self.0.access(1, "CompressedPool", "original_bytes")?.unwrap_or(0),
+                )
+            }
+
+            /// Getter for the [`allocated_bytes` field](CompressedPool#structfield.allocated_bytes).
+            #[inline]
+            pub fn allocated_bytes(&self) -> ::planus::Result<u64> {
+                ::core::result::Result::Ok(
+                    self.0.access(2, "CompressedPool", "allocated_bytes")?.unwrap_or(0),
+                )
+            }
+        }
+
+        impl<'a> ::core::fmt::Debug for CompressedPoolRef<'a> {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                let mut f = f.debug_struct("CompressedPoolRef");
+                f.field("pool", &self.pool());
+                f.field("original_bytes", &self.original_bytes());
+                f.field("allocated_bytes", &self.allocated_bytes());
+                f.finish()
+            }
+        }
+
+        impl<'a> ::core::convert::TryFrom<CompressedPoolRef<'a>> for CompressedPool {
+            type Error = ::planus::Error;
+
+            #[allow(unreachable_code)]
+            fn try_from(value: CompressedPoolRef<'a>) -> ::planus::Result<Self> {
+                ::core::result::Result::Ok(Self {
+                    pool: ::core::convert::TryInto::try_into(value.pool()?)?,
+                    original_bytes: ::core::convert::TryInto::try_into(value.original_bytes()?)?,
+                    allocated_bytes: ::core::convert::TryInto::try_into(value.allocated_bytes()?)?,
+                })
+            }
+        }
+
+        impl<'a> ::planus::TableRead<'a> for CompressedPoolRef<'a> {
+            #[inline]
+            fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::core::result::Result<Self, ::planus::errors::ErrorKind> {
+                ::core::result::Result::Ok(Self(::planus::table_reader::Table::from_buffer(
+                    buffer, offset,
+                )?))
+            }
+        }
+
+        impl<'a> ::planus::VectorReadInner<'a> for CompressedPoolRef<'a> {
+            type Error = ::planus::Error;
+            const STRIDE: usize = 4;
+
+            unsafe fn from_buffer(
+                buffer: ::planus::SliceWithStartOffset<'a>,
+                offset: usize,
+            ) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(buffer, offset).map_err(|error_kind| {
+                    error_kind.with_error_location(
+                        "[CompressedPoolRef]",
+                        "get",
+                        buffer.offset_from_start,
+                    )
+                })
+            }
+        }
+
+        /// # Safety
+        /// The planus compiler generates implementations that initialize
+        /// the bytes in `write_values`.
+        unsafe impl ::planus::VectorWrite<::planus::Offset<CompressedPool>> for CompressedPool {
+            type Value = ::planus::Offset<CompressedPool>;
+            const STRIDE: usize = 4;
+            #[inline]
+            fn prepare(&self, builder: &mut ::planus::Builder) -> Self::Value {
+                ::planus::WriteAs::prepare(self, builder)
+            }
+
+            #[inline]
+            unsafe fn write_values(
+                values: &[::planus::Offset<CompressedPool>],
+                bytes: *mut ::core::mem::MaybeUninit<u8>,
+                buffer_position: u32,
+            ) {
+                let bytes = bytes as *mut [::core::mem::MaybeUninit<u8>; 4];
+                for (i, v) in ::core::iter::Iterator::enumerate(values.iter()) {
+                    ::planus::WriteAsPrimitive::write(
+                        v,
+                        ::planus::Cursor::new(unsafe { &mut *bytes.add(i) }),
+                        buffer_position - (Self::STRIDE * i) as u32,
+                    );
+                }
+            }
+        }
+
+        impl<'a> ::planus::ReadAsRoot<'a> for CompressedPoolRef<'a> {
+            fn read_as_root(slice: &'a [u8]) -> ::planus::Result<Self> {
+                ::planus::TableRead::from_buffer(
+                    ::planus::SliceWithStartOffset { buffer: slice, offset_from_start: 0 },
+                    0,
+                )
+                .map_err(|error_kind| {
+                    error_kind.with_error_location("[CompressedPoolRef]", "read_as_root", 0)
+                })
+            }
+        }
+
         /// The table `ImageStats` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:82`
+        /// * Table `ImageStats` in the file `messenger/schema/kermes.fbs:89`
         #[derive(
             Clone,
             Debug,
@@ -4263,7 +4812,7 @@ mod root {
         /// The table `ImageUse` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:89`
+        /// * Table `ImageUse` in the file `messenger/schema/kermes.fbs:96`
         #[derive(
             Clone,
             Debug,
@@ -4725,7 +5274,7 @@ mod root {
         /// The table `ImageDirectory` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:97`
+        /// * Table `ImageDirectory` in the file `messenger/schema/kermes.fbs:104`
         #[derive(
             Clone,
             Debug,
@@ -5147,7 +5696,7 @@ mod root {
         /// The table `OpTotals` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:104`
+        /// * Table `OpTotals` in the file `messenger/schema/kermes.fbs:111`
         #[derive(
             Clone,
             Debug,
@@ -5582,7 +6131,7 @@ mod root {
         /// The table `PgStat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:112`
+        /// * Table `PgStat` in the file `messenger/schema/kermes.fbs:119`
         #[derive(
             Clone,
             Debug,
@@ -13060,7 +13609,7 @@ mod root {
         /// The table `MarkDown` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:169`
+        /// * Table `MarkDown` in the file `messenger/schema/kermes.fbs:176`
         #[derive(
             Clone,
             Debug,
@@ -13442,7 +13991,7 @@ mod root {
         /// The table `MarkDownAck` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:176`
+        /// * Table `MarkDownAck` in the file `messenger/schema/kermes.fbs:183`
         #[derive(
             Clone,
             Debug,
@@ -13740,7 +14289,7 @@ mod root {
         /// The table `AliveRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:177`
+        /// * Table `AliveRequest` in the file `messenger/schema/kermes.fbs:184`
         #[derive(
             Clone,
             Debug,
@@ -14089,7 +14638,7 @@ mod root {
         /// The table `PgTemp` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:179`
+        /// * Table `PgTemp` in the file `messenger/schema/kermes.fbs:186`
         #[derive(
             Clone,
             Debug,
@@ -14446,7 +14995,7 @@ mod root {
         /// The table `PgTempEntry` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:180`
+        /// * Table `PgTempEntry` in the file `messenger/schema/kermes.fbs:187`
         #[derive(
             Clone,
             Debug,
@@ -14799,7 +15348,7 @@ mod root {
         /// The table `ScrubOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:183`
+        /// * Table `ScrubOrder` in the file `messenger/schema/kermes.fbs:190`
         #[derive(
             Clone,
             Debug,
@@ -15161,7 +15710,7 @@ mod root {
         /// The table `ScrubPg` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:184`
+        /// * Table `ScrubPg` in the file `messenger/schema/kermes.fbs:191`
         #[derive(
             Clone,
             Debug,
@@ -15454,7 +16003,7 @@ mod root {
         /// The table `ForceOrder` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:187`
+        /// * Table `ForceOrder` in the file `messenger/schema/kermes.fbs:194`
         #[derive(
             Clone,
             Debug,
@@ -15818,7 +16367,7 @@ mod root {
         /// The table `RotatingKeysRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:189`
+        /// * Table `RotatingKeysRequest` in the file `messenger/schema/kermes.fbs:196`
         #[derive(
             Clone,
             Debug,
@@ -16100,7 +16649,7 @@ mod root {
         /// The table `RotatingKeysReply` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:190`
+        /// * Table `RotatingKeysReply` in the file `messenger/schema/kermes.fbs:197`
         #[derive(
             Clone,
             Debug,
@@ -16439,7 +16988,7 @@ mod root {
         /// The table `RotatingKey` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:191`
+        /// * Table `RotatingKey` in the file `messenger/schema/kermes.fbs:198`
         #[derive(
             Clone,
             Debug,
@@ -16898,7 +17447,7 @@ mod root {
         /// The table `Heartbeat` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:204`
+        /// * Table `Heartbeat` in the file `messenger/schema/kermes.fbs:211`
         #[derive(
             Clone,
             Debug,
@@ -17607,7 +18156,7 @@ mod root {
         /// The table `Findings` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:223`
+        /// * Table `Findings` in the file `messenger/schema/kermes.fbs:230`
         #[derive(
             Clone,
             Debug,
@@ -17877,7 +18426,7 @@ mod root {
         /// The table `Finding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:224`
+        /// * Table `Finding` in the file `messenger/schema/kermes.fbs:231`
         #[derive(
             Clone,
             Debug,
@@ -18315,7 +18864,7 @@ mod root {
         /// The table `OsdCores` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:234`
+        /// * Table `OsdCores` in the file `messenger/schema/kermes.fbs:241`
         #[derive(
             Clone,
             Debug,
@@ -18631,7 +19180,7 @@ mod root {
         /// The struct `PgHead` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:241`
+        /// * Struct `PgHead` in the file `messenger/schema/kermes.fbs:248`
         #[derive(
             Copy,
             Clone,
@@ -18854,7 +19403,7 @@ mod root {
         /// The struct `Version` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:247`
+        /// * Struct `Version` in the file `messenger/schema/kermes.fbs:254`
         #[derive(
             Copy,
             Clone,
@@ -19059,7 +19608,7 @@ mod root {
         /// The enum `CopyState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:250`
+        /// * Enum `CopyState` in the file `messenger/schema/kermes.fbs:257`
         #[derive(
             Copy,
             Clone,
@@ -19232,7 +19781,7 @@ mod root {
         /// The table `CopyInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:252`
+        /// * Table `CopyInfo` in the file `messenger/schema/kermes.fbs:259`
         #[derive(
             Clone,
             Debug,
@@ -19872,7 +20421,7 @@ mod root {
         /// The table `PastInterval` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:268`
+        /// * Table `PastInterval` in the file `messenger/schema/kermes.fbs:275`
         #[derive(
             Clone,
             Debug,
@@ -20333,7 +20882,7 @@ mod root {
         /// The table `Blob` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:271`
+        /// * Table `Blob` in the file `messenger/schema/kermes.fbs:278`
         #[derive(
             Clone,
             Debug,
@@ -20588,7 +21137,7 @@ mod root {
         /// The table `Pair` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:272`
+        /// * Table `Pair` in the file `messenger/schema/kermes.fbs:279`
         #[derive(
             Clone,
             Debug,
@@ -20894,7 +21443,7 @@ mod root {
         /// The table `PgRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:275`
+        /// * Table `PgRequest` in the file `messenger/schema/kermes.fbs:282`
         #[derive(
             Clone,
             Debug,
@@ -21142,7 +21691,7 @@ mod root {
         /// The table `PgWhole` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:277`
+        /// * Table `PgWhole` in the file `messenger/schema/kermes.fbs:284`
         #[derive(
             Clone,
             Debug,
@@ -21424,7 +21973,7 @@ mod root {
         /// The table `PgObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:279`
+        /// * Table `PgObject` in the file `messenger/schema/kermes.fbs:286`
         #[derive(
             Clone,
             Debug,
@@ -21853,7 +22402,7 @@ mod root {
         /// The table `PgInfo` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:290`
+        /// * Table `PgInfo` in the file `messenger/schema/kermes.fbs:297`
         #[derive(
             Clone,
             Debug,
@@ -22202,7 +22751,7 @@ mod root {
         /// The table `PgLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:296`
+        /// * Table `PgLog` in the file `messenger/schema/kermes.fbs:303`
         #[derive(
             Clone,
             Debug,
@@ -22592,7 +23141,7 @@ mod root {
         /// The table `PgPrepare` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:303`
+        /// * Table `PgPrepare` in the file `messenger/schema/kermes.fbs:310`
         #[derive(
             Clone,
             Debug,
@@ -22984,7 +23533,7 @@ mod root {
         /// The table `PgPush` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:305`
+        /// * Table `PgPush` in the file `messenger/schema/kermes.fbs:312`
         #[derive(
             Clone,
             Debug,
@@ -24338,7 +24887,7 @@ mod root {
         /// The table `Beginning` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:336`
+        /// * Table `Beginning` in the file `messenger/schema/kermes.fbs:343`
         #[derive(
             Clone,
             Debug,
@@ -24697,7 +25246,7 @@ mod root {
         /// The table `PgListed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:337`
+        /// * Table `PgListed` in the file `messenger/schema/kermes.fbs:344`
         #[derive(
             Clone,
             Debug,
@@ -25087,7 +25636,7 @@ mod root {
         /// The table `PgActivate` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:338`
+        /// * Table `PgActivate` in the file `messenger/schema/kermes.fbs:345`
         #[derive(
             Clone,
             Debug,
@@ -25470,7 +26019,7 @@ mod root {
         /// The table `PgLook` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:342`
+        /// * Table `PgLook` in the file `messenger/schema/kermes.fbs:349`
         #[derive(
             Clone,
             Debug,
@@ -26037,7 +26586,7 @@ mod root {
         /// The table `PgSeen` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:354`
+        /// * Table `PgSeen` in the file `messenger/schema/kermes.fbs:361`
         #[derive(
             Clone,
             Debug,
@@ -26479,7 +27028,7 @@ mod root {
         /// The table `SeenObject` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:355`
+        /// * Table `SeenObject` in the file `messenger/schema/kermes.fbs:362`
         #[derive(
             Clone,
             Debug,
@@ -27025,7 +27574,7 @@ mod root {
         /// The table `PgScrubbed` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:367`
+        /// * Table `PgScrubbed` in the file `messenger/schema/kermes.fbs:374`
         #[derive(
             Clone,
             Debug,
@@ -27322,7 +27871,7 @@ mod root {
         /// The table `MonBallot` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:376`
+        /// * Table `MonBallot` in the file `messenger/schema/kermes.fbs:383`
         #[derive(
             Clone,
             Debug,
@@ -27667,7 +28216,7 @@ mod root {
         /// The table `MonLog` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:379`
+        /// * Table `MonLog` in the file `messenger/schema/kermes.fbs:386`
         #[derive(
             Clone,
             Debug,
@@ -28781,7 +29330,7 @@ mod root {
         /// The table `MonStanding` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:402`
+        /// * Table `MonStanding` in the file `messenger/schema/kermes.fbs:409`
         #[derive(
             Clone,
             Debug,
@@ -29544,7 +30093,7 @@ mod root {
         /// The table `MonStateRequest` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:404`
+        /// * Table `MonStateRequest` in the file `messenger/schema/kermes.fbs:411`
         #[derive(
             Clone,
             Debug,
@@ -29821,7 +30370,7 @@ mod root {
         /// The table `MonState` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:406`
+        /// * Table `MonState` in the file `messenger/schema/kermes.fbs:413`
         #[derive(
             Clone,
             Debug,
@@ -30260,7 +30809,7 @@ mod root {
         /// The table `MonWish` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:408`
+        /// * Table `MonWish` in the file `messenger/schema/kermes.fbs:415`
         #[derive(
             Clone,
             Debug,
@@ -30659,7 +31208,7 @@ mod root {
         /// The table `MonCaller` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:411`
+        /// * Table `MonCaller` in the file `messenger/schema/kermes.fbs:418`
         #[derive(
             Clone,
             Debug,
@@ -31607,7 +32156,7 @@ mod root {
         /// The table `MonForward` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:428`
+        /// * Table `MonForward` in the file `messenger/schema/kermes.fbs:435`
         #[derive(
             Clone,
             Debug,
@@ -32285,7 +32834,7 @@ mod root {
         /// The table `MonForwarded` in the namespace `kermes`
         ///
         /// Generated from these locations:
-        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:443`
+        /// * Table `MonForwarded` in the file `messenger/schema/kermes.fbs:450`
         #[derive(
             Clone,
             Debug,

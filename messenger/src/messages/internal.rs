@@ -6,6 +6,7 @@
 //! they are plain types.
 
 use super::TypedMessage;
+use super::compressed::CompressedPools;
 use super::image_stats::ImageStats;
 use super::namespace_usage::{self, NamespaceRows};
 use super::op_totals::{OpTotals, OpsDone};
@@ -462,6 +463,7 @@ pub struct OsdStats {
     pub lost_metadata: u32,
     /// The bytes of metadata that get no second copy, because the store lacks the space.
     pub uncopied_bytes: u64,
+    pub compressed: CompressedPools,
     pub done: OpsDone,
     pub images: Option<ImageStats>,
 }
@@ -482,6 +484,7 @@ impl OsdStats {
             fallbacks: types::node::Fallbacks::default(),
             lost_metadata: 0,
             uncopied_bytes: 0,
+            compressed: CompressedPools::default(),
             done: OpsDone::default(),
             images: None,
         }
@@ -665,6 +668,7 @@ impl TypedMessage for OsdStats {
             rdma_fallbacks: self.fallbacks.0,
             lost_metadata: self.lost_metadata,
             uncopied_bytes: self.uncopied_bytes,
+            compressed: self.compressed.to_table(),
             slow_ops: self.slow.count,
             slow_op_oldest_ms: self.slow.oldest.as_millis() as u64,
             reads: self.done.reads.to_table(),
@@ -693,6 +697,7 @@ impl TypedMessage for OsdStats {
             fallbacks: types::node::Fallbacks(t.rdma_fallbacks),
             lost_metadata: t.lost_metadata,
             uncopied_bytes: t.uncopied_bytes,
+            compressed: CompressedPools::of_table(t.compressed),
             slow: SlowOps { count: t.slow_ops, oldest: Duration::from_millis(t.slow_op_oldest_ms) },
             images: t.images.map(|images| ImageStats::of_table(*images)),
             done: OpsDone {

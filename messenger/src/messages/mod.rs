@@ -6,6 +6,7 @@
 //! only, [`internal`] (OSD and monitor), [`peer`] (OSDs) and [`quorum`] (monitors).
 
 pub mod command;
+pub mod compressed;
 pub mod config_changes;
 pub mod fence;
 pub mod force;

@@ -153,6 +153,12 @@ pub mod op_flag {
     pub const FADVISE_WILLNEED: u32 = 0x10;
 }
 
+/// What `set-alloc-hint` says of an object's data.
+pub mod alloc_hint {
+    pub const COMPRESSIBLE: u32 = 256;
+    pub const INCOMPRESSIBLE: u32 = 512;
+}
+
 /// Length of an operation on the wire.
 pub const OP_SIZE: usize = 38;
 
@@ -638,9 +644,10 @@ impl Op {
         op.flags = if exclusive { op_flag::EXCL } else { 0 };
         op
     }
-    pub fn set_alloc_hint(object_size: u64, write_size: u64) -> Self {
-        let mut op =
-            Self::new(OpCode::SET_ALLOC_HINT).set_u64(0, object_size).set_u64(8, write_size);
+    /// `hints` has bits of [`alloc_hint`].
+    pub fn set_alloc_hint(object_size: u64, write_size: u64, hints: u32) -> Self {
+        let sized = Self::new(OpCode::SET_ALLOC_HINT).set_u64(0, object_size);
+        let mut op = sized.set_u64(8, write_size).set_u32(16, hints);
         // A hint never fails a message.
         op.flags = op_flag::FAILOK;
         op

@@ -103,7 +103,7 @@ fn an_op() -> OsdOp {
         locator: ObjectLocator::new(PoolId(3), "ns"),
         name: "foo".into(),
         ops: vec![
-            Op::set_alloc_hint(4096, 4096),
+            Op::set_alloc_hint(4096, 4096, 0),
             Op::write(0, Bytes::from_static(b"data")),
             Op::set_xattr(b"k", b"value"),
         ],
@@ -473,6 +473,10 @@ fn our_own_messages_round_trip() {
         fallbacks: types::node::Fallbacks::PEERS,
         lost_metadata: 3,
         uncopied_bytes: 3 << 32,
+        compressed: compressed::CompressedPools(
+            [(PoolId(4), compressed::CompressedBytes { original: 5 << 32, allocated: 2 << 32 })]
+                .into(),
+        ),
         done: OpsDone {
             writes: OpTotals { count: 5, in_bytes: 4, out_bytes: 3, timed: 2, latency_ns: 1 },
             ..OpsDone::default()

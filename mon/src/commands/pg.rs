@@ -10,6 +10,7 @@ use crate::text::{Align, Table, bytes, stamp};
 use maps::OsdMap;
 use maps::text::list;
 use messenger::messages::ObjectStatSum;
+use messenger::messages::compressed::CompressedBytes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -103,11 +104,19 @@ fn sum_json(s: &ObjectStatSum) -> Value {
     head
 }
 
-fn store_json(total: u64, available: u64, allocated: u64, stored: u64) -> Value {
+fn store_json(
+    total: u64,
+    available: u64,
+    allocated: u64,
+    stored: u64,
+    compressed: CompressedBytes,
+) -> Value {
     json!({
         "total": total, "available": available, "internally_reserved": 0, "allocated": allocated,
-        "data_stored": stored, "data_compressed": 0, "data_compressed_allocated": 0,
-        "data_compressed_original": 0, "omap_allocated": 0, "internal_metadata": 0,
+        "data_stored": stored, "data_compressed": compressed.allocated,
+        "data_compressed_allocated": compressed.allocated,
+        "data_compressed_original": compressed.original,
+        "omap_allocated": 0, "internal_metadata": 0,
     })
 }
 
@@ -226,7 +235,7 @@ fn pools_json(s: &Services) -> Vec<Value> {
             let sum = s.stats.sum(map, Some(*id));
             json!({
                 "poolid": id.0, "num_pg": pool.pg_num, "stat_sum": sum_json(&sum.counts),
-                "store_stats": store_json(0, 0, sum.raw(), sum.bytes_raw),
+                "store_stats": store_json(0, 0, sum.allocated(), sum.bytes_raw, sum.compressed),
                 "log_size": sum.log_entries, "ondisk_log_size": sum.log_entries,
                 "up": sum.up, "acting": sum.acting, "num_store_stats": map.up_osd_count(),
             })
@@ -270,7 +279,10 @@ fn osd_rows(
 }
 
 fn osds_json(s: &Services, trimming: Trimming) -> impl Iterator<Item = Value> + use<> {
+    let of_osd = |osd: &u32| (*osd, s.stats.compressed.of_osd(OsdId(*osd), None));
+    let compressed: BTreeMap<u32, CompressedBytes> = s.stats.osds.keys().map(of_osd).collect();
     osd_rows(s).map(move |(id, o, pgs, peers)| {
+        let compressed = compressed.get(&id).copied().unwrap_or_default();
         let (queued, active) = trimming.get(&id).copied().unwrap_or_default();
         json!({
             "osd": id, "up_from": o.up_from.0, "seq": o.sequence,
@@ -278,7 +290,8 @@ fn osds_json(s: &Services, trimming: Trimming) -> impl Iterator<Item = Value> + 
             "num_per_pool_osds": 1, "num_per_pool_omap_osds": 1, "kb": o.total >> 10,
             "kb_used": o.used >> 10, "kb_used_data": o.used >> 10, "kb_used_omap": 0,
             "kb_used_meta": 0, "kb_avail": o.available >> 10,
-            "statfs": store_json(o.total, o.available, o.used, o.used), "hb_peers": peers,
+            "statfs": store_json(o.total, o.available, o.used, o.used, compressed),
+            "hb_peers": peers,
             "snap_trim_queue_len": queued, "num_snap_trimming": active, "num_shards_repaired": 0,
             "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
             "perf_stat": {
@@ -293,17 +306,18 @@ fn osds_json(s: &Services, trimming: Trimming) -> impl Iterator<Item = Value> + 
     })
 }
 
-/// What each OSD holds of each pool. Reports carry no such split: zeroes, for OSDs that serve PGs of
-/// the pool.
+/// What each OSD holds of each pool. Reports split only compressed data by pool, so the rest is
+/// zeroes, for OSDs that serve PGs of the pool.
 fn pool_statfs_json(s: &Services) -> impl Iterator<Item = Value> + use<> {
     let of_pool = |pool: &PoolId| {
-        let id = pool.0;
-        s.stats.shares.of(*pool).map(move |(osd, _)| (id, osd.0))
+        let pool = *pool;
+        let of_osd = move |osd: OsdId| (pool.0, osd.0, s.stats.compressed.of_osd(osd, Some(pool)));
+        s.stats.shares.of(pool).map(move |(osd, _)| of_osd(osd))
     };
-    let holders: Vec<(i64, u32)> = s.osd.map().pools.keys().flat_map(of_pool).collect();
-    let entry = |(pool, osd): (i64, u32)| {
+    let holders: Vec<_> = s.osd.map().pools.keys().flat_map(of_pool).collect();
+    let entry = |(pool, osd, compressed): (i64, u32, CompressedBytes)| {
         let mut head = json!({"poolid": pool, "osd": osd});
-        append(&mut head, store_json(0, 0, 0, 0));
+        append(&mut head, store_json(0, 0, 0, 0, compressed));
         head
     };
     holders.into_iter().map(entry)
@@ -344,7 +358,7 @@ pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists<'_>) -> Valu
                 "last_osdmap_epoch": s.osd.epoch().0, "last_pg_scan": 0,
                 "pg_stats_sum": {
                     "stat_sum": sum_json(&sum.counts),
-                    "store_stats": store_json(0, 0, sum.raw(), sum.bytes_raw),
+                    "store_stats": store_json(0, 0, sum.allocated(), sum.bytes_raw, sum.compressed),
                     "log_size": sum.log_entries, "ondisk_log_size": sum.log_entries,
                     "up": sum.up, "acting": sum.acting, "num_store_stats": 0,
                 },
@@ -353,7 +367,7 @@ pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists<'_>) -> Valu
                     "num_per_pool_osds": n, "num_per_pool_omap_osds": n, "kb": space.total >> 10,
                     "kb_used": space.used >> 10, "kb_used_data": space.used >> 10,
                     "kb_used_omap": 0, "kb_used_meta": 0, "kb_avail": space.available >> 10,
-                    "statfs": store_json(space.total, space.available, space.used, space.used),
+                    "statfs": store_json(space.total, space.available, space.used, space.used, sum.compressed),
                     "hb_peers": [], "snap_trim_queue_len": queued, "num_snap_trimming": active,
                     "num_shards_repaired": 0, "op_queue_age_hist": {"histogram": [], "upper_bound": 1},
                     "perf_stat": {"commit_latency_ms": 0, "apply_latency_ms": 0, "commit_latency_ns": 0, "apply_latency_ns": 0},
@@ -362,7 +376,8 @@ pub(super) fn dump_json(s: &Services, what: &str, lists: &mut Lists<'_>) -> Valu
                 // Nothing is derived from how the sums changed lately.
                 "pg_stats_delta": {
                     "stat_sum": sum_json(&Default::default()),
-                    "store_stats": store_json(0, 0, 0, 0), "log_size": 0, "ondisk_log_size": 0,
+                    "store_stats": store_json(0, 0, 0, 0, CompressedBytes::default()),
+                    "log_size": 0, "ondisk_log_size": 0,
                     "up": 0, "acting": 0, "num_store_stats": 0, "stamp_delta": "0.000000",
                 },
                 "pg_stats": pgs_json(s, all(s), lists), "pool_stats": pools_json(s),

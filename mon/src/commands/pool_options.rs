@@ -34,10 +34,24 @@ pub fn show(name: &str, option: &PoolOption) -> (Value, String) {
     }
 }
 
+/// What an operator has to know about a value, if it does not work as in Ceph.
+pub fn remark(pool: &PgPool, name: &str, value: &str) -> Option<String> {
+    let nearest = pool_options::nearest_algorithm(value);
+    match name {
+        "compression_algorithm" if nearest != value => {
+            Some(format!("Kermes uses {nearest} for it"))
+        }
+        "compression_mode" if value == "passive" && !pool.is_replicated() => {
+            Some("erasure-coded chunks have no hints, so only aggressive compresses them".into())
+        }
+        _ => why_unused(name).map(|why| format!("stored, but {why}")),
+    }
+}
+
 /// Why an option has no effect, for those that are only stored.
-pub fn why_unused(name: &str) -> Option<&'static str> {
+fn why_unused(name: &str) -> Option<&'static str> {
     Some(match name.split('_').next()? {
-        "compression" => "Kermes does not compress",
+        "compression" if name.ends_with("_blob_size") => "Kermes compresses each block by itself",
         "csum" => "Kermes always checksums with crc32c",
         "dedup" | "fingerprint" => "Kermes does not deduplicate",
         "write" => "Kermes caches no object data",

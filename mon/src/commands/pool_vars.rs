@@ -211,12 +211,13 @@ fn set(cx: &mut Cx<'_>, args: &Args) -> Outcome {
         super::stretch::check_pool(cx.services, &name, &pool)?;
     }
     pool.last_change = cx.services.osd.next_epoch();
+    let remark = options::remark(&pool, &var, &val);
     cx.services.osd.edit().pools.insert(id, pool);
-    Ok(Reply::status(match options::why_unused(&var) {
+    Ok(Reply::status(match remark {
         _ if val.eq_ignore_ascii_case("unset") && var != "crush_rule" => {
             format!("unset pool {id} {var}")
         }
-        Some(why) => format!("set pool {id} {var} to {val} (stored, but {why})"),
+        Some(remark) => format!("set pool {id} {var} to {val} ({remark})"),
         None => format!("set pool {id} {var} to {val}"),
     }))
 }

@@ -359,6 +359,7 @@ pub struct PoolSpace {
     pub stored_omap: u64,
     pub objects: u64,
     pub used: u64,
+    pub compressed: messenger::messages::compressed::CompressedBytes,
     pub max_avail: u64,
     /// The bytes on devices that `max_avail` stands for.
     pub avail_raw: u64,
@@ -395,7 +396,8 @@ pub fn pool_spaces(s: &Services) -> Vec<(PoolSpace, f64)> {
                 stored: crate::fullness::stored_bytes(&sum.counts),
                 stored_omap: sum.counts.num_omap_bytes.max(0) as u64,
                 objects: sum.counts.num_objects.max(0) as u64,
-                used: sum.raw(),
+                used: sum.allocated(),
+                compressed: sum.compressed,
                 max_avail,
                 avail_raw: (max_avail as f64 * pool.planned_used_rate()) as u64,
                 quota_objects: pool.quota_max_objects,
@@ -456,7 +458,8 @@ fn df_json(s: &Services, detail: bool) -> Value {
                     "quota_objects": p.quota_objects, "quota_bytes": p.quota_bytes,
                     "dirty": p.dirty, "rd": p.io.reads, "rd_bytes": p.io.read_kib << 10,
                     "wr": p.io.writes, "wr_bytes": p.io.write_kib << 10,
-                    "compress_bytes_used": 0, "compress_under_bytes": 0,
+                    "compress_bytes_used": p.compressed.allocated,
+                    "compress_under_bytes": p.compressed.original,
                     "stored_raw": (p.stored as f64 * size) as u64,
                     "avail_raw": p.avail_raw,
                 })
@@ -522,7 +525,6 @@ fn df_plain(s: &Services, detail: bool) -> String {
         let percent = if ratio == 0.0 { "0".into() } else { format!("{:.2}", 100.0 * ratio) };
         let mut row =
             vec![p.name.clone(), p.id.to_string(), p.pgs.to_string(), text::bytes(p.stored)];
-        let zero = text::bytes(0);
         if detail {
             row.extend([p.stored - p.stored_omap, p.stored_omap].map(text::bytes));
         }
@@ -535,7 +537,8 @@ fn df_plain(s: &Services, detail: bool) -> String {
             let limit = |n: u64, text: String| if n == 0 { "N/A".to_owned() } else { text };
             row.push(limit(p.quota_objects, text::count(p.quota_objects)));
             row.push(limit(p.quota_bytes, text::bytes(p.quota_bytes)));
-            row.extend(["N/A".to_owned(), zero.clone(), zero]);
+            row.push("N/A".to_owned());
+            row.extend([p.compressed.allocated, p.compressed.original].map(text::bytes));
         }
         table.row(row);
     }

@@ -341,13 +341,16 @@ fn space(s: &Services, out: &mut Exposition) {
     }
 }
 
-fn pools(s: &Services, out: &mut Exposition) {
-    let map = s.osd.map();
+fn pool_metadata(map: &maps::OsdMap, out: &mut Exposition) {
     let mut metadata = out.metric("ceph_pool_metadata", "untyped", "Pools.");
     for (id, pool) in &map.pools {
         let (kind, description) = match pool.erasure_shape() {
             None => ("replicated", format!("replica:{}", pool.size)),
             Some((k, m)) => ("erasure", format!("ec:{k}+{m}")),
+        };
+        let compression_mode = match maps::pool_options::value(&pool.options, "compression_mode") {
+            Some(maps::pool::PoolOption::Text(mode)) => mode,
+            _ => "none",
         };
         metadata.add(
             &[
@@ -355,11 +358,16 @@ fn pools(s: &Services, out: &mut Exposition) {
                 ("name", map.pool_name(*id).unwrap_or_default()),
                 ("type", kind),
                 ("description", &description),
-                ("compression_mode", "none"),
+                ("compression_mode", compression_mode),
             ],
             1.0,
         );
     }
+}
+
+fn pools(s: &Services, out: &mut Exposition) {
+    let map = s.osd.map();
+    pool_metadata(map, out);
     type Figure = (&'static str, &'static str, &'static str, fn(&PoolSpace, f64) -> f64);
     /// The second argument is the number of copies.
     const FIGURES: [Figure; 16] = [
@@ -377,8 +385,12 @@ fn pools(s: &Services, out: &mut Exposition) {
         ("rd_bytes", "counter", "Data read.", |p, _| (p.io.read_kib << 10) as f64),
         ("wr", "counter", "Writes.", |p, _| p.io.writes as f64),
         ("wr_bytes", "counter", "Data written.", |p, _| (p.io.write_kib << 10) as f64),
-        ("compress_bytes_used", "gauge", "Space of compressed data.", |_, _| 0.0),
-        ("compress_under_bytes", "gauge", "Data that are compressed.", |_, _| 0.0),
+        ("compress_bytes_used", "gauge", "Space of compressed data.", |p, _| {
+            p.compressed.allocated as f64
+        }),
+        ("compress_under_bytes", "gauge", "Data that are compressed.", |p, _| {
+            p.compressed.original as f64
+        }),
         ("bytes_used", "gauge", "Space on devices.", |p, _| p.used as f64),
         ("percent_used", "gauge", "Used fraction of the pool's space, from 0 to 1.", |p, _| {
             p.ratio()

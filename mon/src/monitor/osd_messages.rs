@@ -292,6 +292,7 @@ fn on_stats(cx: &mut Context, publisher: &Publisher, conn: ConnId, stats: intern
     if stats.pgs.iter().any(|pg| pg.state & crate::pg_stats::pg_state::PREMERGE != 0) {
         cx.next_tick = cx.now.mono;
     }
+    cx.services.stats.compressed.on_report(stats.osd, stats.compressed);
     cx.services.stats.on_report(cx.now, stats.osd, stat, stats.pgs);
     // An OSD that lags without a subscription gets the maps. Only its own monitor knows its subscriptions.
     let follows = is_remote(conn) || publisher.osd_map_epoch(conn).is_some();

@@ -41,7 +41,10 @@ pub fn pool_stats(services: &Services, msg: &Message) -> Result<Message, DecodeE
             stat.ondisk_log_size = sum.log_entries as i64;
             stat.up = sum.up as i32;
             stat.acting = sum.acting as i32;
-            stat.store.allocated = sum.raw() as i64;
+            stat.store.allocated = sum.allocated() as i64;
+            stat.store.data_compressed = sum.compressed.allocated as i64;
+            stat.store.data_compressed_allocated = sum.compressed.allocated as i64;
+            stat.store.data_compressed_original = sum.compressed.original as i64;
             stat.store.data_stored = sum.bytes_raw as i64;
             stat.num_store_stats = map.up_osd_count() as i32;
             Some((name, stat))

@@ -140,6 +140,7 @@ impl Kept {
                 fallbacks: Default::default(),
                 lost_metadata: 0,
                 uncopied_bytes: 0,
+                compressed: Default::default(),
                 done: Default::default(),
             };
             out.push(kv::put(SECTION, &osd.to_string(), stats.into_message(0).front.to_vec()));

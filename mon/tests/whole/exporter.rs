@@ -74,6 +74,7 @@ pub fn world() -> World {
             fallbacks: Default::default(),
             lost_metadata: 0,
             uncopied_bytes: 0,
+            compressed: Default::default(),
             done: OpsDone {
                 reads: totals(sequence),
                 writes: totals(100 * sequence),

@@ -87,6 +87,7 @@ impl Cluster {
             fallbacks: Default::default(),
             lost_metadata: 0,
             uncopied_bytes: self.uncopied_bytes,
+            compressed: Default::default(),
             done: Default::default(),
         };
         self.w.send(self.osd, stats.into_message(0));

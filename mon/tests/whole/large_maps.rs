@@ -83,6 +83,7 @@ impl Cluster {
             fallbacks: Default::default(),
             lost_metadata: 0,
             uncopied_bytes: 0,
+            compressed: Default::default(),
             done: Default::default(),
             images,
         };

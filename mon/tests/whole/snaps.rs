@@ -99,6 +99,7 @@ pub fn report_state(
         fallbacks: Default::default(),
         lost_metadata: 0,
         uncopied_bytes: 0,
+        compressed: Default::default(),
         done: Default::default(),
     };
     w.send(osd, stats.into_message(0));

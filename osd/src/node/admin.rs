@@ -78,6 +78,14 @@ impl OsdNode {
         self.scheduler.set_fair_shares(self.core.settings.flag("osd_fair_shares"));
         let counted = self.core.settings.get(image_counts::POOLS_OPTION).unwrap_or_default();
         self.scheduler.count_pools(image_counts::pools_of_text(counted));
+        self.follow_compression();
+    }
+
+    /// The stores compress what the settings and the map say.
+    pub(super) fn follow_compression(&mut self) {
+        let Some(view) = &self.core.view else { return };
+        let policy = crate::compression::policy(&view.map, &self.core.settings);
+        self.shards.iter_mut().for_each(|shard| shard.store_mut().set_compression(policy.clone()));
     }
 
     pub(super) fn on_ask(&mut self, now: Now, from: CoreId, id: u64, ask: Question, fx: &mut Fx) {

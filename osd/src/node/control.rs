@@ -172,6 +172,7 @@ impl OsdNode {
         let mut view = View::new(step.map, booted, self.answered.clone());
         self.core.view = Some(view.clone());
         self.has_applied_map = true;
+        self.follow_compression();
         view.previous = previous;
         let cores = view.map.up_osd_count() as u32 * u32::from(self.core.config.cores);
         self.scheduler.set_cluster_cores(cores);

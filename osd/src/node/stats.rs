@@ -114,6 +114,7 @@ impl Reporter {
             done,
             lost_metadata: shards.iter().map(|shard| shard.lost_metadata() as u32).sum(),
             uncopied_bytes: held.map(|single| single.bytes).sum(),
+            compressed: crate::compression::compressed_in(stores()),
             ..CoreStats::default()
         }
     }

@@ -132,6 +132,8 @@ pub struct ShardPart {
     pub store: seastore::StoreCounters,
     /// Small overwrites that wait to be rewritten in place.
     pub displaced_bytes: u64,
+    /// Writes that wait to be compressed.
+    pub uncompressed_bytes: u64,
     pub stats: Option<Box<Stats>>,
     /// All that are under way, and those of them that are described.
     pub in_flight: u64,

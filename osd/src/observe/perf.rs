@@ -106,7 +106,7 @@ pub fn sections(parts: &[Part]) -> Vec<Section> {
                 sections.push(Section { name, counters: stages(stats) });
             }
             let name = format!("store-shard-{}", shard.shard);
-            sections.push(Section { name, counters: store(&shard.store, shard.displaced_bytes) });
+            sections.push(Section { name, counters: store(shard) });
         }
     }
     for part in parts {
@@ -271,7 +271,8 @@ fn stages(stats: &Stats) -> Vec<Counter> {
     out
 }
 
-fn store(c: &seastore::StoreCounters, displaced_bytes: u64) -> Vec<Counter> {
+fn store(shard: &super::part::ShardPart) -> Vec<Counter> {
+    let c = &shard.store;
     vec![
         counter("user_bytes", Reading::Bytes(c.user_bytes), "written to objects"),
         counter("device_bytes", Reading::Bytes(c.device_bytes), "written to the device"),
@@ -280,8 +281,13 @@ fn store(c: &seastore::StoreCounters, displaced_bytes: u64) -> Vec<Counter> {
         counter("in_place_bytes", Reading::Bytes(c.in_place_bytes), "rewritten in place"),
         counter(
             "displaced_bytes",
-            Reading::GaugeBytes(displaced_bytes),
+            Reading::GaugeBytes(shard.displaced_bytes),
             "waiting to be rewritten in place",
+        ),
+        counter(
+            "uncompressed_bytes",
+            Reading::GaugeBytes(shard.uncompressed_bytes),
+            "waiting to be compressed",
         ),
         counter("checkpoints", Reading::Count(c.checkpoints), "checkpoints"),
         counter("segments_cleaned", Reading::Count(c.segments_cleaned), "segments made free"),

@@ -220,7 +220,7 @@ fn encoded(op: &Value, user_version: u64) -> Op {
         "remove" => Op::delete(),
         "truncate" => Op::truncate(number(op, "off")),
         "zero" => Op::zero(number(op, "off"), number(op, "len")),
-        "alloc_hint" => Op::set_alloc_hint(number(op, "size"), number(op, "len")),
+        "alloc_hint" => Op::set_alloc_hint(number(op, "size"), number(op, "len"), 0),
         "setxattr" => Op::set_xattr(text(op, "name").as_bytes(), &data(op)),
         "rmxattr" => Op::rm_xattr(text(op, "name").as_bytes()),
         "omap_set" => {

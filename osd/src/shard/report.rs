@@ -165,6 +165,7 @@ impl Shard {
             unfolded_bytes: self.parts.backends.unencoded_bytes(),
             store: self.shared.store.counters(),
             displaced_bytes: self.shared.store.displaced_bytes(),
+            uncompressed_bytes: self.shared.store.uncompressed_bytes(),
             in_flight: self.in_flight().count() as u64,
             ..ShardPart::default()
         };

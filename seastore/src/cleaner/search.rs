@@ -52,12 +52,12 @@ impl Search {
         let mut groups = 0;
         core.meta.lba.scan(&core.meta.pager, &from, &mut |key, value| {
             let Ok(number) = key::lba_group(key) else { return true };
-            for (slot, block) in group_of(value).iter() {
-                if let Some(found) = self.by_segment.get_mut(&core.segments.of(block.place)) {
-                    let laddr = number * GROUP + u64::from(slot.index);
+            for (index, place) in group_of(value).places() {
+                if let Some(found) = self.by_segment.get_mut(&core.segments.of(place)) {
+                    let laddr = number * GROUP + u64::from(index);
                     found.count += 1;
                     if let Some(blocks) = &mut found.blocks {
-                        blocks.push(Candidate { laddr, place: block.place });
+                        blocks.push(Candidate { laddr, place });
                     }
                 }
             }

@@ -14,6 +14,8 @@ pub(crate) struct Claims {
     handovers: Handovers,
     /// Clients overwrite faster than the sweep moves, so new operations wait for its batch.
     is_sweep_behind: bool,
+    /// The same for the job of the compressor.
+    is_compressor_behind: bool,
     /// This many entries at the front of the garbage need a damaged page, and free no space.
     skipped_garbage: usize,
     /// A caller waits until this many bytes of free segments can be written; 0 if none does.
@@ -120,6 +122,14 @@ impl Claims {
 
     pub fn set_sweep_behind(&mut self, is_behind: bool) {
         self.is_sweep_behind = is_behind;
+    }
+
+    pub fn is_compressor_behind(&self) -> bool {
+        self.is_compressor_behind
+    }
+
+    pub fn set_compressor_behind(&mut self, is_behind: bool) {
+        self.is_compressor_behind = is_behind;
     }
 
     pub fn skipped_garbage(&self) -> usize {

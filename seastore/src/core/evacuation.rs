@@ -138,7 +138,7 @@ mod tests {
             assert!((1..=READS_MAX).contains(&rig.core.fetcher.in_flight()));
             for done in rig.run_device() {
                 let Io::Fetch { key } = done.io else { panic!("not a fetch") };
-                rig.core.on_fetched(key, done.result);
+                rig.core.on_fetched(key, done.offset, done.result);
                 rig.core.rewrite_fetched_pages();
             }
         }

@@ -8,15 +8,17 @@ mod pages;
 mod sets;
 mod staged;
 
-pub(crate) use staged::{Staged, StoredBlock};
+pub(crate) use staged::Staged;
 
-use super::{Core, Status};
+use super::{Core, Status, StoredBlock};
 use crate::backoff::Backoff;
 use crate::checksum;
-use crate::device::{FetchKey, Io};
+use crate::device::{FetchKey, Gather, Io};
 use crate::event::{CheckpointPart, Corrupt, ReadError, StoreError};
+use crate::meta::stored_block::Damage;
 use crate::meta::touch::Needs;
 use crate::segments::Obstacle;
+use crate::tree::page::PageKind;
 use crate::tree::pages::PageId;
 use crate::txn::ObjectName;
 use bytes::Bytes;
@@ -113,6 +115,8 @@ struct Retry {
 pub(crate) struct Fetcher {
     pub staged: StagedBlocks,
     pub sets: SetFetches,
+    /// The leaves of each tree that were empty when they were read.
+    pub empty_leaves: Vec<(PageKind, BTreeSet<PageId>)>,
     waiters: BTreeMap<FetchKey, Vec<Waiter>>,
     /// The fetch that has failed, while its waiters are resumed. A later access reads the device again.
     failed: Option<(FetchKey, FetchError)>,
@@ -126,7 +130,7 @@ impl Fetcher {
     pub fn error_of(&self, needs: &Needs) -> Option<FetchError> {
         let failed = self.failed.filter(|(key, _)| match *key {
             FetchKey::Page(id) => needs.pages.contains(&id),
-            FetchKey::Block(place, crc) => needs.blocks.contains(&(place, crc)),
+            FetchKey::Block(block) => needs.blocks.contains(&block),
         });
         failed.map(|(_, error)| error).or(needs.corrupt.map(|page| FetchError::Misfit { page }))
     }
@@ -151,6 +155,13 @@ impl Fetcher {
         waiting.map(|retry| retry.backoff.due()).min().unwrap_or(Instant::NEVER)
     }
 
+    fn note_empty_leaf(&mut self, kind: PageKind, id: PageId) {
+        match self.empty_leaves.iter_mut().find(|(of, _)| *of == kind) {
+            Some((_, leaves)) => _ = leaves.insert(id),
+            None => self.empty_leaves.push((kind, [id].into())),
+        }
+    }
+
     pub fn end_arrival(&mut self) {
         self.failed = None;
     }
@@ -169,8 +180,8 @@ impl Fetcher {
     }
 
     pub fn is_reading_block(&self, place: u32) -> bool {
-        let keys = FetchKey::Block(place, 0)..=FetchKey::Block(place, u32::MAX);
-        self.waiters.range(keys).next().is_some()
+        let [first, end] = [place, place + 1].map(|at| FetchKey::Block(StoredBlock::plain(at, 0)));
+        self.waiters.range(first..end).next().is_some()
     }
 
     pub fn has_caller(&self, token: u64) -> bool {
@@ -201,12 +212,25 @@ impl Core {
     pub fn fetch(&mut self, key: FetchKey, waiter: Waiter) {
         match key {
             FetchKey::Page(id) => pages::fetch_page(self, id, waiter),
-            FetchKey::Block(place, _) => {
-                if self.join_fetch(key, place, waiter) {
-                    self.read_blocks(Io::Fetch { key }, place, 1);
+            FetchKey::Block(block) => {
+                if self.join_fetch(key, block.place, waiter) {
+                    block
+                        .second_place()
+                        .iter()
+                        .for_each(|at| self.segments.pin(self.segments.of(*at)));
+                    self.read_stored(block);
                 }
             }
         }
+    }
+
+    fn read_stored(&mut self, block: StoredBlock) {
+        let io = Io::Fetch { key: FetchKey::Block(block) };
+        let Some(second) = block.second_place() else {
+            return self.read_blocks(io, block.place, 1);
+        };
+        let offsets = vec![self.device_offset(block.place), self.device_offset(second)];
+        self.device.read_parts(io, Gather::new(offsets, BLOCK_SIZE, 2 * BLOCK_SIZE));
     }
 
     pub fn fetch_copies(&mut self, id: PageId, waiter: Waiter) {
@@ -231,7 +255,7 @@ impl Core {
     pub fn has_block(&self, block: StoredBlock) -> bool {
         self.fetcher.staged.get(block).is_some()
             || self.journal.fresh_block(block.place).is_some()
-            || self.data_cache.get(block.place, block.crc).is_some()
+            || self.data_cache.get(block).is_some()
     }
 
     /// The same for a transaction, which does not give the block up for an error that may pass.
@@ -243,25 +267,33 @@ impl Core {
         pages.into_iter().for_each(|id| self.fetch(FetchKey::Page(id), waiter));
     }
 
-    /// Takes the result of an [`Io::Fetch`]. Returns `None` if the fetch goes on, or nobody waits any more.
-    pub fn on_fetched(&mut self, key: FetchKey, result: Result<Bytes, IoError>) -> Option<Arrival> {
-        let (place, crc) = match key {
+    /// Takes the result of an [`Io::Fetch`], whose last request was at `device_offset`. Returns
+    /// `None` if the fetch goes on, or nobody waits any more.
+    pub fn on_fetched(
+        &mut self,
+        key: FetchKey,
+        device_offset: u64,
+        result: Result<Bytes, IoError>,
+    ) -> Option<Arrival> {
+        let block = match key {
             FetchKey::Page(id) => return pages::on_page_read(self, id, result),
-            FetchKey::Block(place, crc) => (place, crc),
+            FetchKey::Block(block) => block,
         };
         if result.is_err() && self.status == Status::Ready && self.schedule_retry(key) {
             return None;
         }
         self.fetcher.retries.remove(&key);
-        self.segments.unpin(self.segments.of(place));
+        block.places().for_each(|place| self.segments.unpin(self.segments.of(place)));
         if self.has_failed() {
             return None;
         }
 
         let may_pass = result.is_err() && !self.fetcher.is_reading_for(key, Waiter::Queue);
-        self.stage_block(place, crc, result);
+        let contents = result.map_err(|error| FetchError::Io { key, device_offset, error });
+        let staged = self.verify_block(block, contents);
+        self.fetcher.staged.insert(block, staged);
         if may_pass {
-            self.fetcher.staged.mark_provisional(StoredBlock { place, crc });
+            self.fetcher.staged.mark_provisional(block);
         }
         self.fetcher.arrive(key, None)
     }
@@ -290,38 +322,50 @@ impl Core {
     /// Reads the data blocks again whose time has come.
     pub fn retry_fetches(&mut self) {
         let now = self.now.unwrap_or_default();
+        let mut due = Vec::new();
         for (&key, retry) in &mut self.fetcher.retries {
-            if let FetchKey::Block(place, _) = key
+            if let FetchKey::Block(block) = key
                 && !retry.is_in_flight
                 && retry.backoff.due() <= now
             {
                 retry.is_in_flight = true;
-                self.device.read(Io::Fetch { key }, self.journal.device_offset(place), BLOCK_SIZE);
+                due.push(block);
             }
         }
+        due.into_iter().for_each(|block| self.read_stored(block));
     }
 
-    /// Stages a data block. A bad one is staged too, with its error, because the partial write to it must succeed.
-    pub fn stage_block(&mut self, place: u32, expected: u32, result: Result<Bytes, IoError>) {
-        let (key, device_offset) = (FetchKey::Block(place, expected), self.device_offset(place));
-        let staged = match result {
-            Ok(block) => {
-                // A copy, because the block may stay for long and the read's buffer is scarce.
-                let block = Bytes::copy_from_slice(&block);
-                let error = (!checksum::matches(&block, expected)).then(|| FetchError::Corrupt {
-                    key,
-                    device_offset,
-                    expected,
-                    found: checksum::of(&block),
-                });
-                Staged { block, error }
-            }
-            Err(error) => {
-                let error = Some(FetchError::Io { key, device_offset, error });
-                Staged { block: vec![0; BLOCK_SIZE].into(), error }
-            }
+    /// Verifies what has been read of a data block. A bad one is staged too, with its error,
+    /// because the partial write to it must succeed.
+    fn verify_block(&mut self, stored: StoredBlock, read: Result<Bytes, FetchError>) -> Staged {
+        let read = match read {
+            Ok(read) => read,
+            Err(error) => return Staged::failed(error),
         };
-        self.fetcher.staged.insert(StoredBlock { place, crc: expected }, staged);
+
+        // A copy, because the block may stay for long and the read's buffer is scarce.
+        let mut block = read[..BLOCK_SIZE].to_vec();
+        let damage = if stored.member.is_some() {
+            let carriers = [&read[..BLOCK_SIZE], &read[read.len() - BLOCK_SIZE..]];
+            stored.decompress(&mut self.codec, carriers, &mut block).err()
+        } else {
+            let damage = || Damage { place: stored.place, found: checksum::of(&block) };
+            (!checksum::matches(&block, stored.crc)).then(damage)
+        };
+        let error = damage.map(|Damage { place, found }| FetchError::Corrupt {
+            key: FetchKey::Block(stored),
+            device_offset: self.device_offset(place),
+            expected: stored.crc,
+            found,
+        });
+        Staged { block: block.into(), error }
+    }
+
+    /// Stages a data block as unreadable, without asking the device.
+    pub fn give_up_block(&mut self, block: StoredBlock) {
+        let (key, device_offset) = (FetchKey::Block(block), self.device_offset(block.place));
+        let error = FetchError::Io { key, device_offset, error: IoError::Os(5) };
+        self.fetcher.staged.insert(block, Staged::failed(error));
     }
 
     /// The error that a caller gets for a failed fetch on behalf of `object`.

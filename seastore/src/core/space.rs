@@ -141,7 +141,7 @@ impl Core {
         let (pgs, garbage) = (self.meta.collections.len(), self.meta.garbage.len());
         let log_pages =
             self.table_log.pages().len() + (self.table_log.pending_blocks() + more) as usize;
-        root::blocks_of(log_pages, pgs, garbage, &self.checkpoint.chains)
+        root::blocks_of(log_pages, pgs, garbage, &self.meta.compressed, &self.checkpoint.chains)
     }
 
     /// Whether a root would not fit in a segment because of its list of garbage, which has an entry for each run of a
@@ -397,6 +397,7 @@ impl Core {
             && !self.is_overloaded()
             && !self.has_used_allowance()
             && !self.claims.is_sweep_behind()
+            && !self.claims.is_compressor_behind()
             && !self.is_ahead_of_checkpoint()
             && self.has_segments_for(bytes)
     }

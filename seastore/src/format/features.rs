@@ -29,7 +29,10 @@ pub(super) const VERSIONED: u32 = 1 << 5;
 pub(super) const ALIGNED: u32 = 1 << 6;
 /// Checksums may be hashes, and the store may hold every other encoding that releases up to 0.5.0 lack.
 pub(super) const HASHED: u32 = 1 << 7;
-const KNOWN: u32 = ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED | HASHED;
+/// The store may hold bundles.
+pub(super) const BUNDLED: u32 = 1 << 8;
+const KNOWN: u32 =
+    ZONED | SHARED | RESHARDED | EXTENDED | GROWN | VERSIONED | ALIGNED | HASHED | BUNDLED;
 
 /// The versions that need no mask, with their features. A new feature gets a bit, and no row.
 const VERSIONS: [(u32, u32); 10] = [
@@ -101,7 +104,8 @@ mod tests {
         assert_eq!(with(17, EXTENDED | 512), Err(ProbeError::UnknownFeatures { bits: 512 }));
         assert_eq!(with(18, EXTENDED), Err(ProbeError::WrongVersion { found: 18, known: 17 }));
         assert!(matches!(with(11, 512), Err(ProbeError::Corrupt { .. })));
-        for features in (0..=KNOWN).filter(|features| features & !superblock.features() != 0) {
+        let possible = superblock.features() | BUNDLED;
+        for features in (0..=KNOWN).filter(|features| features & !possible != 0) {
             assert!(matches!(with(17, features), Err(ProbeError::Corrupt { .. })), "{features}");
         }
     }

@@ -92,7 +92,7 @@ fn a_segment_is_not_freed_before_a_write_to_its_hole_is_confirmed() {
         rig.core.reap_segments();
         assert_eq!(rig.core.segments.get(segment).usage(), Use::Closed);
         let place = rig.core.segments.start(segment) + 5;
-        let stored = StoredBlock { place, crc: 0 };
+        let stored = StoredBlock::plain(place, 0);
         rig.core.fetcher.staged.insert(stored, Staged { block: "stale".into(), error: None });
         rig.commit(vec![]);
         rig.core.reap_segments();

@@ -4,6 +4,7 @@
 
 use super::address::{self, VERSION_MAX, with_version};
 use super::block_map::{BlockMapRef, Run};
+use super::group::bundle;
 use super::onode::BLOCKS_MAX;
 use super::{CHUNK, Meta, RESIDENT};
 use std::ops::Range;
@@ -74,7 +75,10 @@ impl Allocator<'_> {
                     return None;
                 }
                 let Some(group) = self.meta.group_ref(span.group).ok()? else { continue };
-                if VERSIONS_MAX.is_exceeded_by(group.version_count() + span.indexes.len()) {
+                let versions = group.version_count() + span.indexes.len();
+                if VERSIONS_MAX.is_exceeded_by(versions)
+                    || group.bundle().is_some() && versions > bundle::VERSIONS_MAX
+                {
                     return None;
                 }
                 taken |= group.versions_of(span.indexes);
@@ -144,7 +148,7 @@ mod tests {
         let mut rig = Rig::new();
         let discard = TxnOp::Zero { o: name(1), offset: 0, len: 4096 };
         rig.commit(vec![write(1, 0, 2, 1), clone(2), discard]);
-        let mut toucher = Toucher::new(&rig.core.meta, &|_, _| true);
+        let mut toucher = Toucher::new(&rig.core.meta, &|_| true);
         toucher.op(&write(1, 0, 1, 1));
         assert_eq!(toucher.leaf_blocks_max, 2, "that group, and the last one");
     }

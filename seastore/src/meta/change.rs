@@ -10,6 +10,7 @@ mod tests;
 use crate::blob::put_blob;
 use crate::meta::address::LADDR_END;
 use crate::meta::block_map::Run;
+use crate::meta::group::bundle::Bundle;
 use crate::meta::large::{self, ValueExtent, ValueKey};
 use crate::meta::onode::BLOCKS_MAX;
 use crate::txn::{OBJECT_SIZE_MAX, ObjectName};
@@ -42,6 +43,7 @@ const RELEASE: u8 = 19;
 const ACQUIRE: u8 = 20;
 const SET_LARGE_VALUE: u8 = 21;
 const COLLECT_LATER: u8 = 22;
+const BUNDLE: u8 = 23;
 
 /// How an object is named: what most have in common is left out.
 const NAME_LONG_POOL: u8 = 1;
@@ -84,6 +86,14 @@ impl WrittenRun {
 pub(crate) struct Moved {
     /// Without its version.
     pub laddr: u64,
+    pub from: u32,
+}
+
+/// A block of a group that becomes a member, if a version of it is still at `from`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BundledBlock {
+    pub index: u8,
+    /// A place, or what stands for a member of the previous bundle.
     pub from: u32,
 }
 
@@ -185,6 +195,12 @@ pub(crate) enum Change {
         to: u32,
         moves: Vec<Moved>,
     },
+    /// The group has this bundle in place of any other. There is one block for each member.
+    Bundle {
+        group: u64,
+        bundle: Bundle<Vec<u8>>,
+        blocks: Vec<BundledBlock>,
+    },
     /// Steps of removal, from the entry with this index in the list of garbage.
     Collect {
         index: u32,
@@ -222,6 +238,7 @@ impl Change {
             Self::CreateCollection { .. }
             | Self::RemoveCollection { .. }
             | Self::Move { .. }
+            | Self::Bundle { .. }
             | Self::Collect { .. }
             | Self::Release { .. }
             | Self::Acquire { .. } => None,
@@ -503,6 +520,16 @@ pub(crate) fn put_move(out: &mut Vec<u8>, to: u32, moves: &[Moved]) {
         next = moved.laddr + 1;
     }
 }
+fn put_bundle(out: &mut Vec<u8>, group: u64, bundle: &Bundle<Vec<u8>>, blocks: &[BundledBlock]) {
+    assert_eq!(blocks.len(), bundle.member_count(), "members of a bundle");
+    out.push(BUNDLE);
+    put_number(out, group);
+    out.extend_from_slice(bundle.bytes());
+    for block in blocks {
+        out.push(block.index);
+        put_u32(out, block.from);
+    }
+}
 pub(crate) fn put_collect(out: &mut Vec<u8>, index: u32, steps: u32) {
     if index == 0 {
         out.push(COLLECT);
@@ -549,6 +576,7 @@ pub(crate) fn put(out: &mut Vec<u8>, change: &Change, last: &mut Option<ObjectNa
             put_clone_range(out, from, to, last, range)
         }
         Change::Move { to, moves } => put_move(out, *to, moves),
+        Change::Bundle { group, bundle, blocks } => put_bundle(out, *group, bundle, blocks),
         Change::Collect { index, steps } => put_collect(out, *index, *steps),
         Change::Release { starts } => put_segments(out, RELEASE, starts),
         Change::Acquire { starts } => put_segments(out, ACQUIRE, starts),

@@ -6,6 +6,7 @@
 //! takes only its checksum. Version 0 is always the first. Otherwise a version stays the first for
 //! as long as it exists.
 
+pub(crate) mod bundle;
 mod counts;
 mod further;
 pub(crate) mod homes;
@@ -17,6 +18,8 @@ pub(crate) use counts::Step;
 pub(crate) use old::is_old;
 
 use super::address::{Slot, Span, VERSION_MAX};
+use super::stored_block::StoredBlock;
+use bundle::{Bundle, Carrier, Members, member_at};
 use counts::{Count, Counters, FOLLOWS_BOTH};
 use homes::{Homes, Places};
 use old::OldBlock;
@@ -27,7 +30,7 @@ use types::enc::{DecodeError, Result};
 /// Where a block lies, its checksum and how many runs of objects hold it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BlockRef {
-    /// In blocks from the start of the region's first segment.
+    /// In blocks from the start of the region's first segment, or it [names a member](member_at).
     pub place: u32,
     pub crc: u32,
     /// 1 or more.
@@ -114,6 +117,13 @@ impl<'a> GroupRef<'a> {
         if !is_sane {
             return Err(DecodeError::Invalid { what: "columns of a group", value: present });
         }
+        if let Some(bytes) = stored.bundle() {
+            let count = Bundle::new(bytes)?.member_count();
+            let members = || self.entries().filter_map(|entry| member_at(entry.place));
+            if members().max().is_none_or(|last| last >= count) {
+                return Err(DecodeError::Invalid { what: "members of a group", value: present });
+            }
+        }
         stored.further().check(|Entry { slot, count, .. }| {
             has(present, slot.index) && !self.is_first(slot) && is_valid(count)
         })
@@ -197,9 +207,13 @@ impl<B: AsRef<[u8]>> Group<B> {
         self.entry_at(index, place).map(|entry| self.resolve(entry))
     }
 
-    /// The same version, as the cleaner sees it.
+    /// The same version or a carrier, as the cleaner sees it.
     pub fn survivor_at(&self, index: u8, place: u32) -> Option<Survivor> {
-        let Entry { crc, count, .. } = self.entry_at(index, place)?;
+        let Some(Entry { crc, count, .. }) = self.entry_at(index, place) else {
+            let carrier = self.carriers().into_iter().find(|carrier| carrier.is(index, place))?;
+            let crc = bundle::checksum_of(self.bundle()?.seal(carrier.number));
+            return Some(Survivor { crc, is_superseded: false });
+        };
         let is_superseded = !self.stored.is_old && count.follows & Step::Add as u8 == 0;
         Some(Survivor { crc, is_superseded })
     }
@@ -232,6 +246,44 @@ impl<B: AsRef<[u8]>> Group<B> {
     }
 }
 
+/// Bundles.
+impl<B: AsRef<[u8]>> Group<B> {
+    #[inline(always)]
+    pub fn bundle(&self) -> Option<Bundle<&[u8]>> {
+        self.stored.bundle().map(Bundle::stored)
+    }
+
+    /// Where the bytes of one of its blocks are.
+    #[inline(always)]
+    pub fn locate(&self, BlockRef { place, crc, .. }: BlockRef) -> StoredBlock {
+        match member_at(place).and_then(|member| Some((member, self.bundle()?))) {
+            Some((member, bundle)) => bundle.locate(member, crc),
+            None => StoredBlock::plain(place, crc),
+        }
+    }
+
+    /// The live members of its bundle.
+    pub fn members(&self) -> Members {
+        let firsts = ones(self.firsts()).map(|index| self.stored.place(index));
+        let places = firsts.chain(self.stored.further().iter().map(|entry| entry.place));
+        let add = |members: Members, member: usize| members | 1 << member;
+        self.bundle().map_or(0, |_| places.filter_map(member_at).fold(0, add))
+    }
+
+    /// The live carriers of its bundle, ascending by number.
+    #[inline]
+    pub fn carriers(&self) -> Vec<Carrier> {
+        self.bundle().map_or_else(Vec::new, |bundle| bundle.carriers(self.members()))
+    }
+
+    /// All that it has on the device: the index and the place of each plain block and carrier.
+    pub fn places(&self) -> impl Iterator<Item = (u8, u32)> {
+        let plain = self.entries().filter(|entry| member_at(entry.place).is_none());
+        let carriers = self.carriers().into_iter().map(|it| (it.index(), it.place));
+        plain.map(|entry| (entry.slot.index, entry.place)).chain(carriers)
+    }
+}
+
 impl<B: AsRef<[u8]>> Places for Group<B> {
     fn is_at(&self, index: u8, place: u32) -> bool {
         if self.stored.is_old || !self.stored.further().is_empty() {
@@ -250,6 +302,10 @@ impl GroupMut {
             self.stored.redraw_lines();
         }
         self.stored.finish()
+    }
+
+    pub fn set_bundle(&mut self, bundle: Option<&Bundle<Vec<u8>>>) {
+        self.stored.set_bundle(bundle.map(Bundle::bytes));
     }
 
     /// Replaces the whole group by the blocks of `span`, of version 0, from `place` on.

@@ -3,7 +3,9 @@
 use super::address::{self, Slot, Span, base_of};
 use super::block_map::Run;
 use super::change::Moved;
+use super::group::bundle::{Carrier, member_at};
 use super::group::{BlockRef, GroupMut, GroupRef, Step, Survivor, is_old};
+use super::stored_block::StoredBlock;
 use super::{GROUP, Meta, RESIDENT, key};
 use crate::segments::Segments;
 use crate::tree::TreeError;
@@ -30,25 +32,29 @@ impl Meta {
         Ok(group.get(Slot::of(laddr)).map(|b| (b.place, b.crc, b.refs)))
     }
 
+    /// Where the bytes of one block are.
+    pub fn stored_block(&self, laddr: u64) -> Result<Option<StoredBlock>, TreeError> {
+        let Some(group) = self.group_ref(base_of(laddr) / GROUP)? else { return Ok(None) };
+        Ok(group.get(Slot::of(laddr)).map(|block| group.locate(block)))
+    }
+
     /// The version of the address `base` that is at `place`.
     pub fn block_at(&self, base: u64, place: u32) -> Result<Option<Survivor>, TreeError> {
         let Some(group) = self.group_ref(base / GROUP)? else { return Ok(None) };
         Ok(group.survivor_at(Slot::of(base).index, place))
     }
 
-    /// Shows place and checksum of `blocks` blocks from `laddr` on; `None` for those that are not
-    /// there.
+    /// Shows `blocks` blocks from `laddr` on; `None` for those that are not there.
     pub fn blocks(
         &self,
         laddr: u64,
         blocks: u64,
-        visit: &mut impl FnMut(Option<(u32, u32)>),
+        visit: &mut impl FnMut(Option<StoredBlock>),
     ) -> Result<(), TreeError> {
         for span in address::spans(laddr, blocks) {
             let group = self.group_ref(span.group)?;
             for slot in span.slots() {
-                let block = group.as_ref().and_then(|group| group.get(slot));
-                visit(block.map(|b| (b.place, b.crc)));
+                visit(group.as_ref().and_then(|group| Some(group.locate(group.get(slot)?))));
             }
         }
         Ok(())
@@ -84,10 +90,10 @@ impl Meta {
         let is_whole = span.mask() == u64::MAX;
         let keeps_homes = self.keeps_homes && !is_whole;
         let mut born = crcs.len() as u64;
-        self.change_group(span.group, |group| {
+        self.change_blocks(span.group, segments, |group, segments| {
             let (homes, mut left) = (group.homes(), Vec::new());
             for slot in span.slots() {
-                let Some(old) = group.get(slot) else { continue };
+                let Some(old) = group.get(slot).filter(is_plain_block) else { continue };
                 if keeps_homes {
                     group.leave(slot.index, old.place, |place| segments.of(place));
                 }
@@ -141,38 +147,40 @@ impl Meta {
     /// Gives up one share of each block of `runs` that is there. With `keeps_homes` their places may become homes.
     pub(super) fn drop_blocks(&mut self, runs: &[Run], keeps_homes: bool, segments: &mut Segments) {
         let mut freed = 0;
-        self.change_groups(runs, |group, spans| {
+        let mut drop_from = |group: &mut GroupMut, spans: &[Span], segments: &mut Segments| {
             let (homes, mut left) = (group.homes(), Vec::new());
             for slot in spans.iter().filter(|_| keeps_homes).flat_map(Span::slots) {
-                if let Some(block) = group.get(slot) {
+                if let Some(block) = group.get(slot).filter(is_plain_block) {
                     group.leave(slot.index, block.place, |place| segments.of(place));
                 }
             }
             group.step_refs(spans, Step::Remove, |slot, place| left.push((slot.index, place)));
+            left.retain(|(_, place)| member_at(*place).is_none());
             left.iter().for_each(|(_, place)| segments.kill(*place));
             freed += left.len() as u64;
             group.vacate(&homes, &left, |place| segments.vacate(place));
+        };
+        self.for_each_group(runs, |meta, spans| {
+            meta.change_blocks(spans[0].group, segments, |group, all| drop_from(group, spans, all))
         });
         self.data_blocks -= freed;
     }
 
     /// One share more of each block that is there.
     pub(super) fn share_blocks(&mut self, runs: &[Run]) {
-        self.change_groups(runs, |group, spans| group.step_refs(spans, Step::Add, |_, _| {}));
+        self.for_each_group(runs, |meta, spans| {
+            meta.change_group(spans[0].group, |group| group.step_refs(spans, Step::Add, |_, _| {}))
+        });
     }
 
-    /// Changes each group that has blocks of `runs` once.
-    fn change_groups(&mut self, runs: &[Run], mut change: impl FnMut(&mut GroupMut, &[Span])) {
+    /// Visits each group that has addresses of `runs` once.
+    fn for_each_group(&mut self, runs: &[Run], mut visit: impl FnMut(&mut Self, &[Span])) {
         let spans = runs.iter().flat_map(|run| address::spans(run.laddr, run.blocks.into()));
         let mut spans: Vec<Span> = spans.collect();
         spans.sort_unstable_by_key(|span| span.group);
         for spans in spans.chunk_by(|a, b| a.group == b.group) {
             self.steps += spans.len().div_ceil(SPANS_PER_STEP) as u64;
-            self.change_group(spans[0].group, |group| {
-                if !group.is_empty() {
-                    change(group, spans);
-                }
-            });
+            visit(self, spans);
         }
     }
 
@@ -184,12 +192,18 @@ impl Meta {
         let (mut places, mut outdated, keeps_homes) = (to.., Vec::new(), self.keeps_homes);
         for moves in moves.chunk_by(|a, b| a.laddr / GROUP == b.laddr / GROUP) {
             self.change_group(moves[0].laddr / GROUP, |group| {
+                let mut carriers = group.carriers();
                 for (moved, to) in moves.iter().zip(&mut places) {
                     let index = Slot::of(moved.laddr).index;
-                    if !move_block(group, index, moved.from, to, segments) && group.has_block(index)
+                    if !move_block(group, index, moved.from, to, segments)
+                        && !move_carrier(&mut carriers, index, moved.from, to, segments)
+                        && group.has_block(index)
                     {
                         outdated.push((moved.laddr, to));
                     }
+                }
+                if let Some(moved) = group.bundle().map(|bundle| bundle.at(&carriers)) {
+                    group.set_bundle(Some(&moved));
                 }
                 if !keeps_homes {
                     // The run that made the move may have known more members, and dropped their extent.
@@ -282,6 +296,25 @@ fn move_block(
         group.prune_homes();
     }
     has_moved
+}
+
+/// The same for a carrier.
+fn move_carrier(
+    carriers: &mut [Carrier],
+    index: u8,
+    from: u32,
+    to: u32,
+    all: &mut Segments,
+) -> bool {
+    let Some(carrier) = carriers.iter_mut().find(|it| it.is(index, from)) else { return false };
+    carrier.place = to;
+    all.kill(from);
+    all.birth(to);
+    true
+}
+
+fn is_plain_block(block: &BlockRef) -> bool {
+    member_at(block.place).is_none()
 }
 
 /// Whether a page is a leaf of the LBA tree that has groups of the old encoding. It looks only at

@@ -6,6 +6,7 @@ use crate::meta::allocator::Allocator;
 use crate::meta::change::Change;
 use crate::meta::key;
 use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
+use crate::meta::stored_block::StoredBlock;
 use crate::meta::{CHUNK, GROUP, Meta, REMOVE_KEYS_MAX};
 use crate::root::Garbage;
 use crate::tree::TreeError;
@@ -23,8 +24,8 @@ const SMALL_ONODE_BYTES: u64 = 512 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
     pub pages: Vec<PageId>,
-    /// Blocks of data that are written in part: place and checksum.
-    pub blocks: Vec<(u32, u32)>,
+    /// Blocks of data that are written in part.
+    pub blocks: Vec<StoredBlock>,
     /// A page, whole in itself, that does not fit where it stands: nothing fetched will help.
     pub corrupt: Option<PageId>,
 }
@@ -87,8 +88,8 @@ pub(crate) struct Toucher<'a> {
     pub leaf_blocks_max: u64,
     /// The sum of the ranges of omaps that are removed or copied.
     pub ranges: RangeSize,
-    /// Whether the data of the block with this place and checksum are at hand.
-    at_hand: &'a dyn Fn(u32, u32) -> bool,
+    /// Whether the data of a block are at hand.
+    at_hand: &'a dyn Fn(StoredBlock) -> bool,
     /// What the changes take of memory and journal, if that is asked for.
     takes: Option<Takes>,
 }
@@ -117,7 +118,7 @@ impl Takes {
 }
 
 impl<'a> Toucher<'a> {
-    pub fn new(meta: &'a Meta, at_hand: &'a dyn Fn(u32, u32) -> bool) -> Self {
+    pub fn new(meta: &'a Meta, at_hand: &'a dyn Fn(StoredBlock) -> bool) -> Self {
         Self {
             meta,
             needs: Needs::default(),
@@ -139,7 +140,7 @@ impl<'a> Toucher<'a> {
     }
     /// The pages that `walk` needs and that are not in memory. It is for changes that read no old data.
     pub fn pages(meta: &Meta, walk: impl FnOnce(&mut Toucher<'_>)) -> Needs {
-        let mut toucher = Toucher::new(meta, &|_, _| true);
+        let mut toucher = Toucher::new(meta, &|_| true);
         walk(&mut toucher);
         toucher.needs
     }
@@ -253,11 +254,11 @@ impl<'a> Toucher<'a> {
         }
         let Some(onode) = self.needs.note(self.meta.onode_ref(o)).flatten() else { return };
         let Some(laddr) = onode.laddr_of(block) else { return };
-        let found = self.meta.block(laddr);
-        if let Some(Some((place, crc, _))) = self.needs.note(found)
-            && !(self.at_hand)(place, crc)
+        let found = self.meta.stored_block(laddr);
+        if let Some(Some(block)) = self.needs.note(found)
+            && !(self.at_hand)(block)
         {
-            self.needs.blocks.push((place, crc));
+            self.needs.blocks.push(block);
         }
     }
 
@@ -596,6 +597,7 @@ impl<'a> Toucher<'a> {
                     self.laddrs(moved.laddr, 1);
                 }
             }
+            Change::Bundle { group, .. } => self.laddrs(group * GROUP, 1),
             Change::Collect { index, steps } => self.collect(*index as usize, *steps),
             Change::Release { .. } | Change::Acquire { .. } => {}
         }

@@ -171,7 +171,7 @@ impl Behind {
         if self.of_journal {
             for change in std::mem::take(&mut self.doubtful) {
                 replay.leave_out(core, &change, self.device_offset);
-                if matches!(change, Change::Move { .. }) {
+                if matches!(change, Change::Move { .. } | Change::Bundle { .. }) {
                     replay.push(change);
                 }
             }

@@ -86,7 +86,7 @@ impl Record {
         for change in changes.map_while(Result::ok) {
             let Change::Write { runs, crcs, .. } = change else { continue };
             let places = runs.iter().flat_map(|run| run.place..run.place + run.blocks);
-            blocks.extend(places.zip(crcs).map(|(place, crc)| StoredBlock { place, crc }));
+            blocks.extend(places.zip(crcs).map(|(place, crc)| StoredBlock::plain(place, crc)));
         }
         blocks.reverse();
         blocks
@@ -534,7 +534,7 @@ impl Chain {
         why: Break,
         mut blocks: Vec<StoredBlock>,
     ) -> Next {
-        while let Some(&StoredBlock { place, crc }) = blocks.last() {
+        while let Some(&StoredBlock { place, crc, .. }) = blocks.last() {
             let segment = core.segments.of(place);
             let block = place - core.segments.start(segment);
             match self.read(core, (segment, block), 1) {

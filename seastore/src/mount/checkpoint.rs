@@ -131,6 +131,7 @@ fn install_root(core: &mut Core, root: Root, place: RootPlace) {
     (meta.objects, meta.data_blocks) = (root.objects, root.data_blocks);
     meta.collections = root.collections.into_iter().collect();
     meta.garbage = root.garbage.into();
+    meta.compressed = root.compressed;
 
     core.table_log = TableLog::new(root.log.iter().map(|(page, _)| *page).collect(), root.cursor);
     core.checkpoint.chains = root.chains;

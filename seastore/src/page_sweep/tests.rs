@@ -17,7 +17,7 @@ fn run(rig: &mut Rig, sweep: &mut PageSweep) {
         }
         for done in completions {
             if let Io::Fetch { key } = done.io {
-                rig.core.on_fetched(key, done.result);
+                rig.core.on_fetched(key, done.offset, done.result);
                 rig.core.fetcher.end_arrival();
                 rig.core.rewrite_fetched_pages();
             } else {

@@ -5,14 +5,15 @@
 
 use super::{Purpose, ReadRequest};
 use crate::checksum;
-use crate::core::Core;
+use crate::core::{Core, StoredBlock};
 use crate::event::{Corrupt, Piece, ReadData, ReadError};
 use crate::format::BLOCK;
 use crate::joined_crc::JoinedCrc;
+use crate::meta::stored_block::Damage;
 use crate::quarantine;
 use crate::segments::Segments;
 use crate::tree::TreeError;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::ops::Range;
 use types::node::BLOCK_SIZE;
@@ -45,6 +46,21 @@ enum Span {
         blocks: u32,
         crcs: usize,
     },
+    /// Compressed blocks: a range of [`Plan::members`].
+    Members(Range<usize>),
+}
+
+/// Block number `at` of a request.
+#[derive(Clone, Copy)]
+struct Slot {
+    request: usize,
+    at: u32,
+}
+
+/// A compressed block, and the carriers in which it begins and ends.
+struct Member {
+    stored: StoredBlock,
+    carriers: [Slot; 2],
 }
 
 struct Request {
@@ -67,6 +83,7 @@ pub(super) struct Plan {
     open: VecDeque<usize>,
     /// The checksum of each block that comes from the device.
     crcs: Vec<u32>,
+    members: Vec<Member>,
 }
 
 impl Plan {
@@ -110,15 +127,19 @@ impl Plan {
         core.meta.blocks(first, blocks.into(), &mut |found| {
             match found {
                 None => self.add_hole(1),
-                Some((place, crc)) => match core.journal.fresh_block(place) {
+                Some(stored @ StoredBlock { place, crc, .. }) => match core
+                    .journal
+                    .fresh_block(place)
+                {
                     // Once it is on the device, its checksum says the same.
                     Some(block) if core.incomplete.contains(&place) => {
                         self.spans.push(Span::Lost { place, crc, block: Box::new(block) })
                     }
                     fresh => match fresh
-                        .or_else(|| core.data_cache.get(place, crc).filter(|_| uses_cache))
+                        .or_else(|| core.data_cache.get(stored).filter(|_| uses_cache))
                     {
                         Some(data) => self.spans.push(Span::Memory(data)),
+                        None if stored.member.is_some() => self.add_member(stored, &core.segments),
                         None => self.add_device_block(place, crc, &core.segments),
                     },
                 },
@@ -134,11 +155,43 @@ impl Plan {
         }
     }
 
-    /// Adds a block to a recent request that ends shortly before it, or else to a new request.
     fn add_device_block(&mut self, place: u32, crc: u32, segments: &Segments) {
         let crcs = self.crcs.len();
         self.crcs.push(crc);
 
+        let Slot { request: index, at } = self.add_place(place, segments);
+        match self.spans.last_mut() {
+            Some(Span::Device { request, at: first, blocks, .. })
+                if *request == index && *first + *blocks == at =>
+            {
+                *blocks += 1
+            }
+            _ => self.spans.push(Span::Device { request: index, at, blocks: 1, crcs }),
+        }
+    }
+
+    fn add_member(&mut self, stored: StoredBlock, segments: &Segments) {
+        let mut add_carrier = |place: u32| {
+            let planned = self.open.iter().rev().find_map(|&request| {
+                let at = place.checked_sub(self.requests[request].place)?;
+                (at < self.requests[request].blocks).then_some(Slot { request, at })
+            });
+            planned.unwrap_or_else(|| self.add_place(place, segments))
+        };
+        let first = add_carrier(stored.place);
+        let carriers = [first, stored.second_place().map_or(first, add_carrier)];
+
+        self.crcs.push(stored.crc);
+        self.members.push(Member { stored, carriers });
+        match self.spans.last_mut() {
+            Some(Span::Members(members)) => members.end += 1,
+            _ => self.spans.push(Span::Members(self.members.len() - 1..self.members.len())),
+        }
+    }
+
+    /// Adds a block to a recent request that ends shortly before it, or else to a new request.
+    #[inline(always)]
+    fn add_place(&mut self, place: u32, segments: &Segments) -> Slot {
         let can_take = |request: &Request| {
             place
                 .checked_sub(request.place + request.blocks)
@@ -159,12 +212,7 @@ impl Plan {
         let at = place - request.place;
         let follows = at == std::mem::replace(&mut request.blocks, at + 1);
         request.has_gaps |= !follows;
-        match self.spans.last_mut() {
-            Some(Span::Device { request, blocks, .. }) if *request == index && follows => {
-                *blocks += 1
-            }
-            _ => self.spans.push(Span::Device { request: index, at, blocks: 1, crcs }),
-        }
+        Slot { request: index, at }
     }
 
     /// The checksum of the block that comes from the device, if there is only one.
@@ -204,19 +252,24 @@ impl Plan {
                 self.requests.push(Request { place, blocks: *blocks, has_gaps: false, buf: None });
             }
         }
+
+        let slots = self.members.iter_mut().flat_map(|member| &mut member.carriers);
+        for slot in slots.filter(|slot| slot.request == index) {
+            let place = self.requests[index].place + slot.at;
+            if self.requests[first..].last().is_none_or(|last| last.place != place) {
+                self.requests.push(Request { place, blocks: 1, has_gaps: false, buf: None });
+            }
+            *slot = Slot { request: self.requests.len() - 1, at: 0 };
+        }
         first
     }
 
     /// Verifies the blocks, and returns the bytes that `read` asked for. Every request must have succeeded.
     pub fn assemble(&self, core: &mut Core, read: &ReadRequest) -> Result<ReadData, ReadError> {
         let corrupt = |device_offset, expected, found, stored: &[u8]| {
-            ReadError::Corrupt(Corrupt {
-                object: read.object.clone(),
-                device_offset,
-                expected,
-                found,
-                candidate: quarantine::candidate(stored, expected).map(Box::new),
-            })
+            let candidate = quarantine::candidate(stored, expected).map(Box::new);
+            let object = read.object.clone();
+            ReadError::Corrupt(Corrupt { object, device_offset, expected, found, candidate })
         };
         let pieces = Vec::with_capacity(self.spans.len());
         let mut out = Trimmed { skip: read.offset % BLOCK, left: self.end - read.offset, pieces };
@@ -253,15 +306,15 @@ impl Plan {
                     }
                     if read.purpose == Purpose::Keep {
                         for (index, &crc) in crcs.iter().enumerate() {
-                            core.cache_block(
-                                read.object.hash,
-                                place + index as u32,
-                                crc,
-                                block(index),
-                            );
+                            let stored = StoredBlock::plain(place + index as u32, crc);
+                            core.cache_block(read.object.hash, stored, block(index));
                         }
                     }
                     out.push_data(data);
+                }
+                Span::Members(ref members) => {
+                    let members = &self.members[members.clone()];
+                    out.push_data(self.decompress(core, read, members, &mut joined)?);
                 }
             }
         }
@@ -269,6 +322,40 @@ impl Plan {
         let is_all_from_device = self.crcs.len() as u64 * BLOCK == self.end - read.offset;
         let crc = joined.get().filter(|_| is_whole_blocks && is_all_from_device);
         Ok(ReadData { pieces: out.pieces, crc })
+    }
+
+    /// Returns the verified contents of consecutive members.
+    fn decompress(
+        &self,
+        core: &mut Core,
+        read: &ReadRequest,
+        members: &[Member],
+        joined: &mut JoinedCrc,
+    ) -> Result<Bytes, ReadError> {
+        let contents = |Slot { request, at }| {
+            let buf = self.requests[request].buf.as_ref().expect("every request has ended");
+            &buf[at as usize * BLOCK_SIZE..][..BLOCK_SIZE]
+        };
+        let mut data = BytesMut::zeroed(members.len() * BLOCK_SIZE);
+        for (Member { stored, carriers }, block) in members.iter().zip(data.chunks_mut(BLOCK_SIZE))
+        {
+            match stored.decompress(&mut core.codec, carriers.map(contents), block) {
+                Ok(crc) => joined.add_block(crc),
+                Err(Damage { place, found }) => {
+                    return Err(ReadError::Corrupt(Corrupt {
+                        object: read.object.clone(),
+                        device_offset: core.device_offset(place),
+                        expected: stored.crc,
+                        found,
+                        candidate: None,
+                    }));
+                }
+            }
+            if read.purpose == Purpose::Keep {
+                core.cache_block(read.object.hash, *stored, block);
+            }
+        }
+        Ok(data.freeze())
     }
 
     pub fn device_block_count(&self) -> usize {
@@ -284,6 +371,7 @@ impl Plan {
         self.requests.clear();
         self.open.clear();
         self.crcs.clear();
+        self.members.clear();
     }
 }
 

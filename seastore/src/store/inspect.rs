@@ -2,6 +2,7 @@
 
 use super::Store;
 use crate::check::{Check, CheckStep, Finding};
+use crate::compression::Compressed;
 use crate::event::{ReadError, StatFs};
 use crate::format::BLOCK;
 use crate::lost_page::LostPage;
@@ -12,7 +13,7 @@ use crate::scan::{ObjectScan, Scanned};
 use crate::segments::Use;
 use crate::sharing;
 use crate::tree::pages::{PageId, Pages};
-use types::HObject;
+use types::{HObject, PoolId};
 
 /// A page of metadata that is stored twice.
 #[derive(Debug, Clone)]
@@ -81,6 +82,11 @@ impl Store {
     /// The dead bytes of this shard that count as used, because their segments cannot be emptied.
     pub fn written_off_bytes(&self) -> u64 {
         self.core().segments.written_off_blocks() * types::node::BLOCK_SIZE as u64
+    }
+
+    /// The compressed data of each pool that has some.
+    pub fn compressed(&self) -> impl Iterator<Item = (PoolId, Compressed)> {
+        self.core().meta.compressed.0.iter().map(|(pool, account)| (*pool, *account))
     }
 
     pub fn single_copies(&self) -> SingleCopies {

@@ -5,6 +5,7 @@
 
 use super::Store;
 use super::old_blocks::{Contents, OldBlocks};
+use crate::core::StoredBlock;
 use crate::event::ObjectInfo;
 use crate::format::BLOCK;
 use crate::injected_misses::Access;
@@ -176,7 +177,7 @@ impl Store {
         let (meta, mut checksums) = (&self.core().meta, Vec::new());
         for run in onode.overlaps(blocks.start, blocks.end) {
             let mut add =
-                |block: Option<(u32, u32)>| checksums.push(block.map_or(0, |(_, sum)| sum));
+                |block: Option<StoredBlock>| checksums.push(block.map_or(0, |block| block.crc));
             if let Err(error) = meta.blocks(run.laddr, run.blocks.into(), &mut add) {
                 return Err(self.widen_miss(error.into(), || meta.use_groups(o, blocks)));
             }

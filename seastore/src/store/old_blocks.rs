@@ -6,7 +6,7 @@
 
 use super::Store;
 use crate::checksum;
-use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING};
+use crate::core::{Core, RESERVE_CLEANER, RESERVE_FREEING, StoredBlock};
 use crate::format::BLOCK;
 use crate::meta::GROUP;
 use crate::meta::address::{Slot, base_of};
@@ -57,9 +57,9 @@ impl OldBlocks {
         for run in onode.overlaps(first, end) {
             let parts = bytes[(run.block - first) as usize * BLOCK_SIZE..].chunks(BLOCK_SIZE);
             let mut blocks = (run.laddr..).zip(parts);
-            let mut visit = |stored: Option<(u32, u32)>| {
+            let mut visit = |stored: Option<StoredBlock>| {
                 let (laddr, part) = blocks.next().expect("the run lies within the contents");
-                let hash = stored.and_then(|(_, checksum)| missing_hash(part, checksum));
+                let hash = stored.and_then(|stored| missing_hash(part, stored.crc));
                 old.extend(hash.map(|hash| OldBlock { laddr, hash }));
             };
             if let Err(error) = meta.blocks(run.laddr, run.blocks.into(), &mut visit) {

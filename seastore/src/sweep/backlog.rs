@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 const ENTRIES_MAX: usize = 16 << 10;
 
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(crate) struct Backlog {
     /// The number of overwritten blocks, by the first position of a range of objects.
     ranges: BTreeMap<Position, u32>,
     /// The low bits of a position that do not choose its range.

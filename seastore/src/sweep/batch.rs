@@ -253,7 +253,7 @@ impl Batch {
 }
 
 /// Packs the leaves around a group, if there is space for the pages that this makes dirty.
-pub(super) fn pack_leaves(core: &mut Core, group: u64) {
+pub(crate) fn pack_leaves(core: &mut Core, group: u64) {
     if core.can_spare((PACKED_LEAVES_MAX as u64 + 1) * COPIES * BLOCK) {
         core.meta.pack_leaves(group);
     }
@@ -293,14 +293,14 @@ fn commit_group(mut moves: Vec<Move>, core: &mut Core, again: &mut Vec<Position>
             core.segments.note_return(to, run.len() as u32, core.journal.newest());
         }
         for m in run {
-            core.follow_block(StoredBlock { place: m.from, crc: m.crc }, m.place());
+            core.follow_block(StoredBlock::plain(m.from, m.crc), m.place());
         }
         core.change(Change::Move { to, moves: run.iter().map(Move::moved).collect() });
     }
 }
 
 /// Cuts ascending places into device requests: the index of the first place of each, and its number of blocks.
-fn requests(places: &[u32], core: &Core) -> Vec<(usize, usize)> {
+pub(crate) fn requests(places: &[u32], core: &Core) -> Vec<(usize, usize)> {
     let follows = |a: &u32, b: &u32| a + 1 == *b && core.segments.of(*a) == core.segments.of(*b);
     let runs = places.chunk_by(follows).flat_map(|run| run.chunks(REQUEST_BLOCKS_MAX));
     runs.scan(0, |end, run| Some((std::mem::replace(end, *end + run.len()), run.len()))).collect()
@@ -320,7 +320,7 @@ mod tests {
         rig.commit(vec![write(1, 0, 64, 1)]);
         let (laddr, home) = rig.locate(1, 2);
         let crc = checksum::of(&[1; BLOCK_SIZE]);
-        let key = FetchKey::Block(home, crc);
+        let key = FetchKey::Block(StoredBlock::plain(home, crc));
         rig.core.fetch(key, Waiter::Nobody);
         let late = rig.run_device().remove(0);
         rig.commit(vec![write(1, 2, 1, 2)]);
@@ -332,8 +332,8 @@ mod tests {
             rig.locate(1, 2).1
         };
         assert_eq!(send_home(&mut rig), from);
-        rig.core.on_fetched(key, late.result);
+        rig.core.on_fetched(key, late.offset, late.result);
         assert_eq!(send_home(&mut rig), home);
-        assert!(!rig.core.has_block(StoredBlock { place: home, crc }));
+        assert!(!rig.core.has_block(StoredBlock::plain(home, crc)));
     }
 }

@@ -39,6 +39,10 @@ pub(super) struct Fill {
 }
 
 impl Fill {
+    pub fn is_fairly_full(&self) -> bool {
+        100 * self.data >= FULL_PERCENT * self.capacity
+    }
+
     /// Neither data nor reserved. It includes the part beyond the capacity that keeps cleaning possible.
     pub fn slack(&self) -> u64 {
         (self.capacity + self.capacity / 31).saturating_sub(self.data)
@@ -63,7 +67,7 @@ impl Policy {
     /// The journal's segments become free one cycle of the sweep after they were written, so the cycle must be
     /// shorter when few are left. The lower bound keeps a cycle from costing more than its blocks.
     pub fn backlog_max(&self, fill: Fill) -> Option<u64> {
-        let is_full = 100 * fill.data >= FULL_PERCENT * fill.capacity;
+        let is_full = fill.is_fairly_full();
         let bounded = fill.spare.max(fill.slack() / 8).min(fill.data / DISPLACED_ONE_IN);
         match self.option {
             RewriteInPlace::Always => Some(BACKLOG_MIN),

@@ -3,20 +3,29 @@
 use crate::format::BLOCK;
 use crate::meta::address::{self, Span};
 use crate::meta::group::BlockRef;
+use crate::meta::group::bundle::member_at;
 use crate::meta::group::homes::Places;
 use crate::meta::onode::{BLOCKS_MAX, OnodeRef};
 use crate::meta::{CHUNK, GROUP, Meta};
 use crate::segments::Segments;
 use crate::tree::TreeError;
 use std::ops::RangeInclusive;
-use types::{HObject, SnapId};
+use types::{HObject, PoolId, SnapId};
 
 /// The first bytes of an object's key, as a number: its pool and its reversed hash.
-pub(super) type Position = u128;
+pub(crate) type Position = u128;
 const POSITION_BYTES: usize = 12;
 
-pub(super) fn position_of(object: &HObject) -> Position {
-    Position::from(object.pool.0 as u64 ^ 1 << 63) << 32 | Position::from(object.hash_reversed())
+pub(crate) fn position_of(object: &HObject) -> Position {
+    start_of(object.pool) | Position::from(object.hash_reversed())
+}
+
+fn start_of(pool: PoolId) -> Position {
+    Position::from(pool.0 as u64 ^ 1 << 63) << 32
+}
+
+pub(crate) fn pool_at(position: Position) -> PoolId {
+    PoolId(((position >> 32) as u64 ^ 1 << 63) as i64)
 }
 
 fn position_in(key: &[u8]) -> Position {
@@ -41,7 +50,7 @@ pub(super) struct Block {
 }
 
 /// The logical addresses of one chunk of an object.
-pub(super) struct Chunk {
+pub(crate) struct Chunk {
     /// Each with the number of its first block.
     spans: Vec<(u32, Span)>,
 }
@@ -74,15 +83,16 @@ impl Chunk {
         self.group_numbers().filter_map(|number| meta.touch_group(number).err())
     }
 
-    /// Returns the blocks that exist, in the object's order.
-    pub fn blocks(&self, meta: &Meta, segments: &Segments) -> Vec<Block> {
+    /// Returns the plain blocks that exist, in the object's order.
+    pub(super) fn blocks(&self, meta: &Meta, segments: &Segments) -> Vec<Block> {
         let mut blocks = Vec::with_capacity(CHUNK as usize);
         for (group_number, spans) in self.groups() {
             let Ok(Some(group)) = meta.group_ref(group_number) else { continue };
             let homes = group.homes();
             for (first, span) in spans {
                 for (number, slot) in (*first..).zip(span.slots()) {
-                    let Some(BlockRef { place, crc, refs }) = group.get(slot) else { continue };
+                    let plain = group.get(slot).filter(|block| member_at(block.place).is_none());
+                    let Some(BlockRef { place, crc, refs }) = plain else { continue };
                     let home = homes.home(slot.index);
                     let home = home.filter(|home| *home != place && segments.may_revive(*home));
                     let awaited_home = home.filter(|home| group.is_at(slot.index, *home));
@@ -103,7 +113,7 @@ impl Chunk {
 }
 
 /// What a walk has come to.
-pub(super) enum Found {
+pub(crate) enum Found {
     Chunk(Chunk),
     /// An object that has nothing more to visit. The walk is now behind it.
     Nothing,
@@ -114,7 +124,15 @@ pub(super) enum Found {
     End,
 }
 
-pub(super) struct Walk {
+/// An object that a walk may visit.
+#[derive(Clone, Copy)]
+pub(crate) struct Visited<'a> {
+    pub pool: PoolId,
+    pub is_clone: bool,
+    pub onode: OnodeRef<'a>,
+}
+
+pub(crate) struct Walk {
     /// The key of the current object, or a bound before the next one.
     key: Vec<u8>,
     /// The first block of the current object that has not been visited.
@@ -135,12 +153,22 @@ impl Walk {
         Self { small_blocks: 16, ..Self::new(0..=Position::MAX) }
     }
 
+    pub fn of_pool(pool: PoolId) -> Self {
+        Self::new(start_of(pool)..=start_of(pool) | Position::from(u32::MAX))
+    }
+
     pub fn position(&self) -> Position {
         position_in(&self.key)
     }
 
     /// Finds the current chunk. Clones are passed over, because blocks can be in the order of only one object.
     pub fn find(&mut self, meta: &Meta) -> Found {
+        let small_bytes = self.small_blocks * BLOCK;
+        self.find_where(meta, |object| !object.is_clone && object.onode.size() > small_bytes)
+    }
+
+    /// Finds the current chunk among the objects that are wanted.
+    pub fn find_where(&mut self, meta: &Meta, is_wanted: impl Fn(Visited<'_>) -> bool) -> Found {
         let next = match meta.onodes.next(&meta.pager, &self.key) {
             Ok(next) => next,
             Err(error) => return Found::NoObject(vec![error]),
@@ -154,7 +182,7 @@ impl Walk {
         let onode = OnodeRef::stored(value);
         let is_clone =
             key.last_chunk().is_some_and(|snap| u64::from_be_bytes(*snap) < SnapId::HEAD.0);
-        let is_wanted = !is_clone && onode.size() > self.small_blocks * BLOCK;
+        let is_wanted = is_wanted(Visited { pool: pool_at(position_in(key)), is_clone, onode });
         let Some(run) = onode.overlaps(self.block, BLOCKS_MAX).next().filter(|_| is_wanted) else {
             self.key.push(0);
             return Found::Nothing;

@@ -52,7 +52,9 @@ impl Admitted {
         }
         this.check_available(core, 0)?;
         let frees = this.class == Class::Freeing && this.is_urgent();
-        let is_blocked = !frees && core.is_overloaded();
+        // Replicas and recovery do not ask whether the store accepts more.
+        let outruns_compressor = this.class == Class::Bulk && core.claims.is_compressor_behind();
+        let is_blocked = !frees && core.is_overloaded() || outruns_compressor;
         if this.class == Class::Freeing && this.bytes > core.writable_bytes(this.reserve()) {
             this.check_writable(core, this.bytes)?;
         }

@@ -84,7 +84,12 @@ impl Applier<'_> {
             if has_large_values {
                 self.apply_large_values(&mut op, ops.as_slice());
             }
-            if let Some(rest) = self.apply_op(op).and_then(|work| self.advance(work)) {
+            let watched = self.relocator.watch(self.core, &op);
+            let work = self.apply_op(op);
+            if let Some(watched) = watched {
+                self.relocator.on_applied(self.core, watched);
+            }
+            if let Some(rest) = work.and_then(|work| self.advance(work)) {
                 self.end_part();
                 return Some((rest, ops.collect()));
             }
@@ -98,11 +103,11 @@ impl Applier<'_> {
     pub fn end_part(&mut self) {
         self.core.meta.close();
         self.core.submit_records();
-        while let Some(StoredBlock { place, .. }) = self.scratch.replaced.pop() {
-            self.core.data_cache.forget(place..place + 1);
+        while let Some(stored) = self.scratch.replaced.pop() {
+            self.core.data_cache.remove(stored);
         }
         while let Some(CachedWrite { owner, stored, block }) = self.scratch.replacing.pop() {
-            self.core.cache_block(owner, stored.place, stored.crc, &block);
+            self.core.cache_block(owner, stored, &block);
         }
     }
 
@@ -245,8 +250,7 @@ impl Applier<'_> {
     /// Where a block of the object is; `None` for a hole.
     fn locate(&mut self, o: &ObjectName, block: u32) -> Option<StoredBlock> {
         let laddr = self.core.meta.opened(o)?.laddr_of(block)?;
-        let (place, crc, _) = self.core.meta.block(laddr).expect("touched")?;
-        Some(StoredBlock { place, crc })
+        self.core.meta.stored_block(laddr).expect("touched")
     }
 
     /// A block of the object that this transaction has written, unless it is lost.
@@ -263,7 +267,7 @@ impl Applier<'_> {
         let before = self.scratch.replaced.len();
         for block in blocks {
             let old = self.locate(o, block);
-            let cached = old.filter(|old| self.core.data_cache.get(old.place, old.crc).is_some());
+            let cached = old.filter(|old| self.core.data_cache.get(*old).is_some());
             self.scratch.replaced.extend(cached);
         }
         self.scratch.replaced.len() > before
@@ -271,11 +275,11 @@ impl Applier<'_> {
 
     /// The contents of a block of the object, and whether they are intact; `None` for a hole.
     fn block_of(&mut self, o: &ObjectName, block: u32) -> Option<(Bytes, bool)> {
-        let stored @ StoredBlock { place, crc } = self.locate(o, block)?;
+        let stored @ StoredBlock { place, .. } = self.locate(o, block)?;
         if let Some(fresh) = self.core.journal.fresh_block(place) {
             return Some((fresh, !self.core.incomplete.contains(&place)));
         }
-        if let Some(cached) = self.core.data_cache.get(place, crc) {
+        if let Some(cached) = self.core.data_cache.get(stored) {
             return Some((cached, true));
         }
         let Staged { block, error } =
@@ -425,7 +429,7 @@ impl Applier<'_> {
             assert_eq!(record, self.core.journal.newest(), "a write left the record of its data");
         }
         (self.scratch.crcs, self.scratch.runs) = (crcs, runs);
-        let kept = if shared { self.core.meta.data_blocks - stored } else { 0 };
+        let kept = if shared { self.core.meta.data_blocks.saturating_sub(stored) } else { 0 };
         self.relocator.on_write(self.core, o, first..block, size, kept as u32);
     }
 

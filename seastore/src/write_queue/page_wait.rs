@@ -71,7 +71,7 @@ impl PageWait {
     }
 
     fn fetch_each(&mut self, core: &mut Core, needs: Needs) {
-        let blocks = needs.blocks.into_iter().map(|(place, crc)| FetchKey::Block(place, crc));
+        let blocks = needs.blocks.into_iter().map(FetchKey::Block);
         self.awaited = needs.pages.into_iter().map(FetchKey::Page).chain(blocks).collect();
         self.awaited.iter().for_each(|key| core.fetch(*key, Waiter::Queue));
     }

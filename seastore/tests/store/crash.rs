@@ -5,6 +5,7 @@
 //! off as well. A seed explores a window of a run, in the long run (`SEASTORE_SEEDS`) a longer one.
 
 use crate::common::{Disk, Model, Rng, difference, long_run, name, seed_range};
+use crate::compression::{draw_policy, vary_contents};
 use crate::world::{World, aged, aged_ops, aged_zoned, apply_to_model, large_write, random_txn};
 use seastore::*;
 use std::collections::BTreeSet;
@@ -192,6 +193,10 @@ fn is_zoned(seed: u64) -> bool {
     seed % 3 == 2
 }
 
+fn compresses(seed: u64) -> bool {
+    seed % 2 == 1 && !is_zoned(seed)
+}
+
 impl Run {
     fn new(seed: u64) -> Self {
         let rng = Rng(seed.wrapping_mul(1000) + 17);
@@ -271,7 +276,11 @@ impl Run {
     }
 
     fn submit(&mut self) {
-        let ops = self.ops();
+        let mut ops = self.ops();
+        if compresses(self.seed) {
+            vary_contents(&mut self.rng, &mut ops);
+            self.world.store.set_compression(draw_policy(&mut Rng(self.seed)));
+        }
         let token = self.models.len() as u64 - 1;
         while let Err(e) = self.world.store.submit(ops.clone().into(), token) {
             assert_eq!(e, SubmitError::Busy, "seed {}", self.seed);

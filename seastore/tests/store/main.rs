@@ -6,6 +6,7 @@ mod behind;
 mod bulk;
 mod cold;
 mod common;
+mod compression;
 mod conversion;
 mod copies;
 mod crash;

@@ -9,6 +9,7 @@ mod faults;
 mod verify;
 
 use crate::common::{BLOCK, Model, Rng, format, format_zoned, name, seed_range};
+use crate::compression::{draw_policy, vary_contents};
 use crate::crash::{FATES, crashed_disk};
 use crate::flaws::Flaws;
 use crate::world::{World, apply_to_model, random_op};
@@ -45,6 +46,7 @@ struct Tally {
     full: u64,
     stalled: u64,
     cut: u64,
+    compressed_blocks: u64,
 }
 
 /// Why a seed ends early.
@@ -64,6 +66,8 @@ struct Run {
     rng: Rng,
     world: World,
     policy: RewriteInPlace,
+    /// Draws contents and policies, if the seed has compression.
+    compression: Option<Rng>,
     /// Whether faults may last.
     may_last: bool,
     large_blocks: u64,
@@ -116,7 +120,6 @@ impl Run {
         world.flaws = Some(Flaws::default());
         let policies = [RewriteInPlace::Never, RewriteInPlace::Idle, RewriteInPlace::Always];
         let policy = policies[rng.below(3) as usize];
-        world.store.set_rewrite_in_place(policy);
 
         let filled = world.store.statfs().total * (40 + rng.below(25)) / 100;
         Self {
@@ -126,6 +129,7 @@ impl Run {
             rng,
             world,
             policy,
+            compression: (seed % 4 >= 2).then_some(Rng(!seed)),
             model: Model::new(),
             pending: VecDeque::new(),
             changed: BTreeSet::new(),
@@ -136,6 +140,13 @@ impl Run {
             has_lost_blocks: false,
             has_written_off: false,
             tally,
+        }
+    }
+
+    fn set_policies(&mut self) {
+        self.world.store.set_rewrite_in_place(self.policy);
+        if let Some(rng) = &mut self.compression {
+            self.world.store.set_compression(draw_policy(rng));
         }
     }
 
@@ -152,6 +163,7 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), End> {
+        self.set_policies();
         self.fill()?;
 
         let fault_one_in = [3, 10, 40][self.rng.below(3) as usize];
@@ -179,6 +191,8 @@ impl Run {
         }
 
         self.let_faults_pass()?;
+        let compressed = self.world.store.compressed().map(|(_, of)| of.original_blocks);
+        self.tally.compressed_blocks += compressed.sum::<u64>();
         self.verify_all();
         self.overwrite()?;
         self.verify_all();
@@ -270,7 +284,8 @@ impl Run {
         ops
     }
 
-    fn submit(&mut self, ops: Vec<TxnOp>) -> Result<(), End> {
+    fn submit(&mut self, mut ops: Vec<TxnOp>) -> Result<(), End> {
+        self.compression.iter_mut().for_each(|rng| vary_contents(rng, &mut ops));
         let token = self.next_token;
         self.next_token += 1;
         let markers = self.world.store.collections().map(|(pg, _)| pg);
@@ -404,7 +419,7 @@ impl Run {
         if self.rng.chance(3) {
             self.salvage();
         }
-        self.world.store.set_rewrite_in_place(self.policy);
+        self.set_policies();
         if let Err(error) = self.world.mount() {
             self.assert_refusal_due(error);
             self.tally.refused_mounts += 1;
@@ -412,7 +427,7 @@ impl Run {
             self.salvage();
             // A mount that has failed has destroyed nothing.
             self.flaws_mut().heal();
-            self.world.store.set_rewrite_in_place(self.policy);
+            self.set_policies();
             self.world.mount().expect("the drive is healthy");
         }
         self.has_written_off = false;
@@ -478,7 +493,7 @@ fn objects_of(ops: &[TxnOp]) -> impl Iterator<Item = HObject> {
     ops.iter().filter_map(target)
 }
 
-/// Even seeds have only faults that pass.
+/// Even seeds have only faults that pass, and two of every four have compression.
 #[test]
 fn a_failing_drive_gives_right_bytes_or_an_error_that_is_due() {
     let mut tally = Tally::default();

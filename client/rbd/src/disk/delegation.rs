@@ -76,7 +76,7 @@ impl<C: Cluster> Borrowed<C> {
             return Ok(false);
         };
         self.disk.0.times.on_use(crate::header::limits::Direction::Write);
-        let ops = write_ops(image, extent, data);
+        let ops = write_ops(image, extent, data, self.disk.0.header.alloc_hints());
         submit(&layers, (extent.object, &image.context), ops, None).await?;
         Ok(true)
     }

@@ -277,11 +277,11 @@ impl<C: Cluster> OpenDisk<C> {
         }
 
         let (inherits, is_entire) = (inherits(layers, object), extent.len == image.object_bytes());
+        let write = |data| write_ops(image, extent, data, self.0.header.alloc_hints());
         let ops = match change {
-            Change::Write(data) => write_ops(image, extent, data),
+            Change::Write(data) => write(data),
             Change::CompareAndWrite { expected, data } => {
-                [vec![Op::cmpext(extent.at, expected.clone())], write_ops(image, extent, data)]
-                    .concat()
+                [vec![Op::cmpext(extent.at, expected.clone())], write(data)].concat()
             }
             _ if !inherits && self.0.map.is_absent(object) => return Ok(()),
             // An empty object hides the parent's data.
@@ -328,7 +328,12 @@ async fn change_all<F: Future<Output = Result<(), IoError>>>(
 }
 
 /// The operations that write an extent of `data` to its object.
-pub(super) fn write_ops<C: Cluster>(image: &Image<C>, extent: Extent, data: &Bytes) -> Vec<Op> {
+pub(super) fn write_ops<C: Cluster>(
+    image: &Image<C>,
+    extent: Extent,
+    data: &Bytes,
+    hints: u32,
+) -> Vec<Op> {
     let range = |offset: u64, len: u64| offset as usize..(offset + len) as usize;
     let Stripe { unit, count } = image.stripe;
     let part = if count == 1 || extent.at % unit + extent.len <= unit {
@@ -338,7 +343,7 @@ pub(super) fn write_ops<C: Cluster>(image: &Image<C>, extent: Extent, data: &Byt
         Vec::from_iter(runs).concat().into()
     };
     let bytes = image.object_bytes();
-    vec![Op::set_alloc_hint(bytes, bytes), Op::write(extent.at, part)]
+    vec![Op::set_alloc_hint(bytes, bytes, hints), Op::write(extent.at, part)]
 }
 
 pub(super) async fn exists<C: Cluster>(image: &Image<C>, object: u64) -> Result<bool, Failure> {

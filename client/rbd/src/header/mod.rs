@@ -39,6 +39,7 @@ pub struct Header<C> {
     state: Shared<State<C>>,
     limits: RefCell<Limits>,
     read_flags: Cell<u32>,
+    alloc_hints: Cell<u32>,
     are_settings_stale: Cell<bool>,
     are_ancestors_stale: Cell<bool>,
     /// The source of a migration that the header has followed, until the watch has followed too.
@@ -61,11 +62,13 @@ impl<C: Cluster> Header<C> {
         let layers = Rc::new(Layers::read(image, None).await?);
         let limits = RefCell::new(Limits::read(&settings));
         let read_flags = Cell::new(settings.read_flags());
+        let alloc_hints = Cell::new(settings.alloc_hints());
         let state = State { layers, settings, is_stale: false, is_refreshing: false };
         Ok(Self {
             state: Shared::new(state, waiters),
             limits,
             read_flags,
+            alloc_hints,
             are_settings_stale: Cell::new(false),
             are_ancestors_stale: Cell::new(false),
             left: Shared::new(left, &Waiters::default()),
@@ -149,6 +152,11 @@ impl<C: Cluster> Header<C> {
         self.read_flags.get()
     }
 
+    /// [`Settings::alloc_hints`], without a lookup for each write.
+    pub fn alloc_hints(&self) -> u32 {
+        self.alloc_hints.get()
+    }
+
     pub fn expire(&self) {
         self.are_settings_stale.set(true);
         self.expire_image();
@@ -216,6 +224,7 @@ impl<C: Cluster> Header<C> {
         });
         self.limits.borrow_mut().replace(Limits::read(&settings));
         self.read_flags.set(settings.read_flags());
+        self.alloc_hints.set(settings.alloc_hints());
         if let Some(left) = left {
             self.left.change(|known| _ = known.get_or_insert(left));
         }

@@ -6,6 +6,7 @@
 use super::image::{self, At, Image, ImageRef, OpenError, Stripe};
 use crate::calls::features;
 use crate::{Cluster, Pool, pool};
+use messenger::messages::op::alloc_hint;
 use messenger::messages::osd_op::flag;
 use objecter::Failure;
 use std::collections::BTreeMap;
@@ -200,6 +201,15 @@ impl Settings {
         match self.text("rbd_read_from_replica_policy") {
             Some("balance") => flag::BALANCE_READS,
             Some("localize") => flag::LOCALIZE_READS,
+            _ => 0,
+        }
+    }
+
+    /// The hints that `rbd_compression_hint` gives to writes of data.
+    pub(crate) fn alloc_hints(&self) -> u32 {
+        match self.text("rbd_compression_hint") {
+            Some("compressible") => alloc_hint::COMPRESSIBLE,
+            Some("incompressible") => alloc_hint::INCOMPRESSIBLE,
             _ => 0,
         }
     }

@@ -109,7 +109,7 @@ fn a_pg_moves_with_its_chunks_whether_or_not_the_store_has_its_log() {
     for id in [WITH_LOG, WITHOUT_LOG] {
         let file = scratch.0.path().join(id.to_string());
         assert_eq!(export(&source, &pg(id), None, &file, false).unwrap(), 0);
-        assert_eq!(import(&target, &file, false).unwrap(), 0);
+        assert_eq!(import(&target, &file, false, None).unwrap(), 0);
     }
     assert_eq!(contents(&source).1.len(), 4);
     assert_eq!(contents(&target), contents(&source));
@@ -138,6 +138,6 @@ fn a_damaged_chunk_is_left_out_entirely() {
     device.write_all_at(b"x", block as u64 * 4096).unwrap();
     let file = scratch.0.path().join("export");
     assert_eq!(export(&source, &pg(WITHOUT_LOG), None, &file, true).unwrap(), 1);
-    assert_eq!(import(&target, &file, false).unwrap(), 1);
+    assert_eq!(import(&target, &file, false, None).unwrap(), 1);
     assert_eq!(contents(&target), (vec![], [(chunk(1), bytes_of(1).into())].into()));
 }

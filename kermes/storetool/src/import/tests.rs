@@ -67,7 +67,7 @@ fn clones_share_their_blocks_again() {
     let file = file_of(&scratch, ops);
 
     let target = empty_store(&scratch, "target", 128 * MIB);
-    import(&target, &file, false).unwrap();
+    import(&target, &file, false, None).unwrap();
     let used = with_writer(&target, |writer| writer.shard(0).store.usage().used);
     // Nothing is shared with the part of a clone that has a lost block.
     assert!(used < 4 * MIB, "{used}");
@@ -87,7 +87,7 @@ fn a_skipped_block_keeps_its_checksum() {
     let file = file_of(&scratch, vec![write("a", 0, 12288, 1), lose]);
 
     let target = empty_store(&scratch, "target", 32 * MIB);
-    import(&target, &file, false).unwrap();
+    import(&target, &file, false, None).unwrap();
     let read = with_writer(&target, |writer| writer.shard(0).read(&head("a"), 4096, 4096));
     assert_eq!(read.unwrap().result.err().and_then(|error| error.checksum()), Some(checksum));
 }
@@ -98,7 +98,7 @@ fn an_import_that_does_not_fit_leaves_nothing() {
     let file = file_of(&scratch, ["a", "b", "c"].map(|name| write(name, 0, 8 * MIB, 1)).into());
 
     let target = empty_store(&scratch, "target", 32 * MIB);
-    let error = import(&target, &file, false).unwrap_err();
+    let error = import(&target, &file, false, None).unwrap_err();
     assert!(format!("{error:#}").contains("no space"), "{error:#}");
     assert_eq!(with_writer(&target, |writer| writer.shard(0).store.statfs().objects), 0);
 }
@@ -133,7 +133,7 @@ fn an_import_removes_no_object_of_another_pg() {
     let whole = store_with_pgs(&scratch, "whole", 0);
     let refuses = |store: &DeviceArgs, file: &Path| {
         let before = names(store);
-        let result = import(store, file, true);
+        let result = import(store, file, true, None);
         assert_eq!(names(store), before);
         assert!(format!("{:#}", result.unwrap_err()).contains("import it on another OSD"));
     };
@@ -147,7 +147,7 @@ fn an_import_removes_no_object_of_another_pg() {
     refuses(&both, &parent);
 
     for file in [&parent, &child] {
-        import(&whole, file, true).unwrap();
+        import(&whole, file, true, None).unwrap();
     }
     assert_eq!(names(&whole), names(&split));
 }
@@ -187,7 +187,7 @@ fn a_log_that_may_lack_its_end_is_not_imported() {
 
     for (lost, has_log) in [(Lost::Xattrs, true), (Lost::Omap, false)] {
         with_loss(&whole, &partial, lost);
-        import(&target, &partial, true).unwrap();
+        import(&target, &partial, true, None).unwrap();
         let read = |store: &seastore::Store| Ok(store.omap_get(&meta, &key)?.is_some());
         assert_eq!(with_writer(&target, |writer| writer.shard(0).look(read)).unwrap(), has_log);
     }
@@ -208,7 +208,7 @@ fn a_copy_that_is_imported_without_some_objects_or_keys_says_so() {
     ];
     for (lost, lack) in cases {
         with_loss(&whole, &partial, lost.clone());
-        import(&target, &partial, true).unwrap();
+        import(&target, &partial, true, None).unwrap();
         assert_eq!(lack_of(&target), lack, "{lost:?}");
     }
 }
@@ -228,6 +228,6 @@ fn a_copy_that_is_exported_from_a_cut_journal_says_so() {
     std::fs::write(&source.device, bytes).unwrap();
 
     let target = empty_store(&scratch, "target", 32 * MIB);
-    import(&target, &exported(&source), false).unwrap();
+    import(&target, &exported(&source), false, None).unwrap();
     assert_eq!(lack_of(&target), Some(Lack::LastWrites));
 }

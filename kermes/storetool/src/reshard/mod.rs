@@ -172,6 +172,10 @@ fn finish(
     };
     let placement = Placement::read(readers, sb)?;
     let mut writer = Writer::mount_all(readers, sb)?;
+    // A shard would mark the format of any other store, and the last superblock would undo that.
+    if sb.has_bundles {
+        writer.compress(seastore::compression::Policy::default());
+    }
     // What an interrupted move has left goes first, as its space may be needed.
     for (pg, held) in placement.pgs() {
         let range = range_of(pg, held.bits);

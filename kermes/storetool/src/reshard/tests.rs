@@ -172,7 +172,8 @@ fn large_values_survive_resharding_and_export_and_are_checked() {
     let export = |name| {
         crate::export::export(&args, &what, None, &scratch.0.path().join(name), true).unwrap()
     };
-    let import = |name| crate::import::import(&args, &scratch.0.path().join(name), true).unwrap();
+    let import =
+        |name| crate::import::import(&args, &scratch.0.path().join(name), true, None).unwrap();
     assert_eq!((export("whole"), import("whole")), (0, 0));
     assert!(contents(&path, 2).objects == before.objects);
     assert_eq!(crate::fsck::fsck(&args, true).unwrap(), 0);

@@ -74,6 +74,7 @@ impl Leader {
             fallbacks: all.fallbacks,
             lost_metadata: all.lost_metadata,
             uncopied_bytes: all.uncopied_bytes,
+            compressed: all.compressed,
             done: all.done,
             images,
         };

@@ -122,6 +122,9 @@ fn install_page(
         PageKind::Lba => is_group(page.value(i)),
         PageKind::Omap | PageKind::Log => true,
     };
+    if page.is_empty() && page.kind() != PageKind::Log {
+        core.fetcher.note_empty_leaf(page.kind(), id);
+    }
     if page.level() > 0 || (0..page.len()).all(is_valid) {
         return Ok(());
     }

@@ -4,6 +4,7 @@
 //! or a log continues in the same block.
 
 use super::FetchError;
+use crate::meta::stored_block::StoredBlock;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -11,18 +12,18 @@ use types::bound::Bound;
 
 const STAGED_MAX: Bound = Bound { name: "seastore.staged_blocks", value: 1024, least: 2 };
 
-/// A data block on the device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct StoredBlock {
-    pub place: u32,
-    pub crc: u32,
-}
-
 #[derive(Debug, Clone)]
 pub(crate) struct Staged {
     pub block: Bytes,
     /// Why `block` is not what was written there.
     pub error: Option<FetchError>,
+}
+
+impl Staged {
+    /// A block that could not be read.
+    pub fn failed(error: FetchError) -> Self {
+        Self { block: vec![0; types::node::BLOCK_SIZE].into(), error: Some(error) }
+    }
 }
 
 #[derive(Default)]
@@ -71,7 +72,7 @@ impl StagedBlocks {
     }
 
     pub fn forget(&mut self, places: Range<u32>) {
-        let [first, end] = [places.start, places.end].map(|place| StoredBlock { place, crc: 0 });
+        let [first, end] = [places.start, places.end].map(|place| StoredBlock::plain(place, 0));
         self.blocks.extract_if(first..end, |_, _| true).for_each(drop);
     }
 

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::blob::{BLOB_BYTES_MIN, get_blob};
+use crate::meta::GROUP;
+use crate::meta::group::bundle::Members;
 use crate::txn::NAME_BYTES_MAX;
 use types::enc::{DecodeError, Reader, Result};
 use types::{PoolId, SnapId};
@@ -71,6 +73,7 @@ impl Fields<'_> {
             CREATE_COLLECTION => Change::CreateCollection { pg: self.pg()?, bits: self.r.u8()? },
             REMOVE_COLLECTION => Change::RemoveCollection { pg: self.pg()? },
             MOVE => self.moves()?,
+            BUNDLE => self.bundle()?,
             COLLECT => Change::Collect { index: 0, steps: self.r.u32()? },
             COLLECT_LATER => Change::Collect { index: self.r.u32()?, steps: self.r.u32()? },
             RELEASE => Change::Release { starts: self.segment_starts()? },
@@ -195,6 +198,23 @@ impl Fields<'_> {
             next = laddr + 1;
         }
         Ok(Change::Move { to, moves })
+    }
+
+    fn bundle(&mut self) -> Result<Change> {
+        let group = self.number()?;
+        check(group < LADDR_END / GROUP, "group", group)?;
+        let bundle = Bundle::new(self.r.take("bundle", Bundle::len_at(self.r.rest()))?)?;
+        for carrier in bundle.carriers(Members::MAX) {
+            check(carrier.place < self.place_end, "place of a carrier", carrier.place.into())?;
+        }
+
+        let block = |_| {
+            let (index, from) = (self.r.u8()?, self.r.u32()?);
+            check(u64::from(index) < GROUP, "index of a member", index.into())?;
+            Ok(BundledBlock { index, from })
+        };
+        let blocks = (0..bundle.member_count()).map(block).collect::<Result<_>>()?;
+        Ok(Change::Bundle { group, bundle: bundle.to_owned(), blocks })
     }
 
     /// A form that is longer than it has to be is refused, so that equal changes have equal bytes.

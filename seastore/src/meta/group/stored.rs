@@ -1,6 +1,7 @@
 //! The bytes of a group, and where its parts are. Parts are read and changed in place, because most
 //! changes concern one block. docs/formats.md#group
 
+use super::bundle::Bundle;
 use super::counts::Counters;
 use super::further::{ENTRY_BYTES, Further};
 use super::homes::{EXTENT_BYTES, EXTENTS_MAX, Homes};
@@ -28,8 +29,11 @@ pub(super) const VERSIONS: Column<1> = Column { part: 4, flag: 8, usual: 0 };
 pub(super) const COUNTS: Column<3> = Column { part: 5, flag: 16, usual: 0 };
 pub(super) const FURTHER: usize = 6;
 
-/// The bits of the last byte from this one on are the number of extents of homes.
+/// Two bits of the last byte from this one on are the number of extents of homes.
 pub(super) const EXTENTS_SHIFT: u32 = 5;
+const EXTENTS_MASK: u8 = 3 << EXTENTS_SHIFT;
+/// The bit of the last byte which says that a bundle follows the homes, in the same part.
+const HAS_BUNDLE: u8 = 0x80;
 const BITMAP_BYTES: usize = 8;
 const COUNTERS_BYTES: usize = 4;
 /// A group without blocks.
@@ -56,6 +60,11 @@ pub(super) struct Stored<B> {
     pub is_old: bool,
 }
 
+#[inline(always)]
+fn extent_count(flags: u8) -> usize {
+    usize::from((flags & EXTENTS_MASK) >> EXTENTS_SHIFT)
+}
+
 impl<const N: usize> Column<N> {
     /// Finds the column that begins at `*at`, and advances that to its end, which may be beyond the
     /// bytes.
@@ -78,16 +87,19 @@ impl<'a> Stored<&'a [u8]> {
         let Some((&flags, rest)) = bytes.split_last().filter(|_| !is_old(bytes)) else {
             return Self::parse_old(bytes);
         };
-        let (mut at, extents) = (COUNTERS_BYTES, usize::from(flags >> EXTENTS_SHIFT));
+        let (mut at, extents) = (COUNTERS_BYTES, extent_count(flags));
         let crcs = CRCS.find(rest, flags, &mut at);
         let homes = Part { bits: 0, at };
         at += extents * EXTENT_BYTES;
+        if flags & HAS_BUNDLE != 0 {
+            at += Bundle::len_at(rest.get(at..).unwrap_or_default());
+        }
         let (bases, strays) = (BASES.find(rest, flags, &mut at), STRAYS.find(rest, flags, &mut at));
         let versions = VERSIONS.find(rest, flags, &mut at);
         let counts = COUNTS.find(rest, flags, &mut at);
         let further = Part { bits: 0, at: at + at % 2 };
         let has_entries = rest.len().checked_sub(further.at).is_some_and(|n| n % ENTRY_BYTES == 0);
-        if !has_entries || extents > EXTENTS_MAX || at < further.at && rest[at] != 0 {
+        if !has_entries || at < further.at && rest[at] != 0 {
             return Err(DecodeError::Invalid { what: "flags of a group", value: flags.into() });
         }
         let parts = [crcs, homes, bases, strays, versions, counts, further];
@@ -161,7 +173,16 @@ impl<B: AsRef<[u8]>> Stored<B> {
 
     fn homes_range(&self) -> Range<usize> {
         let at = self.parts[HOMES].at;
-        at..at + usize::from(self.flags >> EXTENTS_SHIFT) * EXTENT_BYTES
+        at..at + extent_count(self.flags) * EXTENT_BYTES
+    }
+
+    /// The description of its bundle.
+    #[inline(always)]
+    pub fn bundle(&self) -> Option<&[u8]> {
+        (self.flags & HAS_BUNDLE != 0).then(|| {
+            let rest = &self.bytes.as_ref()[self.homes_range().end..];
+            &rest[..Bundle::len_at(rest)]
+        })
     }
 
     #[inline]
@@ -236,7 +257,13 @@ impl Stored<Vec<u8>> {
         homes.encode_into(&mut bytes);
         self.splice(HOMES, self.homes_range(), &bytes);
         let extents = (bytes.len() / EXTENT_BYTES) as u8;
-        self.flags = (self.flags % (1 << EXTENTS_SHIFT)) | (extents << EXTENTS_SHIFT);
+        self.flags = self.flags & !EXTENTS_MASK | extents << EXTENTS_SHIFT;
+    }
+
+    pub fn set_bundle(&mut self, new: Option<&[u8]>) {
+        let (at, len) = (self.homes_range().end, self.bundle().map_or(0, <[u8]>::len));
+        self.splice(HOMES, at..at + len, new.unwrap_or_default());
+        self.flags = self.flags & !HAS_BUNDLE | new.map_or(0, |_| HAS_BUNDLE);
     }
 
     /// Replaces the further versions at these positions.

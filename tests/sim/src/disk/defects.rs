@@ -13,6 +13,7 @@ use types::node::BLOCK_SIZE;
 const BLOCK: u64 = BLOCK_SIZE as u64;
 const PAGE_MAGIC: &[u8] = b"KSpg";
 const ROOT_MAGIC: &[u8] = b"KSrl";
+const COMPRESSED_ROOT_MAGIC: &[u8] = b"KSrb";
 /// The bytes by which a client marks its data.
 pub const DATA_MAGIC: &[u8] = b"\xd1\x5c\x0b\x1e";
 
@@ -62,7 +63,7 @@ impl Kind {
             (PAGE_MAGIC, 1) => Self::OnodePage,
             (PAGE_MAGIC, 2) => Self::AddressPage,
             (PAGE_MAGIC, 3) => Self::OmapPage,
-            (PAGE_MAGIC | ROOT_MAGIC | b"KSa2", _) => Self::Checkpoint,
+            (PAGE_MAGIC | ROOT_MAGIC | COMPRESSED_ROOT_MAGIC | b"KSa2", _) => Self::Checkpoint,
             (b"KSr2", _) => Self::RecordHeader,
             (DATA_MAGIC, _) => Self::Data,
             _ => Self::Other,
@@ -398,7 +399,7 @@ impl Disk {
 
 /// Whether this is the first block of a page or a root.
 fn is_stored_twice(block: &[u8]) -> bool {
-    block.starts_with(PAGE_MAGIC) || block.starts_with(ROOT_MAGIC)
+    [PAGE_MAGIC, ROOT_MAGIC, COMPRESSED_ROOT_MAGIC].iter().any(|magic| block.starts_with(magic))
 }
 
 fn zeros() -> Bytes {

@@ -34,7 +34,7 @@ impl Plan {
             plan.add_cores(chance);
         }
         if chance.once_in(5) {
-            return plan.with_failing_drives(chance);
+            return plan.with_failing_drives(chance).with_drawn_compression(chance);
         }
         if chance.once_in(4) {
             encode(&mut plan, seed);
@@ -52,7 +52,16 @@ impl Plan {
         plan.programs.extend(Program::draw_backups(seed, &plan));
         // A quorum whose log restarts every few entries has no leader at many ticks.
         plan.streams_commands = chance.once_in(8) && (plan.mons == 1 || !plan.shrinks_bounds);
-        plan
+        plan.with_drawn_compression(chance)
+    }
+
+    /// The workload could not fill devices that compress its data.
+    fn with_drawn_compression(mut self, chance: &mut Chance) -> Self {
+        if chance.once_in(2) && !self.habits.full {
+            self.options.push(("bluestore_compression_mode", "aggressive"));
+            self.options.push(("bluestore_compression_algorithm", *chance.pick(&["lz4", "zstd"])));
+        }
+        self
     }
 
     /// Shrinks the bounds if the plan says so. PGs remember fewer requests only if the clients expect that.

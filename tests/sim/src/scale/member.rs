@@ -261,6 +261,7 @@ impl Member {
             fallbacks: Default::default(),
             lost_metadata: 0,
             uncopied_bytes: 0,
+            compressed: Default::default(),
             done: Default::default(),
         };
         self.send(now, stats, fx);
