@@ -57,7 +57,7 @@ impl Losses {
     }
 }
 
-/// Whether a block is filled with one of the workload's tags.
+/// Whether a block is filled with one of the workload's tags, without noise.
 fn is_data(block: &[u8]) -> bool {
     block[8..] == block[..block.len() - 8] && block[1..8] != block[..7]
 }

@@ -182,7 +182,9 @@ impl Disk {
     /// is among these bytes of its block.
     pub fn rot_last_write(&mut self, bytes: Range<usize>, chance: &mut Chance) {
         let Some(record) = self.last_record_with_data() else { return };
-        let offset = *chance.pick(&Vec::from_iter(record.step_by(BLOCK_SIZE)));
+        // An earlier flip may have hit the record's length, so the range can be huge.
+        let block = chance.within(0..(record.end - record.start) / BLOCK_SIZE as u64);
+        let offset = record.start + block * BLOCK_SIZE as u64;
         let bit = chance.within(8 * bytes.start as u64..8 * bytes.end as u64);
         self.note_harm(offset, Instant::NEVER, Defect::FlippedBit);
         self.stable.insert(offset, flip_bit(&self.stable_block(offset), bit));

@@ -1,6 +1,7 @@
 //! The requests of the workload, and what their answers say.
 
 use super::Habits;
+use crate::chance::Chance;
 use crate::linear::{Action, Content, State};
 use bytes::Bytes;
 use messenger::messages::{Op, OpCode};
@@ -16,9 +17,25 @@ const EQUAL: u8 = 1;
 const STRING: u8 = 1;
 const BALLAST: u8 = 0xba;
 
-/// `bytes` (at least 8, rounded down to whole tags) of one tag.
+/// `bytes` (at least 8, rounded down to whole words) of one tag. The tag decides how many quarters
+/// of them look random, so that the data has every compressibility.
 fn data(tag: u64, bytes: u64) -> Bytes {
-    tag.to_le_bytes().repeat(bytes as usize / 8).into()
+    let random_quarters = (tag % 7).saturating_sub(2);
+    let mut chance = Chance::new(tag);
+    let word = |index: u64| {
+        let noise = if index / 16 % 4 < random_quarters { chance.word() >> 32 } else { 0 };
+        (noise << 32) | (tag ^ mask(noise))
+    };
+    (0..bytes / 8).map(word).flat_map(u64::to_le_bytes).collect()
+}
+
+/// The high half of a word is noise, and the low half its tag under this mask.
+fn mask(noise: u64) -> u64 {
+    noise.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32
+}
+
+fn tag_of(word: u64) -> u64 {
+    (word & u64::from(u32::MAX)) ^ mask(word >> 32)
 }
 
 /// Names the tag in xattr and omap.
@@ -121,7 +138,7 @@ fn content(reply: &OpReply) -> Result<Content, String> {
     let mut tags: Vec<u64> = Vec::new();
     for word in data.chunks(8) {
         let word = word.try_into().map_err(|_| format!("data of {} bytes", data.len()))?;
-        let tag = u64::from_le_bytes(word);
+        let tag = tag_of(u64::from_le_bytes(word));
         if tags.last() != Some(&tag) {
             tags.push(tag);
         }
