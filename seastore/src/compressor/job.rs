@@ -140,7 +140,7 @@ impl Job {
         }
         if self.stage == Stage::Probes && self.in_flight == 0 {
             self.stage = Stage::Reads;
-            self.drop_random_candidates();
+            self.drop_hopeless_candidates(&mut core.codec);
             let blocks = self.candidates.iter().flat_map(|it| &it.blocks);
             self.submit_reads(core, blocks.flat_map(|it| it.stored.places()).collect());
         }
@@ -167,14 +167,20 @@ impl Job {
         }
     }
 
-    /// Drops the groups of objects all of whose probes look random.
-    fn drop_random_candidates(&mut self) {
-        let is_promising = |candidate: &&Candidate| {
-            let probed = candidate.probe.and_then(|place| self.read.get(&place));
-            probed.is_some_and(|block| !looks_random(block))
-        };
-        let promising = self.candidates.iter().filter(is_promising).map(|it| it.position);
-        let promising: BTreeSet<Position> = promising.collect();
+    /// Drops the groups of objects none of whose probes shrinks enough. Nothing remembers that
+    /// a group did not shrink, so each write to its object would have it read again.
+    fn drop_hopeless_candidates(&mut self, codec: &mut Codec) {
+        let mut promising: BTreeSet<Position> = BTreeSet::new();
+        for Candidate { position, policy, probe, .. } in &self.candidates {
+            let Some(block) = probe.and_then(|place| self.read.get(&place)) else { continue };
+            let bytes_max = policy.required_ratio * BLOCK_SIZE as f64;
+            if !promising.contains(position)
+                && !looks_random(block)
+                && codec.compress(policy.algorithm, block).len() as f64 <= bytes_max
+            {
+                promising.insert(*position);
+            }
+        }
         self.candidates.retain(|it| it.probe.is_none() || promising.contains(&it.position));
     }
 

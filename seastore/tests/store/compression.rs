@@ -229,6 +229,23 @@ fn random_data_is_not_read_back_and_a_survey_only_samples_it() {
     }
 }
 
+/// Text in base64 does not look random, and lz4 cannot shrink it.
+#[test]
+fn a_write_to_data_that_does_not_shrink_has_only_probes_read() {
+    let base64 = |rng: &mut Rng, blocks| -> Bytes {
+        random(rng, blocks).iter().map(|byte| b'0' + byte % 64).collect()
+    };
+    let mut rig = Rig::new(32 * MIB, policy(Algorithm::Lz4));
+    rig.write(0, 0, 1024, base64);
+    rig.rest();
+
+    let reads = rig.count_reads();
+    rig.write(0, 9, 1, base64);
+    rig.rest();
+    // The sweep reads the new block.
+    assert!(reads.get().1 <= (16 + 1) * BLOCK as u64, "{:?}", reads.get());
+}
+
 #[test]
 fn modes_hints_and_the_required_ratio_choose_what_is_compressed() {
     const HINTS: [Hint; 3] = [Hint::None, Hint::Compressible, Hint::Incompressible];
