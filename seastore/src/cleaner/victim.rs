@@ -15,7 +15,7 @@ use crate::journal::record::{COLD, HEADER_BYTES, RAW, RecordHeader};
 use crate::meta::address::base_of;
 use crate::meta::change::reader::ChangeReader;
 use crate::meta::change::{Change, Moved};
-use crate::meta::group::Survivor;
+use crate::meta::group::{Survivor, bundle};
 use crate::segments::{Candidate, Obstacle};
 use crate::tree::TreeError;
 use crate::tree::pages::{MissingPage, PageId};
@@ -348,9 +348,9 @@ impl Victim {
         live: Vec<(Candidate, Survivor)>,
     ) -> LiveBlocks {
         let mut blocks = LiveBlocks::default();
-        for (Candidate { laddr, place }, Survivor { crc, is_superseded }) in live {
+        for (Candidate { laddr, place }, Survivor { crc, is_superseded, seal }) in live {
             let from = (place - start) as usize * BLOCK_SIZE;
-            let data = buf.slice(from..from + BLOCK_SIZE);
+            let mut data = buf.slice(from..from + BLOCK_SIZE);
             if !checksum::matches(&data, crc) {
                 let found = checksum::of(&data);
                 let (object, device_offset) = (no_object(), core.device_offset(place));
@@ -362,6 +362,11 @@ impl Victim {
                 if !core.segments.is_known_corrupt(self.segment) {
                     self.give_up(core, Obstacle::Corrupt);
                     return LiveBlocks::default();
+                }
+                // Sound members keep a carrier live after the repair of the others, so it would
+                // be reported for ever. Bad members still fail their own checksums.
+                if let Some(seal) = seal {
+                    data = bundle::sealed(&data, seal);
                 }
             }
             let list = if is_superseded { &mut blocks.superseded } else { &mut blocks.current };

@@ -43,6 +43,8 @@ pub(crate) struct Survivor {
     pub crc: u32,
     /// Probably only snapshots have it, because the next clone is not expected to. It is a hint.
     pub is_superseded: bool,
+    /// Only a carrier has one.
+    pub seal: Option<u32>,
 }
 
 /// All that is stored of one version of a block.
@@ -211,11 +213,12 @@ impl<B: AsRef<[u8]>> Group<B> {
     pub fn survivor_at(&self, index: u8, place: u32) -> Option<Survivor> {
         let Some(Entry { crc, count, .. }) = self.entry_at(index, place) else {
             let carrier = self.carriers().into_iter().find(|carrier| carrier.is(index, place))?;
-            let crc = bundle::checksum_of(self.bundle()?.seal(carrier.number));
-            return Some(Survivor { crc, is_superseded: false });
+            let seal = self.bundle()?.seal(carrier.number);
+            let crc = bundle::checksum_of(seal);
+            return Some(Survivor { crc, is_superseded: false, seal: Some(seal) });
         };
         let is_superseded = !self.stored.is_old && count.follows & Step::Add as u8 == 0;
-        Some(Survivor { crc, is_superseded })
+        Some(Survivor { crc, is_superseded, seal: None })
     }
 
     /// Whether some version of the block `index` exists.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use seastore::compression::*;
 use seastore::*;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 use types::{HObject, PoolId, SnapId};
@@ -375,6 +376,43 @@ fn a_damaged_carrier_fails_only_its_blocks_until_they_are_written_again() {
         assert_eq!(rig.compressed_blocks(), 64);
         rig.verify();
     }
+}
+
+#[test]
+fn the_cleaner_reports_a_damaged_carrier_only_until_it_has_moved_it() {
+    let mut rig = Rig::new(32 * MIB, policy(Algorithm::Lz4));
+    rig.write(0, 0, 64, halving);
+    let before = rig.world.disk.clone();
+    rig.rest();
+    rig.world.store.set_compression(Policy::default());
+
+    let right = Bytes::copy_from_slice(&rig.model[&*object(0)].data[20 * BLOCK..][..BLOCK]);
+    let find = |bytes: &[u8]| bytes.windows(40).position(|window| *window == right[900..940]);
+    let mut new = rig.world.disk.blocks.iter().filter(|(at, _)| !before.blocks.contains_key(at));
+    let (at, byte) = new.find_map(|(at, bytes)| Some((at * BLOCK as u64, find(bytes)?))).unwrap();
+    let mut carrier = rig.world.disk.read(at, BLOCK).to_vec();
+    carrier[byte] ^= 1;
+    rig.world.disk.write(at, &carrier);
+
+    let (mut damaged_places, data) = (BTreeSet::new(), random(&mut rig.rng, 32));
+    for _ in 0..1200 {
+        let offset = rig.rng.below(32) * data.len() as u64 + 4 * MIB * rig.rng.below(4);
+        let op = TxnOp::Write { o: object(1), offset, data: data.clone() };
+        apply_to_model(&mut rig.model, &op);
+        rig.world.submit(vec![op], 0).unwrap();
+        rig.world.tick();
+        rig.world.run_without_sleep();
+        damaged_places.extend(rig.world.events.drain(..).filter_map(|event| match event {
+            StoreEvent::CorruptFound(corrupt) => Some(corrupt.device_offset),
+            _ => None,
+        }));
+    }
+    assert_eq!(damaged_places, [at].into());
+
+    let offset = 20 * BLOCK as u64;
+    assert!(matches!(rig.world.read(&object(0), offset, 1), Err(ReadError::Corrupt(_))));
+    rig.apply(TxnOp::Write { o: object(0), offset, data: right });
+    rig.verify();
 }
 
 /// As in a drain to an OSD of the same size, which never rests.

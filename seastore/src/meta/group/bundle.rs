@@ -49,6 +49,15 @@ pub(crate) fn checksum_of(seal: u32) -> u32 {
     crc32c(0, &seal.to_le_bytes())
 }
 
+/// The carrier with this seal whose payload begins with `bytes`, or is their front.
+pub(crate) fn sealed(bytes: &[u8], seal: u32) -> Bytes {
+    let mut block = Vec::with_capacity(BLOCK_SIZE);
+    block.extend_from_slice(bytes);
+    block.resize(PAYLOAD_BYTES, 0);
+    block.extend((crc32c(!0, &block) ^ seal).to_le_bytes());
+    block.into()
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Carrier {
     pub number: u8,
@@ -230,13 +239,7 @@ impl Builder {
         self.description[11..HEAD_BYTES].copy_from_slice(&first_seal.to_le_bytes());
         let bundle = Bundle(self.description);
 
-        let carrier = |(number, part): (u8, &[u8])| {
-            let mut block = Vec::with_capacity(BLOCK_SIZE);
-            block.extend_from_slice(part);
-            block.resize(PAYLOAD_BYTES, 0);
-            block.extend((crc32c(!0, &block) ^ bundle.seal(number)).to_le_bytes());
-            Bytes::from(block)
-        };
+        let carrier = |(number, part)| sealed(part, bundle.seal(number));
         ((0..).zip(self.payload.chunks(PAYLOAD_BYTES)).map(carrier).collect(), bundle)
     }
 }
