@@ -10,8 +10,10 @@ use super::{CHUNK, Meta, RESIDENT};
 use std::ops::Range;
 use types::bound::Bound;
 
-/// With this many versions a group still fits in one block, which the reserve for the cleaner's moves relies on.
-const VERSIONS_MAX: Bound = Bound { name: "seastore.versions_per_group", value: 272, least: 4 };
+/// With this many versions a group still fits in one block, which the reserve for the cleaner's
+/// moves relies on. That includes the bundle that it may get later.
+const VERSIONS_MAX: Bound =
+    Bound { name: "seastore.versions_per_group", value: bundle::VERSIONS_MAX, least: 4 };
 
 /// The choices for one object.
 pub(super) struct Allocator<'a> {
@@ -75,10 +77,7 @@ impl Allocator<'_> {
                     return None;
                 }
                 let Some(group) = self.meta.group_ref(span.group).ok()? else { continue };
-                let versions = group.version_count() + span.indexes.len();
-                if VERSIONS_MAX.is_exceeded_by(versions)
-                    || group.bundle().is_some() && versions > bundle::VERSIONS_MAX
-                {
+                if VERSIONS_MAX.is_exceeded_by(group.version_count() + span.indexes.len()) {
                     return None;
                 }
                 taken |= group.versions_of(span.indexes);
@@ -111,7 +110,7 @@ mod tests {
     #[test]
     fn a_full_group_fits_in_one_block_and_its_successor_gets_a_whole_window() {
         let mut rig = Rig::new();
-        for (to, blocks) in (2..).zip([64, 64, 64, 64, 64, 16]) {
+        for (to, blocks) in (2..).zip([64, 64, 64, 64, 8]) {
             rig.commit(vec![write(1, 0, blocks, 1), clone(to), clone(100 + to)]);
         }
         let leaf = rig.core.meta.touch_group(0).unwrap().unwrap();

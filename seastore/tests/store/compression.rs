@@ -325,8 +325,8 @@ fn a_group_with_more_versions_than_a_bundle_takes_stays_right() {
             }
         }
         rig.rest();
-        // Beside a bundle, the last 56 versions take a new window.
-        assert_eq!(rig.compressed_blocks(), if rests_between { 128 + 56 } else { 0 });
+        // The last 56 versions take a new window. A drain, which has no rests, shrinks as much.
+        assert_eq!(rig.compressed_blocks(), 128 + 56);
         rig = rig.remount(Policy::default());
         rig.verify();
         rig.remove_everything();
