@@ -4,7 +4,7 @@
 //! copies. So there are two checks: an estimate at submission, and an exact count once its pages are in memory, if the
 //! reserves are near or the pages are many. An admitted transaction can be written without waiting for the cleaner.
 
-use super::class::{Class, SMALL_BYTES_MAX, created_if_missing};
+use super::class::{Class, SMALL_BYTES_MAX, created_if_missing, cuts_block};
 use crate::core::{Core, EXACT_SEGMENTS, RESERVE_CLEANER, RESERVE_FREEING};
 use crate::event::SubmitError;
 use crate::format::{BLOCK, VALUE_BYTES_MAX};
@@ -45,9 +45,11 @@ impl Admitted {
 
     fn admit(self, core: &Core, txn: &Transaction) -> Result<Self, SubmitError> {
         let mut this = self;
-        let creates_object =
-            || created_if_missing(txn).any(|o| matches!(core.meta.onode_ref(o), Ok(None)));
-        if this.class == Class::Freeing && core.available_blocks(0) < 0 && creates_object() {
+        let takes_space = || {
+            cuts_block(txn)
+                || created_if_missing(txn).any(|o| matches!(core.meta.onode_ref(o), Ok(None)))
+        };
+        if this.class == Class::Freeing && core.available_blocks(0) < 0 && takes_space() {
             this.class = Class::Small;
         }
         this.check_available(core, 0)?;

@@ -4,6 +4,7 @@
 //! write of a client also appends to the PG log and trims it. Those operations are ignored here:
 //! if the trim counted, any write could pass for one that frees space.
 
+use crate::format::BLOCK;
 use crate::txn::{ObjectName, Transaction, TxnOp};
 use types::PoolId;
 
@@ -62,6 +63,16 @@ pub(super) fn created_if_missing(txn: &Transaction) -> impl Iterator<Item = &Obj
         | TxnOp::Truncate { o, .. }
         | TxnOp::Zero { o, .. } => Some(o),
         _ => None,
+    })
+}
+
+/// Whether a transaction of [`Class::Freeing`] rewrites a block in part. That takes a new block,
+/// and frees none if the old one is shared or compressed.
+pub(super) fn cuts_block(txn: &Transaction) -> bool {
+    on_client_objects(txn).any(|op| match *op {
+        TxnOp::Truncate { size, .. } => !size.is_multiple_of(BLOCK),
+        TxnOp::Zero { offset, len, .. } => !(offset | len).is_multiple_of(BLOCK),
+        _ => false,
     })
 }
 

@@ -445,6 +445,25 @@ fn a_store_takes_twice_its_size_under_load_and_then_fills_in_the_ordinary_way() 
     }
 }
 
+/// Each of them adds a plain block and frees no carrier.
+#[test]
+fn discards_within_blocks_stop_before_they_keep_a_full_store_from_removing() {
+    let mut rig = Rig::new(48 * MIB, policy(Algorithm::Lz4));
+    let mut objects = 0;
+    while let data = halving(&mut rig.rng, 128)
+        && rig.try_apply(TxnOp::Write { o: object(objects), offset: 0, data }).is_ok()
+    {
+        objects += 1;
+    }
+
+    let offsets = (0..64).map(|block| 2 * block * BLOCK as u64);
+    let mut discards = offsets.flat_map(|offset| {
+        (0..objects).map(move |number| TxnOp::Zero { o: object(number), offset, len: 512 })
+    });
+    assert_eq!(discards.try_for_each(|op| rig.try_apply(op)), Err(SubmitError::Full));
+    rig.remove_everything();
+}
+
 #[test]
 fn a_crash_at_any_step_of_the_compressor_keeps_the_data() {
     let mut rig = Rig::new(32 * MIB, policy(Algorithm::Lz4));
