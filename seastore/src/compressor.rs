@@ -28,6 +28,9 @@ pub(crate) use watched::Watched;
 /// The blocks of a job, and of one that runs beside clients in each tenth of a second.
 const JOB_BLOCKS: usize = 1024;
 const PACED_JOB_BLOCKS: usize = 256;
+/// The blocks that one turn compresses. Each takes about as long as a client's write.
+const TURN_BLOCKS: usize = 8;
+const PACED_TURN_BLOCKS: usize = 1;
 /// One turn looks at this many groups and objects.
 const EFFORT_MAX: usize = 64;
 /// In a fairly full shard, the blocks that wait take at most this fraction of the available space.
@@ -141,7 +144,8 @@ impl Compressor {
     fn plan_job(&mut self, core: &mut Core, reason: Reason, rests: bool) {
         let candidates = self.plan(core, reason);
         if !candidates.is_empty() {
-            let job = self.job.insert(Job::new(core, candidates));
+            let turn_blocks = if reason == Reason::Pace { PACED_TURN_BLOCKS } else { TURN_BLOCKS };
+            let job = self.job.insert(Job::new(core, candidates, turn_blocks));
             let unneeded = job::unclaimed_blocks(core).saturating_sub(JOB_BLOCKS as u64);
             let limit = self.agenda.blocks() + unneeded.min(job.plain_blocks() / 2);
             self.waiting_limit = (reason == Reason::Space).then_some(limit);

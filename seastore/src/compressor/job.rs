@@ -22,8 +22,6 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::node::BLOCK_SIZE;
 
-/// One turn compresses this many blocks, which takes about as long as a few writes of clients.
-const TURN_BLOCKS: usize = 8;
 const WRITE: Io = Io::Relocation(RelocationIo::CompressorWrite);
 
 /// What the job waits for.
@@ -60,6 +58,8 @@ pub(super) struct PutOff {
 
 pub(super) struct Job {
     stage: Stage,
+    /// One turn compresses this many blocks.
+    turn_blocks: usize,
     /// The journal's newest record when the job was planned.
     sequence: u64,
     in_flight: usize,
@@ -93,12 +93,13 @@ pub(super) fn has_space_for_bundle(core: &Core, stream: &ColdStream) -> bool {
 }
 
 impl Job {
-    pub fn new(core: &mut Core, candidates: Vec<Candidate>) -> Self {
+    pub fn new(core: &mut Core, candidates: Vec<Candidate>, turn_blocks: usize) -> Self {
         let places = candidates.iter().flat_map(|it| &it.blocks).flat_map(|it| it.stored.places());
         let pinned: BTreeSet<u32> = places.map(|place| core.segments.of(place)).collect();
         pinned.iter().for_each(|segment| core.segments.pin(*segment));
         Self {
             stage: Stage::Journal,
+            turn_blocks,
             sequence: core.journal.newest(),
             in_flight: 0,
             plain_blocks: candidates.iter().flat_map(Candidate::plain).count() as u64,
@@ -145,7 +146,7 @@ impl Job {
             self.submit_reads(core, blocks.flat_map(|it| it.stored.places()).collect());
         }
         if self.stage == Stage::Reads && self.in_flight == 0 {
-            (0..TURN_BLOCKS).for_each(|_| self.compress_block(&mut core.codec));
+            (0..self.turn_blocks).for_each(|_| self.compress_block(&mut core.codec));
             if self.candidates.is_empty() {
                 self.stage = Stage::Writes;
                 self.read.clear();
