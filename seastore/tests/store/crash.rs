@@ -182,6 +182,7 @@ struct Tally {
     cleaned_bytes: u64,
     in_place_bytes: u64,
     hole_bytes: u64,
+    compressed_blocks: u64,
     flushes: u64,
 }
 
@@ -194,7 +195,7 @@ fn is_zoned(seed: u64) -> bool {
 }
 
 fn compresses(seed: u64) -> bool {
-    seed % 2 == 1 && !is_zoned(seed)
+    seed % 4 < 2 && !is_zoned(seed)
 }
 
 impl Run {
@@ -439,7 +440,8 @@ fn run_seed(seed: u64) -> Tally {
         run.crash();
         run.window(points / 2);
     }
-    run.tally
+    let compressed = run.world.store.compressed().map(|(_, of)| of.original_blocks);
+    Tally { compressed_blocks: compressed.sum(), ..run.tally }
 }
 
 /// Every other seed, so that two run side by side.
@@ -455,6 +457,7 @@ fn run_seeds(odd: u64) {
         all.flushes += tally.flushes;
         all.in_place_bytes += tally.in_place_bytes;
         all.hole_bytes += tally.hole_bytes;
+        all.compressed_blocks += tally.compressed_blocks;
         if long_run() && seed % 100 == odd {
             println!("seed {seed}: {all:?}");
         }
@@ -464,6 +467,7 @@ fn run_seeds(odd: u64) {
         let met =
             all.points > 300 && all.in_mounts > 10 && all.flushes > 10 && all.in_place_bytes > 0;
         assert!(all.hole_bytes > 0, "no write to a hole: {all:?}");
+        assert!(all.compressed_blocks > 0, "no compression: {all:?}");
         assert!(met && all.checkpoints > 2 && all.cleaned_bytes > 100_000, "too little: {all:?}");
     }
 }
