@@ -187,6 +187,19 @@ fn with_args(code: OpCode, parts: &[(usize, &[u8])], input: impl Into<Bytes>) ->
     op
 }
 
+fn encoded_checksum(op: &Value) -> Op {
+    let kind = number(op, "type") as u8;
+    let seed = if op["init"].as_bool().unwrap() { [0xff; 8] } else { [0; 8] };
+    let parts: [(usize, &[u8]); 4] = [
+        (0, &number(op, "off").to_le_bytes()),
+        (8, &number(op, "len").to_le_bytes()),
+        (16, &(number(op, "chunk") as u32).to_le_bytes()),
+        (20, &[kind]),
+    ];
+    let len = if kind == 1 { 8 } else { 4 };
+    with_args(OpCode::CHECKSUM, &parts, Bytes::copy_from_slice(&seed[..len]))
+}
+
 /// What librados sends for an op of the transcript.
 fn encoded(op: &Value, user_version: u64) -> Op {
     let u64_of = |name: &str| number(op, name).to_le_bytes();
@@ -243,18 +256,7 @@ fn encoded(op: &Value, user_version: u64) -> Op {
             let len = number(op, "len");
             Op::read(number(op, "off"), if len == 0 { 1 << 20 } else { len })
         }
-        "checksum" => {
-            let kind = number(op, "type") as u8;
-            let seed = if op["init"].as_bool().unwrap() { [0xff; 8] } else { [0; 8] };
-            let parts: [(usize, &[u8]); 4] = [
-                (0, &u64_of("off")),
-                (8, &u64_of("len")),
-                (16, &(number(op, "chunk") as u32).to_le_bytes()),
-                (20, &[kind]),
-            ];
-            let len = if kind == 1 { 8 } else { 4 };
-            with_args(OpCode::CHECKSUM, &parts, Bytes::copy_from_slice(&seed[..len]))
-        }
+        "checksum" => encoded_checksum(op),
         "getxattrs" => Op::get_xattrs(),
         "omap_vals" => {
             let (after, prefix) = (text(op, "after"), text(op, "prefix"));
