@@ -1,4 +1,4 @@
-"""Pools compress as Ceph's options and hints say, and their OSDs can be rebuilt, resharded and exported.
+"""Pools compress as Ceph's options and hints say, and their OSDs can be drained, resharded and exported.
 
 Each OSD holds more data than it has space.
 """
@@ -14,7 +14,7 @@ KERMES, PORT = os.environ["KERMES"], int(os.environ["PORT"])
 KIB, MIB, OBJECTS = 1 << 10, 1 << 20, 40
 generator = random.Random(1)
 OBJECT = b"".join(generator.randbytes(KIB) + b"text" * 768 for _ in range(1024))
-options = "--osds", 3, "--osd-size", "160MiB", "--pool", "rbd:3:4", "--pool", "hinted:1:1"
+options = "--osds", 4, "--osd-size", "160MiB", "--pool", "rbd:3:4", "--pool", "hinted:1:1"
 cluster = Cluster("own", "--port", PORT, "--web-port", PORT + 90, *options)
 
 
@@ -45,7 +45,13 @@ def import_image(hint, size):
     run(*rbd, "import", "image", f"hinted/{hint}")
 
 
+def holders():
+    """The OSDs that serve any PG."""
+    return {osd for pg in cluster.command("pg ls")["pg_stats"] for osd in pg["acting"]}
+
+
 with cluster:
+    cluster.command("osd out", ids=["3"])
     cluster.command("osd erasure-code-profile set", name="two", profile=["k=2", "m=1", "crush-failure-domain=osd"])
     cluster.command("osd pool create", pool="coded", pg_num=1, pool_type="erasure", erasure_code_profile="two")
     io, coded = map(cluster.client.open_ioctx, ["rbd", "coded"])
@@ -69,11 +75,16 @@ with cluster:
     assert used == allocated < 0.3 * original, (used, allocated, original)
     verify()
 
+    cluster.command("osd in", ids=["3"])
+    cluster.command("osd out", ids=["0"])
+    until("osd.0 is drained", lambda: holders() == {1, 2, 3} and set(cluster.states()) == {"active+clean"})
+    until("only the new copies count", lambda: compressed("rbd")[2] == 3 * OBJECTS * 4 * MIB)
+
     cluster.down()
-    store("reshard", 0, "--shards", 2)
+    store("reshard", 3, "--shards", 2)
     store("export", 1, "--pg", "1.0", "--file", "exported")
     store("import", 1, "--file", "exported", "--force")
-    for osd in range(3):
+    for osd in range(1, 4):
         assert store("fsck", osd, "--deep")["faults"] == []
     cluster.up()
     set_option("rbd", "compression_mode", "none")
