@@ -45,6 +45,19 @@ def import_image(hint, size):
     run(*rbd, "import", "image", f"hinted/{hint}")
 
 
+def move_store(osd):
+    """To a new device of the same size, as docs/rescue.md says."""
+    info, device = store("info", osd), Path(f"own/osd.{osd}/block")
+    pgs = [pg for shard in info["shards"] for pg in shard["pgs"]]
+    for pg in pgs:
+        store("export", osd, "--pg", pg, "--file", f"{pg}.export")
+
+    ids = "--id", osd, "--fsid", info["cluster"], "--osd-uuid", info["osd_uuid"]
+    run(KERMES, "store", "mkfs", "--device", device, *ids, "--shards", len(info["shards"]), "--force")
+    for pg in pgs:
+        store("import", osd, "--file", f"{pg}.export", "--compress", "lz4")
+
+
 def holders():
     """The OSDs that serve any PG."""
     return {osd for pg in cluster.command("pg ls")["pg_stats"] for osd in pg["acting"]}
@@ -84,6 +97,7 @@ with cluster:
     store("reshard", 3, "--shards", 2)
     store("export", 1, "--pg", "1.0", "--file", "exported")
     store("import", 1, "--file", "exported", "--force")
+    move_store(2)
     for osd in range(1, 4):
         assert store("fsck", osd, "--deep")["faults"] == []
     cluster.up()
