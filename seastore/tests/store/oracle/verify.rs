@@ -90,7 +90,9 @@ impl Run {
             }
             StoreError::JournalCorrupt { sequence, .. } => {
                 let headers = self.world.journal_headers();
-                let fronts = headers.filter(|header| header.sequence == sequence);
+                // A lost write may leave an earlier run's intact record as the previous one.
+                let suspects = sequence.saturating_sub(1)..=sequence;
+                let fronts = headers.filter(|header| suspects.contains(&header.sequence));
                 let mut blocks = fronts.flat_map(|header| header.front());
                 blocks.any(|block| flaws.blocks.contains_key(&block))
             }
