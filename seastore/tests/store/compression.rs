@@ -379,6 +379,25 @@ fn a_damaged_carrier_fails_only_its_blocks_until_they_are_written_again() {
 }
 
 #[test]
+fn a_corrupt_block_stays_out_of_its_bundle() {
+    let mut rig = Rig::new(32 * MIB, Policy::default());
+    rig.write(0, 0, 64, halving);
+    rig.rest();
+
+    let mut block = rig.model[&*object(0)].data[20 * BLOCK..][..BLOCK].to_vec();
+    let (at, _) = rig.world.disk.blocks.iter().find(|(_, bytes)| bytes[..] == block[..]).unwrap();
+    let offset = at * BLOCK as u64;
+    block[0] ^= 1;
+    rig.world.disk.write(offset, &block);
+
+    rig.world.store.set_compression(policy(Algorithm::Lz4));
+    rig.rest();
+    assert_eq!(rig.compressed_blocks(), 63);
+    let read = rig.world.read(&object(0), 20 * BLOCK as u64, 1);
+    assert!(matches!(read, Err(ReadError::Corrupt(bad)) if bad.device_offset == offset));
+}
+
+#[test]
 fn the_cleaner_reports_a_damaged_carrier_only_until_it_has_moved_it() {
     let mut rig = Rig::new(32 * MIB, policy(Algorithm::Lz4));
     rig.write(0, 0, 64, halving);
