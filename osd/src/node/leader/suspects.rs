@@ -17,7 +17,8 @@ const SUSPECT_FACTOR: u32 = 4;
 const SLOW_FACTOR: u32 = 8;
 /// Waking a CPU can take this long, so a smaller difference says nothing about a part.
 const NOISE: Duration = Duration::from_micros(500);
-/// A symptom has to last this long before it is reported.
+/// A symptom has to last this long before it is reported. A slow device has to be fast for as long
+/// before that ends, because it is fast in some probes.
 const LASTING: Duration = Duration::from_secs(2);
 /// The round trip is the median of this many heartbeats.
 const ROUND_TRIPS: usize = 5;
@@ -67,6 +68,14 @@ struct RoundTrips {
     median: Duration,
 }
 
+/// A probe in which a peer's device was slow.
+#[derive(Debug, Clone, Copy)]
+struct SlowProbe {
+    seen_at: Instant,
+    time: Duration,
+    usual: Duration,
+}
+
 #[derive(Debug, Default)]
 struct Peer {
     round_trips: [RoundTrips; 2],
@@ -78,6 +87,18 @@ struct Peer {
     symptom: Option<(Symptom, Instant)>,
     is_link_suspect: bool,
     is_device_suspect: bool,
+    slow_probe: Option<SlowProbe>,
+}
+
+impl Peer {
+    /// The last slow probe, if it is the newest or its device is still reported.
+    fn counted_probe(&self, now: Instant) -> Option<SlowProbe> {
+        let probe = self.slow_probe?;
+        let was_reported = self.symptom.is_some_and(|(symptom, since)| {
+            symptom == Symptom::SlowDevice && probe.seen_at >= since + LASTING
+        });
+        (probe.seen_at == now || was_reported && now < probe.seen_at + LASTING).then_some(probe)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -177,7 +198,11 @@ impl Suspects {
                 && is_alike(*osd)
                 && (was_slow || exceeds(net(theirs.device), usual_device, SUSPECT_FACTOR));
             if peer.is_device_suspect && exceeds(net(theirs.probe), own.probe, SLOW_FACTOR) {
-                found.get_or_insert((Symptom::SlowDevice, theirs.probe, own.probe));
+                let probe = SlowProbe { seen_at: now, time: theirs.probe, usual: own.probe };
+                peer.slow_probe = Some(probe);
+            }
+            if let Some(probe) = peer.counted_probe(now) {
+                found.get_or_insert((Symptom::SlowDevice, probe.time, probe.usual));
             }
 
             let since = peer.symptom.map_or(now, |(_, since)| since);
@@ -219,6 +244,11 @@ mod tests {
         before: [Figures; 2],
         after: [Figures; 2],
     ) -> Vec<(u32, Symptom)> {
+        findings_after(waits, &[[before; 6], [after; 6]].concat())
+    }
+
+    /// The findings of osd.0 after osd.1 and osd.2 have shown these figures, each for a second.
+    fn findings_after(waits: [u32; 3], seconds: &[[Figures; 2]]) -> Vec<(u32, Symptom)> {
         let mut map = OsdMap::new(Fsid::default(), UTime::default());
         map.set_max_osd(3);
         for osd in 0..3 {
@@ -235,8 +265,8 @@ mod tests {
         };
         let peers = BTreeMap::from([(OsdId(1), None), (OsdId(2), None)]);
         let (mut suspects, mut found) = (Suspects::default(), Vec::new());
-        for second in 0..12 {
-            for (osd, figures) in peers.keys().zip(if second < 6 { before } else { after }) {
+        for (second, shown) in (0..).zip(seconds) {
+            for (osd, figures) in peers.keys().zip(*shown) {
                 suspects.on_reply(
                     &map,
                     (*osd, Network::Back),
@@ -260,6 +290,18 @@ mod tests {
         assert_eq!(turning((2000, 2000, 2000, 300)), [], "a busier core");
         assert_eq!(findings([HEALTHY; 2], [far; 2]), [], "a slow observer");
         assert_eq!(findings([HEALTHY, far], [HEALTHY, far]), [], "a distant site");
+    }
+
+    #[test]
+    fn a_slow_device_is_reported_until_it_has_been_fast_for_as_long() {
+        let is_reported = |slow_seconds, fast_seconds| {
+            let mut seconds = vec![[HEALTHY, (100, 2000, 2000, 100)]; slow_seconds];
+            seconds.extend(vec![[HEALTHY; 2]; fast_seconds]);
+            !findings_after([0; 3], &seconds).is_empty()
+        };
+        assert!(is_reported(3, 0) && is_reported(3, 1));
+        assert!(!is_reported(3, 2));
+        assert!(!is_reported(2, 0) && !is_reported(2, 1), "it has never been reported");
     }
 
     #[test]

@@ -16,9 +16,6 @@ use types::{Instant, OsdId};
 
 /// The longest time for which a broken disk or link may make a client wait.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(15);
-/// A slow disk is fast enough in some probes, and its warning then pauses until it has been slow
-/// for 2 s again.
-const WARNING_GAP_MAX: Duration = Duration::from_secs(3);
 const SECOND: Duration = Duration::from_secs(1);
 /// The time between two looks at the map. A limping OSD stands still for [`LIMP`] of it.
 const STEP: Duration = Duration::from_millis(104);
@@ -153,13 +150,9 @@ impl<'a> Ward<'a> {
         }
     }
 
-    /// Requires a line with all `parts` within [`WARNING_GAP_MAX`].
-    fn demand_health(&mut self, parts: &[&str]) -> Checked {
+    /// Requires a line with all `parts`.
+    fn demand_health(&self, parts: &[&str]) -> Checked {
         let has_all = |line: &String| parts.iter().all(|part| line.contains(part));
-        let end = self.now() + WARNING_GAP_MAX;
-        while !self.health().iter().any(has_all) && self.now() < end {
-            self.pass(STEP);
-        }
         self.demand(&format!("health says {parts:?}"), self.health().iter().any(has_all))
     }
 }
