@@ -36,7 +36,6 @@ pub(crate) struct Inspector {
     coding: Coding,
     chance: Chance,
     spot_checks_left: u32,
-    has_splits: bool,
     /// The fewest chunks that a stripe may have.
     chunks_min: usize,
 }
@@ -44,18 +43,10 @@ pub(crate) struct Inspector {
 impl Inspector {
     pub fn new(cluster: &mut Cluster, plan: &Plan, coding: Coding) -> Self {
         let chance = Chance::new(cluster.world.chance.word());
-        // After a split or a merge, the old PG's copies name stripes that another log decides about.
-        let spot_checks_left = if plan.splits { 0 } else { SPOT_CHECKS_MAX };
         // Under space pressure a degraded PG folds even if the stripe gets no spare chunk.
         let has_spare = !plan.habits.full && !plan.loses_disk();
         let chunks_min = coding.k as usize + usize::from(has_spare);
-        Self {
-            coding,
-            chance,
-            spot_checks_left,
-            has_splits: plan.splits || plan.merges_quiet_pool(),
-            chunks_min,
-        }
+        Self { coding, chance, spot_checks_left: SPOT_CHECKS_MAX, chunks_min }
     }
 
     /// Examines the disks now and then.
@@ -69,7 +60,7 @@ impl Inspector {
 
     /// Has a scrub find the chunks that a lost request has left.
     pub fn settle(&self, cluster: &mut Cluster, report: &SharedReport, failures: &mut Vec<String>) {
-        if report.borrow().clean && !self.has_splits {
+        if report.borrow().clean {
             let all = (self.coding.k + self.coding.m) as usize;
             failures.extend(stores::check_redundancy(cluster.disks_after_crash(1), all));
         }

@@ -8,7 +8,7 @@ use osd::backend::erasure::{Encoded, KEPT_MARK};
 use osd::ops::layout::{LAYOUT_XATTR, Layout};
 use osd::pg::info::CopyState;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Decode, HObject, OsdId, PoolId};
+use types::{Decode, Epoch, HObject, OsdId, PoolId};
 
 /// The chunks of each stripe, by OSD and position, as they were read.
 pub(super) type Chunks = BTreeMap<(PoolId, StripeId), BTreeMap<(OsdId, u8), Result<Bytes, String>>>;
@@ -79,17 +79,26 @@ fn check_in_order(copies: &Copies, mut chunks: Chunks, order: Order) -> Vec<Stri
     findings.into_iter().chain(garbage).collect()
 }
 
+/// When the last copy that covers an object has started. After a split or a merge, those copies
+/// belong to different PGs.
+fn last_start_of(copies: &Copies, name: &HObject) -> Option<Epoch> {
+    let of_pool = copies.iter().filter(|(pg, _)| pg.pool == name.pool);
+    let covering = of_pool.flat_map(|(pg, members)| {
+        members.values().filter(|copy| (name.hash ^ pg.seed) & copy.hash_mask == 0)
+    });
+    covering.map(|copy| copy.info.last_started).max()
+}
+
 /// Any complete copy that has started last may become the authoritative one, so every stripe that
 /// it names must have enough chunks on enough OSDs, wherever they are.
 pub(super) fn check_redundancy(copies: &Copies, chunks: &Chunks, least: usize) -> Vec<String> {
     let mut findings = Vec::new();
     for (pg, members) in copies {
-        let started = members.values().map(|copy| copy.info.last_started).max();
-        let may_win = |(_, copy): &(&OsdId, &PgCopy)| {
-            copy.info.state == CopyState::Complete && Some(copy.info.last_started) == started
-        };
-        for (osd, copy) in members.iter().filter(may_win) {
-            for (name, stripe) in stripes_of(copy) {
+        let complete = members.iter().filter(|(_, copy)| copy.info.state == CopyState::Complete);
+        for (osd, copy) in complete {
+            let mut stripes = stripes_of(copy);
+            stripes.retain(|(name, _)| last_start_of(copies, name) == Some(copy.info.last_started));
+            for (name, stripe) in stripes {
                 let held = chunks.get(&(pg.pool, stripe.id)).into_iter().flat_map(BTreeMap::keys);
                 let (osds, positions): (BTreeSet<OsdId>, BTreeSet<u8>) = held.copied().unzip();
                 if positions.len().min(osds.len()) < least {

@@ -181,6 +181,8 @@ impl Stored {
 /// One member's copy of a PG.
 pub(super) struct PgCopy {
     pub info: PgInfo,
+    /// The bits of an object's hash that decide whether it belongs to this copy.
+    pub hash_mask: u32,
     entries: BTreeMap<u64, Bytes>,
     pub objects: BTreeMap<HObject, Stored>,
 }
@@ -267,7 +269,8 @@ fn load_shard(
             }
             objects.insert((**name).clone(), stored);
         }
-        copies.entry(pg).or_default().insert(osd, PgCopy { info, entries, objects });
+        let copy = PgCopy { info, hash_mask: mask, entries, objects };
+        copies.entry(pg).or_default().insert(osd, copy);
     }
     Ok(())
 }
