@@ -21,6 +21,8 @@ pub enum Rare {
     DrivesRecovered,
     /// A request has failed because more drives have than its pool tolerates.
     ToleranceExceeded,
+    /// A store had compressed data when the faults of its drive ended.
+    CompressedOnFailingDrives,
     DamagedOsdDrained,
     UnfoundGivenUp,
     /// An OSD was moved to a new drive by `kermes store`.
@@ -55,6 +57,7 @@ fn all() -> impl Iterator<Item = Rare> {
         Rare::ServedByMajority,
         Rare::DrivesRecovered,
         Rare::ToleranceExceeded,
+        Rare::CompressedOnFailingDrives,
         Rare::DamagedOsdDrained,
         Rare::UnfoundGivenUp,
         Rare::Rescued,

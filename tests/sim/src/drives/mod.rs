@@ -168,6 +168,9 @@ impl Trial<'_> {
         }
         self.note("the faults end");
         self.end_passing_faults();
+        if status::has_compressed_data(&self.cluster) {
+            self.cluster.world.coverage.note(Rare::CompressedOnFailingDrives);
+        }
         self.read_without_operator()?;
         self.note("the operator begins");
         self.follow_manual()?;

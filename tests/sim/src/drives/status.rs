@@ -20,6 +20,11 @@ pub fn map(cluster: &Cluster) -> Option<&OsdMap> {
     Some(services(cluster)?.osd.map())
 }
 
+/// Whether `ceph df detail` shows compressed data.
+pub fn has_compressed_data(cluster: &Cluster) -> bool {
+    services(cluster).is_some_and(|it| it.stats.sum(it.osd.map(), None).compressed.original > 0)
+}
+
 /// One row of `ceph pg ls`.
 pub struct PgRow {
     pub id: PgId,

@@ -56,7 +56,7 @@ impl Plan {
     }
 
     /// The workload could not fill devices that compress its data.
-    fn with_drawn_compression(mut self, chance: &mut Chance) -> Self {
+    pub(super) fn with_drawn_compression(mut self, chance: &mut Chance) -> Self {
         if chance.once_in(2) && !self.habits.full {
             self.options.push(("bluestore_compression_mode", "aggressive"));
             self.options.push(("bluestore_compression_algorithm", *chance.pick(&["lz4", "zstd"])));

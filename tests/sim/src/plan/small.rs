@@ -106,7 +106,10 @@ pub fn small_plan(seed: u64) -> Plan {
     };
 
     let drives = Drives::draw_small(&plan, chance);
-    Plan { drives: Some(drives), ..plan }
+    plan.drives = Some(drives);
+
+    // A harm to compressed bytes excuses errors of all objects, so fewer worlds have them.
+    if chance.once_in(4) { plan.with_drawn_compression(chance) } else { plan }
 }
 
 impl Drives {
