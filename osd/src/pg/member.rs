@@ -232,7 +232,10 @@ impl Pg {
         if self.local.info.state != CopyState::Incomplete {
             return;
         }
-        let token = Token::Prepared(self.local.info.since);
+        // A wipe of an earlier interval answers no request of this one, which may begin another.
+        let since = self.local.info.since;
+        let token =
+            if self.local.wiped_in == since { Token::Prepared(since) } else { Token::Nothing };
         if self.local.keeps_next {
             let meta = vec![self.local.keep_change(true)];
             fx.push(Effect::meta(meta, token));

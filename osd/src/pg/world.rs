@@ -792,6 +792,30 @@ fn a_stray_is_stored_as_incomplete_before_its_objects_go() {
 }
 
 #[test]
+fn the_end_of_a_wipe_is_reported_only_in_an_interval_that_has_asked_for_one() {
+    for asks_again in [false, true] {
+        let mut w = World::new(1, 2);
+        let mut replica = w.pgs[1].clone().unwrap();
+        let mut fx = Vec::new();
+        for asks in [true, asks_again] {
+            w.up_from[0] += 1;
+            w.remap();
+            replica.handle(Instant(1), &w.map, Input::Map { gap: false }, &mut fx);
+            if asks {
+                let body = Body::Prepare { wipe: true, objects: Vec::new(), keep: false };
+                let prepare = Input::Message { from: OsdId(0), epoch: w.map.0, body };
+                replica.handle(Instant(1), &w.map, prepare, &mut fx);
+            }
+        }
+        assert!(replica.is_wiping());
+
+        replica.handle(Instant(1), &w.map, Input::Wiped, &mut fx);
+        let is_report = |it: &Effect| matches!(it, Effect::Send { body: Body::Prepared, .. });
+        assert_eq!(fx.iter().any(is_report), asks_again);
+    }
+}
+
+#[test]
 fn a_new_primary_asks_other_osds_only_if_no_member_knows_the_past() {
     let mut w = World::new(1, 2);
     w.map.1.acting.truncate(2);
