@@ -80,6 +80,7 @@ impl Parts {
             }
             self.create_children_of(cx, id);
         }
+        self.loader.drop_ops_of_created(cx);
         waiting.into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
         self.settle(cx);
     }
@@ -160,5 +161,6 @@ impl Parts {
                 self.settle(cx);
             }
         }
+        self.loader.drop_ops_of_created(cx);
     }
 }

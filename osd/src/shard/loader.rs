@@ -53,6 +53,8 @@ pub struct Loader {
     loading: Option<(Option<MountReport>, usize)>,
     /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears what they hold.
     unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
+    /// The requests for PGs of which this OSD is the primary, and which it could not create yet.
+    uncreated: VecDeque<Box<ClientOp>>,
     /// PGs that count as not loaded, because one that they are to be merged with is not.
     unmerged: Vec<PgSlot>,
     /// PGs of which the store had objects and no usable info.
@@ -291,24 +293,34 @@ impl Loader {
         cx.store.collections().find(holds).map(|(pg, _)| pg)
     }
 
-    /// Keeps `op` while this OSD is the primary of its PG and cannot load that. Its client's map would show no
-    /// reason to resend it when the PG is loaded.
+    /// Keeps `op` while this OSD is the primary of its PG and cannot load or create that. Its
+    /// client's map would show no reason to resend it when the PG is there.
     pub fn await_load(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
-        let ours = cx.view.mapping(op.pg).is_some_and(|m| m.primary == Some(cx.me));
-        let holder = self.holder_of(cx, op.pg);
-        match holder.and_then(|holder| self.unloaded.get_mut(&holder)) {
-            Some(waiting) if ours => waiting.push_back(op),
-            _ => cx.redirect(op),
+        if cx.view.mapping(op.pg).is_none_or(|mapping| mapping.primary != Some(cx.me)) {
+            return cx.redirect(op);
         }
+
+        let holder = self.holder_of(cx, op.pg);
+        let waiting = holder.and_then(|holder| self.unloaded.get_mut(&holder));
+        waiting.unwrap_or(&mut self.uncreated).push_back(op);
+    }
+
+    /// Has the clients resend the requests whose PGs have been created meanwhile.
+    pub fn drop_ops_of_created(&mut self, cx: &mut Context<'_>) {
+        let all = std::mem::take(&mut self.uncreated).into_iter();
+        let (created, waiting): (VecDeque<_>, _) = all.partition(|op| cx.pgs.contains_key(&op.pg));
+        self.uncreated = waiting;
+        cx.drop_all(created.into_iter().map(|op| op.origin).collect());
     }
 
     pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
-        self.unloaded.values().flatten().map(|op| &**op)
+        self.unloaded.values().flatten().chain(&self.uncreated).map(|op| &**op)
     }
 
     /// Removes all waiting requests, and returns their origins.
     pub fn take_ops(&mut self) -> Vec<Origin> {
-        self.unloaded.values_mut().flat_map(std::mem::take).map(|op| op.origin).collect()
+        let queues = self.unloaded.values_mut().chain([&mut self.uncreated]);
+        queues.flat_map(std::mem::take).map(|op| op.origin).collect()
     }
 
     /// Treats a loaded PG as not loaded, until the PG that it is to be merged with is.

@@ -261,6 +261,21 @@ fn a_primary_waits_for_the_only_copy_while_that_cannot_be_loaded() {
 }
 
 #[test]
+fn a_request_for_a_pg_that_its_primary_creates_late_is_resent_then() {
+    let mut w = World::new();
+    // A lost page has kept the map from creating it.
+    w.shard.shared.pgs.clear();
+    w.shard.shared.store.lost.note_uncreated(PG);
+    w.send(1, "o", Op::write_full(Bytes::from_static(b"older")));
+    assert!(w.dropped.is_empty() && w.resets == 0);
+
+    w.tick();
+    w.settle();
+    assert!(w.shard.shared.pgs.contains_key(&PG) && w.replies.is_empty());
+    assert_eq!((w.dropped, w.resets), (vec![1], 1));
+}
+
+#[test]
 fn a_page_that_can_be_read_again_is_forgotten() {
     let mut w = World::with_lost_page(3);
     w.reads_fail = true;
