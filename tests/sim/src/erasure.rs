@@ -75,6 +75,7 @@ impl Inspector {
                 break;
             }
             report.borrow_mut().end_frequent_scrubs();
+            cluster.end_core_lag();
             cluster.world.run_for(STRAY_PATIENCE);
         }
         if !report.borrow().clean {
