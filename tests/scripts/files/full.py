@@ -23,6 +23,9 @@ def try_write(fs, path):
         write(fs, path, BLOCK)
     except cephfs.NoSpace:
         return False
+    except cephfs.PermissionDenied:
+        # That is how ceph-mds refuses a new file while its map shows a full pool.
+        return False
     return True
 
 
