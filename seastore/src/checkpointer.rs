@@ -10,6 +10,7 @@
 mod output;
 mod placement;
 mod preparation;
+mod slices;
 
 use crate::core::{Core, Progress, Shortage};
 use crate::device::{Completion, Io};
@@ -24,12 +25,14 @@ use bytes::Bytes;
 use output::Output;
 use placement::{Extent, Item, Placement};
 use preparation::Preparation;
+use slices::Slices;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use types::node::BLOCK_SIZE;
 
-/// The most blocks of one write, unless a page is larger.
-const WRITE_BLOCKS: u32 = 64;
+/// The blocks of one write for each of the turn's [`Slices`], and the most. A larger page is written whole.
+const WRITE_BLOCKS: usize = 8;
+const WRITE_BLOCKS_MAX: usize = 64;
 /// The most writes in flight.
 const WRITES_MAX: u32 = 2;
 /// The same for a checkpoint that fills gaps, whose writes are short.
@@ -233,9 +236,10 @@ impl Checkpoint {
         let (start, mut end) = (first.place - padding, first.place);
         let mut parts = vec![Bytes::from(vec![0; padding as usize * BLOCK_SIZE])];
         let mut items = Vec::new();
+        let blocks_max = Slices::of(core).times(WRITE_BLOCKS).min(WRITE_BLOCKS_MAX) as u32;
         while let Some(extent) = self.extents.pop_front_if(|next| {
             let follows = next.place == end && core.segments.of(end) == core.segments.of(start);
-            items.is_empty() || follows && end + next.blocks - start <= WRITE_BLOCKS
+            items.is_empty() || follows && end + next.blocks - start <= blocks_max
         }) {
             parts.push(self.output.take(core, &extent));
             items.push(extent.item);

@@ -210,6 +210,10 @@ impl Journal {
     pub fn transactions(&self) -> usize {
         self.unclosed.tokens
     }
+    /// Transactions that are not durable yet.
+    pub fn pending_transactions(&self) -> usize {
+        self.tokens.len()
+    }
     /// Sequence of the newest record, open or not.
     pub fn newest(&self) -> u64 {
         self.head.sequence - 1 + self.open.is_some() as u64

@@ -2,16 +2,18 @@
 //!
 //! When it is done, the size of all that the checkpoint writes is known.
 
+use super::slices::Slices;
 use crate::core::{Core, Progress, deltas};
 use crate::table_log::segment_record;
 use types::bound::Bound;
 
-/// The pages that one turn folds, besides [`FOLDS_PER_CHANGE`] for each that has become dirty since the last one. So
-/// the preparation ends under any load, before the dirty pages have grown by half.
-const FOLDS_MAX: Bound = Bound { name: "seastore.folded_pages", value: 128, least: 2 };
+/// The pages that one of a turn's [`Slices`] folds.
+const FOLDS_MAX: Bound = Bound { name: "seastore.folded_pages", value: 4, least: 1 };
+/// A turn folds at least this many for each that has become dirty since the last one. So the preparation ends under any
+/// load, before the dirty pages have grown by half.
 const FOLDS_PER_CHANGE: usize = 3;
-/// The changed segments that one turn records, and the entries that it restates.
-const RECORDS_MAX: Bound = Bound { name: "seastore.table_records", value: 8192, least: 4 };
+/// The changed segments that one slice records, and the entries that it restates.
+const RECORDS_MAX: Bound = Bound { name: "seastore.table_records", value: 128, least: 4 };
 
 #[derive(Default)]
 pub(super) struct Preparation {
@@ -28,9 +30,13 @@ impl Preparation {
     pub fn step(&mut self, core: &mut Core) -> bool {
         let unfolded = core.meta.pager.unfolded_count();
         let changed = self.left.take().map_or(0, |left| unfolded.saturating_sub(left));
+        let slices = Slices::of(core);
         // A mount has no other work.
         let [folds, records] = match core.is_ready() {
-            true => [FOLDS_MAX.get() + FOLDS_PER_CHANGE * changed, RECORDS_MAX.get()],
+            true => [
+                slices.times(FOLDS_MAX.get()).max(FOLDS_PER_CHANGE * changed),
+                slices.times(RECORDS_MAX.get()),
+            ],
             false => [usize::MAX; 2],
         };
         let was_overdue = core.is_checkpoint_overdue() || core.is_ahead_of_checkpoint();
