@@ -96,6 +96,10 @@ const SCENARIOS: &[(&str, Scenario)] = &[
     ("s3", |_| scripts::run(&["tests/scripts/s3".into()])),
     ("s3-long", |_| scripts::run(&["tests/scripts/s3/long".into()])),
     ("strangers", |args| strangers::run(args.stranger_seconds)),
+    ("turn-lengths", |_| {
+        program::choose(&program::target().join("release/kermes"))?;
+        scripts::run_alone("tests/scripts/scale/turn_lengths.py", &[])
+    }),
     ("turns", |_| {
         program::choose(&program::target().join("release/kermes"))?;
         scripts::run_alone("tests/scripts/scale/turns.py", &[])

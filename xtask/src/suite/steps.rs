@@ -284,6 +284,10 @@ pub const STEPS: &[Step] = &[
     Step::cluster("turns", "no event holds a core for long, with small caches")
         .long()
         .after(&["build", "build-release"]),
+    Step::cluster("turn-lengths", "under a light load no turn is ten times an ordinary one")
+        .long()
+        .after(&["build", "build-release"])
+        .needs(&[RADOS, Programs("valgrind callgrind_control")]),
     Step::cluster("lone-request", "a request at depth 1 takes no more instructions than it did")
         .long()
         .after(&["build", "build-release"])
