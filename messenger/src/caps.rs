@@ -10,20 +10,14 @@ pub use mgr::{MgrAccess, MgrCaps};
 pub use mon::{MonAccess, MonCaps};
 pub use osd::{ClassAccess, ObjectAccess, OsdCaps};
 
-use std::fmt;
 use std::net::IpAddr;
 
 /// The text cannot be read from byte `at` on. Nothing of it counts then.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("capability text is not understood from byte {at} on")]
 pub struct CapsError {
     pub at: usize,
 }
-impl fmt::Display for CapsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "capability text is not understood from byte {} on", self.at)
-    }
-}
-impl std::error::Error for CapsError {}
 
 /// Addresses to which a grant is limited.
 #[derive(Debug, Clone, PartialEq, Eq)]

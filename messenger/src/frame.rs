@@ -12,7 +12,6 @@ use crate::api::Limits;
 use crate::message::Data;
 use bytes::{Buf, Bytes, BytesMut};
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
-use std::fmt;
 use std::ops::Range;
 use types::hash::crc32c;
 
@@ -57,7 +56,8 @@ pub const CONTROL_BYTES_MAX: usize = 64 << 10;
 const FRONT_COPIED_MAX: usize = 512;
 
 /// Why a frame is refused. The connection cannot go on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("bad frame: {}", self.rule())]
 pub enum FrameError {
     PreambleCrc,
     UnknownTag(u8),
@@ -99,12 +99,6 @@ impl FrameError {
         }
     }
 }
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "bad frame: {}", self.rule())
-    }
-}
-impl std::error::Error for FrameError {}
 
 fn padded(len: usize) -> usize {
     len.next_multiple_of(16)

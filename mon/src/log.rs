@@ -43,28 +43,19 @@ pub struct Entry {
 }
 
 /// An error after which the contents of the store are unknown, so the monitor has to exit.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogError {
     /// A write to the store has failed.
+    #[error("monitor store: {0}")]
     Store(IoError),
     /// The driver has completed a write that is not the oldest one in flight.
+    #[error("write {id} of the monitor's store was never begun")]
     NotWritten { id: u64 },
     /// A record of the log, from the store or from another monitor, cannot be decoded.
+    #[error("monitors' log: {0}")]
     Decode(DecodeError),
 }
 
-impl std::fmt::Display for LogError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Store(e) => write!(f, "monitor store: {e}"),
-            Self::NotWritten { id } => {
-                write!(f, "write {id} of the monitor's store was never begun")
-            }
-            Self::Decode(e) => write!(f, "monitors' log: {e}"),
-        }
-    }
-}
-impl std::error::Error for LogError {}
 impl From<DecodeError> for LogError {
     fn from(e: DecodeError) -> Self {
         Self::Decode(e)

@@ -43,32 +43,21 @@ pub struct MkfsParams {
     pub config: Vec<(String, String, String)>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MkfsError {
+    #[error("a cluster needs a monitor")]
     NoMonitor,
-    DuplicateMonitor {
-        name: String,
-    },
-    DuplicateOsd {
-        id: u32,
-    },
+    #[error("mon.{name} is there twice")]
+    DuplicateMonitor { name: String },
+    #[error("osd.{id} is there twice")]
+    DuplicateOsd { id: u32 },
     /// The first CRUSH map cannot be made, for example with a type that does not exist.
+    #[error("first CRUSH map: {0}")]
     Crush(String),
     /// The first OSDMap cannot be made.
+    #[error("first OSDMap: {0}")]
     OsdMap(String),
 }
-impl std::fmt::Display for MkfsError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoMonitor => write!(f, "a cluster needs a monitor"),
-            Self::DuplicateMonitor { name } => write!(f, "mon.{name} is there twice"),
-            Self::DuplicateOsd { id } => write!(f, "osd.{id} is there twice"),
-            Self::Crush(e) => write!(f, "first CRUSH map: {e}"),
-            Self::OsdMap(e) => write!(f, "first OSDMap: {e}"),
-        }
-    }
-}
-impl std::error::Error for MkfsError {}
 
 fn caps(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()

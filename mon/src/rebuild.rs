@@ -59,63 +59,34 @@ pub struct Rebuilt {
 }
 
 /// Why there is no new store. Nothing is guessed: an OSD removes the PGs that its map does not have.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RebuildError {
+    #[error("name the devices of the OSDs")]
     NoDevice,
     /// Two devices are of two clusters.
-    TwoClusters {
-        first: (String, Fsid),
-        other: (String, Fsid),
-    },
-    SameOsd {
-        osd: OsdId,
-        devices: (String, String),
-    },
+    #[error(
+        "the devices are of two clusters: {} of {}, {} of {}",
+        .first.0, .first.1, .other.0, .other.1
+    )]
+    TwoClusters { first: (String, Fsid), other: (String, Fsid) },
+    #[error("both {} and {} are of osd.{osd}", .devices.0, .devices.1)]
+    SameOsd { osd: OsdId, devices: (String, String) },
+    #[error("no device has an OSDMap")]
     NoMap,
     /// The newest map knows the OSD by another uuid, or not at all.
-    Stranger {
-        device: String,
-        osd: OsdId,
-        epoch: Epoch,
-    },
+    #[error("{device} is of an osd.{osd} that the newest map, of epoch {epoch}, does not know")]
+    Stranger { device: String, osd: OsdId, epoch: Epoch },
     /// The newest map is older than the pool, or than its last split.
-    OldMap {
-        device: String,
-        pg: PgId,
-        epoch: Epoch,
-    },
+    #[error(
+        "{device} has PG {pg}, which the newest map, of epoch {epoch}, does not know: name \
+         more devices, one of them has a newer map"
+    )]
+    OldMap { device: String, pg: PgId, epoch: Epoch },
+    #[error("the keyring has no key of client.admin")]
     NoAdminKey,
+    #[error(transparent)]
     Store(MkfsError),
 }
-
-impl std::fmt::Display for RebuildError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoDevice => write!(f, "name the devices of the OSDs"),
-            Self::TwoClusters { first, other } => write!(
-                f,
-                "the devices are of two clusters: {} of {}, {} of {}",
-                first.0, first.1, other.0, other.1
-            ),
-            Self::SameOsd { osd, devices: (first, other) } => {
-                write!(f, "both {first} and {other} are of osd.{osd}")
-            }
-            Self::NoMap => write!(f, "no device has an OSDMap"),
-            Self::Stranger { device, osd, epoch } => write!(
-                f,
-                "{device} is of an osd.{osd} that the newest map, of epoch {epoch}, does not know"
-            ),
-            Self::OldMap { device, pg, epoch } => write!(
-                f,
-                "{device} has PG {pg}, which the newest map, of epoch {epoch}, does not know: name \
-                 more devices, one of them has a newer map"
-            ),
-            Self::NoAdminKey => write!(f, "the keyring has no key of client.admin"),
-            Self::Store(e) => e.fmt(f),
-        }
-    }
-}
-impl std::error::Error for RebuildError {}
 
 /// Makes the store of a monitor that is the only one.
 pub fn rebuild(from: Rebuild) -> Result<Rebuilt, RebuildError> {

@@ -124,7 +124,11 @@ pub struct MountReport {
 }
 
 /// A stored block does not hold what was written.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "object {object}: block at {device_offset:#x} has checksum {found:#010x}, \
+     expected {expected:#010x}"
+)]
 pub struct Corrupt {
     pub object: ObjectName,
     /// Bytes from the start of the device, of the block.
@@ -135,67 +139,41 @@ pub struct Corrupt {
     /// Of a read only: the probable contents, if the block is [quarantined](crate::quarantine).
     pub candidate: Option<Box<Bytes>>,
 }
-impl fmt::Display for Corrupt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "object {}: block at {:#x} has checksum {:#010x}, expected {:#010x}",
-            self.object, self.device_offset, self.found, self.expected
-        )
-    }
-}
-impl std::error::Error for Corrupt {}
 
 /// An xattr holds what was written, but its reader cannot decode that.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("object {object}: xattr `{}` cannot be decoded: {error}", .xattr.escape_ascii())]
 pub struct Undecodable {
     pub object: ObjectName,
     pub xattr: &'static [u8],
     pub error: DecodeError,
 }
-impl fmt::Display for Undecodable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { object, xattr, error } = self;
-        write!(f, "object {object}: xattr `{}` cannot be decoded: {error}", xattr.escape_ascii())
-    }
-}
-impl std::error::Error for Undecodable {}
 
 /// Why a transaction was not taken. Nothing of it was applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     /// No space (ENOSPC). Transactions that free space are still taken.
+    #[error("no space left in the store")]
     Full,
     /// There is space but it has to be cleaned first: keep the transaction, wait for
     /// [`StoreEvent::Room`] and submit it again. Callers that ask [`accepting`] before they start an
     /// operation meet this only with transactions of many MiB on small stores.
     ///
     /// [`accepting`]: crate::Store::accepting
+    #[error("the store has to clean before it accepts more writes")]
     Busy,
     /// Operation number `op` is out of its range.
-    Invalid {
-        op: usize,
-        what: &'static str,
-    },
+    #[error("operation {op}: {what}")]
+    Invalid { op: usize, what: &'static str },
     /// The store is not mounted yet.
+    #[error("the store is not mounted")]
     NotMounted,
     /// The store is mounted to look at what is left.
+    #[error("the store is mounted for salvage")]
     Salvaged,
+    #[error(transparent)]
     Failed(StoreError),
 }
-impl fmt::Display for SubmitError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Full => write!(f, "no space left in the store"),
-            Self::Busy => write!(f, "the store has to clean before it accepts more writes"),
-            Self::Invalid { op, what } => write!(f, "operation {op}: {what}"),
-            Self::NotMounted => write!(f, "the store is not mounted"),
-            Self::Salvaged => write!(f, "the store is mounted for salvage"),
-            Self::Failed(e) => write!(f, "{e}"),
-        }
-    }
-}
-impl std::error::Error for SubmitError {}
 
 /// Why a read has no data.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,7 +15,6 @@ pub use reshard::{FIRST_SEGMENTS, RESHARD_MAX, ReshardError, Resharded};
 use crate::format::anchor::Anchor;
 use bytes::Bytes;
 use features::{ALIGNED, BUNDLED, EXTENDED, GROWN, HASHED, RESHARDED, SHARED, VERSIONED, ZONED};
-use std::fmt;
 use types::hash::crc32c;
 use types::node::{BLOCK_SIZE, aligned_buf};
 use types::zone::ZoneTraits;
@@ -163,115 +162,54 @@ fn enough_active(zones: &ZoneTraits, shards: u16) -> bool {
 }
 
 /// Why no store can be made with these parameters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum MkfsError {
-    TooSmall {
-        device_bytes: u64,
-        needed: u64,
-    },
+    #[error("the device has {device_bytes} bytes, at least {needed} are needed")]
+    TooSmall { device_bytes: u64, needed: u64 },
     /// Not a power of two from 1 to 256.
-    Shards {
-        shards: u16,
-    },
+    #[error("{shards} shards: must be a power of two from 1 to {SHARDS_MAX}")]
+    Shards { shards: u16 },
     /// The device writes to fewer zones at once than the shards do.
-    ActiveZones {
-        shards: u16,
-        active_max: u32,
-    },
+    #[error(
+        "{shards} shards write to {ACTIVE_ZONES_MIN} zones each, and the device to at most \
+         {active_max} at once"
+    )]
+    ActiveZones { shards: u16, active_max: u32 },
     /// Zones that are too small, too large or no power of two.
-    Zones {
-        bytes: u64,
-        capacity: u64,
-    },
+    #[error("zones of {bytes} bytes that hold {capacity} are of no use to the store")]
+    Zones { bytes: u64, capacity: u64 },
 }
-impl fmt::Display for MkfsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooSmall { device_bytes, needed } => {
-                write!(f, "the device has {device_bytes} bytes, at least {needed} are needed")
-            }
-            Self::Shards { shards } => {
-                write!(f, "{shards} shards: must be a power of two from 1 to {SHARDS_MAX}")
-            }
-            Self::ActiveZones { shards, active_max } => write!(
-                f,
-                "{shards} shards write to {ACTIVE_ZONES_MIN} zones each, and the device to at most \
-                 {active_max} at once"
-            ),
-            Self::Zones { bytes, capacity } => {
-                write!(f, "zones of {bytes} bytes that hold {capacity} are of no use to the store")
-            }
-        }
-    }
-}
-impl std::error::Error for MkfsError {}
 
 /// Why a device holds no store that can be opened.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProbeError {
     /// Zeros where a superblock would be.
+    #[error("the device is blank")]
     Blank,
     /// Something else's data.
+    #[error("the device holds data that is not of this store")]
     Foreign,
     /// Ours, with both copies damaged.
-    Corrupt {
-        expected: u32,
-        found: u32,
-    },
-    WrongVersion {
-        found: u32,
-        known: u32,
-    },
+    #[error("both superblocks are corrupt (checksum {found:#010x}, expected {expected:#010x})")]
+    Corrupt { expected: u32, found: u32 },
+    #[error("the store has format version {found}, this program knows {known}")]
+    WrongVersion { found: u32, known: u32 },
     /// The bits of the format's mask that only a later release knows.
-    UnknownFeatures {
-        bits: u32,
-    },
+    #[error("the store's format has features that need a later release ({bits:#x})")]
+    UnknownFeatures { bits: u32 },
     /// The device is smaller than its store.
-    Shrunk {
-        device_bytes: u64,
-        store_bytes: u64,
-    },
+    #[error(
+        "the device has shrunk to {device_bytes} bytes, and {store_bytes} are needed for its \
+         store; restore its size"
+    )]
+    Shrunk { device_bytes: u64, store_bytes: u64 },
     /// The device is smaller than any store.
-    TooSmall {
-        device_bytes: u64,
-        needed: u64,
-    },
+    #[error("the device has {device_bytes} bytes, at least {needed} are needed")]
+    TooSmall { device_bytes: u64, needed: u64 },
     /// Another cluster's (from [`Superblock::check_cluster`]).
-    OtherCluster {
-        found: Fsid,
-        expected: Fsid,
-    },
+    #[error("the store belongs to cluster {found}, not to {expected}")]
+    OtherCluster { found: Fsid, expected: Fsid },
 }
-impl fmt::Display for ProbeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Blank => write!(f, "the device is blank"),
-            Self::Foreign => write!(f, "the device holds data that is not of this store"),
-            Self::Corrupt { expected, found } => write!(
-                f,
-                "both superblocks are corrupt (checksum {found:#010x}, expected {expected:#010x})"
-            ),
-            Self::WrongVersion { found, known } => {
-                write!(f, "the store has format version {found}, this program knows {known}")
-            }
-            Self::UnknownFeatures { bits } => {
-                write!(f, "the store's format has features that need a later release ({bits:#x})")
-            }
-            Self::TooSmall { device_bytes, needed } => {
-                write!(f, "the device has {device_bytes} bytes, at least {needed} are needed")
-            }
-            Self::Shrunk { device_bytes, store_bytes } => write!(
-                f,
-                "the device has shrunk to {device_bytes} bytes, and {store_bytes} are needed for its \
-                 store; restore its size"
-            ),
-            Self::OtherCluster { found, expected } => {
-                write!(f, "the store belongs to cluster {found}, not to {expected}")
-            }
-        }
-    }
-}
-impl std::error::Error for ProbeError {}
 
 /// Where the two superblocks of a device are, bytes. The second is the last whole block.
 pub fn superblock_offsets(device_bytes: u64) -> [u64; 2] {

@@ -43,11 +43,13 @@ pub(crate) struct Tree {
 }
 
 /// Why a tree could not be looked at.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TreeError {
     /// Fetch it and start again.
+    #[error("{0}")]
     Missing(MissingPage),
     /// The page, whole in itself, does not fit into the tree where it stands.
+    #[error("page {} {what}", .page.0)]
     Corrupt { page: PageId, what: Misfit },
 }
 
@@ -74,16 +76,6 @@ impl fmt::Display for Misfit {
         }
     }
 }
-
-impl fmt::Display for TreeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing(missing) => missing.fmt(f),
-            Self::Corrupt { page, what } => write!(f, "page {} {what}", page.0),
-        }
-    }
-}
-impl std::error::Error for TreeError {}
 
 impl From<MissingPage> for TreeError {
     fn from(missing: MissingPage) -> Self {

@@ -12,17 +12,18 @@ pub use monitors::{MonHost, addresses, parse_mon_host, service_host};
 pub use places::{cluster_of, search_paths};
 
 use std::collections::BTreeMap;
-use std::fmt;
 use types::ini::{self, Fault};
 use types::options::{self, normal_name};
 use types::text::{self, UNREADABLE};
 
 /// What is wrong with a configuration. Lines are counted from 1.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfError {
     /// A line is neither a section, a setting nor a comment.
+    #[error(transparent)]
     Syntax(Fault),
     /// The value of a requested option is not valid UTF-8.
+    #[error("line {line}: the value of '{option}' is not in UTF-8")]
     Unreadable {
         /// The line of the setting.
         line: usize,
@@ -30,44 +31,33 @@ pub enum ConfError {
         option: String,
     },
     /// An option's metavariables refer back to it, or need more than 100 expansions.
+    #[error("the value of '{option}' leads back to itself")]
     Loop {
         /// The option whose value was requested.
         option: String,
     },
     /// Neither `mon host` nor a `mon addr` names a monitor.
+    #[error("it has no 'mon host'")]
     NoMonitors,
     /// An entry of `mon host` is neither an address nor a host name.
+    #[error("'{text}' in 'mon host' is not an address")]
     Address {
         /// The entry, as it is written.
         text: String,
     },
     /// The caller has supplied no address for a monitor's host name.
+    #[error("'{name}' in 'mon host' has no address")]
     Unresolved {
         /// The host name.
         name: String,
     },
     /// Never returned, because a monitor's legacy address is accepted. It remains for programs that match on it.
+    #[error("{addr} is an address of the legacy protocol")]
     OldProtocol {
         /// The legacy address.
         addr: String,
     },
 }
-impl fmt::Display for ConfError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Syntax(fault) => fault.fmt(f),
-            Self::Unreadable { line, option } => {
-                write!(f, "line {line}: the value of '{option}' is not in UTF-8")
-            }
-            Self::Loop { option } => write!(f, "the value of '{option}' leads back to itself"),
-            Self::NoMonitors => write!(f, "it has no 'mon host'"),
-            Self::Address { text } => write!(f, "'{text}' in 'mon host' is not an address"),
-            Self::Unresolved { name } => write!(f, "'{name}' in 'mon host' has no address"),
-            Self::OldProtocol { addr } => write!(f, "{addr} is an address of the legacy protocol"),
-        }
-    }
-}
-impl std::error::Error for ConfError {}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Value {

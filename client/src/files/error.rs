@@ -3,7 +3,8 @@
 use std::fmt;
 
 /// A file, key or host name that cannot be used. Its message names it, and gives the reason.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct Error(String);
 
 impl Error {
@@ -17,13 +18,6 @@ impl Error {
         Self(format!("{what}: {}", self.0))
     }
 }
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-impl std::error::Error for Error {}
 
 macro_rules! from {
     ($($error:ty),* $(,)?) => {

@@ -9,56 +9,32 @@ use crate::pool::PgPool;
 use crate::release::Release;
 use crush::CrushMap;
 use std::collections::BTreeMap;
-use std::fmt;
 use types::enc::{Decode, DecodeError};
 use types::{EntityAddrVec, Epoch, Fsid, OsdId, PoolId};
 
 /// Why an incremental does not apply. The map stays as it was.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// It makes `next`, but this map is of epoch `have`.
-    WrongEpoch {
-        have: Epoch,
-        next: Epoch,
-    },
-    OtherCluster {
-        have: Fsid,
-        found: Fsid,
-    },
+    #[error("incremental makes epoch {next}, the map has epoch {have}")]
+    WrongEpoch { have: Epoch, next: Epoch },
+    #[error("incremental of cluster {found}, the map is of {have}")]
+    OtherCluster { have: Fsid, found: Fsid },
     /// It makes room for more than [`OSD_COUNT_MAX`] OSDs.
+    #[error("{0} OSDs are more than {OSD_COUNT_MAX}")]
     TooManyOsds(u32),
     /// It names an OSD that is not below max_osd.
+    #[error("osd.{0} is not below max_osd")]
     NoSuchOsd(OsdId),
     /// The OSD comes up without heartbeat addresses.
+    #[error("osd.{0} has no heartbeat addresses")]
     NoHeartbeatAddrs(OsdId),
     /// It purges snapshots that are not in the pool's queue.
+    #[error("purged snapshots of pool {0} are not queued")]
     NotQueued(PoolId),
     /// The full map or the CRUSH map within it is bad.
-    Decode(DecodeError),
-}
-
-impl fmt::Display for ApplyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongEpoch { have, next } => {
-                write!(f, "incremental makes epoch {next}, the map has epoch {have}")
-            }
-            Self::OtherCluster { have, found } => {
-                write!(f, "incremental of cluster {found}, the map is of {have}")
-            }
-            Self::TooManyOsds(count) => write!(f, "{count} OSDs are more than {OSD_COUNT_MAX}"),
-            Self::NoSuchOsd(osd) => write!(f, "osd.{osd} is not below max_osd"),
-            Self::NoHeartbeatAddrs(osd) => write!(f, "osd.{osd} has no heartbeat addresses"),
-            Self::NotQueued(pool) => write!(f, "purged snapshots of pool {pool} are not queued"),
-            Self::Decode(e) => e.fmt(f),
-        }
-    }
-}
-impl std::error::Error for ApplyError {}
-impl From<DecodeError> for ApplyError {
-    fn from(e: DecodeError) -> Self {
-        Self::Decode(e)
-    }
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
 }
 
 impl OsdMap {

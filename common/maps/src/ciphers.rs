@@ -48,15 +48,9 @@ impl fmt::Display for Cipher {
 }
 
 /// A text that names no cipher.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("invalid key type '{0}': the types are aes and aes256k")]
 pub struct UnknownCipher(String);
-
-impl fmt::Display for UnknownCipher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "invalid key type '{}': the types are aes and aes256k", self.0)
-    }
-}
-impl std::error::Error for UnknownCipher {}
 
 impl FromStr for Cipher {
     type Err = UnknownCipher;

@@ -11,7 +11,6 @@ use crate::pg_temp::{PgTemp, SEPARATOR};
 use crate::pool::{PgPool, pool_flags};
 use crush::hash::hash2;
 use crush::{Op, Scratch};
-use std::fmt;
 use types::hash::{pg_mask, stable_mod};
 use types::{ObjectLocator, OsdId, PgId, PoolId};
 
@@ -67,19 +66,11 @@ impl Mapping {
 }
 
 /// Why an object has no PG.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PlacementError {
+    #[error("pool {0} does not exist")]
     NoSuchPool(PoolId),
 }
-
-impl fmt::Display for PlacementError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoSuchPool(pool) => write!(f, "pool {pool} does not exist"),
-        }
-    }
-}
-impl std::error::Error for PlacementError {}
 
 fn is_osd(osd: i32) -> bool {
     osd >= 0 && osd != OSD_NONE

@@ -8,7 +8,6 @@ use redb::{
     TableHandle, WriteTransaction,
 };
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -58,19 +57,23 @@ pub struct Format {
 }
 
 /// Why a store cannot be opened, read or written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum KvError {
     /// Another process has the store open.
+    #[error("the store is in use (is the monitor running?)")]
     InUse,
     /// A checksum or the structure of the file is wrong.
+    #[error("the store is damaged ({0})")]
     Damaged(String),
     /// A later release has written a format that this one does not know.
-    Newer {
-        found: u32,
-        release: String,
-        known: u32,
-    },
+    #[error(
+        "the store has format {found}, written by {release}; this release reads formats up \
+         to {known}"
+    )]
+    Newer { found: u32, release: String, known: u32 },
+    #[error("{0}")]
     Io(std::io::Error),
+    #[error("{0}")]
     Other(String),
 }
 
@@ -82,22 +85,6 @@ impl KvError {
         }
     }
 }
-
-impl fmt::Display for KvError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InUse => write!(f, "the store is in use (is the monitor running?)"),
-            Self::Damaged(why) => write!(f, "the store is damaged ({why})"),
-            Self::Newer { found, release, known } => write!(
-                f,
-                "the store has format {found}, written by {release}; this release reads formats up to {known}"
-            ),
-            Self::Io(e) => e.fmt(f),
-            Self::Other(why) => f.write_str(why),
-        }
-    }
-}
-impl std::error::Error for KvError {}
 
 fn kv_error(e: impl Into<redb::Error>) -> KvError {
     match e.into() {

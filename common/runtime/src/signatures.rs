@@ -53,23 +53,13 @@ impl fmt::Display for Signature {
 }
 
 /// Why it cannot be said what a device holds.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LookError {
+    #[error("libblkid.so.1 is not there (Debian's package is libblkid1)")]
     NoLibrary,
+    #[error("libblkid cannot read it: {0}")]
     Read(io::Error),
 }
-
-impl fmt::Display for LookError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoLibrary => {
-                write!(f, "libblkid.so.1 is not there (Debian's package is libblkid1)")
-            }
-            Self::Read(error) => write!(f, "libblkid cannot read it: {error}"),
-        }
-    }
-}
-impl std::error::Error for LookError {}
 
 /// Everything on `device` that has a signature, in the order in which the library looks for it.
 pub fn find(device: &Device) -> Result<Vec<Signature>, LookError> {

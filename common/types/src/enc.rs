@@ -5,41 +5,26 @@
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// What was wrong with bytes that came from outside, and where.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input ended: `needed` more bytes were wanted at offset `at`.
+    #[error("{what} ends at byte {at}, {needed} more wanted")]
     Truncated { what: &'static str, at: usize, needed: usize },
     /// The writer says that readers must understand at least `compat`; this reader knows `known`.
+    #[error("{what} needs a reader of version {compat}, this one knows {known}")]
     TooNew { what: &'static str, compat: u8, known: u8 },
     /// A value outside its range.
+    #[error("{what} cannot be {value}")]
     Invalid { what: &'static str, value: u64 },
     /// Bytes were left over where the format ends.
+    #[error("{left} bytes are left over after {what}")]
     Trailing { what: &'static str, left: usize },
     /// A checksum did not match.
+    #[error("checksum of {what} is {found:#010x}, expected {expected:#010x}")]
     Checksum { what: &'static str, expected: u32, found: u32 },
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated { what, at, needed } => {
-                write!(f, "{what} ends at byte {at}, {needed} more wanted")
-            }
-            Self::TooNew { what, compat, known } => {
-                write!(f, "{what} needs a reader of version {compat}, this one knows {known}")
-            }
-            Self::Invalid { what, value } => write!(f, "{what} cannot be {value}"),
-            Self::Trailing { what, left } => write!(f, "{left} bytes are left over after {what}"),
-            Self::Checksum { what, expected, found } => {
-                write!(f, "checksum of {what} is {found:#010x}, expected {expected:#010x}")
-            }
-        }
-    }
-}
-impl std::error::Error for DecodeError {}
 
 pub type Result<T> = std::result::Result<T, DecodeError>;
 

@@ -34,22 +34,15 @@ pub struct IoId(pub u64);
 pub struct CoreId(pub u16);
 
 /// A request to the device or to the key-value log failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum IoError {
     /// The operating system's error number (5 = EIO).
+    #[error("{}", std::io::Error::from_raw_os_error(*.0))]
     Os(i32),
     /// The device ended before the request did.
+    #[error("{got} bytes instead of {wanted}")]
     Short { wanted: usize, got: usize },
 }
-impl std::fmt::Display for IoError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Os(n) => write!(f, "{}", std::io::Error::from_raw_os_error(*n)),
-            Self::Short { wanted, got } => write!(f, "{got} bytes instead of {wanted}"),
-        }
-    }
-}
-impl std::error::Error for IoError {}
 
 /// Why a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 pub use types::errno::{EACCES, EAGAIN, EINVAL, EPERM};
@@ -30,38 +29,26 @@ pub const GET_PRINCIPAL_SESSION_KEY: u16 = 0x0200;
 pub const GET_ROTATING_KEY: u16 = 0x0400;
 
 /// Why an exchange fails.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CephxError {
     /// The peer refused, or is refused: a negative errno for AUTH_BAD_METHOD.
+    #[error("refused with {0}")]
     Refused(i32),
     /// Bytes that cannot be read.
-    Garbled(DecodeError),
+    #[error(transparent)]
+    Garbled(#[from] DecodeError),
     /// Sealed with another key than ours.
+    #[error("{Unsealable}")]
     Unsealable,
     /// The answer does not fit the question (nonce, service or global id).
+    #[error("{0} does not fit the request")]
     Mismatch(&'static str),
-}
-impl From<DecodeError> for CephxError {
-    fn from(e: DecodeError) -> Self {
-        Self::Garbled(e)
-    }
 }
 impl From<Unsealable> for CephxError {
     fn from(_: Unsealable) -> Self {
         Self::Unsealable
     }
 }
-impl fmt::Display for CephxError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(errno) => write!(f, "refused with {errno}"),
-            Self::Garbled(e) => e.fmt(f),
-            Self::Unsealable => Unsealable.fmt(f),
-            Self::Mismatch(what) => write!(f, "{what} does not fit the request"),
-        }
-    }
-}
-impl std::error::Error for CephxError {}
 
 /// A sealed ticket and the number of the service's secret that opens it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

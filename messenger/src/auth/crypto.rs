@@ -33,35 +33,19 @@ pub enum Usage {
 }
 
 /// Why sealed bytes could not be opened: wrong key, or damaged.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("sealed with another key, or damaged")]
 pub struct Unsealable;
-impl fmt::Display for Unsealable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("sealed with another key, or damaged")
-    }
-}
-impl std::error::Error for Unsealable {}
 
 /// Why a text is no key of ours.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// No base64, or cut short.
+    #[error("not a key, which is base64 as `ceph auth get-key` prints it")]
     Damaged,
+    #[error("a key of the unknown type {0}; Kermes has 1 (aes) and 2 (aes256k)")]
     Kind(u16),
 }
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Damaged => {
-                f.write_str("not a key, which is base64 as `ceph auth get-key` prints it")
-            }
-            Self::Kind(kind) => {
-                write!(f, "a key of the unknown type {kind}; Kermes has 1 (aes) and 2 (aes256k)")
-            }
-        }
-    }
-}
-impl std::error::Error for KeyError {}
 
 /// A key with its time of creation. Keyrings hold its encoding in base64. `Debug` does not show it.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -25,38 +25,22 @@ pub struct Keyring {
 }
 
 /// What is wrong with a section of a keyring. Lines are counted from 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyringError {
+    #[error(transparent)]
     Syntax(Fault),
     /// The heading is not the name of an entity.
-    Name {
-        line: usize,
-    },
+    #[error("line {line}: not the name of an entity")]
+    Name { line: usize },
     /// The heading is not in the file's encoding, and may be the one that is asked for.
-    Unreadable {
-        line: usize,
-    },
-    Key {
-        line: usize,
-        why: KeyError,
-    },
+    #[error("line {line}: a name that is not in UTF-8")]
+    Unreadable { line: usize },
+    #[error("line {line}: {why}")]
+    Key { line: usize, why: KeyError },
     /// A section without `key`, whose header is at this line.
-    NoKey {
-        line: usize,
-    },
+    #[error("line {line}: a section without a key")]
+    NoKey { line: usize },
 }
-impl fmt::Display for KeyringError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Syntax(fault) => fault.fmt(f),
-            Self::Name { line } => write!(f, "line {line}: not the name of an entity"),
-            Self::Unreadable { line } => write!(f, "line {line}: a name that is not in UTF-8"),
-            Self::Key { line, why } => write!(f, "line {line}: {why}"),
-            Self::NoKey { line } => write!(f, "line {line}: a section without a key"),
-        }
-    }
-}
-impl std::error::Error for KeyringError {}
 
 /// `client.admin`, also as `Client.admin`.
 fn entity(heading: &str) -> Option<AuthName> {

@@ -4,7 +4,6 @@
 //! (msgr2.rst). Pure: the caller looks the options up.
 
 use super::{AuthMethod, Mode};
-use std::fmt;
 use types::EntityKind;
 
 const SUPPORTED: &str = "auth_supported";
@@ -44,33 +43,21 @@ pub struct Modes {
 }
 
 /// Why options cannot be followed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequiredError {
     /// A word that is none of the option's.
+    #[error("{option}: '{word}' is neither {known}")]
     Unknown { option: &'static str, word: String, known: &'static str },
     /// Nothing that Kermes has.
+    #[error("{option} = {text}: has neither {known}")]
     Nothing { option: &'static str, text: String, known: &'static str },
     /// Clients show tickets, and OSDs may not have the secrets that open them.
+    #[error(
+        "{SERVICE} has cephx and {CLUSTER} has not: an OSD that does not authenticate \
+         gets no secrets to check clients' tickets with"
+    )]
     NoSecrets,
 }
-impl fmt::Display for RequiredError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unknown { option, word, known } => {
-                write!(f, "{option}: '{word}' is neither {known}")
-            }
-            Self::Nothing { option, text, known } => {
-                write!(f, "{option} = {text}: has neither {known}")
-            }
-            Self::NoSecrets => write!(
-                f,
-                "{SERVICE} has cephx and {CLUSTER} has not: an OSD that does not authenticate \
-                 gets no secrets to check clients' tickets with"
-            ),
-        }
-    }
-}
-impl std::error::Error for RequiredError {}
 
 impl Default for Required {
     /// As Ceph 16.2.

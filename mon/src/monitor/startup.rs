@@ -38,28 +38,19 @@ pub struct Config {
 }
 
 /// Why a monitor cannot start.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
     /// The store was not made by `mkfs`.
+    #[error("the store holds no MonMap; has mkfs run?")]
     NoMonMap,
+    #[error(transparent)]
     OsdMap(OsdStoreError),
+    #[error("monitor store: {0}")]
     Decode(DecodeError),
     /// The MonMap does not name this monitor.
-    NotInMonMap {
-        name: String,
-    },
+    #[error("the MonMap does not name mon.{name}")]
+    NotInMonMap { name: String },
 }
-impl std::fmt::Display for StartError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoMonMap => write!(f, "the store holds no MonMap; has mkfs run?"),
-            Self::OsdMap(e) => e.fmt(f),
-            Self::Decode(e) => write!(f, "monitor store: {e}"),
-            Self::NotInMonMap { name } => write!(f, "the MonMap does not name mon.{name}"),
-        }
-    }
-}
-impl std::error::Error for StartError {}
 
 pub fn load_services(
     config: &Config,

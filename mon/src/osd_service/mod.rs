@@ -107,31 +107,22 @@ struct Edited {
 }
 
 /// Why a stored or committed map cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OsdStoreError {
     /// The store holds no OSDMap: `mkfs` did not run or did not finish.
+    #[error("the store holds no OSDMap")]
     NoMap,
+    #[error("stored OSDMap: {0}")]
     Decode(DecodeError),
     /// This epoch's incremental is missing or does not fit the map before it.
-    Broken {
-        epoch: Epoch,
-    },
+    #[error("the OSDMap of epoch {epoch} cannot be made")]
+    Broken { epoch: Epoch },
 }
 impl From<DecodeError> for OsdStoreError {
     fn from(e: DecodeError) -> Self {
         Self::Decode(e)
     }
 }
-impl std::fmt::Display for OsdStoreError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoMap => write!(f, "the store holds no OSDMap"),
-            Self::Decode(e) => write!(f, "stored OSDMap: {e}"),
-            Self::Broken { epoch } => write!(f, "the OSDMap of epoch {epoch} cannot be made"),
-        }
-    }
-}
-impl std::error::Error for OsdStoreError {}
 
 impl OsdService {
     pub fn load(store: &KvMap, budget: &Budget) -> Result<Self, OsdStoreError> {

@@ -90,22 +90,15 @@ pub fn alone(
 }
 
 /// Why a monitor cannot be made the only one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AloneError {
+    #[error("the store holds no MonMap")]
     NoMonMap,
+    #[error("the MonMap does not name mon.{name}")]
     Unknown { name: String },
+    #[error("monitor store: {0}")]
     Decode(DecodeError),
 }
-impl std::fmt::Display for AloneError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoMonMap => write!(f, "the store holds no MonMap"),
-            Self::Unknown { name } => write!(f, "the MonMap does not name mon.{name}"),
-            Self::Decode(e) => write!(f, "monitor store: {e}"),
-        }
-    }
-}
-impl std::error::Error for AloneError {}
 impl From<DecodeError> for AloneError {
     fn from(e: DecodeError) -> Self {
         Self::Decode(e)

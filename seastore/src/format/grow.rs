@@ -6,7 +6,6 @@
 
 use super::{BLOCK, Superblock, group_segments_max, superblock_offsets};
 use bytes::Bytes;
-use std::fmt;
 
 /// The change of a store to a larger device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,29 +15,17 @@ pub struct Growth {
 }
 
 /// Why a store cannot use all of its device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum GrowthLimit {
+    #[error("the size of a store on a zoned device is fixed by mkfs")]
     Zoned,
     /// A group has as many segments as a root can list or a place can address.
-    Segments {
-        segment_bytes: u32,
-        segments: u64,
-    },
+    #[error(
+        "mkfs chose segments of {} MiB, and the store can have at most {segments} of them",
+        .segment_bytes >> 20
+    )]
+    Segments { segment_bytes: u32, segments: u64 },
 }
-
-impl fmt::Display for GrowthLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Zoned => write!(f, "the size of a store on a zoned device is fixed by mkfs"),
-            Self::Segments { segment_bytes, segments } => write!(
-                f,
-                "mkfs chose segments of {} MiB, and the store can have at most {segments} of them",
-                segment_bytes >> 20
-            ),
-        }
-    }
-}
-impl std::error::Error for GrowthLimit {}
 
 impl Growth {
     /// Plans the growth of a store as far as a device of `device_bytes` and the format allow.

@@ -9,7 +9,6 @@ use super::{BLOCK, SEGMENT_BYTES_MIN, SEGMENTS_MIN, Superblock};
 use crate::format::anchor::Anchor;
 use crate::format::layout::Layout;
 use bytes::Bytes;
-use std::fmt;
 
 /// The free segments with which an added shard begins.
 pub const FIRST_SEGMENTS: usize = SEGMENTS_MIN as usize;
@@ -31,26 +30,15 @@ pub struct Resharded {
 }
 
 /// Why a store cannot have a number of shards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReshardError {
+    #[error("the number of shards on a zoned device is fixed by mkfs")]
     Zoned,
+    #[error("{shards} shards: must be a power of two from {least} to {most} on this device")]
     Count { shards: u16, least: u16, most: u16 },
+    #[error("shards have been added {} times already", u16::MAX)]
     Generations,
 }
-
-impl fmt::Display for ReshardError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Zoned => write!(f, "the number of shards on a zoned device is fixed by mkfs"),
-            Self::Count { shards, least, most } => write!(
-                f,
-                "{shards} shards: must be a power of two from {least} to {most} on this device"
-            ),
-            Self::Generations => write!(f, "shards have been added {} times already", u16::MAX),
-        }
-    }
-}
-impl std::error::Error for ReshardError {}
 
 impl Resharded {
     pub(super) fn encode(&self, shards: u16, block: &mut [u8]) {

@@ -2,22 +2,17 @@
 
 use crate::format::layout::Layout;
 use crate::format::{BLOCK, Superblock};
-use std::fmt;
 
 /// Two shards claim one segment, so either may have overwritten the other's data.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "store shards {} and {} both own the segment at {device_offset:#x}", .shards[0], .shards[1]
+)]
 pub struct TwoOwners {
     pub shards: [u16; 2],
     /// Of the segment, bytes from the start of the device.
     pub device_offset: u64,
 }
-impl fmt::Display for TwoOwners {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { shards: [first, second], device_offset } = self;
-        write!(f, "store shards {first} and {second} both own the segment at {device_offset:#x}")
-    }
-}
-impl std::error::Error for TwoOwners {}
 
 /// Collects [`crate::Store::owned_segments`] of the shards of one device.
 pub struct Owners {

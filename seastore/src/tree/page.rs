@@ -98,71 +98,41 @@ pub(crate) struct Page {
 }
 
 /// Bytes are not the page that was expected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BadPage {
     /// The length is not what the header or the content asks for.
-    Length {
-        bytes: usize,
-    },
+    #[error("{bytes} bytes are not the length of the page")]
+    Length { bytes: usize },
+    #[error("magic {0:#010x} is not that of a page")]
     Magic(u32),
     /// Another page's.
-    Id {
-        expected: PageId,
-        found: PageId,
-    },
+    #[error("page {} where page {} should be", .found.0, .expected.0)]
+    Id { expected: PageId, found: PageId },
     /// Another tree's.
-    Kind {
-        expected: PageKind,
-        found: u8,
-    },
+    #[error("a page of kind {found} where one of {expected:?} should be")]
+    Kind { expected: PageKind, found: u8 },
     /// Above [`LEVEL_MAX`].
+    #[error("level {0} is higher than any page's")]
     Level(u8),
     /// Bytes that must be 0 are not.
-    NotZero {
-        offset: usize,
-    },
+    #[error("byte {offset} of the page should be 0")]
+    NotZero { offset: usize },
     /// The heap begins among the slots or beyond the end.
-    Heap {
-        offset: u32,
-    },
+    #[error("the page's heap cannot begin at {offset}")]
+    Heap { offset: u32 },
     /// An inner page without children.
+    #[error("inner page without children")]
     Childless,
     /// The item does not lie where it must, or not within the page.
-    Place {
-        item: usize,
-    },
+    #[error("item {item} of the page lies in a wrong place")]
+    Place { item: usize },
     /// The key does not follow the one before it, or is the first of an inner page and not empty.
-    Order {
-        item: usize,
-    },
+    #[error("the key of item {item} of the page is out of order")]
+    Order { item: usize },
     /// An item of an inner page does not name a page.
-    Child {
-        item: usize,
-    },
+    #[error("item {item} of the inner page names no page")]
+    Child { item: usize },
 }
-
-impl fmt::Display for BadPage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Length { bytes } => write!(f, "{bytes} bytes are not the length of the page"),
-            Self::Magic(found) => write!(f, "magic {found:#010x} is not that of a page"),
-            Self::Id { expected, found } => {
-                write!(f, "page {} where page {} should be", found.0, expected.0)
-            }
-            Self::Kind { expected, found } => {
-                write!(f, "a page of kind {found} where one of {expected:?} should be")
-            }
-            Self::Level(level) => write!(f, "level {level} is higher than any page's"),
-            Self::NotZero { offset } => write!(f, "byte {offset} of the page should be 0"),
-            Self::Heap { offset } => write!(f, "the page's heap cannot begin at {offset}"),
-            Self::Childless => write!(f, "inner page without children"),
-            Self::Place { item } => write!(f, "item {item} of the page lies in a wrong place"),
-            Self::Order { item } => write!(f, "the key of item {item} of the page is out of order"),
-            Self::Child { item } => write!(f, "item {item} of the inner page names no page"),
-        }
-    }
-}
-impl std::error::Error for BadPage {}
 
 /// One slot, taken apart.
 struct Slot {

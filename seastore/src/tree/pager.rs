@@ -12,7 +12,6 @@ use crate::tree::s3fifo::S3Fifo;
 use crate::tree::table::{COPIES, PageTable, Place, Totals};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::fmt;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -23,28 +22,15 @@ const EVICTIONS_MAX: usize = 4096;
 const RECORDED_KEPT: usize = 1024;
 
 /// What was read is not the page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PageError {
+    #[error("page {} ({kind:?}) has checksum {found:#010x}, expected {expected:#010x}", .page.0)]
     Checksum { page: PageId, kind: PageKind, expected: u32, found: u32 },
+    #[error("page {} ({kind:?}): {bad}", .page.0)]
     Malformed { page: PageId, kind: PageKind, bad: BadPage },
+    #[error("page {} ({kind:?}) does not fit its delta", .page.0)]
     Delta { page: PageId, kind: PageKind },
 }
-impl fmt::Display for PageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Checksum { page, kind, expected, found } => write!(
-                f,
-                "page {} ({kind:?}) has checksum {found:#010x}, expected {expected:#010x}",
-                page.0
-            ),
-            Self::Malformed { page, kind, bad } => write!(f, "page {} ({kind:?}): {bad}", page.0),
-            Self::Delta { page, kind } => {
-                write!(f, "page {} ({kind:?}) does not fit its delta", page.0)
-            }
-        }
-    }
-}
-impl std::error::Error for PageError {}
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum State {

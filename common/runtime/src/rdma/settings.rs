@@ -11,19 +11,13 @@ pub struct Settings {
     pub way: Option<Way>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{name} = {value}: must be {expected}")]
 pub struct InvalidSetting {
     name: &'static str,
     value: String,
     expected: &'static str,
 }
-
-impl std::fmt::Display for InvalidSetting {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} = {}: must be {}", self.name, self.value, self.expected)
-    }
-}
-impl std::error::Error for InvalidSetting {}
 
 impl Settings {
     /// Returns the device's name, if one is set. `setting` returns the value of an option.

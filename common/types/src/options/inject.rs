@@ -1,26 +1,17 @@
 //! The argument of `injectargs`: options written as on a daemon's command line.
 
 use super::{Kind, boolean, find, normal_name};
-use std::fmt;
 
 /// Why the argument of `injectargs` cannot be parsed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadInjection {
     /// This word is not `--` followed by the name of an option.
+    #[error("failed to parse arguments: {0}")]
     NotAnOption(String),
     /// This option is not a switch and has no value.
+    #[error("Option --{0} requires an argument")]
     NoValue(String),
 }
-
-impl fmt::Display for BadInjection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAnOption(word) => write!(f, "failed to parse arguments: {word}"),
-            Self::NoValue(name) => write!(f, "Option --{name} requires an argument"),
-        }
-    }
-}
-impl std::error::Error for BadInjection {}
 
 /// Returns the name and unchecked value of each `--name=value` and `--name value`. A boolean is
 /// also a switch: `--name` or `--no-name`.

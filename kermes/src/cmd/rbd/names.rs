@@ -6,14 +6,9 @@ use anyhow::Result;
 const POOL: &str = "rbd";
 
 /// Wrong usage; the exit code is EINVAL's, as that of rbd.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct Usage(pub String);
-impl std::fmt::Display for Usage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-impl std::error::Error for Usage {}
 
 pub fn usage<T>(text: impl Into<String>) -> Result<T> {
     Err(Usage(text.into()).into())
