@@ -3,14 +3,15 @@
 
 use crate::kv::{self, KvMap};
 use std::collections::BTreeMap;
-use types::enc::{Decode, Encode, Reader, Result, versioned};
+use types::enc::{Decode, Encode, Result};
 use types::node::KvChange;
 
 const SECTION: &str = "quorum";
 const NAME: &str = "members";
 
 /// One configuration of the quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1, "members of the quorum")]
 pub struct Members {
     /// Grows with each change; 0 is the one monitor that a cluster begins with.
     pub config: u32,
@@ -69,23 +70,5 @@ impl Members {
 
     pub fn remove(&mut self, name: &str) {
         self.names.retain(|_, n| n != name);
-    }
-}
-
-impl Encode for Members {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.config.encode(out);
-            self.base.encode(out);
-            self.next.encode(out);
-            self.names.encode(out);
-        })
-    }
-}
-
-impl Decode for Members {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("members of the quorum", 1)?;
-        Ok(Self { config: r.get()?, base: r.get()?, next: r.get()?, names: r.get()? })
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use maps::{KermesRelease, MonMap};
 use messenger::messages::quorum::DiskRoom;
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{Decode, Encode, Reader, Result as DecodeResult, versioned};
+use types::enc::{Decode, Encode, Result as DecodeResult};
 use types::node::KvChange;
 use types::{DecodeError, EntityAddrVec, EntityKind, UTime};
 
@@ -31,7 +31,8 @@ const FEATURES: [&str; 8] = [
 ];
 
 /// Who leads, and whom the leader hears. Every monitor knows it from the log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "term of the quorum")]
 pub struct Term {
     /// Grows with each change of the leader, from 1.
     pub number: u32,
@@ -39,24 +40,6 @@ pub struct Term {
     /// In order of rank.
     pub quorum: Vec<String>,
     pub since: UTime,
-}
-
-impl Encode for Term {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.number.encode(out);
-            self.leader.encode(out);
-            self.quorum.encode(out);
-            self.since.encode(out);
-        })
-    }
-}
-
-impl Decode for Term {
-    fn decode(r: &mut Reader<'_>) -> DecodeResult<Self> {
-        let (_, mut r) = r.versioned("term of the quorum", 1)?;
-        Ok(Self { number: r.get()?, leader: r.get()?, quorum: r.get()?, since: r.get()? })
-    }
 }
 
 pub struct MonService {

@@ -5,7 +5,7 @@ use crate::snaps::SnapSet;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::hash::{pg_mask, stable_mod};
-use types::{EVersion, Epoch, PgId, PoolId, UTime};
+use types::{Decode, EVersion, Encode, Epoch, PgId, PoolId, UTime};
 
 /// Bits of [`PgPool::flags`].
 pub mod pool_flags {
@@ -75,7 +75,8 @@ pub enum PoolKind {
 }
 
 /// A snapshot of a whole pool (`rados mksnap`).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(2, 2, "pool_snap_info_t")]
 pub struct PoolSnap {
     pub id: u64,
     pub stamp: UTime,
@@ -98,7 +99,8 @@ pub enum PoolOption {
 }
 
 /// What is known of the last merge of PGs of the pool. docs/formats.md#merges
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "pg_merge_meta_t")]
 pub struct PgMerge {
     pub source: PgId,
     pub ready_epoch: Epoch,

@@ -1,26 +1,10 @@
 //! How a pool is encoded (`pg_pool_t` version 29, 30 in stretched clusters; docs/ceph-protocol.md section 5).
 
 use crate::osd_map::wire::versioned_since;
-use crate::pool::{HitSetParams, PgMerge, PgPool, PoolKind, PoolOption, PoolSnap, StretchPool};
+use crate::pool::{HitSetParams, PgPool, PoolKind, PoolOption, StretchPool};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, versioned};
-
-impl Encode for PoolSnap {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 2, |out| {
-            self.id.encode(out);
-            self.stamp.encode(out);
-            self.name.encode(out);
-        })
-    }
-}
-impl Decode for PoolSnap {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("pool_snap_info_t", 2)?;
-        Ok(Self { id: r.u64()?, stamp: r.get()?, name: r.get()? })
-    }
-}
 
 impl Encode for HitSetParams {
     fn encode(&self, out: &mut Vec<u8>) {
@@ -34,32 +18,6 @@ impl Decode for HitSetParams {
     fn decode(r: &mut Reader<'_>) -> Result<Self> {
         let (_, mut r) = r.versioned("HitSet::Params", 1)?;
         Ok(Self { kind: r.u8()?, body: Bytes::copy_from_slice(r.rest()) })
-    }
-}
-
-impl Encode for PgMerge {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.source.encode(out);
-            self.ready_epoch.encode(out);
-            self.last_epoch_started.encode(out);
-            self.last_epoch_clean.encode(out);
-            self.source_version.encode(out);
-            self.target_version.encode(out);
-        })
-    }
-}
-impl Decode for PgMerge {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("pg_merge_meta_t", 1)?;
-        Ok(Self {
-            source: r.get()?,
-            ready_epoch: r.get()?,
-            last_epoch_started: r.get()?,
-            last_epoch_clean: r.get()?,
-            source_version: r.get()?,
-            target_version: r.get()?,
-        })
     }
 }
 

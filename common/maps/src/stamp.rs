@@ -5,7 +5,7 @@ use types::{Epoch, Fsid, UTime};
 
 /// The identity of an OSDMap. Monitors that were restored from a backup make an epoch a second time, but not in the same
 /// nanosecond.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct MapStamp {
     pub fsid: Fsid,
     pub epoch: Epoch,
@@ -29,18 +29,4 @@ impl MapStamp {
 fn client_section(bytes: &[u8]) -> Result<Reader<'_>> {
     let (_, mut wrapped) = Reader::new(bytes).versioned("OSDMap", 8)?;
     Ok(wrapped.versioned("client section", 9)?.1)
-}
-
-impl Encode for MapStamp {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.fsid.encode(out);
-        self.epoch.encode(out);
-        self.modified.encode(out);
-    }
-}
-
-impl Decode for MapStamp {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { fsid: r.get()?, epoch: r.get()?, modified: r.get()? })
-    }
 }

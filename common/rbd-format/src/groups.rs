@@ -1,21 +1,22 @@
 //! Groups of images, and the snapshots that all images of a group get at one moment.
 
 use crate::Text;
-use types::enc::{self, versioned};
-use types::{Decode, Encode, PoolId, Reader, SnapId};
+use types::{Decode, Encode, PoolId, SnapId};
 
 /// The pool of [`Group::default`] and [`Image::default`], which stand for none.
 const NO_POOL: PoolId = PoolId(-1);
 
 /// An image in the namespace of its group (`GroupImageSpec`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[versioned(1, 1, "GroupImageSpec")]
 pub struct Image<T> {
     pub id: T,
     pub pool: PoolId,
 }
 
 /// An entry of a group's list of images (`GroupImageStatus`).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "GroupImageStatus")]
 pub struct Member<T> {
     pub image: Image<T>,
     /// One of [`member_state`].
@@ -30,14 +31,16 @@ pub mod member_state {
 }
 
 /// A group, as the header of one of its images names it (`GroupSpec`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[versioned(1, 1, "GroupSpec")]
 pub struct Group<T> {
     pub pool: PoolId,
     pub id: T,
 }
 
 /// A snapshot of a group (`GroupSnapshot`). `I` is [`ImageSnapshot`], or a wrapper of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "GroupSnapshot")]
 pub struct Snapshot<T, I = ImageSnapshot<T>> {
     pub id: T,
     pub name: T,
@@ -53,7 +56,8 @@ pub mod snapshot_state {
 }
 
 /// One image's part of a group's snapshot (`ImageSnapshotSpec`).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "ImageSnapshotSpec")]
 pub struct ImageSnapshot<T> {
     pub pool: PoolId,
     pub image: T,
@@ -82,83 +86,5 @@ impl<T: Text> Default for Image<T> {
 impl<T: Text> Default for Group<T> {
     fn default() -> Self {
         Self { pool: NO_POOL, id: T::default() }
-    }
-}
-
-impl<T: Text> Encode for Image<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.pool.encode(out);
-        });
-    }
-}
-impl<T: Text> Decode for Image<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupImageSpec", 1)?;
-        Ok(Self { id: r.get()?, pool: r.get()? })
-    }
-}
-
-impl<T: Text> Encode for Member<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.image.encode(out);
-            self.state.encode(out);
-        });
-    }
-}
-impl<T: Text> Decode for Member<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupImageStatus", 1)?;
-        Ok(Self { image: r.get()?, state: r.u8()? })
-    }
-}
-
-impl<T: Text> Encode for Group<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.pool.encode(out);
-            self.id.encode(out);
-        });
-    }
-}
-impl<T: Text> Decode for Group<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupSpec", 1)?;
-        Ok(Self { pool: r.get()?, id: r.get()? })
-    }
-}
-
-impl<T: Text, I: Encode> Encode for Snapshot<T, I> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.name.encode(out);
-            self.state.encode(out);
-            self.images.encode(out);
-        });
-    }
-}
-impl<T: Text, I: Decode> Decode for Snapshot<T, I> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("GroupSnapshot", 1)?;
-        Ok(Self { id: r.get()?, name: r.get()?, state: r.u8()?, images: r.get()? })
-    }
-}
-
-impl<T: Text> Encode for ImageSnapshot<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.pool.encode(out);
-            self.image.encode(out);
-            self.id.encode(out);
-        });
-    }
-}
-impl<T: Text> Decode for ImageSnapshot<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("ImageSnapshotSpec", 1)?;
-        Ok(Self { pool: r.get()?, image: r.get()?, id: r.get()? })
     }
 }

@@ -26,7 +26,7 @@ pub enum Space<T> {
 }
 
 /// A snapshot that carries an image to other clusters, or that came from one.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
 pub struct Mirrored<T> {
     pub state: u8,
     pub complete: bool,
@@ -94,33 +94,9 @@ impl<T: Text> Decode for Space<T> {
     }
 }
 
-impl<T: Text> Encode for Mirrored<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.state.encode(out);
-        self.complete.encode(out);
-        self.peers.encode(out);
-        self.primary.encode(out);
-        self.primary_snapshot.encode(out);
-        self.copied_objects.encode(out);
-        self.snapshots.encode(out);
-    }
-}
-impl<T: Text> Decode for Mirrored<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Ok(Self {
-            state: r.u8()?,
-            complete: r.bool()?,
-            peers: r.get()?,
-            primary: r.get()?,
-            primary_snapshot: r.get()?,
-            copied_objects: r.u64()?,
-            snapshots: r.get()?,
-        })
-    }
-}
-
 /// `SnapshotInfo`, the output of `snapshot_get`.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[versioned(1, 1, "SnapshotInfo")]
 pub struct Info<T> {
     pub id: SnapId,
     pub space: Space<T>,
@@ -130,30 +106,4 @@ pub struct Info<T> {
     pub taken: UTime,
     /// How many clones are attached to it.
     pub child_count: u32,
-}
-
-impl<T: Text> Encode for Info<T> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.id.encode(out);
-            self.space.encode(out);
-            self.name.encode(out);
-            self.size.encode(out);
-            self.taken.encode(out);
-            self.child_count.encode(out);
-        });
-    }
-}
-impl<T: Text> Decode for Info<T> {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("SnapshotInfo", 1)?;
-        Ok(Self {
-            id: r.get()?,
-            space: r.get()?,
-            name: r.get()?,
-            size: r.u64()?,
-            taken: r.get()?,
-            child_count: r.u32()?,
-        })
-    }
 }

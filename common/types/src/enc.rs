@@ -2,9 +2,44 @@
 //!
 //! Everything is little endian and packed. Writers append to a `Vec<u8>`; readers walk a slice with
 //! [`Reader`], whose every step is checked, so that bytes from outside never cause a panic.
+//!
+//! A struct whose encoding only lists its fields derives `Encode` and `Decode`. **The order of its
+//! fields is then part of the format.**
+//!
+//! ```
+//! use types::enc::{Decode, Encode, Newer};
+//!
+//! #[derive(Encode, Decode)]
+//! #[versioned(2, 1, "example_t")]
+//! struct Example {
+//!     size: u16,
+//!     #[since(2)]
+//!     flags: u8,
+//!     newer: Newer,
+//! }
+//!
+//! let example = Example { size: 5, flags: 7, newer: Newer::default() };
+//! assert_eq!(example.to_vec(), [2, 1, 3, 0, 0, 0, 5, 0, 7]);
+//! ```
+//!
+//! * `#[versioned(VERSION, COMPAT)]` puts the fields behind the header of [`versioned`]. A third
+//!   argument replaces the struct's name in errors.
+//! * A field that is marked `#[since(N)]` has its default value in an encoding before version N.
+//! * A last field of the type [`Newer`] keeps what follows the known fields, and writes it again.
+//!   Without one, those bytes are skipped.
+
+#[cfg(test)]
+mod derive_tests;
+mod newer;
+
+pub use derive::{Decode, Encode};
+pub use newer::{Body, Newer};
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The header of a versioned struct: its version, the oldest compatible version and its length.
+pub const HEADER_BYTES: usize = 6;
 
 /// What was wrong with bytes that came from outside, and where.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -181,7 +216,7 @@ impl<'a> Reader<'a> {
     /// This reader moves to the end of the body, so fields of later versions are skipped.
     #[inline]
     pub fn versioned(&mut self, what: &'static str, known: u8) -> Result<(u8, Reader<'a>)> {
-        let [version, compat, len @ ..] = self.array::<6>(what)?;
+        let [version, compat, len @ ..] = self.array::<HEADER_BYTES>(what)?;
         if compat > known {
             return Err(DecodeError::TooNew { what, compat, known });
         }

@@ -2,17 +2,16 @@
 //!
 //! Each rule of `osd qos` is an option of every OSD, so a whole configuration can have megabytes.
 
-use super::TypedMessage;
 use super::internal::kind;
-use crate::message::{Data, Message};
+use super::plain_message;
 use std::collections::BTreeMap;
-use types::enc::{Encode, Reader, Result};
+use types::enc::{Decode, Encode};
 
 /// A session that subscribes to this, beside `config`, may get [`ConfigChanges`] after its first whole configuration.
 pub const SUBSCRIPTION: &str = "config-changes";
 
 /// The difference from the configuration that the session has.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct ConfigChanges {
     pub set: BTreeMap<String, String>,
     pub removed: Vec<String>,
@@ -30,13 +29,4 @@ impl ConfigChanges {
     }
 }
 
-impl TypedMessage for ConfigChanges {
-    const KIND: u16 = kind::CONFIG_CHANGES;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.set.encode(out);
-        self.removed.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { set: r.get()?, removed: r.get()? })
-    }
-}
+plain_message!(ConfigChanges, kind::CONFIG_CHANGES);

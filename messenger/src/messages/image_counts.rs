@@ -4,10 +4,9 @@
 //! Users bill by them. So unlike rates they cover every image, and a core repeats each
 //! [`ImageCounts`] until it has the [`ImageCountsAck`].
 
-use super::TypedMessage;
 use super::internal::kind;
+use super::plain_message;
 use super::qos::Tenant;
-use crate::message::{Data, Message};
 use std::collections::BTreeSet;
 use types::PoolId;
 use types::enc::{Decode, Encode, Reader, Result};
@@ -77,7 +76,7 @@ impl Traffic {
 }
 
 /// Identifies an [`ImageCounts`], so that the monitor adds it only once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct BatchId {
     pub core: u16,
     /// A random number, which changes when the OSD starts.
@@ -86,7 +85,7 @@ pub struct BatchId {
 }
 
 /// Requests that one core has counted, and that are in no earlier batch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ImageCounts {
     pub id: BatchId,
     /// The requests of images for which the core had no room.
@@ -95,7 +94,7 @@ pub struct ImageCounts {
 }
 
 /// The reply to an [`ImageCounts`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ImageCountsAck(pub BatchId);
 
 impl Encode for Traffic {
@@ -116,35 +115,6 @@ impl Decode for Traffic {
     }
 }
 
-impl Encode for BatchId {
-    fn encode(&self, out: &mut Vec<u8>) {
-        (self.core, (self.run, self.sequence)).encode(out);
-    }
-}
+plain_message!(ImageCounts, kind::IMAGE_COUNTS);
 
-impl Decode for BatchId {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { core: r.u16()?, run: r.u64()?, sequence: r.u64()? })
-    }
-}
-
-impl TypedMessage for ImageCounts {
-    const KIND: u16 = kind::IMAGE_COUNTS;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        (self.id, self.uncounted).encode(out);
-        self.images.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { id: r.get()?, uncounted: r.u64()?, images: r.get()? })
-    }
-}
-
-impl TypedMessage for ImageCountsAck {
-    const KIND: u16 = kind::IMAGE_COUNTS_ACK;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.0.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        r.get().map(Self)
-    }
-}
+plain_message!(ImageCountsAck, kind::IMAGE_COUNTS_ACK);

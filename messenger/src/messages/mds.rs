@@ -56,7 +56,8 @@ impl<const KIND: u16> TypedMessage for WholeMap<KIND> {
 }
 
 /// A problem that a daemon reports, such as a client that does not release capabilities.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "MDSHealthMetric")]
 pub struct HealthItem {
     /// Ceph's `mds_metric_t`.
     pub kind: u16,
@@ -64,22 +65,6 @@ pub struct HealthItem {
     pub severity: u8,
     pub text: String,
     pub details: BTreeMap<String, String>,
-}
-impl Encode for HealthItem {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.kind.encode(out);
-            self.severity.encode(out);
-            self.text.encode(out);
-            self.details.encode(out);
-        })
-    }
-}
-impl Decode for HealthItem {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("MDSHealthMetric", 1)?;
-        Ok(Self { kind: r.get()?, severity: r.get()?, text: r.get()?, details: r.get()? })
-    }
 }
 
 /// MDS_BEACON: a daemon reports that it is alive and which state it wants. The monitor's reply has the same form.

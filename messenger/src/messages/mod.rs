@@ -133,6 +133,30 @@ pub trait TypedMessage: Sized {
     }
 }
 
+/// Implements [`TypedMessage`] for a message of version 1 that has no data, and whose front is its
+/// own encoding.
+macro_rules! plain_message {
+    ($name:ident, $kind:expr $(, $priority:expr)?) => {
+        impl $crate::messages::TypedMessage for $name {
+            const KIND: u16 = $kind;
+            $(const PRIORITY: u16 = $priority;)?
+
+            fn encode_front(&self, out: &mut Vec<u8>) {
+                types::Encode::encode(self, out);
+            }
+
+            fn decode_front(
+                r: &mut types::Reader<'_>,
+                _: &$crate::message::Message,
+                _: $crate::message::Data,
+            ) -> types::enc::Result<Self> {
+                r.get()
+            }
+        }
+    };
+}
+use plain_message;
+
 #[inline]
 fn message_of<M: TypedMessage>(tid: u64, front: Vec<u8>, data: Data) -> Message {
     Message {

@@ -1,31 +1,16 @@
 //! Messages between a client (or OSD) and a monitor.
 
-use super::{TypedMessage, kind, paxos, put_paxos, share};
+use super::{TypedMessage, kind, paxos, plain_message, put_paxos, share};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::enc::{Decode, Encode, Reader, Result, put_blob, versioned};
 use types::{EntityAddrVec, EntityName, Epoch, Fsid, PoolId, UTime};
 
-macro_rules! empty_message {
-    ($(#[$doc:meta])* $name:ident, $kind:expr) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-        pub struct $name;
-        impl TypedMessage for $name {
-            const KIND: u16 = $kind;
-            fn encode_front(&self, _: &mut Vec<u8>) {}
-            fn decode_front(_: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-                Ok(Self)
-            }
-        }
-    };
-}
-empty_message!(
-    /// Asks for the MonMap.
-    MonGetMap,
-    kind::MON_GET_MAP
-);
+/// Asks for the MonMap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
+pub struct MonGetMap;
+plain_message!(MonGetMap, kind::MON_GET_MAP);
 
 /// PING: nothing from who asks; from a monitor its state as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -152,21 +137,12 @@ impl TypedMessage for Subscribe {
 }
 
 /// Only for peers without stateful subscriptions (before Jewel).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct SubscribeAck {
     pub interval_sec: u32,
     pub fsid: Fsid,
 }
-impl TypedMessage for SubscribeAck {
-    const KIND: u16 = kind::MON_SUBSCRIBE_ACK;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.interval_sec.encode(out);
-        self.fsid.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { interval_sec: r.u32()?, fsid: r.get()? })
-    }
-}
+plain_message!(SubscribeAck, kind::MON_SUBSCRIBE_ACK);
 
 /// AUTH on an open session: cephx renewal (section 3).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -223,21 +199,12 @@ impl TypedMessage for AuthReply {
 }
 
 /// MON_GET_VERSION: asks for the newest and oldest version of a map. `handle` comes back.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct GetVersion {
     pub handle: u64,
     pub what: String,
 }
-impl TypedMessage for GetVersion {
-    const KIND: u16 = kind::MON_GET_VERSION;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.handle.encode(out);
-        self.what.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { handle: r.u64()?, what: r.get()? })
-    }
-}
+plain_message!(GetVersion, kind::MON_GET_VERSION);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GetVersionReply {
@@ -263,7 +230,8 @@ impl TypedMessage for GetVersionReply {
 }
 
 /// One line of the cluster log.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(5, 5)]
 pub struct LogEntry {
     /// Who, as the key database names it ("client.admin").
     pub name_kind: u32,
@@ -276,37 +244,6 @@ pub struct LogEntry {
     pub priority: u16,
     pub text: String,
     pub channel: String,
-}
-impl Encode for LogEntry {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 5, 5, |out| {
-            self.name_kind.encode(out);
-            self.name_id.encode(out);
-            self.rank.encode(out);
-            self.addrs.encode(out);
-            self.stamp.encode(out);
-            self.seq.encode(out);
-            self.priority.encode(out);
-            self.text.encode(out);
-            self.channel.encode(out);
-        })
-    }
-}
-impl Decode for LogEntry {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("LogEntry", 5)?;
-        Ok(Self {
-            name_kind: r.u32()?,
-            name_id: r.get()?,
-            rank: r.get()?,
-            addrs: r.get()?,
-            stamp: r.get()?,
-            seq: r.u64()?,
-            priority: r.u16()?,
-            text: r.get()?,
-            channel: r.get()?,
-        })
-    }
 }
 
 /// LOG: lines for the cluster log, or from it to who follows it.
@@ -352,19 +289,11 @@ impl TypedMessage for LogAck {
 }
 
 /// CONFIG: the options that the central configuration sets for this entity.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct ConfigUpdate {
     pub options: BTreeMap<String, String>,
 }
-impl TypedMessage for ConfigUpdate {
-    const KIND: u16 = kind::CONFIG;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.options.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { options: r.get()? })
-    }
-}
+plain_message!(ConfigUpdate, kind::CONFIG);
 
 /// The active manager daemon, if there is one. The lists of standbys, of modules on offer and of the
 /// manager's own clients are written empty and skipped when read.
@@ -417,16 +346,8 @@ impl Decode for MgrMap {
 }
 
 /// MGR_MAP.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct MgrMapUpdate {
     pub map: MgrMap,
 }
-impl TypedMessage for MgrMapUpdate {
-    const KIND: u16 = kind::MGR_MAP;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.map.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { map: r.get()? })
-    }
-}
+plain_message!(MgrMapUpdate, kind::MGR_MAP);

@@ -767,43 +767,18 @@ impl Op {
 }
 
 /// What `pgnls` answers: objects of one PG, and where to go on.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[versioned(1, 1, "pg_nls_response_t")]
 pub struct ListReply {
     pub next: HObject,
     pub entries: Vec<ListEntry>,
 }
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct ListEntry {
     pub nspace: String,
     pub name: String,
     /// Locator key, empty when it is the name.
     pub key: String,
-}
-impl Encode for ListEntry {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.nspace.encode(out);
-        self.name.encode(out);
-        self.key.encode(out);
-    }
-}
-impl Decode for ListEntry {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { nspace: r.get()?, name: r.get()?, key: r.get()? })
-    }
-}
-impl Encode for ListReply {
-    fn encode(&self, out: &mut Vec<u8>) {
-        types::enc::versioned(out, 1, 1, |out| {
-            self.next.encode(out);
-            self.entries.encode(out);
-        })
-    }
-}
-impl Decode for ListReply {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("pg_nls_response_t", 1)?;
-        Ok(Self { next: r.get()?, entries: r.get()? })
-    }
 }
 
 /// Not of Ceph, which refuses it with EINVAL: the filter of a listing that passes the objects whose

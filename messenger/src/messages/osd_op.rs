@@ -1,7 +1,7 @@
 //! MOSDOp, its reply, watch-notify and backoff (docs/ceph-protocol.md sections 7.1, 7.2, 7.5).
 
 use super::op::{OP_SIZE, Op, OpCode, decode_ops};
-use super::{TypedMessage, check, kind, message_of, share};
+use super::{TypedMessage, check, kind, message_of, plain_message, share};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
 use types::enc::{Decode, DecodeError, Encode, Reader, Result, fixed, put_blob};
@@ -482,7 +482,7 @@ impl TypedMessage for WatchNotify {
 }
 
 /// OSD_BACKOFF: the OSD asks a client to hold its operations on a range of one PG.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Backoff {
     pub pgid: ShardedPgId,
     pub epoch: Epoch,
@@ -497,24 +497,4 @@ impl Backoff {
     pub const ACK_BLOCK: u8 = 2;
     pub const UNBLOCK: u8 = 3;
 }
-impl TypedMessage for Backoff {
-    const KIND: u16 = kind::OSD_BACKOFF;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.pgid.encode(out);
-        self.epoch.encode(out);
-        self.op.encode(out);
-        self.id.encode(out);
-        self.begin.encode(out);
-        self.end.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self {
-            pgid: r.get()?,
-            epoch: r.get()?,
-            op: r.u8()?,
-            id: r.u64()?,
-            begin: HObject::decode(r)?,
-            end: HObject::decode(r)?,
-        })
-    }
-}
+plain_message!(Backoff, kind::OSD_BACKOFF);

@@ -163,7 +163,8 @@ stat_sum! {
 }
 
 /// `store_statfs_t`: space as the OSDs' stores count it, bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1, "store_statfs_t")]
 pub struct StoreStatfs {
     pub total: u64,
     pub available: u64,
@@ -175,43 +176,6 @@ pub struct StoreStatfs {
     pub data_compressed_original: i64,
     pub omap_allocated: i64,
     pub internal_metadata: i64,
-}
-impl Encode for StoreStatfs {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.total.encode(out);
-            self.available.encode(out);
-            self.internally_reserved.encode(out);
-            for n in [
-                self.allocated,
-                self.data_stored,
-                self.data_compressed,
-                self.data_compressed_allocated,
-                self.data_compressed_original,
-                self.omap_allocated,
-                self.internal_metadata,
-            ] {
-                n.encode(out);
-            }
-        })
-    }
-}
-impl Decode for StoreStatfs {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("store_statfs_t", 1)?;
-        Ok(Self {
-            total: r.u64()?,
-            available: r.u64()?,
-            internally_reserved: r.u64()?,
-            allocated: r.i64()?,
-            data_stored: r.i64()?,
-            data_compressed: r.i64()?,
-            data_compressed_allocated: r.i64()?,
-            data_compressed_original: r.i64()?,
-            omap_allocated: r.i64()?,
-            internal_metadata: r.i64()?,
-        })
-    }
 }
 
 /// `pool_stat_t`.

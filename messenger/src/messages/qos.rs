@@ -3,8 +3,8 @@
 //! A [`Rule`] is an option of the central configuration. The leading monitor has one token bucket for each limit, from
 //! which the cores of all OSDs draw with a [`TokenRequest`]. [`TenantStats`] is what `ceph osd top` shows.
 
-use super::TypedMessage;
 use super::internal::kind;
+use super::{TypedMessage, plain_message};
 use crate::message::{Data, Message, priority};
 use serde_json::{Map, Value};
 use std::ops::RangeInclusive;
@@ -130,7 +130,7 @@ pub struct Limit {
 }
 
 /// What a core asks of one bucket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Demand {
     pub limit: Limit,
     /// The tokens that its next instalment is short of. It gets them in any case, perhaps with a delay.
@@ -148,21 +148,21 @@ pub struct Grant {
 }
 
 /// From a core of an OSD to the leading monitor.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TokenRequest {
     pub core: u16,
     pub demands: Vec<Demand>,
 }
 
 /// The reply to a [`TokenRequest`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct TokenGrants {
     pub core: u16,
     pub grants: Vec<Grant>,
 }
 
 /// What an OSD shares its capacity among: an image, or the other requests of one key in one namespace.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Tenant {
     /// The pool of its objects.
     pub pool: PoolId,
@@ -229,18 +229,6 @@ impl Decode for Limit {
     }
 }
 
-impl Encode for Demand {
-    fn encode(&self, out: &mut Vec<u8>) {
-        (self.limit, (self.needed, self.wanted)).encode(out);
-    }
-}
-
-impl Decode for Demand {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { limit: r.get()?, needed: r.u64()?, wanted: r.u64()? })
-    }
-}
-
 impl Encode for Grant {
     fn encode(&self, out: &mut Vec<u8>) {
         let delay_us = u32::try_from(self.delay.as_micros()).unwrap_or(u32::MAX);
@@ -255,22 +243,6 @@ impl Decode for Grant {
             tokens: r.u64()?,
             delay: Duration::from_micros(r.u32()?.into()),
         })
-    }
-}
-
-impl Encode for Tenant {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.pool.0.encode(out);
-        self.namespace.encode(out);
-        self.is_image.encode(out);
-        self.name.encode(out);
-    }
-}
-
-impl Decode for Tenant {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let pool = PoolId(r.i64()?);
-        Ok(Self { pool, namespace: r.get()?, is_image: r.bool()?, name: r.get()? })
     }
 }
 
@@ -307,29 +279,9 @@ impl Decode for TenantUse {
     }
 }
 
-impl TypedMessage for TokenRequest {
-    const KIND: u16 = kind::TOKEN_REQUEST;
-    const PRIORITY: u16 = priority::HIGH;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.core.encode(out);
-        self.demands.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { core: r.u16()?, demands: r.get()? })
-    }
-}
+plain_message!(TokenRequest, kind::TOKEN_REQUEST, priority::HIGH);
 
-impl TypedMessage for TokenGrants {
-    const KIND: u16 = kind::TOKEN_GRANTS;
-    const PRIORITY: u16 = priority::HIGH;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.core.encode(out);
-        self.grants.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { core: r.u16()?, grants: r.get()? })
-    }
-}
+plain_message!(TokenGrants, kind::TOKEN_GRANTS, priority::HIGH);
 
 impl TypedMessage for TenantStats {
     const KIND: u16 = kind::TENANT_STATS;

@@ -2,13 +2,13 @@
 //! ([`StatePart`]), and clients' requests on their way to the leader and back ([`Forward`],
 //! [`Forwarded`]).
 
-use super::TypedMessage;
 use super::internal::{build, flat, kind, nested};
+use super::{TypedMessage, plain_message};
 use crate::auth::{AuthMethod, AuthName, Mode, PeerCaps};
 use crate::message::{Data, Message, priority};
 use bytes::Bytes;
 use std::net::SocketAddr;
-use types::enc::{DecodeError, Encode, Reader, Result};
+use types::enc::{Decode, DecodeError, Encode, Reader, Result};
 use types::{EntityAddrVec, EntityKind, EntityName, Fsid, UTime};
 
 /// A place in the order of leaders: the greatest one leads.
@@ -223,36 +223,19 @@ impl TypedMessage for LogMessage {
 }
 
 /// Bytes of the entries of a long [`LogMessage`], which follows its last part without them.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct LogPart {
     /// Each of these completes an entry.
     pub ends: Vec<Bytes>,
     /// Bytes of an entry that the next part continues.
     pub unfinished: Bytes,
 }
-impl TypedMessage for LogPart {
-    const KIND: u16 = kind::MON_LOG_PART;
-    const PRIORITY: u16 = priority::HIGHEST;
-    fn encode_front(&self, out: &mut Vec<u8>) {
-        self.ends.encode(out);
-        self.unfinished.encode(out);
-    }
-    fn decode_front(r: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self { ends: r.get()?, unfinished: r.get()? })
-    }
-}
+plain_message!(LogPart, kind::MON_LOG_PART, priority::HIGHEST);
 
 /// Lets the sender of a [`LogPart`] send the next one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct LogPartAck;
-impl TypedMessage for LogPartAck {
-    const KIND: u16 = kind::MON_LOG_PART_ACK;
-    const PRIORITY: u16 = priority::HIGHEST;
-    fn encode_front(&self, _: &mut Vec<u8>) {}
-    fn decode_front(_: &mut Reader<'_>, _: &Message, _: Data) -> Result<Self> {
-        Ok(Self)
-    }
-}
+plain_message!(LogPartAck, kind::MON_LOG_PART_ACK, priority::HIGHEST);
 
 /// The file system of a monitor's store, in bytes. A monitor that does not know has a total of 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

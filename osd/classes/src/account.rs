@@ -3,38 +3,47 @@
 //! Names are unique regardless of case, so the omap key is the name in lower case. The header counts the entries.
 
 use crate::call::{DONE, stored};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
-use types::{Encode, Reader};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader};
 
 const EUSERS: i32 = -87;
 const LISTED_MAX: u32 = 1000;
 
-record! {
-    /// `cls_user_account_header`.
-    struct Header(1, 1) + newer {
-        count: u32,
-    }
+/// `cls_user_account_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Header {
+    count: u32,
+    newer: Newer,
+}
 
-    /// `cls_user_account_resource`.
-    struct Resource(1, 1) + newer {
-        name: Bytes,
-        path: Bytes,
-        metadata: Bytes,
-    }
+/// `cls_user_account_resource`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Resource {
+    name: Bytes,
+    path: Bytes,
+    metadata: Bytes,
+    newer: Newer,
+}
 
-    struct Add(1, 1) {
-        resource: Resource,
-        exclusive: bool,
-        count_max: u32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Add {
+    resource: Resource,
+    exclusive: bool,
+    count_max: u32,
+}
 
-    struct List(1, 1) {
-        marker: Bytes,
-        path_prefix: Bytes,
-        count: u32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct List {
+    marker: Bytes,
+    path_prefix: Bytes,
+    count: u32,
 }
 
 pub fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

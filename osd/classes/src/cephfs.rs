@@ -3,7 +3,7 @@
 use crate::call::found;
 use crate::{Answer, Call, Class, Fail, changes};
 use types::Reader;
-use types::enc::{Decode, Encode, versioned};
+use types::enc::{Decode, Encode};
 
 pub const CLASS: Class = Class {
     name: "cephfs",
@@ -11,22 +11,11 @@ pub const CLASS: Class = Class {
 };
 
 /// The last object of a file, ordered by its index alone.
+#[derive(Encode, Decode)]
+#[versioned(1, 1, "ObjCeiling")]
 struct Ceiling {
     index: u64,
     size: u64,
-}
-
-impl Encode for Ceiling {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| (self.index, self.size).encode(out))
-    }
-}
-
-impl Decode for Ceiling {
-    fn decode(r: &mut Reader<'_>) -> types::enc::Result<Self> {
-        let (index, size) = r.versioned("ObjCeiling", 1)?.1.get()?;
-        Ok(Self { index, size })
-    }
 }
 
 /// Keeps the highest index, the latest time and the largest size that any object of the file has reported, in three

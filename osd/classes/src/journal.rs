@@ -6,11 +6,11 @@
 //! image form a *tag class*.
 
 use crate::call::{DONE, answer, found, stored};
-use crate::record::record;
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::{Decode, Reader};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader};
 
 pub const CLASS: Class = Class {
     name: "journal",
@@ -58,31 +58,39 @@ const NEW_TAG_CLASS: u64 = u64::MAX;
 /// The state of a client that has fallen behind too far, and no longer holds anything back.
 const DISCONNECTED: u8 = 1;
 
-record! {
-    /// The last committed entry of one data object.
-    struct EntryPosition(1, 1) + newer {
-        object_number: u64,
-        tag: u64,
-        entry: u64,
-    }
+/// The last committed entry of one data object.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct EntryPosition {
+    object_number: u64,
+    tag: u64,
+    entry: u64,
+    newer: Newer,
+}
 
-    /// How far a client has come, the newest entry first. It is empty before the first commit.
-    struct CommitPosition(1, 1) + newer {
-        entries: Vec<EntryPosition>,
-    }
+/// How far a client has come, the newest entry first. It is empty before the first commit.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct CommitPosition {
+    entries: Vec<EntryPosition>,
+    newer: Newer,
+}
 
-    struct Client(1, 1) {
-        id: Bytes,
-        data: Bytes,
-        committed: CommitPosition,
-        state: u8,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Client {
+    id: Bytes,
+    data: Bytes,
+    committed: CommitPosition,
+    state: u8,
+}
 
-    struct Tag(1, 1) {
-        id: u64,
-        class: u64,
-        data: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Tag {
+    id: u64,
+    class: u64,
+    data: Bytes,
 }
 
 /// Whether the journal is as librbd creates it for an image: with one tag, and with the image as

@@ -2,10 +2,11 @@
 
 use super::timeindex::{PREFIX, Range, remove_range, time_key};
 use crate::call::{DONE, page, stored};
-use crate::record::{record, reply};
+use crate::record::reply;
 use crate::{Answer, Call, Class, changes, reads};
 use bytes::Bytes;
-use types::{Encode, Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "log",
@@ -20,22 +21,27 @@ pub const CLASS: Class = Class {
 /// More are not listed at once.
 const LISTED_MAX: u64 = 1000;
 
-record! {
-    /// `cls_log_entry`.
-    struct Entry(2, 1) + newer {
-        section: Bytes,
-        name: Bytes,
-        time: UTime,
-        data: Bytes,
-        /// The omap key. If the client gives none, the class makes one that begins with the time.
-        id: Bytes = since 2,
-    }
+/// `cls_log_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Entry {
+    section: Bytes,
+    name: Bytes,
+    time: UTime,
+    data: Bytes,
+    /// The omap key. If the client gives none, the class makes one that begins with the time.
+    #[since(2)]
+    id: Bytes,
+    newer: Newer,
+}
 
-    /// `cls_log_header`: the greatest key and time that were ever added.
-    struct Header(1, 1) + newer {
-        key: Bytes,
-        time: UTime,
-    }
+/// `cls_log_header`: the greatest key and time that were ever added.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Header {
+    key: Bytes,
+    time: UTime,
+    newer: Newer,
 }
 
 fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

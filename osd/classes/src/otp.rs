@@ -4,13 +4,14 @@
 //! records its verdict, which `otp_get_result` reads.
 
 use crate::call::{DONE, found};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use ring::hmac;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "otp",
@@ -37,50 +38,61 @@ mod verdict {
     pub const REJECTED: u8 = 2;
 }
 
-record! {
-    /// `otp_info_t`.
-    struct Token(1, 1) + newer {
-        kind: u8,
-        id: Bytes,
-        seed_text: Bytes,
-        seed_format: u8,
-        seed: Bytes,
-        time_offset_sec: i32,
-        step_sec: u32,
-        /// How many steps the device's clock may be ahead or behind.
-        window_steps: u32,
-    }
+/// `otp_info_t`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Token {
+    kind: u8,
+    id: Bytes,
+    seed_text: Bytes,
+    seed_format: u8,
+    seed: Bytes,
+    time_offset_sec: i32,
+    step_sec: u32,
+    /// How many steps the device's clock may be ahead or behind.
+    window_steps: u32,
+    newer: Newer,
+}
 
-    /// `otp_check_t`.
-    struct Attempt(1, 1) {
-        tag: Bytes,
-        time: UTime,
-        verdict: u8,
-    }
+/// `otp_check_t`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Attempt {
+    tag: Bytes,
+    time: UTime,
+    verdict: u8,
+}
 
-    /// `otp_instance`, stored as `otp/ID`.
-    struct Device(1, 1) {
-        token: Token,
-        attempts: Vec<Attempt>,
-        /// The counter of the last accepted password. No password up to it is accepted again.
-        last_counter: u64,
-    }
+/// `otp_instance`, stored as `otp/ID`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Device {
+    token: Token,
+    attempts: Vec<Attempt>,
+    /// The counter of the last accepted password. No password up to it is accepted again.
+    last_counter: u64,
+}
 
-    /// `otp_header`.
-    struct Directory(1, 1) {
-        ids: BTreeSet<Bytes>,
-    }
+/// `otp_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Directory {
+    ids: BTreeSet<Bytes>,
+}
 
-    struct Get(1, 1) {
-        all: bool,
-        ids: Vec<Bytes>,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Get {
+    all: bool,
+    ids: Vec<Bytes>,
+}
 
-    struct Check(1, 1) {
-        id: Bytes,
-        password: Bytes,
-        tag: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Check {
+    id: Bytes,
+    password: Bytes,
+    tag: Bytes,
 }
 
 fn device_key(id: &[u8]) -> Vec<u8> {

@@ -3,7 +3,7 @@
 use crate::call::stored;
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use std::collections::{BTreeMap, BTreeSet};
-use types::enc::{self, versioned};
+use types::enc::versioned;
 use types::{Decode, Encode, Reader};
 
 pub const CLASS: Class = Class {
@@ -16,27 +16,13 @@ const ATTRIBUTE: &str = "refcount";
 const WILDCARD: &str = "";
 
 /// `obj_refcount`.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Encode, Decode)]
+#[versioned(2, 1, "obj_refcount")]
 struct References {
     live: BTreeMap<String, bool>,
     /// Given back already: once more is no mistake.
+    #[since(2)]
     returned: BTreeSet<String>,
-}
-
-impl Encode for References {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 2, 1, |out| {
-            self.live.encode(out);
-            self.returned.encode(out);
-        });
-    }
-}
-impl Decode for References {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (version, mut r) = r.versioned("obj_refcount", 2)?;
-        let live = r.get()?;
-        Ok(Self { live, returned: if version >= 2 { r.get()? } else { BTreeSet::new() } })
-    }
 }
 
 fn current(object: &Call<'_>, implicit: bool) -> Result<References, Fail> {

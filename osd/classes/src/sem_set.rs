@@ -5,11 +5,12 @@
 //! shards that other zones have not been told about.
 
 use crate::call::{DONE, found, stored};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "sem_set",
@@ -24,22 +25,27 @@ pub const CLASS: Class = Class {
 const PREFIX: &[u8] = b"CLS_SEM_SET_";
 const NAMES_PER_CALL_MAX: usize = 1000;
 
-record! {
-    struct Counter(1, 1) + newer {
-        value: u64,
-        last_decrement: UTime,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Counter {
+    value: u64,
+    last_decrement: UTime,
+    newer: Newer,
+}
 
-    struct Decrement(1, 1) {
-        names: BTreeSet<Bytes>,
-        /// A counter that was decremented more recently than this stays as it is.
-        grace: UTime,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Decrement {
+    names: BTreeSet<Bytes>,
+    /// A counter that was decremented more recently than this stays as it is.
+    grace: UTime,
+}
 
-    struct List(1, 1) {
-        count: u64,
-        after: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct List {
+    count: u64,
+    after: Bytes,
 }
 
 fn key(name: &[u8]) -> Vec<u8> {

@@ -3,7 +3,6 @@
 use crate::call::{DONE, page};
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
-use types::enc::{self, versioned};
 use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
@@ -54,25 +53,12 @@ pub fn remove_range(
 }
 
 /// `cls_timeindex_entry`.
+#[derive(Encode, Decode)]
+#[versioned(1, 1, "cls_timeindex_entry")]
 struct Entry {
     time: UTime,
     text: Bytes,
     value: Bytes,
-}
-impl Encode for Entry {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.time.encode(out);
-            self.text.encode(out);
-            self.value.encode(out);
-        });
-    }
-}
-impl Decode for Entry {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_timeindex_entry", 1)?;
-        Ok(Self { time: r.get()?, text: r.get()?, value: r.get()? })
-    }
 }
 
 fn add(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

@@ -1,10 +1,10 @@
 //! `user`: which buckets a user of a gateway has, how full each is, and all of them together.
 
 use crate::call::{DONE, found, page, stored};
-use crate::record::{Body, Newer, record, reply};
+use crate::record::reply;
 use crate::{Answer, Call, Class, Fail, account, changes, errno, reads};
 use bytes::Bytes;
-use types::enc::{self, versioned};
+use types::enc::{self, Body, Newer, versioned};
 use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
@@ -120,21 +120,23 @@ impl Decode for Entry {
     }
 }
 
-record! {
-    /// `cls_user_stats`. These are sums that the class computes, so it keeps no field that it cannot add up.
-    #[derive(Copy)]
-    struct Usage(1, 1) {
-        objects: u64,
-        bytes: u64,
-        bytes_rounded: u64,
-    }
+/// `cls_user_stats`. These are sums that the class computes, so it keeps no field that it cannot add up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Usage {
+    objects: u64,
+    bytes: u64,
+    bytes_rounded: u64,
+}
 
-    /// `cls_user_header`.
-    struct Header(1, 1) + newer {
-        usage: Usage,
-        synced: UTime,
-        updated: UTime,
-    }
+/// `cls_user_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Header {
+    usage: Usage,
+    synced: UTime,
+    updated: UTime,
+    newer: Newer,
 }
 
 impl Usage {

@@ -1,9 +1,8 @@
 //! `version`: a number and a tag by which clients see whether an object is the one that they know.
 
 use crate::call::{found, stored};
-use crate::record::record;
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
-use types::enc::{self, versioned};
+use types::enc::{Newer, versioned};
 use types::{Decode, Encode, Reader};
 
 pub const CLASS: Class = Class {
@@ -19,24 +18,20 @@ pub const CLASS: Class = Class {
 
 const ATTRIBUTE: &str = "ceph.objclass.version";
 
-record! {
-    /// `obj_version`.
-    struct Version(1, 1) + newer {
-        number: u64,
-        tag: String,
-    }
+/// `obj_version`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Version {
+    number: u64,
+    tag: String,
+    newer: Newer,
 }
 
 /// `obj_version_cond`: what the version is to be, and by which comparison.
-#[derive(Debug)]
+#[derive(Debug, Decode)]
+#[versioned(1, 1, "obj_version_cond")]
 struct Condition(Version, u32);
 
-impl Decode for Condition {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("obj_version_cond", 1)?;
-        Ok(Self(r.get()?, r.u32()?))
-    }
-}
 impl Condition {
     fn holds(&self, version: &Version) -> bool {
         let Self(wanted, comparison) = self;

@@ -63,7 +63,8 @@ pub struct CopiedObject {
 }
 
 /// `object_copy_cursor_t`: how far a copy has come. 19 bytes and its key.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1, "object_copy_cursor_t")]
 pub struct CopyCursor {
     pub attr_complete: bool,
     pub data_offset: u64,
@@ -76,29 +77,6 @@ pub struct CopyCursor {
 impl CopyCursor {
     pub fn is_complete(&self) -> bool {
         self.attr_complete && self.data_complete && self.omap_complete
-    }
-}
-impl Encode for CopyCursor {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.attr_complete.encode(out);
-            self.data_offset.encode(out);
-            self.data_complete.encode(out);
-            put_blob(out, &self.omap_offset);
-            self.omap_complete.encode(out);
-        })
-    }
-}
-impl Decode for CopyCursor {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("object_copy_cursor_t", 1)?;
-        Ok(Self {
-            attr_complete: r.bool()?,
-            data_offset: r.u64()?,
-            data_complete: r.bool()?,
-            omap_offset: Bytes::copy_from_slice(r.blob()?),
-            omap_complete: r.bool()?,
-        })
     }
 }
 

@@ -14,8 +14,7 @@ use crate::pg::totals::Totals;
 use bytes::Bytes;
 use omap::OmapUsage;
 use seastore::{Miss, Store};
-use types::enc::{self, versioned};
-use types::{Decode, Encode, HObject, Reader, SnapId};
+use types::{Decode, Encode, HObject, SnapId};
 
 /// Name of the xattr that holds a [`Record`]. Clients' names begin with another letter.
 pub const USAGE_XATTR: &[u8] = b"usage";
@@ -51,7 +50,8 @@ pub struct UsageChange {
 }
 
 /// What an object's size does not tell of its space. docs/formats.md
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1, "usage of an object")]
 pub struct Record {
     /// Blocks below the object's size that are not allocated.
     hole_blocks: u64,
@@ -239,24 +239,6 @@ impl Record {
 fn scaled(value: u64, numerator: u64, denominator: u64) -> u64 {
     let product = u128::from(value) * u128::from(numerator);
     product.checked_div(denominator.into()).map_or(0, |result| result as u64)
-}
-
-impl Encode for Record {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 1, 1, |out| {
-            self.hole_blocks.encode(out);
-            self.unshared_bytes.encode(out);
-            self.kept_bytes.encode(out);
-            self.omap.encode(out);
-        });
-    }
-}
-impl Decode for Record {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("usage of an object", 1)?;
-        let (hole_blocks, unshared_bytes, kept_bytes) = (r.u64()?, r.u64()?, r.u64()?);
-        Ok(Self { hole_blocks, unshared_bytes, kept_bytes, omap: r.get()? })
-    }
 }
 
 /// Blocks `first..end` that a change allocates, or turns into a hole.

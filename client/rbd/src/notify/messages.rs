@@ -14,28 +14,17 @@ const VERSION: u8 = 7;
 const SKIP_OBJECT_MAP: u64 = 1;
 
 /// A client that has the image open: its global ID, and the cookie of its watch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
 pub struct ClientId {
     pub client: u64,
     pub watch: u64,
 }
 
 /// Identifies a request to the lock's owner (`AsyncRequestId`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct RequestId {
     pub client: ClientId,
     pub number: u64,
-}
-
-impl Encode for RequestId {
-    fn encode(&self, out: &mut Vec<u8>) {
-        ((self.client.client, self.client.watch), self.number).encode(out);
-    }
-}
-impl Decode for RequestId {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Ok(Self { client: ClientId { client: r.u64()?, watch: r.u64()? }, number: r.u64()? })
-    }
 }
 
 /// A change of an image as a whole, which only the owner of its exclusive lock may make.

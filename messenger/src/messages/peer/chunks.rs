@@ -10,7 +10,7 @@ use types::{EVersion, Epoch, PgId};
 
 /// The name of one stripe's contents. A primary never uses a tag twice, and no two primaries of an
 /// object have the same epoch, so chunks with the same tag always belong together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
 pub struct Tag {
     /// First epoch of the interval in which the stripe was encoded.
     pub epoch: Epoch,
@@ -18,7 +18,7 @@ pub struct Tag {
 }
 
 /// A stripe of a pool. Stripes sort like the objects that they belong to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
 pub struct StripeId {
     /// The object's hash with its bits reversed: a PG is one range of these.
     pub reversed_hash: u32,
@@ -26,7 +26,7 @@ pub struct StripeId {
 }
 
 /// One of the k+m chunks of a stripe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
 pub struct ChunkId {
     pub stripe: StripeId,
     pub position: u8,
@@ -47,7 +47,8 @@ pub enum Purpose {
 
 /// A primary's statement that an OSD has exactly the chunks that the PG's objects name for its position, and that no object
 /// waits to be folded, except at the `pending` hashes. docs/design/0015-erasure-coding.md#receipts
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1, "receipt")]
 pub struct Receipt {
     /// It orders the receipt among the others, and among the stripes.
     pub tag: Tag,
@@ -183,68 +184,6 @@ impl fmt::Display for ChunkId {
 impl fmt::Display for StripeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}.{:08x}.{:016x}", self.reversed_hash, self.tag.epoch.0, self.tag.number)
-    }
-}
-
-impl Encode for Tag {
-    fn encode(&self, out: &mut Vec<u8>) {
-        (self.epoch, self.number).encode(out);
-    }
-}
-
-impl Decode for Tag {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { epoch: r.get()?, number: r.u64()? })
-    }
-}
-
-impl Encode for StripeId {
-    fn encode(&self, out: &mut Vec<u8>) {
-        (self.reversed_hash, self.tag).encode(out);
-    }
-}
-
-impl Decode for StripeId {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { reversed_hash: r.u32()?, tag: r.get()? })
-    }
-}
-
-impl Encode for ChunkId {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.stripe.encode(out);
-        self.position.encode(out);
-    }
-}
-
-impl Decode for ChunkId {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { stripe: r.get()?, position: r.u8()? })
-    }
-}
-
-impl Encode for Receipt {
-    fn encode(&self, out: &mut Vec<u8>) {
-        types::enc::versioned(out, 1, 1, |out| {
-            (self.tag, (self.version, self.base)).encode(out);
-            (self.pressure, (self.position, self.last_hash)).encode(out);
-            self.pending.encode(out);
-        });
-    }
-}
-
-impl Decode for Receipt {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        let (_, mut r) = r.versioned("receipt", 1)?;
-        Ok(Self {
-            tag: r.get()?,
-            version: r.get()?,
-            base: r.get()?,
-            pressure: r.u8()?,
-            position: r.u8()?,
-            last_hash: r.u32()?,
-            pending: r.get()?,
-        })
     }
 }
 

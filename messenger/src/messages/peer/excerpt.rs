@@ -12,7 +12,7 @@ pub enum Part {
     Value { kind: u8, name: Bytes },
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Wanted {
     /// The reply repeats it.
     pub number: u64,
@@ -20,7 +20,7 @@ pub struct Wanted {
 }
 
 /// The wanted parts that the sender could read.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Excerpt {
     pub number: u64,
     /// The object's info, if the sender vouches that the parts are of that version.
@@ -47,33 +47,5 @@ impl Decode for Part {
             kind @ 1..=3 => Ok(Self::Value { kind, name: r.get()? }),
             kind => Err(DecodeError::Invalid { what: "part of an object", value: kind.into() }),
         }
-    }
-}
-
-impl Encode for Wanted {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.number.encode(out);
-        self.parts.encode(out);
-    }
-}
-
-impl Decode for Wanted {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { number: r.u64()?, parts: r.get()? })
-    }
-}
-
-impl Encode for Excerpt {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.number.encode(out);
-        self.info.encode(out);
-        self.parts.encode(out);
-        self.may_pass.encode(out);
-    }
-}
-
-impl Decode for Excerpt {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { number: r.u64()?, info: r.get()?, parts: r.get()?, may_pass: r.get()? })
     }
 }

@@ -2,10 +2,10 @@
 
 use super::{Chunk, VERSION, VERSION_LOST, VERSION_LOST_VALUES};
 use bytes::Bytes;
-use types::enc::{Decode, Encode, Reader, Result};
+use types::enc::{Decode, Encode};
 
 /// A large xattr value, omap value or omap header that the sender of a [`Chunk`] cannot read.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LostValue {
     /// 1 for an xattr, 2 for the omap header, 3 for an omap value.
     pub kind: u8,
@@ -13,21 +13,6 @@ pub struct LostValue {
     pub len: u32,
     /// Those that its blocks should have, by which the receiver recognises a good copy.
     pub checksums: Vec<u32>,
-}
-
-impl Encode for LostValue {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.kind.encode(out);
-        self.name.encode(out);
-        self.len.encode(out);
-        self.checksums.encode(out);
-    }
-}
-
-impl Decode for LostValue {
-    fn decode(r: &mut Reader<'_>) -> Result<Self> {
-        Ok(Self { kind: r.u8()?, name: r.get()?, len: r.u32()?, checksums: r.get()? })
-    }
 }
 
 impl Chunk {

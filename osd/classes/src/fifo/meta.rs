@@ -2,65 +2,74 @@
 
 use super::{Sizes, part, random};
 use crate::call::{DONE, stored};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Encode, Reader};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader};
 
-record! {
-    /// `objv`.
-    struct Version(1, 1) {
-        instance: Bytes,
-        number: u64,
-    }
+/// `objv`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Version {
+    instance: Bytes,
+    number: u64,
+}
 
-    /// `journal_entry`: a change to a part that a client has announced, and that any client may carry out.
-    #[derive(PartialOrd, Ord)]
-    struct Intent(1, 1) + newer {
-        action: i32,
-        part: i64,
-        /// Tags are unused. Here and in [`Info`] they are stored empty.
-        part_tag: Bytes,
-    }
+/// `journal_entry`: a change to a part that a client has announced, and that any client may carry out.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Intent {
+    action: i32,
+    part: i64,
+    /// Tags are unused. Here and in [`Info`] they are stored empty.
+    part_tag: Bytes,
+    newer: Newer,
+}
 
-    /// `fifo::info`.
-    struct Info(1, 1) {
-        id: Bytes,
-        version: Version,
-        /// The names of the parts are this, a dot and their number.
-        part_prefix: Bytes,
-        sizes: Sizes,
-        tail_part: i64,
-        head_part: i64,
-        min_push_part: i64,
-        max_push_part: i64,
-        tags: BTreeMap<i64, Bytes>,
-        head_tag: Bytes,
-        /// The intents in order, each after the number of its part.
-        journal: Vec<(i64, Intent)>,
-    }
+/// `fifo::info`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Info {
+    id: Bytes,
+    version: Version,
+    /// The names of the parts are this, a dot and their number.
+    part_prefix: Bytes,
+    sizes: Sizes,
+    tail_part: i64,
+    head_part: i64,
+    min_push_part: i64,
+    max_push_part: i64,
+    tags: BTreeMap<i64, Bytes>,
+    head_tag: Bytes,
+    /// The intents in order, each after the number of its part.
+    journal: Vec<(i64, Intent)>,
+}
 
-    struct Create(1, 1) {
-        id: Bytes,
-        version: Option<Version>,
-        pool: Bytes,
-        namespace: Bytes,
-        part_prefix: Option<Bytes>,
-        part_bytes_max: u64,
-        entry_bytes_max: u64,
-        exclusive: bool,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Create {
+    id: Bytes,
+    version: Option<Version>,
+    pool: Bytes,
+    namespace: Bytes,
+    part_prefix: Option<Bytes>,
+    part_bytes_max: u64,
+    entry_bytes_max: u64,
+    exclusive: bool,
+}
 
-    struct Update(1, 1) {
-        version: Version,
-        tail_part: Option<i64>,
-        head_part: Option<i64>,
-        min_push_part: Option<i64>,
-        max_push_part: Option<i64>,
-        announced: Vec<Intent>,
-        finished: Vec<Intent>,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Update {
+    version: Version,
+    tail_part: Option<i64>,
+    head_part: Option<i64>,
+    min_push_part: Option<i64>,
+    max_push_part: Option<i64>,
+    announced: Vec<Intent>,
+    finished: Vec<Intent>,
 }
 
 impl Info {

@@ -5,8 +5,8 @@
 mod meta;
 mod part;
 
-use crate::record::record;
 use crate::{Call, Class, changes, reads};
+use types::{Decode, Encode};
 
 pub const CLASS: Class = Class {
     name: "fifo",
@@ -22,14 +22,14 @@ pub const CLASS: Class = Class {
     ],
 };
 
-record! {
-    /// `data_params`.
-    struct Sizes(1, 1) {
-        part_bytes_max: u64,
-        entry_bytes_max: u64,
-        /// A part that has grown beyond this takes no further entry.
-        full_bytes: u64,
-    }
+/// `data_params`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Sizes {
+    part_bytes_max: u64,
+    entry_bytes_max: u64,
+    /// A part that has grown beyond this takes no further entry.
+    full_bytes: u64,
 }
 
 /// A number that other calls are unlikely to get. It need not be secret.

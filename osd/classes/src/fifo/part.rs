@@ -5,11 +5,11 @@
 use super::{Sizes, random};
 use crate::call::{DONE, stored};
 use crate::readahead::Readahead;
-use crate::record::{record, reply};
+use crate::record::reply;
 use crate::rgw::PAGE_BYTES_MAX;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::{Encode, Reader, UTime};
+use types::{Decode, Encode, Reader, UTime};
 
 pub const HEADER_BYTES: u64 = 512;
 const PREFIX_BYTES: u64 = 44;
@@ -17,57 +17,69 @@ const STAMP_BYTES: u64 = 14;
 pub const ENTRY_OVERHEAD_BYTES: u64 = PREFIX_BYTES + STAMP_BYTES;
 const LISTED_MAX: i32 = 512;
 
-record! {
-    /// `part_header`.
-    struct Header(1, 1) {
-        /// Tags are unused: this one is empty, and those of requests are ignored.
-        tag: Bytes,
-        sizes: Sizes,
-        /// Begins every entry, so that an offset which is not that of an entry is noticed.
-        magic: u64,
-        first_offset: u64,
-        last_offset: u64,
-        next_offset: u64,
-        first_index: u64,
-        next_index: u64,
-        last_time: UTime,
-    }
+/// `part_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Header {
+    /// Tags are unused: this one is empty, and those of requests are ignored.
+    tag: Bytes,
+    sizes: Sizes,
+    /// Begins every entry, so that an offset which is not that of an entry is noticed.
+    magic: u64,
+    first_offset: u64,
+    last_offset: u64,
+    next_offset: u64,
+    first_index: u64,
+    next_index: u64,
+    last_time: UTime,
+}
 
-    /// `entry_header`.
-    struct Stamp(1, 1) {
-        time: UTime,
-    }
+/// `entry_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Stamp {
+    time: UTime,
+}
 
-    /// `part_list_entry`.
-    struct Entry(1, 1) {
-        data: Bytes,
-        offset: u64,
-        time: UTime,
-    }
+/// `part_list_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Entry {
+    data: Bytes,
+    offset: u64,
+    time: UTime,
+}
 
-    struct Init(1, 1) {
-        tag: Bytes,
-        sizes: Sizes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Init {
+    tag: Bytes,
+    sizes: Sizes,
+}
 
-    struct Push(1, 1) {
-        tag: Bytes,
-        entries: Vec<Bytes>,
-        total_bytes: u64,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Push {
+    tag: Bytes,
+    entries: Vec<Bytes>,
+    total_bytes: u64,
+}
 
-    struct Trim(1, 1) {
-        tag: Option<Bytes>,
-        offset: u64,
-        /// Keeps the entry at `offset`.
-        exclusive: bool,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Trim {
+    tag: Option<Bytes>,
+    offset: u64,
+    /// Keeps the entry at `offset`.
+    exclusive: bool,
+}
 
-    struct List(1, 1) {
-        tag: Option<Bytes>,
-        after: u64,
-        count: i32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct List {
+    tag: Option<Bytes>,
+    after: u64,
+    count: i32,
 }
 
 impl Header {

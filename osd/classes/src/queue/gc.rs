@@ -2,13 +2,14 @@
 
 use super::ring::{Cursor, Ring};
 use super::{OVERFLOW_XATTR, read_overflow};
-use crate::record::{argument, record};
+use crate::record::argument;
 use crate::rgw::PAGE_BYTES_MAX;
 use crate::rgw::gc::{DEFAULT_COUNT, Garbage, List, Schedule, listing};
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::{Encode, Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "rgw_gc",
@@ -24,20 +25,23 @@ pub const CLASS: Class = Class {
 /// Ceph's `rgw_gc_max_deferred_entries_size`. With it the gateway's default queue ends at exactly 128 MiB.
 const STATE_BYTES_MAX: u64 = 3072;
 
-record! {
-    struct Init(1, 1) {
-        capacity: u64,
-        deferrals_max: u64,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Init {
+    capacity: u64,
+    deferrals_max: u64,
+}
 
-    /// `cls_rgw_gc_urgent_data`.
-    struct State(1, 1) + newer {
-        /// Tags whose garbage is still being read, and until when.
-        deferred: BTreeMap<Bytes, UTime>,
-        deferrals_max: u32,
-        deferrals_in_head: u32,
-        deferrals_in_xattr: u32,
-    }
+/// `cls_rgw_gc_urgent_data`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct State {
+    /// Tags whose garbage is still being read, and until when.
+    deferred: BTreeMap<Bytes, UTime>,
+    deferrals_max: u32,
+    deferrals_in_head: u32,
+    deferrals_in_xattr: u32,
+    newer: Newer,
 }
 
 /// The deferrals in the head of the queue and those that did not fit there.

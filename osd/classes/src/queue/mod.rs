@@ -5,13 +5,13 @@ mod ring;
 pub(crate) mod two_phase;
 
 use crate::call::found;
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::rgw::PAGE_BYTES_MAX;
 use crate::{Answer, Call, Class, Fail, changes, reads};
 use bytes::Bytes;
 use ring::Ring;
 use std::collections::BTreeMap;
-use types::{Decode, Reader};
+use types::{Decode, Encode, Reader};
 
 pub const CLASS: Class = Class {
     name: "queue",
@@ -27,27 +27,32 @@ pub const CLASS: Class = Class {
 /// Holds the state of a class that no longer fits into the head of its queue.
 const OVERFLOW_XATTR: &str = "cls_queue_urgent_data";
 
-record! {
-    /// `cls_queue_init_op`.
-    struct Init(1, 1) {
-        capacity: u64,
-        state_bytes_max: u64,
-        state: Bytes,
-    }
+/// `cls_queue_init_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Init {
+    capacity: u64,
+    state_bytes_max: u64,
+    state: Bytes,
+}
 
-    struct List(2, 1) {
-        count: u64,
-        /// The first entry to list; empty for the front.
-        marker: Bytes,
-        /// The first entry not to list; empty for no limit.
-        end: Bytes = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct List {
+    count: u64,
+    /// The first entry to list; empty for the front.
+    marker: Bytes,
+    /// The first entry not to list; empty for no limit.
+    #[since(2)]
+    end: Bytes,
+}
 
-    /// `cls_queue_entry`.
-    struct Listed(1, 1) {
-        data: Bytes,
-        marker: Bytes,
-    }
+/// `cls_queue_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Listed {
+    data: Bytes,
+    marker: Bytes,
 }
 
 fn read_overflow<K: Decode + Ord, V: Decode>(object: &Call<'_>) -> Result<BTreeMap<K, V>, Fail> {

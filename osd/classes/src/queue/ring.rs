@@ -4,10 +4,9 @@
 
 use crate::call::DONE;
 use crate::readahead::Readahead;
-use crate::record::record;
 use crate::{Answer, Call, Edit, Fail, errno};
 use bytes::Bytes;
-use types::{Encode, Reader};
+use types::{Decode, Encode, Reader};
 
 const HEAD_MAGIC: u16 = 0xdead;
 const ENTRY_MAGIC: u16 = 0xbeef;
@@ -19,23 +18,25 @@ const FIRST_READ_BYTES: u64 = 4096;
 
 const INVALID: Fail = Fail::Errno(errno::EINVAL);
 
-record! {
-    /// `cls_queue_marker`. Clients see it as `LAP/OFFSET`.
-    struct Marker(1, 1) {
-        lap: u64,
-        offset: u64,
-    }
+/// `cls_queue_marker`. Clients see it as `LAP/OFFSET`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Marker {
+    lap: u64,
+    offset: u64,
+}
 
-    /// `cls_queue_head`.
-    struct Head(1, 1) {
-        /// The offsets at which the ring starts and ends are `start` and `end`.
-        start: u64,
-        front: Marker,
-        tail: Marker,
-        end: u64,
-        state_bytes_max: u64,
-        state: Bytes,
-    }
+/// `cls_queue_head`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Head {
+    /// The offsets at which the ring starts and ends are `start` and `end`.
+    start: u64,
+    front: Marker,
+    tail: Marker,
+    end: u64,
+    state_bytes_max: u64,
+    state: Bytes,
 }
 
 /// An open queue. Its positions count the bytes that have ever been pushed, so that only I/O has to wrap.

@@ -4,11 +4,12 @@
 use super::ring::{FRAME_BYTES, Ring};
 use super::{Init, OVERFLOW_XATTR, read_overflow};
 use crate::call::DONE;
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Class, Fail, changes, errno, reads};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::{Encode, Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 pub const CLASS: Class = Class {
     name: "2pc_queue",
@@ -29,40 +30,53 @@ pub const CLASS: Class = Class {
 /// Makes the head 24 KiB, which holds about 780 reservations.
 const STATE_BYTES_MAX: u64 = 23 << 10;
 
-record! {
-    /// `cls_2pc_reservation`.
-    struct Reservation(2, 1) + newer {
-        bytes: u64,
-        time: UTime,
-        entries: u32 = since 2,
-    }
+/// `cls_2pc_reservation`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Reservation {
+    bytes: u64,
+    time: UTime,
+    #[since(2)]
+    entries: u32,
+    newer: Newer,
+}
 
-    /// `cls_2pc_urgent_data`.
-    struct State(3, 1) + newer {
-        /// The bytes of all reservations, with the frames of their entries.
-        reserved_bytes: u64,
-        last_id: u32,
-        reservations: BTreeMap<u32, Reservation>,
-        has_overflow: bool,
-        /// The entries in the queue. Those that version 1 has queued are not counted.
-        entries: u32 = since 2,
-    }
+/// `cls_2pc_urgent_data`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(3, 1)]
+struct State {
+    /// The bytes of all reservations, with the frames of their entries.
+    reserved_bytes: u64,
+    last_id: u32,
+    reservations: BTreeMap<u32, Reservation>,
+    has_overflow: bool,
+    /// The entries in the queue. Those that version 1 has queued are not counted.
+    #[since(2)]
+    entries: u32,
+    newer: Newer,
+}
 
-    struct Reserve(1, 1) {
-        bytes: u64,
-        entries: u32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Reserve {
+    bytes: u64,
+    entries: u32,
+}
 
-    struct Commit(1, 1) {
-        id: u32,
-        entries: Vec<Bytes>,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Commit {
+    id: u32,
+    entries: Vec<Bytes>,
+}
 
-    struct Remove(2, 1) {
-        end: Bytes,
-        /// How many entries lie before `end`, or zero if the caller has not counted them.
-        entries: u32 = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Remove {
+    end: Bytes,
+    /// How many entries lie before `end`, or zero if the caller has not counted them.
+    #[since(2)]
+    entries: u32,
 }
 
 impl Reservation {

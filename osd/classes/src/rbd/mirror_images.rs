@@ -4,32 +4,37 @@
 use super::mirror_status;
 use super::snapshots::{Mirrored, Snapshot, Space};
 use crate::call::{DONE, answer, found, stored};
-use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::{Reader, SnapId, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, SnapId, UTime};
 
 pub const IMAGE: &[u8] = b"image_";
 const GLOBAL: &[u8] = b"global_";
 const INSTANCE: &[u8] = b"instance_";
 const MAPPED: &[u8] = b"image_map_";
 
-record! {
-    /// `MirrorImage`.
-    pub struct Image(2, 1) + newer {
-        global_id: Bytes,
-        state: u8,
-        /// By its journal, or by snapshots.
-        mode: u8 = since 2,
-    }
+/// `MirrorImage`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+pub struct Image {
+    pub global_id: Bytes,
+    pub state: u8,
+    /// By its journal, or by snapshots.
+    #[since(2)]
+    pub mode: u8,
+    pub newer: Newer,
+}
 
-    /// `MirrorImageMap`: the instance that has an image.
-    struct Mapped(1, 1) + newer {
-        instance: Bytes,
-        since: UTime,
-        /// Notes of the daemon.
-        data: Bytes,
-    }
+/// `MirrorImageMap`: the instance that has an image.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Mapped {
+    instance: Bytes,
+    since: UTime,
+    /// Notes of the daemon.
+    data: Bytes,
+    newer: Newer,
 }
 
 pub mod state {

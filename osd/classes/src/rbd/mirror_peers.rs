@@ -2,10 +2,10 @@
 //! it, and what `mirror_images.rs` and `mirror_status.rs` add.
 
 use crate::call::{DONE, answer, found, stored};
-use crate::record::{Body, Newer};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::{Decode, Encode, Reader, UTime, enc};
+use types::enc::{self, Body, Newer};
+use types::{Decode, Encode, Reader, UTime};
 
 const UUID: &str = "mirror_uuid";
 const MODE: &str = "mirror_mode";

@@ -9,7 +9,6 @@ use crate::call::{DONE, answer, found, stored};
 use crate::record::{Extended, reply};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
-use types::enc::{self, versioned};
 use types::{Decode, Encode, Reader, SnapId, UTime};
 
 const PREFIX: &str = "snapshot_";
@@ -26,7 +25,8 @@ pub type Space = rbd_format::snapshots::Space<Bytes>;
 pub type Mirrored = rbd_format::snapshots::Mirrored<Bytes>;
 
 /// `cls_rbd_snap` as clusters since Nautilus store it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Encode, Decode)]
+#[versioned(8, 8, "cls_rbd_snap")]
 pub struct Snapshot {
     pub id: SnapId,
     pub name: Bytes,
@@ -40,38 +40,6 @@ pub struct Snapshot {
     pub child_count: u32,
     /// How much of the image's parent it shows, bytes.
     pub parent_overlap: Option<u64>,
-}
-
-impl Encode for Snapshot {
-    fn encode(&self, out: &mut Vec<u8>) {
-        versioned(out, 8, 8, |out| {
-            self.id.encode(out);
-            self.name.encode(out);
-            self.size.encode(out);
-            self.protection.encode(out);
-            self.flags.encode(out);
-            self.space.encode(out);
-            self.taken.encode(out);
-            self.child_count.encode(out);
-            self.parent_overlap.encode(out);
-        });
-    }
-}
-impl Decode for Snapshot {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        let (_, mut r) = r.versioned("cls_rbd_snap", 8)?;
-        Ok(Self {
-            id: r.get()?,
-            name: r.get()?,
-            size: r.u64()?,
-            protection: r.u8()?,
-            flags: r.u64()?,
-            space: r.get()?,
-            taken: r.get()?,
-            child_count: r.u32()?,
-            parent_overlap: r.get()?,
-        })
-    }
 }
 
 impl Snapshot {

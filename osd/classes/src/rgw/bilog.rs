@@ -4,46 +4,57 @@ use super::entry::{Entry, HeadVersion, Key, Packed, op};
 use super::header::Header;
 use super::{Page, keys};
 use crate::call::DONE;
-use crate::record::{record, reply};
+use crate::record::reply;
 use crate::{Answer, Call, Edit, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 /// In [`Record::flags`]: the bucket is versioned.
 pub const FLAG_VERSIONED: u16 = 1;
 const STATE_COMPLETE: u8 = 1;
 
-record! {
-    /// `rgw_bi_log_entry`.
-    pub struct Record(4, 1) + newer {
-        id: Bytes,
-        name: Bytes,
-        time: UTime,
-        version: HeadVersion,
-        tag: Bytes,
-        op: u8,
-        state: u8,
-        index_version: Packed,
-        instance: Bytes = since 2,
-        flags: u16 = since 2,
-        /// Only delete markers have an owner here, since they have no head object.
-        owner: Bytes = since 3,
-        owner_display_name: Bytes = since 3,
-        /// The zones that have the change already.
-        zones: BTreeSet<Bytes> = since 4,
-    }
+/// `rgw_bi_log_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(4, 1)]
+pub struct Record {
+    pub id: Bytes,
+    pub name: Bytes,
+    pub time: UTime,
+    pub version: HeadVersion,
+    pub tag: Bytes,
+    pub op: u8,
+    pub state: u8,
+    pub index_version: Packed,
+    #[since(2)]
+    pub instance: Bytes,
+    #[since(2)]
+    pub flags: u16,
+    /// Only delete markers have an owner here, since they have no head object.
+    #[since(3)]
+    pub owner: Bytes,
+    #[since(3)]
+    pub owner_display_name: Bytes,
+    /// The zones that have the change already.
+    #[since(4)]
+    pub zones: BTreeSet<Bytes>,
+    pub newer: Newer,
+}
 
-    struct List(1, 1) {
-        marker: Bytes,
-        count: u32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct List {
+    marker: Bytes,
+    count: u32,
+}
 
-    struct Trim(1, 1) {
-        after: Bytes,
-        /// Empty for the end of the log.
-        last: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Trim {
+    after: Bytes,
+    /// Empty for the end of the log.
+    last: Bytes,
 }
 
 impl Record {

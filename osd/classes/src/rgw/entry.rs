@@ -2,10 +2,9 @@
 
 use super::keys;
 use crate::call::found;
-use crate::record::{Body, Newer, record};
 use crate::{Call, Fail};
 use bytes::Bytes;
-use types::enc;
+use types::enc::{self, Body, Newer};
 use types::{Decode, DecodeError, Encode, Reader, UTime};
 
 /// Bits of [`Entry::flags`].
@@ -42,42 +41,54 @@ pub mod kind {
     pub const REMOVED: u8 = 4;
 }
 
-record! {
-    /// `rgw_cls_bi_entry`: an omap key of an index shard with its value.
-    pub struct RawEntry(1, 1) {
-        kind: u8,
-        key: Bytes,
-        value: Bytes,
-    }
+/// `rgw_cls_bi_entry`: an omap key of an index shard with its value.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+pub struct RawEntry {
+    pub kind: u8,
+    pub key: Bytes,
+    pub value: Bytes,
+}
 
-    /// `cls_rgw_obj_key`. The instance is the version ID; it is empty for the null version.
-    pub struct Key(1, 1) + newer {
-        name: Bytes,
-        instance: Bytes,
-    }
+/// `cls_rgw_obj_key`. The instance is the version ID; it is empty for the null version.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+pub struct Key {
+    pub name: Bytes,
+    pub instance: Bytes,
+    pub newer: Newer,
+}
 
-    /// `rgw_bucket_dir_entry_meta`: what a listing shows.
-    pub struct Meta(7, 3) + newer {
-        category: u8,
-        size: u64,
-        mtime: UTime,
-        etag: Bytes,
-        owner: Bytes,
-        owner_display_name: Bytes,
-        content_type: Bytes,
-        /// The size before compression.
-        accounted_size: u64,
-        user_data: Bytes = since 5,
-        storage_class: Bytes = since 6,
-        appendable: bool = since 7,
-    }
+/// `rgw_bucket_dir_entry_meta`: what a listing shows.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(7, 3)]
+pub struct Meta {
+    pub category: u8,
+    pub size: u64,
+    pub mtime: UTime,
+    pub etag: Bytes,
+    pub owner: Bytes,
+    pub owner_display_name: Bytes,
+    pub content_type: Bytes,
+    /// The size before compression.
+    pub accounted_size: u64,
+    #[since(5)]
+    pub user_data: Bytes,
+    #[since(6)]
+    pub storage_class: Bytes,
+    #[since(7)]
+    pub appendable: bool,
+    pub newer: Newer,
+}
 
-    /// `rgw_bucket_pending_info`: a write that is prepared and not yet complete.
-    pub struct Pending(2, 2) + newer {
-        state: u8,
-        time: UTime,
-        op: u8,
-    }
+/// `rgw_bucket_pending_info`: a write that is prepared and not yet complete.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 2)]
+pub struct Pending {
+    pub state: u8,
+    pub time: UTime,
+    pub op: u8,
+    pub newer: Newer,
 }
 
 impl Key {

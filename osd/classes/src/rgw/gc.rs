@@ -5,55 +5,71 @@
 use super::Page;
 use super::entry::Key;
 use crate::call::{DONE, found};
-use crate::record::{argument, record, versioned_reply};
+use crate::record::{argument, versioned_reply};
 use crate::{Answer, Call};
 use bytes::Bytes;
 use std::time::Duration;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 const BY_TAG: &[u8] = b"0_";
 const BY_TIME: &[u8] = b"1_";
 pub const DEFAULT_COUNT: u32 = 128;
 
-record! {
-    /// `cls_rgw_obj`: a RADOS object.
-    pub struct Tail(2, 1) + newer {
-        pool: Bytes,
-        /// Repeated in `key`.
-        name: Bytes,
-        locator: Bytes,
-        key: Key = since 2,
-    }
+/// `cls_rgw_obj`: a RADOS object.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+pub struct Tail {
+    pub pool: Bytes,
+    /// Repeated in `key`.
+    pub name: Bytes,
+    pub locator: Bytes,
+    #[since(2)]
+    pub key: Key,
+    pub newer: Newer,
+}
 
-    /// `cls_rgw_obj_chain`.
-    pub struct Chain(1, 1) + newer {
-        objects: Vec<Tail>,
-    }
+/// `cls_rgw_obj_chain`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+pub struct Chain {
+    pub objects: Vec<Tail>,
+    pub newer: Newer,
+}
 
-    /// `cls_rgw_gc_obj_info`.
-    pub struct Garbage(1, 1) + newer {
-        tag: Bytes,
-        chain: Chain,
-        due: UTime,
-    }
+/// `cls_rgw_gc_obj_info`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+pub struct Garbage {
+    pub tag: Bytes,
+    pub chain: Chain,
+    pub due: UTime,
+    pub newer: Newer,
+}
 
-    /// `cls_rgw_gc_set_entry_op`.
-    pub struct Schedule(1, 1) {
-        delay_sec: u32,
-        garbage: Garbage,
-    }
+/// `cls_rgw_gc_set_entry_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+pub struct Schedule {
+    pub delay_sec: u32,
+    pub garbage: Garbage,
+}
 
-    struct Defer(1, 1) {
-        delay_sec: u32,
-        tag: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Defer {
+    delay_sec: u32,
+    tag: Bytes,
+}
 
-    /// `cls_rgw_gc_list_op`.
-    pub struct List(2, 1) {
-        marker: Bytes,
-        count: u32,
-        only_due: bool = since 2,
-    }
+/// `cls_rgw_gc_list_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+pub struct List {
+    pub marker: Bytes,
+    pub count: u32,
+    #[since(2)]
+    pub only_due: bool,
 }
 
 impl Schedule {

@@ -1,10 +1,10 @@
 //! Methods on the head object of an S3 object, in the data pool. They use no omap, so that pool may be erasure-coded.
 
 use crate::call::{DONE, found};
-use crate::record::{argument, record};
+use crate::record::argument;
 use crate::{Answer, Call, Edit, errno};
 use bytes::Bytes;
-use types::{Encode, Reader, UTime};
+use types::{Decode, Encode, Reader, UTime};
 
 mod comparison {
     pub const EQUAL: u8 = 0;
@@ -14,17 +14,20 @@ mod comparison {
     pub const NOT_OLDER: u8 = 4;
 }
 
-record! {
-    struct CheckPrefix(1, 1) {
-        prefix: Bytes,
-        fail_if_present: bool,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct CheckPrefix {
+    prefix: Bytes,
+    fail_if_present: bool,
+}
 
-    struct CheckMtime(2, 1) {
-        time: UTime,
-        comparison: u8,
-        precise: bool = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct CheckMtime {
+    time: UTime,
+    comparison: u8,
+    #[since(2)]
+    precise: bool,
 }
 
 fn cancel_unless(holds: bool) -> Answer {

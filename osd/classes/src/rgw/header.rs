@@ -3,11 +3,12 @@
 use super::entry::{Entry, Meta};
 use super::keys;
 use crate::call::{DONE, stored};
-use crate::record::{Body, Newer, argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::{Decode, Encode, Reader, enc};
+use types::enc::{self, Body, Newer};
+use types::{Decode, Encode, Reader};
 
 /// `ERR_BUSY_RESHARDING`: the gateway waits for the reshard, and repeats the write on the new shard.
 pub const BUSY_RESHARDING: i32 = -2300;
@@ -16,37 +17,46 @@ const BLOCK_BYTES: u64 = 4096;
 /// Ceph's `rgw_reshardlog_threshold`. A longer reshard log blocks writes, which bounds the time to apply it.
 const RESHARD_LOG_ENTRIES_MAX: u32 = 30_000;
 
-record! {
-    /// `rgw_bucket_category_stats`.
-    pub struct Stats(3, 2) + newer {
-        accounted_bytes: u64,
-        rounded_bytes: u64,
-        entries: u64,
-        actual_bytes: u64,
-    }
+/// `rgw_bucket_category_stats`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(3, 2)]
+pub struct Stats {
+    pub accounted_bytes: u64,
+    pub rounded_bytes: u64,
+    pub entries: u64,
+    pub actual_bytes: u64,
+    pub newer: Newer,
+}
 
-    /// `rgw_bucket_dir_header`.
-    pub struct Header(8, 2) + newer {
-        /// By [`Meta::category`].
-        stats: BTreeMap<u8, Stats>,
-        /// After this time a prepared write counts as abandoned. Zero selects the default.
-        tag_timeout_sec: u64,
-        /// Grows with every write of the header.
-        version: u64,
-        master_version: u64,
-        /// The ID of the newest record of the index log.
-        max_marker: Bytes,
-        reshard: ReshardState,
-        sync_stopped: bool = since 7,
-        /// Counts the writes to the reshard log, except those that leave the header as it is.
-        reshard_log_entries: u32 = since 8,
-    }
+/// `rgw_bucket_dir_header`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(8, 2)]
+pub struct Header {
+    /// By [`Meta::category`].
+    pub stats: BTreeMap<u8, Stats>,
+    /// After this time a prepared write counts as abandoned. Zero selects the default.
+    pub tag_timeout_sec: u64,
+    /// Grows with every write of the header.
+    pub version: u64,
+    pub master_version: u64,
+    /// The ID of the newest record of the index log.
+    pub max_marker: Bytes,
+    pub reshard: ReshardState,
+    #[since(7)]
+    pub sync_stopped: bool,
+    /// Counts the writes to the reshard log, except those that leave the header as it is.
+    #[since(8)]
+    pub reshard_log_entries: u32,
+    pub newer: Newer,
+}
 
-    struct UpdateStats(2, 1) {
-        absolute: bool,
-        stats: BTreeMap<u8, Stats>,
-        subtracted: BTreeMap<u8, Stats> = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct UpdateStats {
+    absolute: bool,
+    stats: BTreeMap<u8, Stats>,
+    #[since(2)]
+    subtracted: BTreeMap<u8, Stats>,
 }
 
 /// Values of [`ReshardState::status`]. The others block writes: 1 during a reshard, and 2 after one by Ceph 16.

@@ -2,35 +2,45 @@
 
 use super::Page;
 use crate::call::DONE;
-use crate::record::{argument, record, reply, versioned_reply};
+use crate::record::{argument, reply, versioned_reply};
 use crate::{Answer, Call};
 use bytes::Bytes;
-use types::{Encode, Reader};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader};
 
-record! {
-    /// `cls_rgw_lc_entry`, stored under the name of its bucket.
-    struct Bucket(1, 1) + newer {
-        name: Bytes,
-        start_time: u64,
-        status: u32,
-    }
+/// `cls_rgw_lc_entry`, stored under the name of its bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Bucket {
+    name: Bytes,
+    start_time: u64,
+    status: u32,
+    newer: Newer,
+}
 
-    /// `cls_rgw_lc_obj_head`, stored as the omap header. Ceph marks version 2 as unreadable for Ceph 16, although it
-    /// only appends a field.
-    struct Progress(2, 1) + newer {
-        start_date: u64,
-        marker: Bytes,
-        rollover_date: u64 = since 2,
-    }
+/// `cls_rgw_lc_obj_head`, stored as the omap header. Ceph marks version 2 as unreadable for Ceph 16, although it
+/// only appends a field.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Progress {
+    start_date: u64,
+    marker: Bytes,
+    #[since(2)]
+    rollover_date: u64,
+    newer: Newer,
+}
 
-    struct Change(2, 2) {
-        bucket: Bucket,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 2)]
+struct Change {
+    bucket: Bucket,
+}
 
-    struct List(3, 1) {
-        marker: Bytes,
-        count: u32,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(3, 1)]
+struct List {
+    marker: Bytes,
+    count: u32,
 }
 
 pub fn get(object: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

@@ -7,11 +7,10 @@ use super::entry::{Entry, Key, Summary, flag};
 use super::header::Header;
 use super::{PAGE_BYTES_MAX, keys};
 use crate::call::found;
-use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use types::enc::{put_blob, versioned};
-use types::{Encode, Reader};
+use types::{Decode, Encode, Reader};
 
 /// One call looks at no more keys than this, whether it lists them or not.
 const VISITED_MAX: u32 = 8192;
@@ -21,15 +20,17 @@ const USUAL_PAGE_ENTRIES: usize = 1000;
 /// No UTF-8 text contains this byte, so a prefix followed by it sorts after all names with that prefix.
 const PAST_PREFIX: &[u8] = b"\xff";
 
-record! {
-    /// `rgw_cls_list_op`.
-    struct List(6, 4) {
-        count: u32,
-        prefix: Bytes,
-        after: Key,
-        versions: bool = since 5,
-        delimiter: Bytes = since 6,
-    }
+/// `rgw_cls_list_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(6, 4)]
+struct List {
+    count: u32,
+    prefix: Bytes,
+    after: Key,
+    #[since(5)]
+    versions: bool,
+    #[since(6)]
+    delimiter: Bytes,
 }
 
 /// Fails with EFBIG if it has found nothing yet. The output then tells the gateway where to continue.

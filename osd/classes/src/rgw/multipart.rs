@@ -4,42 +4,50 @@
 //! earlier prefixes, so that the gateway can remove their data when the upload ends.
 
 use crate::call::{DONE, found};
-use crate::record::{Opaque, record};
+use crate::record::Opaque;
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
-record! {
-    /// The beginning of `RGWObjManifest`, which maps the data to RADOS objects.
-    struct Manifest(6, 6) + newer {
-        size: u64,
-        objects: Vec<(u64, Opaque)>,
-        /// Whether `objects` holds the mapping, and not `rules`.
-        is_explicit: bool,
-        head: Opaque,
-        head_size: u64,
-        head_size_max: u64,
-        prefix: Bytes,
-        rules: Vec<(u64, Opaque)>,
-    }
+/// The beginning of `RGWObjManifest`, which maps the data to RADOS objects.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(6, 6)]
+struct Manifest {
+    size: u64,
+    objects: Vec<(u64, Opaque)>,
+    /// Whether `objects` holds the mapping, and not `rules`.
+    is_explicit: bool,
+    head: Opaque,
+    head_size: u64,
+    head_size_max: u64,
+    prefix: Bytes,
+    rules: Vec<(u64, Opaque)>,
+    newer: Newer,
+}
 
-    /// `RGWUploadPartInfo`.
-    struct Part(5, 2) + newer {
-        number: u32,
-        size: u64,
-        etag: Bytes,
-        mtime: UTime,
-        manifest: Manifest,
-        compression: Opaque,
-        accounted_size: u64,
-        past_prefixes: BTreeSet<Bytes> = since 5,
-    }
+/// `RGWUploadPartInfo`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(5, 2)]
+struct Part {
+    number: u32,
+    size: u64,
+    etag: Bytes,
+    mtime: UTime,
+    manifest: Manifest,
+    compression: Opaque,
+    accounted_size: u64,
+    #[since(5)]
+    past_prefixes: BTreeSet<Bytes>,
+    newer: Newer,
+}
 
-    struct Update(1, 1) {
-        key: Bytes,
-        part: Part,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Update {
+    key: Bytes,
+    part: Part,
 }
 
 /// EEXIST if the part has had this prefix before. The gateway then fails the request, and the client repeats it.

@@ -8,12 +8,13 @@ use super::entry::{Entry, HeadVersion, Key, Meta, flag, op};
 use super::keys;
 use super::writer::Writer;
 use crate::call::{DONE, found, stored};
-use crate::record::{record, reply};
+use crate::record::reply;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 /// The epoch of an object that was written before its bucket became versioned.
 const CONVERTED_EPOCH: u64 = 1;
@@ -29,68 +30,84 @@ mod step {
     pub const REMOVE_INSTANCE: u8 = 3;
 }
 
-record! {
-    /// `rgw_bucket_olh_log_entry`.
-    struct Step(1, 1) + newer {
-        epoch: u64,
-        action: u8,
-        op_tag: Bytes,
-        key: Key,
-        delete_marker: bool,
-    }
+/// `rgw_bucket_olh_log_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Step {
+    epoch: u64,
+    action: u8,
+    op_tag: Bytes,
+    key: Key,
+    delete_marker: bool,
+    newer: Newer,
+}
 
-    /// `rgw_bucket_olh_entry`.
-    struct Olh(1, 1) + newer {
-        current: Key,
-        delete_marker: bool,
-        epoch: u64,
-        log: BTreeMap<u64, Vec<Step>>,
-        /// Identifies one life of the name, from its first version to the removal of its last.
-        tag: Bytes,
-        exists: bool,
-        pending_removal: bool,
-    }
+/// `rgw_bucket_olh_entry`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Olh {
+    current: Key,
+    delete_marker: bool,
+    epoch: u64,
+    log: BTreeMap<u64, Vec<Step>>,
+    /// Identifies one life of the name, from its first version to the removal of its last.
+    tag: Bytes,
+    exists: bool,
+    pending_removal: bool,
+    newer: Newer,
+}
 
-    /// `rgw_cls_link_olh_op`.
-    struct Link(5, 1) {
-        key: Key,
-        olh_tag: Bytes,
-        delete_marker: bool,
-        op_tag: Bytes,
-        meta: Meta,
-        /// Zero asks for the next epoch. Others come from the zone that first had the version.
-        epoch: u64,
-        log: bool,
-        log_flags: u16,
-        /// Repeated in `unmodified_since`.
-        unmodified_since_sec: u64,
-        unmodified_since: UTime,
-        precise_time: bool = since 4,
-        zones: BTreeSet<Bytes> = since 5,
-    }
+/// `rgw_cls_link_olh_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(5, 1)]
+struct Link {
+    key: Key,
+    olh_tag: Bytes,
+    delete_marker: bool,
+    op_tag: Bytes,
+    meta: Meta,
+    /// Zero asks for the next epoch. Others come from the zone that first had the version.
+    epoch: u64,
+    log: bool,
+    log_flags: u16,
+    /// Repeated in `unmodified_since`.
+    unmodified_since_sec: u64,
+    unmodified_since: UTime,
+    #[since(4)]
+    precise_time: bool,
+    #[since(5)]
+    zones: BTreeSet<Bytes>,
+}
 
-    /// `rgw_cls_unlink_instance_op`.
-    struct Unlink(3, 1) {
-        key: Key,
-        op_tag: Bytes,
-        epoch: u64,
-        log: bool,
-        log_flags: u16,
-        olh_tag: Bytes = since 2,
-        zones: BTreeSet<Bytes> = since 3,
-    }
+/// `rgw_cls_unlink_instance_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(3, 1)]
+struct Unlink {
+    key: Key,
+    op_tag: Bytes,
+    epoch: u64,
+    log: bool,
+    log_flags: u16,
+    #[since(2)]
+    olh_tag: Bytes,
+    #[since(3)]
+    zones: BTreeSet<Bytes>,
+}
 
-    /// Reading starts after the epoch, and trimming ends with it.
-    struct LogPosition(1, 1) {
-        key: Key,
-        epoch: u64,
-        olh_tag: Bytes,
-    }
+/// Reading starts after the epoch, and trimming ends with it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct LogPosition {
+    key: Key,
+    epoch: u64,
+    olh_tag: Bytes,
+}
 
-    struct Clear(1, 1) {
-        key: Key,
-        olh_tag: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Clear {
+    key: Key,
+    olh_tag: Bytes,
 }
 
 impl Olh {

@@ -5,33 +5,38 @@ use super::header::counted_entry;
 use super::writer::Writer;
 use super::{PAGE_BYTES_MAX, PAGE_ENTRIES_MAX, Page, keys};
 use crate::call::{DONE, found};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, errno};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::Reader;
+use types::{Decode, Encode, Reader};
 
 const LISTED_MAX: u32 = 1000;
 
-record! {
-    struct Get(1, 1) {
-        key: Key,
-        kind: u8,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Get {
+    key: Key,
+    kind: u8,
+}
 
-    struct List(2, 1) {
-        count: u32,
-        /// If not empty, only the keys of this object are listed.
-        name: Bytes,
-        marker: Bytes,
-        reshard_log: bool = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct List {
+    count: u32,
+    /// If not empty, only the keys of this object are listed.
+    name: Bytes,
+    marker: Bytes,
+    #[since(2)]
+    reshard_log: bool,
+}
 
-    struct PutCounted(1, 1) {
-        entries: Vec<RawEntry>,
-        /// Whether the keys can exist already.
-        replaces: bool,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct PutCounted {
+    entries: Vec<RawEntry>,
+    /// Whether the keys can exist already.
+    replaces: bool,
 }
 
 pub fn get(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

@@ -3,38 +3,47 @@
 use super::header::{Header, ReshardState};
 use super::{Page, keys};
 use crate::call::DONE;
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Edit, errno};
 use bytes::Bytes;
-use types::{Reader, UTime};
+use types::enc::Newer;
+use types::{Decode, Encode, Reader, UTime};
 
 const LISTED_MAX: u32 = 1000;
 
-record! {
-    /// The beginning of `cls_rgw_reshard_entry`. The rest differs between versions, and stays as it was written.
-    struct Job(1, 1) + newer {
-        time: UTime,
-        tenant: Bytes,
-        bucket: Bytes,
-        bucket_id: Bytes,
-    }
+/// The beginning of `cls_rgw_reshard_entry`. The rest differs between versions, and stays as it was written.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Job {
+    time: UTime,
+    tenant: Bytes,
+    bucket: Bytes,
+    bucket_id: Bytes,
+    newer: Newer,
+}
 
-    struct Add(2, 1) {
-        job: Job,
-        exclusive: bool = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Add {
+    job: Job,
+    #[since(2)]
+    exclusive: bool,
+}
 
-    struct List(1, 1) {
-        count: u32,
-        marker: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct List {
+    count: u32,
+    marker: Bytes,
+}
 
-    struct Remove(1, 1) {
-        tenant: Bytes,
-        bucket: Bytes,
-        /// If not empty, the job stays unless it is for this instance of the bucket.
-        bucket_id: Bytes,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Remove {
+    tenant: Bytes,
+    bucket: Bytes,
+    /// If not empty, the job stays unless it is for this instance of the bucket.
+    bucket_id: Bytes,
 }
 
 /// Fails with the given result if a reshard blocks writes, which cancels the write that follows in its message.

@@ -8,12 +8,11 @@ use super::entry::{Entry, HeadVersion, Key, Meta, Pending, flag, op};
 use super::keys;
 use super::writer::Writer;
 use crate::call::{DONE, found};
-use crate::record::record;
 use crate::{Answer, Call, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::Reader;
+use types::{Decode, Encode, Reader};
 
 const DEFAULT_TAG_TIMEOUT_SEC: u64 = 120;
 
@@ -22,32 +21,36 @@ const SUGGEST_UPDATE: u8 = b'u';
 /// Added to a suggestion that belongs in the index log.
 const SUGGEST_LOG: u8 = 0x80;
 
-record! {
-    /// `rgw_cls_obj_prepare_op`, without its fields for the index log, which only completions write.
-    struct Prepare(7, 5) {
-        op: u8,
-        tag: Bytes,
-        locator: Bytes,
-        log: bool,
-        key: Key,
-    }
+/// `rgw_cls_obj_prepare_op`, without its fields for the index log, which only completions write.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(7, 5)]
+struct Prepare {
+    op: u8,
+    tag: Bytes,
+    locator: Bytes,
+    log: bool,
+    key: Key,
+}
 
-    /// `rgw_cls_obj_complete_op`.
-    struct Complete(9, 7) {
-        op: u8,
-        /// Repeated in `version`.
-        epoch: u64,
-        meta: Meta,
-        tag: Bytes,
-        locator: Bytes,
-        /// The parts of a multipart upload, which leave the index in the same transaction.
-        parts: Vec<Key>,
-        version: HeadVersion,
-        log: bool,
-        key: Key,
-        log_flags: u16 = since 8,
-        zones: BTreeSet<Bytes> = since 9,
-    }
+/// `rgw_cls_obj_complete_op`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(9, 7)]
+struct Complete {
+    op: u8,
+    /// Repeated in `version`.
+    epoch: u64,
+    meta: Meta,
+    tag: Bytes,
+    locator: Bytes,
+    /// The parts of a multipart upload, which leave the index in the same transaction.
+    parts: Vec<Key>,
+    version: HeadVersion,
+    log: bool,
+    key: Key,
+    #[since(8)]
+    log_flags: u16,
+    #[since(9)]
+    zones: BTreeSet<Bytes>,
 }
 
 pub fn prepare(index: &mut Call<'_>, input: &mut Reader<'_>) -> Answer {

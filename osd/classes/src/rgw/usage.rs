@@ -4,68 +4,85 @@
 
 use super::PAGE_BYTES_MAX;
 use crate::call::{DONE, found, stored};
-use crate::record::{argument, record, reply};
+use crate::record::{argument, reply};
 use crate::{Answer, Call, Edit, Fail, errno};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use types::Reader;
+use types::enc::Newer;
+use types::{Decode, Encode, Reader};
 
 const RECORDS_PER_CALL: u32 = 1000;
 
-record! {
-    /// `rgw_usage_data`.
-    struct Counters(1, 1) + newer {
-        bytes_sent: u64,
-        bytes_received: u64,
-        ops: u64,
-        successful_ops: u64,
-    }
+/// `rgw_usage_data`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Counters {
+    bytes_sent: u64,
+    bytes_received: u64,
+    ops: u64,
+    successful_ops: u64,
+    newer: Newer,
+}
 
-    /// `rgw_usage_log_entry`. The four counters are the totals of all categories.
-    struct Usage(4, 1) + newer {
-        owner: Bytes,
-        bucket: Bytes,
-        /// The start of the hour, in seconds since 1970.
-        hour: u64,
-        bytes_sent: u64,
-        bytes_received: u64,
-        ops: u64,
-        successful_ops: u64,
-        categories: BTreeMap<Bytes, Counters>,
-        /// The requester, if the bucket makes requesters pay.
-        payer: Bytes = since 3,
-        select: Select = since 4,
-    }
+/// `rgw_usage_log_entry`. The four counters are the totals of all categories.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(4, 1)]
+struct Usage {
+    owner: Bytes,
+    bucket: Bytes,
+    /// The start of the hour, in seconds since 1970.
+    hour: u64,
+    bytes_sent: u64,
+    bytes_received: u64,
+    ops: u64,
+    successful_ops: u64,
+    categories: BTreeMap<Bytes, Counters>,
+    /// The requester, if the bucket makes requesters pay.
+    #[since(3)]
+    payer: Bytes,
+    #[since(4)]
+    select: Select,
+    newer: Newer,
+}
 
-    /// `rgw_s3select_usage_data`.
-    struct Select(1, 1) + newer {
-        bytes_processed: u64,
-        bytes_returned: u64,
-    }
+/// `rgw_s3select_usage_data`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct Select {
+    bytes_processed: u64,
+    bytes_returned: u64,
+    newer: Newer,
+}
 
-    /// `rgw_user_bucket`.
-    #[derive(PartialOrd, Ord)]
-    struct UserBucket(1, 1) {
-        user: Bytes,
-        bucket: Bytes,
-    }
+/// `rgw_user_bucket`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Encode, Decode)]
+#[versioned(1, 1)]
+struct UserBucket {
+    user: Bytes,
+    bucket: Bytes,
+}
 
-    struct Read(2, 1) {
-        start: u64,
-        end: u64,
-        user: Bytes,
-        marker: Bytes,
-        count: u32,
-        bucket: Bytes = since 2,
-    }
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(2, 1)]
+struct Read {
+    start: u64,
+    end: u64,
+    user: Bytes,
+    marker: Bytes,
+    count: u32,
+    #[since(2)]
+    bucket: Bytes,
+}
 
-    /// The hours from `start` up to `end`. An empty user or bucket stands for all.
-    struct Query(3, 2) {
-        start: u64,
-        end: u64,
-        user: Bytes,
-        bucket: Bytes = since 3,
-    }
+/// The hours from `start` up to `end`. An empty user or bucket stands for all.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
+#[versioned(3, 2)]
+struct Query {
+    start: u64,
+    end: u64,
+    user: Bytes,
+    #[since(3)]
+    bucket: Bytes,
 }
 
 fn digits(hour: u64) -> Vec<u8> {

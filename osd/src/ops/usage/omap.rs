@@ -7,8 +7,7 @@ use super::scaled;
 use crate::ops::{Change, ObjectReader};
 use seastore::{Miss, Store};
 use std::collections::BTreeSet;
-use types::enc;
-use types::{Decode, Encode, HObject, Reader};
+use types::{Decode, Encode, HObject};
 
 /// Single keys, and keys of removed ranges, for which a write waits for the device.
 const AWAITED_KEYS: usize = 8;
@@ -19,13 +18,13 @@ const VISITED_RANGE_KEYS: u64 = 4096;
 const SAMPLE_KEYS: u64 = 32;
 const SAMPLE_BYTES: u64 = 16 << 10;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub(super) struct OmapUsage {
     pairs: Pairs,
     header_bytes: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 struct Pairs {
     count: u64,
     /// Of keys and values.
@@ -186,17 +185,4 @@ fn old_range(
     (removed.count, removed.bytes) = (removed.count + all.count, removed.bytes + all.bytes);
     let is_small = removed.count < AWAITED_RANGE_KEYS && removed.bytes < SAMPLE_BYTES;
     if is_small { scanned } else { Ok(()) }
-}
-
-impl Encode for OmapUsage {
-    fn encode(&self, out: &mut Vec<u8>) {
-        self.pairs.count.encode(out);
-        self.pairs.bytes.encode(out);
-        self.header_bytes.encode(out);
-    }
-}
-impl Decode for OmapUsage {
-    fn decode(r: &mut Reader<'_>) -> enc::Result<Self> {
-        Ok(Self { pairs: Pairs { count: r.u64()?, bytes: r.u64()? }, header_bytes: r.u64()? })
-    }
 }
