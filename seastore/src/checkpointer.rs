@@ -30,7 +30,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use types::node::BLOCK_SIZE;
 
-/// The blocks of one write for each of the turn's [`Slices`], and the most. A larger page is written whole.
+/// The blocks of a write for each of the turn's [`Slices`], and the most, unless a page is larger.
 const WRITE_BLOCKS: usize = 8;
 const WRITE_BLOCKS_MAX: usize = 64;
 /// The most writes in flight.

@@ -9,8 +9,8 @@ use types::bound::Bound;
 
 /// The pages that one of a turn's [`Slices`] folds.
 const FOLDS_MAX: Bound = Bound { name: "seastore.folded_pages", value: 4, least: 1 };
-/// A turn folds at least this many for each that has become dirty since the last one. So the preparation ends under any
-/// load, before the dirty pages have grown by half.
+/// A turn folds at least this many for each that has become dirty since the last one. So the
+/// preparation ends under any load, before the dirty pages have grown by half.
 const FOLDS_PER_CHANGE: usize = 3;
 /// The changed segments that one slice records, and the entries that it restates.
 const RECORDS_MAX: Bound = Bound { name: "seastore.table_records", value: 128, least: 4 };
@@ -19,6 +19,8 @@ const RECORDS_MAX: Bound = Bound { name: "seastore.table_records", value: 128, l
 pub(super) struct Preparation {
     /// The pages that the last turn has left unfolded, if it has left any work.
     left: Option<usize>,
+    /// The pages that it has folded since it began.
+    folded: usize,
 }
 
 impl Preparation {
@@ -29,6 +31,7 @@ impl Preparation {
     /// Does a turn's work for a checkpoint that is due. Returns whether it can start.
     pub fn step(&mut self, core: &mut Core) -> bool {
         let unfolded = core.meta.pager.unfolded_count();
+        let folded = if self.has_begun() { self.folded } else { 0 };
         let changed = self.left.take().map_or(0, |left| unfolded.saturating_sub(left));
         let slices = Slices::of(core);
         // A mount has no other work.
@@ -42,16 +45,22 @@ impl Preparation {
         let was_overdue = core.is_checkpoint_overdue() || core.is_ahead_of_checkpoint();
         core.checkpoint.progress = Progress::None;
         deltas::fold_pages(core, folds);
+        let left = core.meta.pager.unfolded_count();
+        self.folded = folded + unfolded.saturating_sub(left);
+
         if !core.is_checkpoint_due() {
             // No completion will tell those who have waited for fewer dirty pages.
             core.wake_space_waiter();
-            if was_overdue {
+            // A shard that stayed just below its limit of dirty pages would have no credit.
+            if left > 0 && self.folded < Slices::MAX.times(FOLDS_MAX.get()) {
+                self.left = Some(left);
+            }
+            if was_overdue || self.has_begun() {
                 core.request_turn();
             }
             return false;
         }
 
-        let left = core.meta.pager.unfolded_count();
         if left > 0 {
             FOLDS_MAX.note_reached();
         } else if log_tables(core, records.saturating_add(changed)) {

@@ -1,23 +1,24 @@
-//! [`Slices`]: how much of a checkpoint's work one turn does. docs/design/0003-seastore.md#checkpoints
+//! [`Slices`]: how much of a checkpoint's work one turn does.
+//! docs/design/0003-seastore.md#checkpoints
 
 use crate::core::Core;
 
-/// With this many slices a turn takes a few milliseconds.
-const SLICES_MAX: usize = 32;
-
 /// The number of slices that a turn does. A slice costs about as much as a few small writes.
 ///
-/// A request waits for the turn that is running when it arrives. So a turn does one slice for each transaction that the
-/// shard has: a lone request waits little, and a checkpoint keeps pace with many.
+/// A request waits for the turn that is running when it arrives. So a turn does one slice for each
+/// transaction of the shard: a lone request waits little, and a checkpoint keeps pace with many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Slices(usize);
 
 impl Slices {
+    /// With this many a turn takes a few milliseconds.
+    pub const MAX: Self = Self(32);
+
     pub fn of(core: &Core) -> Self {
-        // Operations that may not start are in no queue of the shard, and may be waiting for this checkpoint.
+        // Operations that may not start are in no queue here, and may wait for this checkpoint.
         let is_awaited = !core.accepts(core.claims.free_bytes_wanted().max(1));
         let transactions = core.journal.pending_transactions() + core.claims.queue().len;
-        Self(if is_awaited { SLICES_MAX } else { transactions.clamp(1, SLICES_MAX) })
+        if is_awaited { Self::MAX } else { Self(transactions.clamp(1, Self::MAX.0)) }
     }
 
     /// The turn's share of a kind of work, of which one slice has `each`.
@@ -44,7 +45,7 @@ mod tests {
             assert_eq!(Slices::of(&rig.core), Slices(slices));
 
             rig.leave_free(0);
-            assert_eq!(Slices::of(&rig.core), Slices(SLICES_MAX));
+            assert_eq!(Slices::of(&rig.core), Slices::MAX);
         }
     }
 
@@ -61,6 +62,24 @@ mod tests {
             before - rig.core.meta.pager.unfolded_count()
         });
         assert_eq!(folds, [4, 40]);
+    }
+
+    #[test]
+    fn folding_goes_on_below_the_limit_of_dirty_pages() {
+        let (mut rig, mut checkpointer) = (Rig::with_pages(200), Checkpointer::default());
+        let mut keys = 0..200;
+        while !rig.core.is_checkpoint_due() {
+            rig.commit(vec![change_pages(keys.by_ref().take(1), 10, 1)]);
+        }
+
+        checkpointer.step(&mut rig.core);
+        assert!(!rig.core.is_checkpoint_due());
+        assert!(rig.core.meta.pager.unfolded_count() > 0);
+        while rig.core.take_turn_request() {
+            checkpointer.step(&mut rig.core);
+        }
+        assert!(checkpointer.is_at_rest(&rig.core));
+        assert_eq!(rig.core.meta.pager.unfolded_count(), 0);
     }
 
     #[test]

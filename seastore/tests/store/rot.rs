@@ -11,7 +11,8 @@ use types::HObject;
 fn made(seed: u64) -> (Disk, StoreConfig, Model) {
     let mut world = World::new(32 << 20, 256 << 10);
     let (mut rng, mut model) = (Rng(21 + seed), Model::new());
-    for step in 0..150 {
+    let mut checkpoints = 0;
+    for step in 0.. {
         let mut ops = vec![random_op(&mut rng, 10, 20_000)];
         let pairs = (0..10).map(|_| (format!("{}", rng.next()).into(), vec![1; 150].into()));
         let pairs = pairs.collect();
@@ -20,10 +21,14 @@ fn made(seed: u64) -> (Disk, StoreConfig, Model) {
         world.submit(ops, step).unwrap();
         if step % 2 == 0 {
             world.run();
+            // No checkpoint may have taken the last two transactions out of the journal.
+            let before = std::mem::replace(&mut checkpoints, world.store.counters().checkpoints);
+            if step >= 150 && before == checkpoints {
+                break;
+            }
         }
     }
-    world.run();
-    assert!(world.store.counters().checkpoints > 1, "{}", world.store.space_line());
+    assert!(checkpoints > 1, "{}", world.store.space_line());
     (world.disk, world.config, model)
 }
 
