@@ -4,6 +4,7 @@
 //! `read.rs`. A write passes the checks in `admission.rs` and `degraded.rs`, and continues in `write.rs`. Every stage gets
 //! the context and the back end of the request's PG. After each wait, a request passes [`crate::gate`] again.
 
+mod absent;
 mod admission;
 mod copy_from;
 mod degraded;
@@ -33,8 +34,9 @@ use crate::ops::paging::execute_paged;
 use crate::ops::{self, Disposition, Execution, Need, StoreReader, errno};
 use crate::pg::queue::{ObjectLock, Waiter};
 use crate::pg::replicate::WriteId;
-use crate::pg::{Pg, sources_of};
+use crate::pg::{MapView, Pg, sources_of};
 use crate::snaps;
+use absent::AbsentWaits;
 use admission::Admission;
 use copy_from::Copies;
 use detour::Detour;
@@ -60,6 +62,7 @@ pub struct Requests {
     pub copies: Copies,
     pub reads: Reads,
     pub writes: Writes,
+    pub absent: AbsentWaits,
     admission: Admission,
     /// Writes that wait for the store to accept transactions again.
     store_busy: VecDeque<Locked>,
@@ -446,12 +449,22 @@ impl Requests {
         self.has_blocked = true;
     }
 
+    /// Takes a request whose PG this shard does not have. Only its primary keeps it.
+    pub fn await_pg(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
+        if cx.view.mapping(op.pg).is_none_or(|mapping| mapping.primary != Some(cx.me)) {
+            return cx.redirect(op);
+        }
+        self.absent.push(op);
+        self.has_blocked = true;
+    }
+
     /// Sheds the blocked requests that would keep their clients from other PGs.
     fn shed_blocked(&mut self, cx: &mut Context<'_>) {
         let mut allowance = BLOCKED_BYTES_MAX.get() / usize::from(cx.store.shards);
         let due =
             cx.pgs.values_mut().filter(|pg| cx.now.mono >= pg.interval_began() + PEERING_PATIENCE);
-        for blocked in due.map(|pg| pg.blocked_mut()).chain(self.copies.behind_silent()) {
+        let others = self.copies.behind_silent().chain(self.absent.queues());
+        for blocked in due.map(|pg| pg.blocked_mut()).chain(others) {
             let repeated = blocked.drop_abandoned(|op| copy_from::is_repeated(op, cx.now.mono));
             cx.out.extend(repeated.into_iter().map(|origin| Out::Dropped { origin }));
             for origin in blocked.shed(&mut allowance) {

@@ -150,7 +150,7 @@ impl Parts {
         }
         let Some(cx) = &mut cx.resolve(op.pg) else {
             return match next {
-                Next::Admit => self.loader.await_load(cx, op),
+                Next::Admit => self.requests.await_pg(cx, op),
                 _ => cx.drop_all(vec![op.origin]),
             };
         };

@@ -2,10 +2,9 @@
 //! because it may change which PGs exist.
 
 use super::dispatch::{Parts, start_chores};
-use super::loader::Late;
 use super::reshape::{self, target_of};
 use crate::backend::Event;
-use crate::context::{Context, Next};
+use crate::context::Context;
 use crate::pg::{Creation, Input as PgInput, MapView};
 use crate::snaps::trimmer;
 use maps::fullness::FullRatios;
@@ -30,7 +29,7 @@ impl Parts {
             self.advance(cx, id, gap);
         }
         // The clients' maps may have shown another primary meanwhile, so they resend.
-        cx.drop_all(self.loader.take_ops());
+        self.requests.absent.drop_all(cx);
         // The other positions of an erasure-coded PG hold only chunks.
         let has_log = |id: &PgId| cx.view.mapping(*id).is_some_and(|mapping| mapping.names(cx.me));
         let absent = mine.iter().copied().filter(|id| self.is_absent(cx, *id));
@@ -63,9 +62,9 @@ impl Parts {
     }
 
     /// Brings a PG that was loaded late to the current map, together with those that waited for it.
-    pub fn catch_up(&mut self, cx: &mut Context<'_>, Late { pg, mut waiting }: Late) {
+    pub fn catch_up(&mut self, cx: &mut Context<'_>, pg: PgId) {
         let mut late = BTreeSet::from([pg]);
-        for slot in self.loader.take_set_aside(&mut waiting) {
+        for slot in self.loader.take_set_aside() {
             late.insert(slot.id());
             cx.pgs.insert(slot.id(), slot);
         }
@@ -80,8 +79,7 @@ impl Parts {
             }
             self.create_children_of(cx, id);
         }
-        self.loader.drop_ops_of_created(cx);
-        waiting.into_iter().for_each(|op| cx.pass_on(op, Next::Admit));
+        self.requests.absent.release(cx);
         self.settle(cx);
     }
 
@@ -161,6 +159,7 @@ impl Parts {
                 self.settle(cx);
             }
         }
-        self.loader.drop_ops_of_created(cx);
+        self.requests.absent.release(cx);
+        self.settle(cx);
     }
 }

@@ -2,16 +2,15 @@
 
 use super::bench::bench_object;
 use super::reshape::target_of;
-use crate::client_op::{ClientOp, Origin};
 use crate::context::{Context, Hints, Loading, Out, PgSlot, Shared, Task, Work};
 use crate::inventory::clone_index::COMPLETE_KEY;
 use crate::pg::doubt::{self, DOUBT_KEY, Lack};
 use crate::pg::executed::{EXECUTED_PREFIX, Executed};
 use crate::pg::scrub_record::{RECORD_KEY, Record};
-use crate::pg::{self, Creation, MapView, Pg, meta_object};
+use crate::pg::{self, Creation, Pg, meta_object};
 use bytes::Bytes;
 use seastore::{Miss, MountReport, TxnOp};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use types::enc::Decode;
 use types::time::Now;
@@ -40,21 +39,13 @@ enum Loaded {
     Nothing,
 }
 
-/// A PG that was loaded, or found absent, after maps had been applied, and the requests that waited for it.
-pub struct Late {
-    pub pg: PgId,
-    pub waiting: VecDeque<Box<ClientOp>>,
-}
-
 #[derive(Debug, Default)]
 pub struct Loader {
     mounted: bool,
     /// The store's mount report, unless this is a reload, and how many things are still to be loaded.
     loading: Option<(Option<MountReport>, usize)>,
-    /// PGs that the store has and that are not loaded, with the requests for each. No other OSD hears what they hold.
-    unloaded: BTreeMap<PgId, VecDeque<Box<ClientOp>>>,
-    /// The requests for PGs of which this OSD is the primary, and which it could not create yet.
-    uncreated: VecDeque<Box<ClientOp>>,
+    /// PGs that the store has and that are not loaded. No other OSD hears what they hold.
+    unloaded: BTreeSet<PgId>,
     /// PGs that count as not loaded, because one that they are to be merged with is not.
     unmerged: Vec<PgSlot>,
     /// PGs of which the store had objects and no usable info.
@@ -78,11 +69,9 @@ impl Loader {
         self.load_all(shared, now, out);
     }
 
-    /// Forgets all PGs, loaded or not. Returns the origins of the requests that waited for them.
-    pub fn unload(&mut self) -> Vec<Origin> {
-        let origins = self.take_ops();
+    /// Forgets all PGs, loaded or not.
+    pub fn unload(&mut self) {
         *self = Self::default();
-        origins
     }
 
     /// Loads every PG again after [`Self::unload`].
@@ -93,12 +82,12 @@ impl Loader {
     }
 
     fn begin(&mut self, shared: &Shared, report: Option<MountReport>) {
-        self.unloaded = shared.store.collections().map(|(pg, _)| (pg, VecDeque::new())).collect();
+        self.unloaded = shared.store.collections().map(|(pg, _)| pg).collect();
         self.loading = Some((report, self.unloaded.len() + 1));
     }
 
     fn load_all(&mut self, shared: &mut Shared, now: Now, out: &mut Vec<Out>) {
-        let all: Vec<PgId> = self.unloaded.keys().copied().collect();
+        let all: Vec<PgId> = self.unloaded.iter().copied().collect();
         for pg in all {
             let loading = Loading {
                 pg,
@@ -161,7 +150,7 @@ impl Loader {
         mut loading: Loading,
         is_logged: bool,
         out: &mut Vec<Out>,
-    ) -> Option<Late> {
+    ) -> Option<PgId> {
         let id = loading.pg;
         if shared.store.lost.is_parked(id) {
             self.on_pg_unreadable(shared, loading, out);
@@ -243,11 +232,11 @@ impl Loader {
     }
 
     /// The PG is loaded, or this copy counts as absent.
-    fn finish(&mut self, pg: PgId, out: &mut Vec<Out>) -> Option<Late> {
+    fn finish(&mut self, pg: PgId, out: &mut Vec<Out>) -> Option<PgId> {
         let is_late = self.mounted;
-        let waiting = self.unloaded.remove(&pg).unwrap_or_default();
+        self.unloaded.remove(&pg);
         self.on_loaded(out);
-        is_late.then_some(Late { pg, waiting })
+        is_late.then_some(pg)
     }
 
     /// The device cannot read a PG's log. The error may pass, so the copy never counts as absent, and is tried at each tick.
@@ -277,62 +266,34 @@ impl Loader {
     }
 
     pub fn unloaded(&self) -> impl Iterator<Item = PgId> {
-        self.unloaded.keys().copied()
+        self.unloaded.iter().copied()
     }
 
     /// The PG that has this one's objects in the store and is not loaded: what it knows of them is not known yet.
     pub fn holder_of(&self, cx: &Context<'_>, id: PgId) -> Option<PgId> {
-        if self.unloaded.is_empty() || self.unloaded.contains_key(&id) {
-            return self.unloaded.contains_key(&id).then_some(id);
+        if self.unloaded.is_empty() || self.unloaded.contains(&id) {
+            return self.unloaded.contains(&id).then_some(id);
         }
         let holds = |(pg, bits): &(PgId, u8)| {
             let mask = (1u64 << bits) as u32 - 1;
             let is_parent = pg.pool == id.pool && pg.seed & mask == id.seed & mask;
-            (is_parent || target_of(cx.view, *pg) == id) && self.unloaded.contains_key(pg)
+            (is_parent || target_of(cx.view, *pg) == id) && self.unloaded.contains(pg)
         };
         cx.store.collections().find(holds).map(|(pg, _)| pg)
     }
 
-    /// Keeps `op` while this OSD is the primary of its PG and cannot load or create that. Its
-    /// client's map would show no reason to resend it when the PG is there.
-    pub fn await_load(&mut self, cx: &mut Context<'_>, op: Box<ClientOp>) {
-        if cx.view.mapping(op.pg).is_none_or(|mapping| mapping.primary != Some(cx.me)) {
-            return cx.redirect(op);
-        }
-
-        let holder = self.holder_of(cx, op.pg);
-        let waiting = holder.and_then(|holder| self.unloaded.get_mut(&holder));
-        waiting.unwrap_or(&mut self.uncreated).push_back(op);
-    }
-
-    /// Has the clients resend the requests whose PGs have been created meanwhile.
-    pub fn drop_ops_of_created(&mut self, cx: &mut Context<'_>) {
-        let all = std::mem::take(&mut self.uncreated).into_iter();
-        let (created, waiting): (VecDeque<_>, _) = all.partition(|op| cx.pgs.contains_key(&op.pg));
-        self.uncreated = waiting;
-        cx.drop_all(created.into_iter().map(|op| op.origin).collect());
-    }
-
-    pub fn ops(&self) -> impl Iterator<Item = &ClientOp> {
-        self.unloaded.values().flatten().chain(&self.uncreated).map(|op| &**op)
-    }
-
-    /// Removes all waiting requests, and returns their origins.
-    pub fn take_ops(&mut self) -> Vec<Origin> {
-        let queues = self.unloaded.values_mut().chain([&mut self.uncreated]);
-        queues.flat_map(std::mem::take).map(|op| op.origin).collect()
-    }
-
     /// Treats a loaded PG as not loaded, until the PG that it is to be merged with is.
     pub fn set_aside(&mut self, slot: PgSlot) {
-        self.unloaded.insert(slot.id(), VecDeque::new());
+        self.unloaded.insert(slot.id());
         self.unmerged.push(slot);
     }
 
-    /// Returns the PGs that were set aside, and adds their requests to `waiting`.
-    pub fn take_set_aside(&mut self, waiting: &mut VecDeque<Box<ClientOp>>) -> Vec<PgSlot> {
+    /// Returns the PGs that were set aside.
+    pub fn take_set_aside(&mut self) -> Vec<PgSlot> {
         let slots = std::mem::take(&mut self.unmerged);
-        waiting.extend(slots.iter().filter_map(|slot| self.unloaded.remove(&slot.id())).flatten());
+        for slot in &slots {
+            self.unloaded.remove(&slot.id());
+        }
         slots
     }
 }

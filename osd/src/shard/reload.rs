@@ -46,7 +46,8 @@ impl Reload {
             cx.with_pg(id, |cx| parts.end_interval(cx));
         }
         cx.pgs.clear();
-        cx.drop_all(parts.loader.unload());
+        parts.requests.absent.drop_all(cx);
+        parts.loader.unload();
         cx.store.discard_refused();
         let shard = cx.store.index;
         cx.alarm(format!(

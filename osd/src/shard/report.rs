@@ -44,7 +44,7 @@ impl Shard {
     /// Every request in flight on this shard, with what it waits for where its stage does not say that.
     fn in_flight(&self) -> impl Iterator<Item = (&ClientOp, Option<&'static str>)> {
         let parts = &self.parts;
-        let waiting = (parts.loader.ops().map(|op| (op, "waiting for active")))
+        let waiting = (parts.requests.absent.ops().map(|op| (op, "waiting for active")))
             .chain(self.shared.pgs.values().flat_map(PgSlot::waiting))
             .chain(parts.requests.waiting())
             .chain(parts.backends.waiting());

@@ -260,19 +260,36 @@ fn a_primary_waits_for_the_only_copy_while_that_cannot_be_loaded() {
     assert!(w.sent.contains(&(PRIMARY, Body::Query)), "the error may pass: {:?}", w.sent);
 }
 
-#[test]
-fn a_request_for_a_pg_that_its_primary_creates_late_is_resent_then() {
+/// A lost page has kept the map from creating the PG, and `count` writes have come for it.
+fn with_writes_to_uncreated_pg(count: u64) -> World {
     let mut w = World::new();
-    // A lost page has kept the map from creating it.
     w.shard.shared.pgs.clear();
     w.shard.shared.store.lost.note_uncreated(PG);
-    w.send(1, "o", Op::write_full(Bytes::from_static(b"older")));
-    assert!(w.dropped.is_empty() && w.resets == 0);
+    (1..=count).for_each(|tid| w.send(tid, "o", Op::write_full(Bytes::from_static(b"older"))));
+    w.settle();
+    w
+}
 
+#[test]
+fn a_request_for_a_pg_that_its_primary_creates_late_waits_for_it() {
+    let mut w = with_writes_to_uncreated_pg(1);
     w.tick();
     w.settle();
-    assert!(w.shard.shared.pgs.contains_key(&PG) && w.replies.is_empty());
-    assert_eq!((w.dropped, w.resets), (vec![1], 1));
+    assert!(w.dropped.is_empty() && w.resets == 0);
+    assert_eq!(w.replies.len(), 1);
+}
+
+#[test]
+fn requests_for_an_absent_pg_are_shed_and_resent_when_it_is_there() {
+    for count in [1025, 2000] {
+        let mut w = with_writes_to_uncreated_pg(count);
+        assert_eq!(w.shard.parts.requests.absent.ops().count(), 1024);
+        assert_eq!((w.dropped.len() as u64, w.resets), (count - 1024, 0));
+
+        w.tick();
+        w.settle();
+        assert_eq!((w.shard.parts.requests.absent.ops().count(), w.resets), (0, 1));
+    }
 }
 
 #[test]
