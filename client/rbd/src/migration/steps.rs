@@ -234,9 +234,10 @@ async fn restore(pair: Pair, progress: Progress<'_>) -> Result<(), Error> {
 
 /// Removes a target that has nothing that its source lacks.
 pub async fn discard(target: Image, name: &str, progress: Progress<'_>) -> Result<(), Error> {
+    // The name goes first: without its record the target would read zeros for its source's data.
+    release_name(&target.pool, name, &target.id).await?;
     // librbd's abort would copy from it again.
     target.pool.write_when_full(&target.header(), vec![calls::remove()]).await?;
-    release_name(&target.pool, name, &target.id).await?;
     remove(target, progress).await
 }
 
