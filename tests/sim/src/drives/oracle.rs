@@ -46,6 +46,8 @@ pub struct Oracle {
     /// The objects that the operator has restored.
     pub lost: u64,
     osds: Vec<Seen>,
+    /// When it last looked at them.
+    watched_at: Instant,
     /// When an OSD was last absent, or a PG neither clean nor only inconsistent.
     unsettled_at: Instant,
     /// When a PG was last in any state but clean.
@@ -78,6 +80,7 @@ impl Oracle {
             errors: 0,
             lost: 0,
             osds: vec![Seen::default(); cluster.osds.len()],
+            watched_at: Instant::ZERO,
             unsettled_at: Instant::ZERO,
             unclean_at: Instant::ZERO,
             epoch: Epoch::default(),
@@ -180,7 +183,10 @@ impl Oracle {
         let monitors = cluster.mons.iter().map(|mon| &cluster.world.hosts[mon.host.0 as usize]);
         let hangs = monitors.map(|host| host.disk_hung_until);
         let excused_until = hangs.fold(self.ledger.passing_until(), Ord::max);
-        let is_delayed = !cluster.world.cut.is_empty() || now < cluster.world.stalled_until;
+        // Some faults run the world themselves, and an OSD may have been up all that time.
+        let was_unwatched = now > std::mem::replace(&mut self.watched_at, now) + AFTERMATH;
+        let is_delayed =
+            was_unwatched || !cluster.world.cut.is_empty() || now < cluster.world.stalled_until;
         for (osd, seen) in cluster.osds.iter().zip(&mut self.osds) {
             let id = OsdId(osd.id);
             let is_up = status::map(cluster).is_none_or(|map| map.is_up(id) || map.is_aside(id));
